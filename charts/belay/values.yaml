@@ -46,8 +46,7 @@ rbac:
 
 admissionPolicy:
   # Installs policies that refuse the operator's account every change but that of images, of annotations below the
-  # prefix and of KEDA's pause. null: on Kubernetes 1.33 or newer, if rbac.clusterWide is true. true: in any case; an
-  # older server refuses them, and the installation fails.
+  # prefix and of KEDA's pause. null: on Kubernetes 1.33 or newer, if rbac.clusterWide is true. true: in any case.
   install: null
 
 serviceAccount:

@@ -1,33 +1,43 @@
 {{/*
-"true" or nothing: whether the policies are installed. Where nobody says, wherever the server takes them: those before
-Kubernetes 1.33 do not know `transformMap` in new expressions.
+"true" or nothing: whether the policies are installed. By default they are from Kubernetes 1.33 on.
 */}}
 {{- define "belay.admissionPolicy" -}}
 {{- $has := .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy" -}}
-{{- $takes := semverCompare ">=1.33.0-0" .Capabilities.KubeVersion.Version -}}
+{{- $recent := semverCompare ">=1.33.0-0" .Capabilities.KubeVersion.Version -}}
 {{- if kindIs "bool" .Values.admissionPolicy.install -}}
 {{- if .Values.admissionPolicy.install -}}true{{- end -}}
-{{- else if and $has $takes .Values.rbac.clusterWide -}}true{{- end -}}
+{{- else if and $has $recent .Values.rbac.clusterWide -}}true{{- end -}}
+{{- end -}}
+
+{{/*
+That the maps `a` and `b` are equal, but for the keys `k` of which `allowed` holds. Without `transformMap`, which servers
+before 1.33 refuse.
+*/}}
+{{- define "belay.equalMaps" -}}
+{{ .a }}.all(k, {{ .allowed }} || (k in {{ .b }} && {{ .a }}[k] == {{ .b }}[k])) && {{ .b }}.all(k, {{ .allowed }} || k in {{ .a }})
+{{- end -}}
+
+{{/* The same for one path of the object, before and after. */}}
+{{- define "belay.unchanged" -}}
+{{- include "belay.equalMaps" (dict "a" (print "variables.after" .of) "b" (print "variables.before" .of) "allowed" .allowed) -}}
 {{- end -}}
 
 {{/* That a map is as it was, but for some keys. */}}
 {{- define "belay.equalBut" -}}
-{{- $keys := list -}}
-{{- range .keys -}}{{- $keys = append $keys (squote .) -}}{{- end -}}
-{{- $but := printf ".transformMap(k, v, !(k in [%s]), v)" (join ", " $keys) -}}
-{{- printf "variables.after%s%s == variables.before%s%s" .of $but .of $but -}}
+{{- include "belay.unchanged" (dict "of" .of "allowed" (printf "k in ['%s']" (join "', '" .keys))) -}}
 {{- end -}}
 
 {{/* That all annotations are as they were, but for those that are allowed. */}}
 {{- define "belay.equalAnnotations" -}}
-{{- $but := printf ".metadata.?annotations.orValue({}).transformMap(k, v, !(%s), v)" .allowed -}}
-{{- printf "variables.after%s == variables.before%s" $but $but -}}
+{{- include "belay.unchanged" (dict "of" ".metadata.?annotations.orValue({})" "allowed" .allowed) -}}
 {{- end -}}
 
 {{/* That the same containers stand in the same order, each as it was but for its image. */}}
 {{- define "belay.equalContainers" -}}
-{{- $but := printf ".spec.template.spec.?%s.orValue([]).map(c, c.transformMap(k, v, k != 'image', v))" . -}}
-{{- printf "variables.after%s == variables.before%s" $but $but -}}
+{{- $after := printf "variables.after.spec.template.spec.?%s.orValue([])" . -}}
+{{- $before := printf "variables.before.spec.template.spec.?%s.orValue([])" . -}}
+{{- $equal := include "belay.equalMaps" (dict "a" "a" "b" "b" "allowed" "k == 'image'") -}}
+{{ $after }}.map(a, a.name) == {{ $before }}.map(b, b.name) && {{ $after }}.all(a, {{ $before }}.exists(b, a.name == b.name && {{ $equal }}))
 {{- end -}}
 
 {{/* Which annotations of a ScaledObject may change; those of an earlier operator's pauses may only go. */}}
