@@ -196,7 +196,11 @@ fn absent(key: &ObjectKey, body: &[u8]) -> Result<(), String> {
     Err(format!("a 404 that is not the API server's: {}", said.message))
 }
 
-fn parse(key: &ObjectKey, body: &[u8], prefix: &AnnotationPrefix) -> Result<Found, String> {
+pub(super) fn parse(
+    key: &ObjectKey,
+    body: &[u8],
+    prefix: &AnnotationPrefix,
+) -> Result<Found, String> {
     let object: Object = serde_json::from_slice(body).map_err(|error| error.to_string())?;
     let Metadata { name, namespace, annotations, managed_fields } = object.metadata;
     if (object.api_version.as_str(), object.kind.as_str()) != ("apps/v1", key.kind)

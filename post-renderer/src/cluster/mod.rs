@@ -6,13 +6,14 @@ mod config;
 mod error;
 mod live;
 mod record;
+mod saved;
 mod words;
 
-pub(crate) use self::client::chain;
 pub use self::{
     client::Cluster,
-    config::{BeforeReading, Destination, resolve},
+    config::{Destination, resolve},
     error::{ConfigError, ReadError},
     live::{Fetched, Found, LiveReader, ObjectKey},
     record::{ApplyMethod, RecordAnswer},
 };
+pub(crate) use self::{client::chain, saved::read_saved};

@@ -142,13 +142,7 @@ pub fn locate(
 ) -> Result<Place, LocateError> {
     let invocation = parent.helm();
     let (access, helm_access, tells_cluster) = access(given, environment, invocation)?;
-    let namespace = Settle {
-        what: "the namespace",
-        belay: given.namespace.clone(),
-        variable: environment.namespace.clone().map(|value| (value, "HELM_NAMESPACE")),
-        helm: Helms::of(invocation, "namespace", |helm| helm.namespace.clone()),
-    }
-    .text()?;
+    let namespace = namespace(given, environment, parent)?;
     let defaults = match invocation {
         Some(helm) if helm.certain => Ok(()),
         _ => Err(silence(parent)),
@@ -163,13 +157,7 @@ pub fn locate(
             return Err(LocateError::Unknown { what: "the namespace", why: why.clone(), add });
         }
     }
-    let release = Settle {
-        what: "the release",
-        belay: given.release.clone(),
-        variable: None,
-        helm: Helms::of(invocation, "", |helm| helm.release.clone()),
-    }
-    .text()?;
+    let release = release(given, parent)?;
     // Then Helm says nothing of it, or the two would have been compared.
     let ours = namespace.as_ref().is_some_and(|told| matches!(told.from, Source::Belay(_)));
     Ok(Place {
@@ -179,6 +167,32 @@ pub fn locate(
         namespace,
         release,
     })
+}
+
+/// The namespace that an option, a variable or Helm's command line names.
+pub(crate) fn namespace(
+    given: &Given,
+    environment: &Environment,
+    parent: &Parent,
+) -> Result<Option<Told<String>>, LocateError> {
+    Settle {
+        what: "the namespace",
+        belay: given.namespace.clone(),
+        variable: environment.namespace.clone().map(|value| (value, "HELM_NAMESPACE")),
+        helm: Helms::of(parent.helm(), "namespace", |helm| helm.namespace.clone()),
+    }
+    .text()
+}
+
+/// The release that an option or Helm's command line names.
+pub(crate) fn release(given: &Given, parent: &Parent) -> Result<Option<Told<String>>, LocateError> {
+    Settle {
+        what: "the release",
+        belay: given.release.clone(),
+        variable: None,
+        helm: Helms::of(parent.helm(), "", |helm| helm.release.clone()),
+    }
+    .text()
 }
 
 /// Why a parent tells nothing.

@@ -1,11 +1,8 @@
-//! The command line (the post-renderer specification, section 4).
-
-mod quick;
+//! The command line.
 
 use std::{
     env,
     ffi::{OsStr, OsString},
-    mem,
     path::PathBuf,
     time::Duration,
 };
@@ -114,6 +111,11 @@ pub struct Cli {
     #[arg(long, env = "BELAY_OFFLINE", value_parser = BoolishValueParser::new())]
     pub offline: bool,
 
+    /// Contact no cluster and take the live objects from this file, as written by
+    /// kubectl get deployments,statefulsets,daemonsets -o yaml --show-managed-fields
+    #[arg(long, value_name = "FILE", env = "BELAY_LIVE")]
+    pub live: Option<PathBuf>,
+
     /// For the whole run
     #[arg(long, value_name = "D", default_value = "10s", value_parser = duration, env = "BELAY_TIMEOUT")]
     pub timeout: Duration,
@@ -186,15 +188,9 @@ impl Cli {
         I: IntoIterator<Item = T>,
         T: Into<OsString>,
     {
-        let words: Vec<OsString> = arguments.into_iter().map(Into::into).collect();
-        quick::read(&words).map_or_else(|| Self::by_clap(&words), Ok)
-    }
-
-    fn by_clap(words: &[OsString]) -> Result<Self, clap::Error> {
-        let mut command = Self::command().mut_args(without_empty_variable);
-        let mut matches = command.try_get_matches_from_mut(words)?;
-        // It is made once, goes with the process, and takes time to be taken to pieces.
-        mem::forget(command);
+        let command = Self::command().mut_args(without_empty_variable);
+        let mut matches =
+            command.try_get_matches_from(arguments.into_iter().map(Into::<OsString>::into))?;
         let is_variable =
             |id: &&Id| matches.value_source(id.as_str()) == Some(ValueSource::EnvVariable);
         let variables: Vec<Id> = matches.ids().filter(is_variable).cloned().collect();

@@ -1,11 +1,9 @@
 //! What ends a run from outside: a signal, a parent that is gone, the deadline. Helm waits for a
-//! post-renderer without limit, and a Helm that is killed leaves it running (the lab report, item
-//! 10), so a run looks after itself.
+//! post-renderer without limit, and a Helm that is killed leaves it running,
+//! so a run looks after itself.
 
 use std::{
-    cell::OnceCell,
     io::Write as _,
-    mem,
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, PoisonError,
@@ -21,24 +19,18 @@ use signal_hook::consts::{SIGINT, SIGTERM};
 use crate::{
     decide::one_line,
     helm::parent,
-    program::{cli::Format, exit::Exit, waits},
+    program::{cli::Format, exit::Exit},
     report::{Report, file},
 };
 
 /// How often is looked whether somebody wants the run to end.
-pub(super) const LOOK: Duration = Duration::from_millis(20);
+const LOOK: Duration = Duration::from_millis(20);
 
-/// What may end a run from outside.
-///
-/// To look for it takes a thread where the run itself may be blocked in a read or a write for ever. On
-/// Linux that thread is started only before the run does something of that kind: a thread costs more
-/// than all that most runs decide. In the other waits, those of [`super::waits`] and for the server,
-/// the run looks itself.
+/// A thread that ends the process when that is due, since the run itself may be blocked in a read or a
+/// write for ever. Dropping the guard ends the thread.
 #[derive(Debug)]
 pub(super) struct Guard {
-    watch: Arc<Watch>,
-    /// Of the thread, which goes with the process: to wake it at the end would take longer.
-    wake: OnceCell<mpsc::Sender<()>>,
+    _alive: mpsc::Sender<()>,
 }
 
 /// What is looked for.
@@ -48,7 +40,6 @@ struct Watch {
     timeout: Duration,
     parent: Option<u32>,
     signals: [(Arc<AtomicBool>, &'static str); 2],
-    done: AtomicBool,
     last_words: LastWords,
 }
 
@@ -92,7 +83,7 @@ impl SoFar {
 
 impl Guard {
     /// Takes signals, and the time. From now on the process ends with exit code 1 as soon as one of
-    /// the three happens and somebody looks: the thread, or the run itself.
+    /// the three happens.
     pub(super) fn start(timeout: Duration, parent: Option<u32>, last_words: LastWords) -> Self {
         let start = Instant::now();
         let signals = [(SIGTERM, "SIGTERM"), (SIGINT, "SIGINT")].map(|(signal, name)| {
@@ -101,57 +92,21 @@ impl Guard {
             let _ = signal_hook::flag::register(signal, Arc::clone(&flag));
             (flag, name)
         });
-        let done = AtomicBool::new(false);
-        let watch = Arc::new(Watch { start, timeout, parent, signals, done, last_words });
-        let guard = Self { watch, wake: OnceCell::new() };
-        if !waits::CAN_BE_SHORT {
-            guard.watch();
-        }
-        guard
-    }
-
-    /// Looks from now on by a thread, since the run may be about to wait.
-    pub(super) fn watch(&self) {
-        self.wake.get_or_init(|| {
-            let (wake, woken) = mpsc::channel();
-            let watch = Arc::clone(&self.watch);
-            thread::spawn(move || {
-                while woken.recv_timeout(LOOK) == Err(mpsc::RecvTimeoutError::Timeout) {
-                    if watch.done.load(Ordering::Acquire) {
-                        return;
-                    }
-                    watch.look();
-                }
-            });
-            wake
+        let watch = Watch { start, timeout, parent, signals, last_words };
+        let (alive, dropped) = mpsc::channel();
+        thread::spawn(move || {
+            while dropped.recv_timeout(LOOK) == Err(mpsc::RecvTimeoutError::Timeout) {
+                watch.look();
+            }
         });
-    }
-
-    /// Whether the thread looks.
-    pub(super) fn watches(&self) -> bool {
-        self.wake.get().is_some()
-    }
-
-    /// Ends the process if that is due and the thread does not look: every [`LOOK`] of a wait, and
-    /// before anything is written.
-    pub(super) fn look(&self) {
-        if !self.watches() {
-            self.watch.look();
-        }
-    }
-
-    /// Ends the watch: all that can hang is over.
-    pub(super) fn end(&mut self) {
-        self.watch.done.store(true, Ordering::Release);
-        // Dropped, it would wake the thread.
-        mem::forget(self.wake.take());
+        Self { _alive: alive }
     }
 }
 
 impl Watch {
     /// Ends the process if that is due.
     fn look(&self) {
-        let Self { start, timeout, parent, signals, last_words, .. } = self;
+        let Self { start, timeout, parent, signals, last_words } = self;
         let signal = signals.iter().find(|(flag, _)| flag.load(Ordering::Relaxed));
         let why = if let Some((_, name)) = signal {
             format!("ended by {name}")

@@ -1,12 +1,12 @@
 //! The program `belay`: read → scan → one GET per target → decide → splice → verify → one write.
 
-mod ask;
+mod apply;
 pub mod cli;
 pub mod exit;
 mod guard;
 mod input;
+mod observe;
 mod render;
-mod waits;
 
 use std::{
     env,
@@ -18,7 +18,6 @@ use std::{
 use cli::Cli;
 use exit::Exit;
 use guard::{Guard, LastWords, SoFar};
-use waits::Patient;
 
 use crate::{
     helm::{Environment, Parent, environment, parent},
@@ -32,7 +31,6 @@ pub(crate) struct Setting {
     environment: Environment,
     parent: Parent,
     so_far: SoFar,
-    guard: Guard,
 }
 
 /// Runs with the process's arguments, environment, parent and standard streams.
@@ -51,28 +49,25 @@ pub fn main() -> ExitCode {
         LastWords { log_file: log_file(&cli), format: cli.report, so_far: so_far.clone() };
     let guard = Guard::start(cli.timeout, parent_id, last_words.clone());
     let environment = environment::read(&|name| env::var(name).ok());
-    let mut setting = Setting { cli, environment, parent: parent::look(), so_far, guard };
+    let setting = Setting { cli, environment, parent: parent::look(), so_far };
     let mut report = Report::new();
     let result = run(&setting, &mut report);
-    setting.guard.end();
+    drop(guard);
     conclude(&setting, report, &result, &last_words).into()
 }
 
 /// Everything up to the one write.
 fn run(setting: &Setting, report: &mut Report) -> Result<(), String> {
     refuse_explain(setting)?;
-    let input = input::read(Patient::new(io::stdin().lock(), &setting.guard))?;
+    let input = input::read(io::stdin().lock())?;
     report.input.bytes = input.len();
     setting.so_far.keep(report);
-    waits::before_work(&setting.guard, &input);
     let output = render::render(setting, &input, report)?;
-    setting.guard.look();
     report.succeeded = true;
     if setting.cli.explain {
         return Ok(());
     }
     setting.so_far.keep(report);
-    waits::before_writing(&setting.guard, output.len());
     let mut stdout = io::stdout().lock();
     stdout
         .write_all(&output)

@@ -1,14 +1,14 @@
 //! From the bytes that came in to those that go out.
 
-use std::{borrow::Cow, mem};
+use std::borrow::Cow;
 
 use crate::{
     cluster,
     decide::{self, Apply, Decision, Force, Live, Question, Role, Settings, Verdict},
     helm::{Command, DryRun, Invocation, Parent},
     program::{
-        Setting,
-        ask::{Answers, ask},
+        Setting, apply,
+        observe::{Observed, observe},
     },
     report::{Line, Report, outcome_note},
     scan::{self, Container, Manifest, Target},
@@ -33,9 +33,7 @@ pub(super) fn render<'i>(
         // Legal only because no document came in: a comment alone deletes the whole release.
         return Ok(Cow::Borrowed(NO_DOCUMENT));
     }
-    if setting.cli.offline {
-        refuse_offline(&setting.parent)?;
-    }
+    refuse_without_cluster(setting)?;
     let verdicts = verdicts(setting, &manifest, report)?;
     if let Some(failures) = failures(&verdicts) {
         return Err(failures);
@@ -53,8 +51,6 @@ pub(super) fn render<'i>(
     if let Cow::Owned(output) = &spliced.bytes {
         counted(&manifest, output)?;
     }
-    // The process ends soon; to take it to pieces first takes time.
-    mem::forget(manifest);
     Ok(spliced.bytes)
 }
 
@@ -88,7 +84,7 @@ fn counted(manifest: &Manifest<'_>, output: &[u8]) -> Result<(), String> {
 }
 
 /// The place of a container in the manifest.
-pub(super) type At = (usize, usize);
+type At = (usize, usize);
 
 fn edit(at: At, verdict: &Verdict) -> Option<Edit<'_>> {
     let (target, container) = at;
@@ -100,15 +96,25 @@ fn edit(at: At, verdict: &Verdict) -> Option<Edit<'_>> {
     Some(Edit { target, container, action })
 }
 
-fn refuse_offline(parent: &Parent) -> Result<(), String> {
-    match parent {
+/// A Helm that writes to a cluster must get that cluster's images, as they are now.
+fn refuse_without_cluster(setting: &Setting) -> Result<(), String> {
+    let (option, harm) = match (setting.cli.offline, &setting.cli.live) {
+        (false, None) => return Ok(()),
+        (true, None) => ("--offline", "would put the chart's image back"),
+        (false, Some(_)) => ("--live", "the file's images may be out of date"),
+        (true, Some(_)) => {
+            return Err("--offline ignores the objects of --live; leave one of them out".to_owned());
+        }
+    };
+    match &setting.parent {
         Parent::Helm(helm)
             if matches!(helm.command, Command::Upgrade | Command::Install)
                 && helm.dry_run != Some(DryRun::Client) =>
         {
-            Err("--offline is refused: this Helm is about to write to a cluster, and would put the \
-                 chart's image back; leave --offline out, or add --dry-run=client to Helm"
-                .to_owned())
+            Err(format!(
+                "{option} is refused: this Helm is about to write to a cluster, and {harm}; leave \
+                 {option} out, or add --dry-run=client to Helm"
+            ))
         }
         _ => Ok(()),
     }
@@ -124,9 +130,19 @@ fn verdicts(
     let wanted = |target: &Target| !target.hook && !target.containers.is_empty();
     let named: Vec<&Target> =
         manifest.targets.iter().filter(|t| wanted(t) && t.name.is_some()).collect();
-    let mut live = Answers::default();
+    let (mut live, mut method) = (Observed::default(), None);
     if !setting.cli.offline && !named.is_empty() {
-        live = ask(setting, manifest, &named, &mut settings, report)?;
+        method = apply::stated(setting, manifest)?;
+        live = observe(setting, &named, report)?;
+        settings.release.clone_from(&live.release);
+        settings.release_namespace = setting.parent.helm().map(|_| live.namespace.clone());
+    }
+    if method.is_none() && could_strip(manifest, &live, &settings) {
+        method = Some(apply::recorded(setting, &live));
+    }
+    if let Some((method, from)) = method {
+        settings.apply = method;
+        report.apply = Some(apply::fact(method, &from));
     }
     let verdicts = each(manifest, &live, &settings);
     for ((target, container), verdict) in &verdicts {
@@ -145,8 +161,15 @@ fn verdicts(
         }));
         report.notes.extend(first_upgrade_note(helm, &settings, &verdicts));
     }
-    mem::forget(live);
     Ok(verdicts)
+}
+
+/// Whether how Helm applies makes a difference, so that its record is worth a request.
+fn could_strip(manifest: &Manifest<'_>, observed: &Observed, settings: &Settings) -> bool {
+    let server_side = Settings { apply: Apply::ServerSide, ..settings.clone() };
+    each(manifest, observed, &server_side)
+        .iter()
+        .any(|(_, verdict)| matches!(verdict.decision, Decision::Strip { .. }))
 }
 
 fn settings(setting: &Setting) -> Settings {
@@ -167,22 +190,18 @@ fn settings(setting: &Setting) -> Settings {
 }
 
 /// The verdict for each container, with its place.
-pub(super) fn each(
-    manifest: &Manifest<'_>,
-    answers: &Answers,
-    settings: &Settings,
-) -> Vec<(At, Verdict)> {
+fn each(manifest: &Manifest<'_>, observed: &Observed, settings: &Settings) -> Vec<(At, Verdict)> {
     let mut verdicts = Vec::new();
     for (index, target) in manifest.targets.iter().enumerate() {
         for (place, container) in target.containers.iter().enumerate() {
             let live = if target.hook || settings.offline {
                 Live::NotFound
             } else {
-                answers.live(target, container)
+                observed.live(target, container)
             };
             let question = Question {
                 kind: target.kind.as_str(),
-                namespace: answers.namespace_of(target),
+                namespace: observed.namespace_of(target),
                 name: target.name.as_deref().unwrap_or("(no name)"),
                 container: container.name.as_deref().unwrap_or("(no name)"),
                 role: if target.hook { Role::Hook } else { Role::Workload },
@@ -197,16 +216,16 @@ pub(super) fn each(
     verdicts
 }
 
-fn subject(target: &Target, answers: &Answers) -> String {
+fn subject(target: &Target, observed: &Observed) -> String {
     let name = target.name.as_deref().unwrap_or("(no name)");
-    format!("{} {}/{name}", target.kind, answers.namespace_of(target))
+    format!("{} {}/{name}", target.kind, observed.namespace_of(target))
 }
 
-fn line(target: &Target, container: &Container, answers: &Answers, verdict: &Verdict) -> Line {
+fn line(target: &Target, container: &Container, observed: &Observed, verdict: &Verdict) -> Line {
     Line {
         decision: (&verdict.decision).into(),
         kind: target.kind.to_string(),
-        namespace: answers.namespace_of(target).to_owned(),
+        namespace: observed.namespace_of(target).to_owned(),
         name: target.name.clone().unwrap_or_default(),
         container: container.name.clone().unwrap_or_default(),
         list: container.list.as_str(),

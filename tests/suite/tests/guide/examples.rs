@@ -5,24 +5,16 @@ use std::fs;
 use anyhow::{Result, ensure};
 use belay_components::Binary;
 use belay_testkit::{Cluster, keda::Keda};
-use tokio::sync::OnceCell;
 
 use super::session::top;
-
-/// KEDA's kinds, which one of them has.
-async fn keda() -> Result<()> {
-    static KEDA: OnceCell<Keda> = OnceCell::const_new();
-    KEDA.get_or_try_init(|| async { Keda::start(Cluster::shared().await?).await }).await?;
-    Ok(())
-}
 
 #[tokio::test]
 async fn every_example_is_applied() -> Result<()> {
     let cluster = Cluster::shared().await?;
-    keda().await?;
+    Keda::apply_crds(cluster).await?;
     let mut names = Vec::new();
-    for entry in fs::read_dir(top("docs/examples"))? {
-        let path = entry?.path();
+    let entries = fs::read_dir(top("docs/examples"))?.collect::<Result<Vec<_>, _>>()?;
+    for path in entries.iter().map(fs::DirEntry::path).filter(|path| path.is_file()) {
         let namespace = cluster.namespace("example").await?;
         let tool = cluster.tool(Binary::Kubectl)?.args([
             "apply",

@@ -8,6 +8,7 @@ mod helm_flags;
 mod hostile;
 mod hostile_input;
 mod lifetime;
+mod live_file;
 mod matrix;
 mod place;
 mod plugin;

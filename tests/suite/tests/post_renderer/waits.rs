@@ -1,4 +1,4 @@
-//! Waits over which no thread watches from the start: whatever the run waits for, it ends all the same.
+//! Whatever the run waits for, it ends all the same.
 
 use std::{
     fs::{self, File},

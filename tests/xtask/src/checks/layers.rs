@@ -13,14 +13,18 @@ use super::{
 const CHECK: &str = "layers";
 
 /// Crates outside of tests/, each with those of this workspace that it may use.
-const LAYERS: [(&str, &[&str]); 7] = [
+const LAYERS: [(&str, &[&str]); 8] = [
     ("belay-api", &[]),
+    ("belay-connect", &[]),
     ("belay-ownership", &["belay-api"]),
     ("belay-engine", &["belay-api", "belay-ownership"]),
-    ("belay-adapters", &["belay-api", "belay-ownership", "belay-engine"]),
-    ("belay-operator", &["belay-api", "belay-ownership", "belay-engine", "belay-adapters"]),
-    ("belay-post-renderer", &["belay-api", "belay-ownership", "belay-engine"]),
-    ("kubectl-release", &["belay-api", "belay-ownership", "belay-engine"]),
+    ("belay-adapters", &["belay-api", "belay-connect", "belay-ownership", "belay-engine"]),
+    (
+        "belay-operator",
+        &["belay-api", "belay-connect", "belay-ownership", "belay-engine", "belay-adapters"],
+    ),
+    ("belay-post-renderer", &["belay-api", "belay-connect", "belay-ownership", "belay-engine"]),
+    ("kubectl-release", &["belay-api", "belay-connect", "belay-ownership", "belay-engine"]),
 ];
 
 /// Crates that neither wait nor speak to anything. belay-api has kube for its derive macros.

@@ -1,0 +1,188 @@
+//! Objects in a file, read as kubectl reads them: YAML documents or JSON, in UTF-8 or UTF-16.
+
+use std::{
+    borrow::Cow,
+    fs::File,
+    io::{self, Read as _},
+    path::Path,
+};
+
+use serde_json::Value;
+use serde_saphyr::options::DuplicateKeyPolicy;
+
+/// The largest file that is read, in bytes.
+pub const MAX_BYTES: u64 = 64 << 20;
+/// The deepest nesting that is read.
+const MAX_DEPTH: usize = 64;
+/// The most nodes that aliases may add to a document.
+const MAX_ALIASED: usize = 100_000;
+
+/// Why a file gives no objects. No variant quotes the file, which may hold a Secret.
+#[derive(Debug, thiserror::Error)]
+pub enum FileError {
+    /// It cannot be opened or read.
+    #[error(transparent)]
+    Io(#[from] io::Error),
+    /// It is over [`MAX_BYTES`].
+    #[error("it is over {} MiB", MAX_BYTES >> 20)]
+    TooLarge,
+    /// It is not text.
+    #[error("it is neither UTF-8 nor UTF-16 with a byte order mark")]
+    Encoding,
+    /// It is nested too deeply.
+    #[error("it is nested more than {MAX_DEPTH} levels deep")]
+    TooDeep,
+    /// Its aliases stand for too much.
+    #[error("its aliases expand to more than {MAX_ALIASED} nodes")]
+    Aliases,
+    /// It is neither YAML nor JSON.
+    #[error("it is not valid YAML or JSON at line {line}, column {column}")]
+    Syntax {
+        /// From 1.
+        line: u64,
+        /// From 1.
+        column: u64,
+    },
+    /// A document is something else than objects.
+    #[error("document {0} is not an object")]
+    NotAnObject(usize),
+    /// It has no document.
+    #[error("there is no object in it")]
+    Empty,
+}
+
+/// The bytes of a file.
+///
+/// # Errors
+/// It cannot be read, or is too large.
+pub fn read(path: &Path) -> Result<Vec<u8>, FileError> {
+    let mut bytes = Vec::new();
+    let length = File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
+    if length as u64 > MAX_BYTES { Err(FileError::TooLarge) } else { Ok(bytes) }
+}
+
+/// The objects of a file, those of Lists and arrays one by one.
+///
+/// # Errors
+/// It is malformed, past a limit, or has no document. An empty List is no error.
+pub fn objects(bytes: &[u8]) -> Result<Vec<Value>, FileError> {
+    let mut documents = documents(&text(bytes)?)?;
+    documents.retain(|document| !document.is_null());
+    if documents.is_empty() {
+        return Err(FileError::Empty);
+    }
+    let mut found = Vec::new();
+    for (number, document) in (1..).zip(documents) {
+        flatten(document, &mut found).ok_or(FileError::NotAnObject(number))?;
+    }
+    Ok(found)
+}
+
+fn flatten(mut value: Value, into: &mut Vec<Value>) -> Option<()> {
+    if value["kind"].as_str().is_some_and(|kind| kind.ends_with("List"))
+        && value["items"].is_array()
+    {
+        value = value["items"].take();
+    }
+    match value {
+        Value::Array(items) => return items.into_iter().try_for_each(|item| flatten(item, into)),
+        Value::Object(_) => into.push(value),
+        Value::Null => {}
+        _ => return None,
+    }
+    Some(())
+}
+
+/// PowerShell's `>` writes UTF-16, and Notepad a byte order mark.
+fn text(bytes: &[u8]) -> Result<Cow<'_, str>, FileError> {
+    let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
+        let (pairs, []) = bytes.as_chunks() else { return None };
+        char::decode_utf16(pairs.iter().copied().map(unit)).collect::<Result<_, _>>().ok()
+    };
+    let text: Option<Cow<'_, str>> = match bytes {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => str::from_utf8(rest).ok().map(Cow::Borrowed),
+    };
+    text.filter(|text| !text.contains('\0')).ok_or(FileError::Encoding)
+}
+
+fn documents(text: &str) -> Result<Vec<Value>, FileError> {
+    // JSON may be indented with tabs, which YAML does not allow.
+    if let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect() {
+        return Ok(values);
+    }
+    // The size of the file bounds everything but depth and aliases.
+    let options = serde_saphyr::options! {
+        duplicate_keys: DuplicateKeyPolicy::LastWins,
+        reject_non_finite_typeless_float: false,
+        with_snippet: false,
+        alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: MAX_ALIASED },
+        budget: serde_saphyr::budget! {
+            max_depth: MAX_DEPTH,
+            max_documents: usize::MAX,
+            max_events: text.len() * 2 + MAX_ALIASED * 2,
+            max_nodes: usize::MAX,
+            enforce_alias_anchor_ratio: false,
+        },
+    };
+    serde_saphyr::from_multiple_with_options(text, options).map_err(|error| {
+        // The parser wraps errors that it meets inside an alias, so only their text tells them apart.
+        let cause = error.to_string().to_lowercase();
+        if cause.contains("depth") || cause.contains("recursion limit") {
+            FileError::TooDeep
+        } else if cause.contains("replay") || cause.contains("budget") {
+            FileError::Aliases
+        } else {
+            let (line, column) = error.location().map_or((1, 1), |at| (at.line(), at.column()));
+            FileError::Syntax { line, column }
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case::documents("---\nkind: Ä\n---\n---\nkind: B\n", &["Ä", "B"])]
+    #[case::list("kind: List\nitems:\n- kind: A\n- kind: B\n", &["A", "B"])]
+    #[case::empty_list("kind: List\nitems: []\n", &[])]
+    #[case::typed_list("kind: PodList\nitems:\n- kind: Pod\n---\nkind: C\n", &["Pod", "C"])]
+    #[case::json("{\n\t\"kind\": \"A\"\n}\n[{\"kind\": \"B\"}]", &["A", "B"])]
+    #[case::not_a_list("kind: AllowList\n", &["AllowList"])]
+    #[case::a_key_twice("kind: A\nkind: B\n", &["B"])]
+    #[case::a_merge_key("base: &base {kind: A}\n<<: *base\n", &["A"])]
+    fn objects_are_found_however_the_file_was_saved(#[case] text: &str, #[case] expected: &[&str]) {
+        let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let utf16 =
+            |bytes: fn(u16) -> [u8; 2]| windows.encode_utf16().flat_map(bytes).collect::<Vec<_>>();
+        for bytes in [
+            text.as_bytes(),
+            windows.as_bytes(),
+            &utf16(u16::to_le_bytes),
+            &utf16(u16::to_be_bytes),
+        ] {
+            let found = objects(bytes).unwrap();
+            let kinds: Vec<_> = found.iter().map(|one| one["kind"].as_str().unwrap()).collect();
+            assert_eq!(kinds, expected);
+        }
+    }
+
+    #[rstest]
+    #[case::empty("# nothing\n", "no object")]
+    #[case::scalar("a: 1\n---\nhunter2", "document 2 is not an object")]
+    #[case::sequence("- a\n", "not an object")]
+    #[case::broken("a: 1\n---\nb: *hunter2\n", "line 3")]
+    #[case::half_a_character(b"\xff\xfea", "UTF-16")]
+    #[case::no_byte_order_mark(b"a\0:\0", "byte order mark")]
+    #[case::aliases(format!("x: &a [{}]\nz: [{}]", "a, ".repeat(3000), "*a, ".repeat(3000)), "aliases expand")]
+    #[case::flow_nesting(format!("x: {}", "[".repeat(100_000)), "64 levels")]
+    #[case::block_nesting("- ".repeat(100_000), "64 levels")]
+    fn a_refusal_names_the_cause(#[case] bytes: impl AsRef<[u8]>, #[case] words: &str) {
+        let error = objects(bytes.as_ref()).unwrap_err().to_string();
+        assert!(error.contains(words) && !error.contains("hunter2"), "{error}");
+    }
+}

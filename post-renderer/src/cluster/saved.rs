@@ -1,0 +1,60 @@
+//! Live objects that `kubectl get` saved to a file.
+
+use std::{collections::BTreeMap, path::Path};
+
+use belay_api::AnnotationPrefix;
+use belay_connect::file;
+use serde_json::Value;
+use tower::BoxError;
+
+use super::{Found, ObjectKey, live};
+use crate::scan::WorkloadKind;
+
+/// The workloads in a file. Objects of other kinds are ignored.
+pub(crate) fn read_saved(
+    path: &Path,
+    prefix: &AnnotationPrefix,
+) -> Result<BTreeMap<ObjectKey, Found>, String> {
+    workloads(path, prefix).map_err(|why| {
+        format!(
+            "read the live objects from {}: {why}; write the file with `kubectl get \
+             deployments,statefulsets,daemonsets -n NAMESPACE -o yaml --show-managed-fields`",
+            path.display()
+        )
+    })
+}
+
+fn workloads(
+    path: &Path,
+    prefix: &AnnotationPrefix,
+) -> Result<BTreeMap<ObjectKey, Found>, BoxError> {
+    let mut workloads = BTreeMap::new();
+    for object in file::objects(&file::read(path)?)? {
+        let Some(key) = key(&object)? else { continue };
+        // Without owners every image would look like the chart's.
+        if object["metadata"]["managedFields"].as_array().is_none_or(Vec::is_empty) {
+            return Err(format!("{key} has no managedFields").into());
+        }
+        let found = live::parse(&key, &serde_json::to_vec(&object)?, prefix)
+            .map_err(|why| format!("{key}: {why}"))?;
+        if workloads.insert(key.clone(), found).is_some() {
+            return Err(format!("{key} is there twice").into());
+        }
+    }
+    Ok(workloads)
+}
+
+/// `None` for an object that is no workload.
+fn key(object: &Value) -> Result<Option<ObjectKey>, String> {
+    let field = |path: &str| {
+        let missing = || format!("an object has no {}", path[1..].replace('/', "."));
+        object.pointer(path).and_then(Value::as_str).ok_or_else(missing)
+    };
+    let kind = match (field("/apiVersion")?, field("/kind")?) {
+        ("apps/v1", "Deployment") => WorkloadKind::Deployment,
+        ("apps/v1", "StatefulSet") => WorkloadKind::StatefulSet,
+        ("apps/v1", "DaemonSet") => WorkloadKind::DaemonSet,
+        _ => return Ok(None),
+    };
+    Ok(Some(ObjectKey::new(kind, field("/metadata/namespace")?, field("/metadata/name")?)))
+}
