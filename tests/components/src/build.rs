@@ -1,4 +1,4 @@
-//! Running Go: download, verify, build, and put the result in its place in one rename.
+//! Running Go: download, verify, build.
 
 use std::{
     fs, io,
@@ -13,6 +13,7 @@ use serde_json::Value;
 use crate::{
     Cache, Component, ComponentError,
     cache::{create_dir, digest, files_with_extension},
+    entry::Entry,
     pin::{Pin, required_version},
     recipe::{BUILD_FLAGS, GO_TOOLCHAIN, Recipe},
 };
@@ -23,14 +24,13 @@ const HEARTBEAT: Duration = Duration::from_secs(30);
 /// The first minor version of Go 1 that fetches the toolchain it is asked for.
 const OLDEST_GO: u32 = 21;
 
-/// Whether a component's binaries are in the cache.
-pub(crate) fn is_built(
+/// Where a component that was built from source is kept.
+pub(crate) fn entry(
     pins: &Path,
     cache: &Cache,
     component: Component,
-) -> Result<bool, ComponentError> {
-    let pin = Pin::read(pins, component)?;
-    Ok(cache.entry(component.name(), &key(component, &pin)).is_dir())
+) -> Result<Entry, ComponentError> {
+    Ok(Entry::new(cache, component, &key(component, &Pin::read(pins, component)?)))
 }
 
 /// Returns the folder of a component's binaries, having built them where it was missing.
@@ -40,20 +40,11 @@ pub(crate) fn ensure(
     cache: &Cache,
     component: Component,
 ) -> Result<PathBuf, ComponentError> {
-    let pin = Pin::read(pins, component)?;
-    let place = cache.entry(component.name(), &key(component, &pin));
-    if place.is_dir() {
-        return Ok(place);
-    }
-    let _lock = cache.lock()?;
-    if place.is_dir() {
-        return Ok(place);
-    }
-    cache.require_room()?;
-    let scratch = Scratch::beside(&place)?;
-    Build { go, cache, component, pin: &pin }.into_folder(&scratch.0)?;
-    fs::rename(&scratch.0, &place).map_err(ComponentError::cache("move into place", &place))?;
-    Ok(place)
+    entry(pins, cache, component)?.fill(|scratch| {
+        cache.require_room()?;
+        Build { go, cache, component, pin: &Pin::read(pins, component)? }.into_folder(scratch)?;
+        Ok(scratch.to_owned())
+    })
 }
 
 /// The cache key: all that decides the bytes of the binaries.
@@ -64,33 +55,6 @@ fn key(component: Component, pin: &Pin) -> String {
     let flags = BUILD_FLAGS.join(" ");
     let parts = [pin.go_mod.as_str(), &pin.go_sum, GO_TOOLCHAIN, &flags, &recipe];
     digest(parts.map(str::as_bytes))
-}
-
-/// A folder that is filled and then renamed; removed when that does not come to pass.
-struct Scratch(PathBuf);
-
-impl Scratch {
-    fn beside(place: &Path) -> Result<Self, ComponentError> {
-        let mut name = place.as_os_str().to_owned();
-        name.push(".partial");
-        let folder = PathBuf::from(name);
-        // A killed build leaves one behind; the lock is ours now.
-        match fs::remove_dir_all(&folder) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => {
-                return Err(ComponentError::cache("remove", &folder)(error));
-            }
-            _ => {}
-        }
-        create_dir(&folder)?;
-        Ok(Self(folder))
-    }
-}
-
-impl Drop for Scratch {
-    fn drop(&mut self) {
-        // After the rename there is nothing left to remove.
-        let _ = fs::remove_dir_all(&self.0);
-    }
 }
 
 struct Build<'a> {
@@ -225,11 +189,7 @@ impl Build<'_> {
 
     fn not_started(&self, wanted: &str, source: io::Error) -> ComponentError {
         match source.kind() {
-            io::ErrorKind::NotFound => ComponentError::ToolMissing {
-                tool: "go",
-                wanted: wanted.to_owned(),
-                from: "https://go.dev/dl, 1.21 or newer",
-            },
+            io::ErrorKind::NotFound => no_go(wanted),
             _ => ComponentError::Start {
                 tool: self.go.to_owned(),
                 wanted: wanted.to_owned(),
@@ -260,6 +220,14 @@ impl Build<'_> {
             status: output.status.to_string(),
             tail: tail(&text),
         }
+    }
+}
+
+pub(crate) fn no_go(wanted: &str) -> ComponentError {
+    ComponentError::ToolMissing {
+        tool: "go",
+        wanted: wanted.to_owned(),
+        from: "https://go.dev/dl, 1.21 or newer",
     }
 }
 
@@ -352,11 +320,11 @@ mod tests {
 
     #[test]
     fn the_key_changes_with_every_part() {
-        let pin = Pin::read(crate::pins(), Component::Kwok).unwrap();
-        let first = key(Component::Kwok, &pin);
+        let pin = Pin::read(crate::pins(), Component::Krew).unwrap();
+        let first = key(Component::Krew, &pin);
         let mut other = pin.clone();
         other.go_sum.push('\n');
-        assert_ne!(first, key(Component::Kwok, &other));
+        assert_ne!(first, key(Component::Krew, &other));
         assert_ne!(first, key(Component::Registry, &pin));
     }
 }

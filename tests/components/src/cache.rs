@@ -34,6 +34,8 @@ impl Cache {
             .or_else(|| var("XDG_CACHE_HOME").map(|dir| dir.join("belay")))
             .or_else(|| var("HOME").map(|dir| dir.join(".cache/belay")))
             .ok_or(ComponentError::NoCacheFolder)?;
+        // Tests and installers run in other folders.
+        let root = std::path::absolute(&root).map_err(ComponentError::cache("find", &root))?;
         Ok(Self { root })
     }
 
@@ -47,7 +49,7 @@ impl Cache {
         &self.root
     }
 
-    /// Cargo's target folder that `cargo xtask ci` keeps between clones.
+    /// Cargo's target folder that all clones share.
     pub fn cargo_target(&self) -> PathBuf {
         self.root.join("target")
     }
@@ -79,8 +81,16 @@ impl Cache {
     /// Takes the lock that serialises builds on this machine; it is released when the file is dropped,
     /// also when the process is killed.
     pub(crate) fn lock(&self) -> Result<File, ComponentError> {
+        self.lock_of("components")
+    }
+
+    /// Takes the lock on one part of the cache, and says so if that means waiting.
+    ///
+    /// # Errors
+    /// The lock file cannot be made.
+    pub fn lock_of(&self, part: &str) -> Result<File, ComponentError> {
         create_dir(&self.root)?;
-        let path = self.root.join("components.lock");
+        let path = self.root.join(format!("{part}.lock"));
         let file = File::options()
             .create(true)
             .truncate(false)
@@ -90,7 +100,10 @@ impl Cache {
         match file.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
-                eprintln!("components: waiting for another build ({})", path.display());
+                eprintln!(
+                    "{part}: waiting for another run that holds {}; set BELAY_CACHE to run beside it",
+                    path.display()
+                );
                 file.lock().map_err(ComponentError::cache("lock", &path))?;
             }
             Err(TryLockError::Error(source)) => {
@@ -106,14 +119,14 @@ impl Cache {
         self.require(if has_begun { ROOM_TO_GO_ON } else { ROOM_FOR_A_BUILD })
     }
 
-    fn require(&self, wanted: u64) -> Result<(), ComponentError> {
+    pub(crate) fn require(&self, wanted: u64) -> Result<(), ComponentError> {
         let stat = rustix::fs::statvfs(&self.root)
             .map_err(|errno| ComponentError::cache("look at", &self.root)(errno.into()))?;
         let free = stat.f_bavail.saturating_mul(stat.f_frsize);
         if free < wanted {
             return Err(ComponentError::CacheFull {
                 folder: self.root.clone(),
-                why: format!("{} MiB free, a build needs {} MiB", free >> 20, wanted >> 20),
+                why: format!("{} MiB free, {} MiB are needed", free >> 20, wanted >> 20),
             });
         }
         Ok(())
@@ -171,7 +184,8 @@ mod tests {
         let second = File::open(dir.path().join("components.lock")).unwrap();
         assert!(matches!(second.try_lock(), Err(TryLockError::WouldBlock)));
         drop(held);
-        second.try_lock().unwrap();
+        // A child that another test has just forked holds the lock until it starts its program.
+        second.lock().unwrap();
     }
 
     #[test]

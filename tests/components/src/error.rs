@@ -11,6 +11,56 @@ pub enum ComponentError {
     /// No place to keep binaries in.
     #[error("no cache folder: set BELAY_CACHE (or XDG_CACHE_HOME, or HOME)")]
     NoCacheFolder,
+    /// The servers can be neither installed nor built.
+    #[error(
+        "the real servers need a package manager or Go, and PATH has neither: install micromamba, mamba, conda or pixi (then they take under a minute), or set BELAY_COMPONENTS to a folder of ready binaries"
+    )]
+    NoInstaller,
+    /// A version that only comes prebuilt was asked for.
+    #[error(
+        "{wanted} comes from conda-forge: put micromamba, mamba, conda or pixi on PATH, or pass `--kubernetes source` to build with Go"
+    )]
+    NoManager {
+        /// The packages.
+        wanted: String,
+    },
+    /// The package manager failed.
+    #[error(
+        "{} could not install {wanted}:\n{tail}\ncheck that it reaches the channel conda-forge and that this version is there for your platform, or pass `--kubernetes source` to build with Go", manager.display()
+    )]
+    Install {
+        /// The package manager.
+        manager: PathBuf,
+        /// The packages.
+        wanted: String,
+        /// The last lines it printed.
+        tail: String,
+    },
+    /// An install or a build reported success and left a program out.
+    #[error(
+        "what was installed for {component} lacks {program}: clear the package manager's cache and try again, or set BELAY_COMPONENTS to a folder of ready binaries"
+    )]
+    Incomplete {
+        /// The component.
+        component: &'static str,
+        /// The missing program.
+        program: &'static str,
+    },
+    /// No such Kubernetes is known.
+    #[error(
+        "there is no Kubernetes {wanted:?} to test against: choose one of {known}, or an exact version that conda-forge has"
+    )]
+    UnknownKubernetes {
+        /// What was asked for.
+        wanted: String,
+        /// What can be.
+        known: String,
+    },
+    /// A test uses a component that its group does not install.
+    #[error(
+        "this test needs {0}, which its group does not install: move it to another in tests/xtask/src/test/groups.rs"
+    )]
+    NotInGroup(&'static str),
     /// A tool that builds components is not installed.
     #[error(
         "{tool} is not on PATH, and {wanted} is built with it: install {tool} ({from}), or set BELAY_COMPONENTS to a folder of ready binaries"

@@ -1,25 +1,29 @@
-//! Builds the real servers and tools that tests run against, once per machine.
+//! Provides the real servers and tools that tests run against, once per machine.
 //!
-//! Each folder beside this crate's `src` pins one Go module by version and checksum. The binaries
-//! land in `$BELAY_CACHE` (default `$XDG_CACHE_HOME/belay`, else `~/.cache/belay`), in one folder
-//! per SHA-256 of `go.mod`, `go.sum`, toolchain and flags, so that an unchanged pin is never built
-//! twice and a changed one never reuses a stale binary.
+//! With a conda package manager on `PATH` they come prebuilt. Otherwise Go builds them from the
+//! modules that the folders beside this crate's `src` pin. Either way they land in `$BELAY_CACHE`
+//! (default `$XDG_CACHE_HOME/belay`, else `~/.cache/belay`), in one folder per version or pin, so
+//! that nothing is fetched twice and a changed pin never gets a stale binary.
 //!
+//! * `BELAY_KUBERNETES=VERSION` picks the Kubernetes; `source` builds everything from the pins.
 //! * `BELAY_COMPONENTS=DIR` takes ready binaries from `DIR` and builds nothing.
 //! * `KUBEBUILDER_ASSETS=DIR` does so for `etcd`, `kube-apiserver` and `kubectl`.
 //!
-//! Nothing here looks for a server or a tool on `PATH`, but for `go` and `npm` themselves.
+//! Nothing here looks for a server or a tool on `PATH`, except the installers.
 
 mod build;
 mod cache;
+mod entry;
 mod error;
 mod npm;
 mod pin;
+mod prebuilt;
 mod recipe;
 
 pub use crate::{
     cache::Cache,
     error::ComponentError,
+    prebuilt::DEFAULT_KUBERNETES,
     recipe::{Binary, Component, GO_TOOLCHAIN},
 };
 
@@ -27,6 +31,15 @@ use std::{
     env,
     path::{Path, PathBuf},
 };
+
+use crate::prebuilt::Package;
+
+/// The variable that picks the version of Kubernetes.
+pub const KUBERNETES_VARIABLE: &str = "BELAY_KUBERNETES";
+
+/// The variable that lists the only components a test may use. With it a test that would make a
+/// newcomer build KEDA also fails where KEDA is in the cache.
+pub const ALLOWED_VARIABLE: &str = "BELAY_ALLOWED_COMPONENTS";
 
 /// Where binaries come from on this machine.
 ///
@@ -37,25 +50,74 @@ pub struct Components {
     cache: Cache,
     ready: Option<PathBuf>,
     kubebuilder: Option<PathBuf>,
+    /// The version of the prebuilt Kubernetes; `None`: everything is built from source.
+    prebuilt: Option<String>,
+    allowed: Option<String>,
+    manager: Option<PathBuf>,
     go: PathBuf,
     npm: PathBuf,
 }
 
 impl Components {
-    /// Reads `BELAY_CACHE`, `BELAY_COMPONENTS` and `KUBEBUILDER_ASSETS`.
+    /// Reads `PATH` and the variables that the crate's documentation names.
     ///
     /// # Errors
-    /// [`ComponentError::NoCacheFolder`] when neither `BELAY_CACHE`, `XDG_CACHE_HOME` nor `HOME` is set.
+    /// Nothing names a cache folder, or the version of Kubernetes is unknown.
     pub fn from_env() -> Result<Self, ComponentError> {
+        Self::for_kubernetes(env::var(KUBERNETES_VARIABLE).ok().as_deref())
+    }
+
+    /// The same with this version in place of [`KUBERNETES_VARIABLE`].
+    ///
+    /// # Errors
+    /// As [`Components::from_env`].
+    pub fn for_kubernetes(version: Option<&str>) -> Result<Self, ComponentError> {
         let folder = |name| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-        Ok(Self {
-            pins: PathBuf::from(env!("CARGO_MANIFEST_DIR")),
+        let mut components = Self {
+            pins: pins().to_owned(),
             cache: Cache::from_env()?,
             ready: folder("BELAY_COMPONENTS"),
             kubebuilder: folder("KUBEBUILDER_ASSETS"),
+            prebuilt: None,
+            allowed: env::var(ALLOWED_VARIABLE).ok(),
+            manager: prebuilt::MANAGERS.into_iter().find_map(on_path),
             go: PathBuf::from("go"),
             npm: PathBuf::from("npm"),
-        })
+        };
+        components.prebuilt = components.choose(version.unwrap_or_default())?;
+        Ok(components)
+    }
+
+    /// The prebuilt Kubernetes that `wanted` stands for; `None` for the one from source.
+    fn choose(&self, wanted: &str) -> Result<Option<String>, ComponentError> {
+        if wanted.is_empty() {
+            let mut packages = Component::CLUSTER
+                .into_iter()
+                .filter_map(|one| Package::of(one, DEFAULT_KUBERNETES));
+            let is_available =
+                self.manager.is_some() || packages.all(|one| one.entry(&self.cache).is_complete());
+            return Ok(is_available.then(|| DEFAULT_KUBERNETES.to_owned()));
+        }
+        let wanted = wanted.trim_start_matches('v');
+        let is_meant = |version: &str| {
+            version == wanted || version.rsplit_once('.').is_some_and(|(minor, _)| minor == wanted)
+        };
+        let source = pin::Pin::read(&self.pins, Component::Kubernetes)?.version.replace('v', "");
+        if wanted == "source" || is_meant(&source) {
+            return Ok(None);
+        }
+        let is_exact = wanted.split('.').map(|part| part.parse::<u32>().is_ok()).eq([true; 3]);
+        match prebuilt::KUBERNETES
+            .into_iter()
+            .find(|one| is_meant(one))
+            .or(is_exact.then_some(wanted))
+        {
+            Some(version) => Ok(Some(version.to_owned())),
+            None => Err(ComponentError::UnknownKubernetes {
+                wanted: wanted.to_owned(),
+                known: format!("{}, {source} (from source)", prebuilt::KUBERNETES.join(", ")),
+            }),
+        }
     }
 
     /// Ready binaries from one folder, whatever the environment says.
@@ -71,7 +133,7 @@ impl Components {
         &self.cache
     }
 
-    /// The path of one binary, built first where it is missing.
+    /// The path of one binary, installed first where it is missing.
     ///
     /// # Errors
     /// Every [`ComponentError`] says which binary, why, and what to do.
@@ -79,47 +141,80 @@ impl Components {
         if let Some(path) = self.given(binary)? {
             return Ok(path);
         }
-        Ok(self.built(binary.component())?.join("bin").join(binary.file_name()))
+        Ok(self.folder(binary.component())?.join("bin").join(binary.file_name()))
     }
 
-    /// Builds every component of `wanted` that is neither given nor built yet, one after another, and
-    /// says on stderr how far it is.
+    /// The components of `wanted` that Go has yet to build.
+    ///
+    /// # Errors
+    /// There are some and there is no Go, or a folder of ready binaries lacks one.
+    pub fn to_build(&self, wanted: &[Component]) -> Result<Vec<Component>, ComponentError> {
+        let mut missing = Vec::new();
+        for &component in wanted {
+            let given = component.binaries().iter().map(|binary| self.given(*binary));
+            if given.collect::<Result<Vec<_>, _>>()?.contains(&None)
+                && self.package(component).is_none()
+                && !build::entry(&self.pins, &self.cache, component)?.is_complete()
+            {
+                missing.push(component);
+            }
+        }
+        match missing.first() {
+            Some(first) if on_path(&self.go).is_none() => {
+                Err(if self.manager_would_help(&missing) {
+                    ComponentError::NoInstaller
+                } else {
+                    build::no_go(first.name())
+                })
+            }
+            _ => Ok(missing),
+        }
+    }
+
+    fn manager_would_help(&self, missing: &[Component]) -> bool {
+        self.manager.is_none()
+            && missing.iter().any(|one| Package::of(*one, DEFAULT_KUBERNETES).is_some())
+    }
+
+    /// Installs or builds what the cache lacks of `wanted`, and reports progress on stderr.
     ///
     /// # Errors
     /// The first component that could not be had.
     pub fn ensure(&self, wanted: &[Component]) -> Result<(), ComponentError> {
-        let mut missing = Vec::new();
-        for component in wanted {
-            let is_given = |binary: &Binary| !matches!(self.given(*binary), Ok(None));
-            if !component.binaries().iter().all(is_given)
-                && !build::is_built(&self.pins, &self.cache, *component)?
-            {
-                missing.push(component.name());
-            }
-        }
-        if !missing.is_empty() {
+        let to_build = self.to_build(wanted)?;
+        if !to_build.is_empty() {
+            let names: Vec<_> = to_build.iter().map(|one| one.name()).collect();
+            let minutes: u32 = to_build.iter().map(|one| one.build_minutes()).sum();
             eprintln!(
-                "components: {} are built from source, once on this machine; all of them take some 25 minutes on two \
-                 cores",
-                missing.join(", ")
+                "components: building {} from source, once; this takes about {minutes} min on two cores",
+                names.join(", ")
             );
         }
-        for component in wanted {
-            for binary in component.binaries() {
-                self.binary(*binary)?;
-            }
+        if self.manager_would_help(&to_build) {
+            eprintln!(
+                "components: to get Kubernetes and Helm prebuilt in under a minute, put micromamba, mamba, conda or pixi on PATH"
+            );
         }
-        // 8 GiB, which would serve only what is not wanted yet.
-        self.cache.forget_go_build();
+        for binary in wanted.iter().flat_map(|component| component.binaries()) {
+            self.binary(*binary)?;
+        }
+        if !to_build.is_empty() {
+            // Up to 8 GiB, which would serve only what is not wanted yet.
+            self.cache.forget_go_build();
+        }
         Ok(())
     }
 
-    /// The version that a component's pin names, for example `v1.37.2`.
+    /// The version that is installed or built of a component, for example `v1.34.3`. A ready binary
+    /// may have another.
     ///
     /// # Errors
     /// [`ComponentError::Pin`] when the pin file does not name the module.
     pub fn version(&self, component: Component) -> Result<String, ComponentError> {
-        Ok(pin::Pin::read(&self.pins, component)?.version)
+        match self.package(component) {
+            Some(package) => Ok(format!("v{}", package.version)),
+            None => Ok(pin::Pin::read(&self.pins, component)?.version),
+        }
     }
 
     /// The CRD files that KEDA's own module ships, sorted by name.
@@ -131,7 +226,7 @@ impl Components {
     pub fn keda_crds(&self) -> Result<Vec<PathBuf>, ComponentError> {
         let folder = match &self.ready {
             Some(ready) => ready.join("keda-crds"),
-            None => self.built(Component::Keda)?.join("crds"),
+            None => self.folder(Component::Keda)?.join("crds"),
         };
         let mut files = cache::files_with_extension(&folder, "yaml")?;
         files.sort();
@@ -172,9 +267,29 @@ impl Components {
         }
     }
 
-    fn built(&self, component: Component) -> Result<PathBuf, ComponentError> {
-        build::ensure(&self.go, &self.pins, &self.cache, component)
+    fn package(&self, component: Component) -> Option<Package<'_>> {
+        Package::of(component, self.prebuilt.as_deref()?)
     }
+
+    fn folder(&self, component: Component) -> Result<PathBuf, ComponentError> {
+        if self
+            .allowed
+            .as_ref()
+            .is_some_and(|list| !list.split(',').any(|one| one == component.name()))
+        {
+            return Err(ComponentError::NotInGroup(component.name()));
+        }
+        match self.package(component) {
+            Some(package) => package.ensure(self.manager.as_deref(), &self.cache),
+            None => build::ensure(&self.go, &self.pins, &self.cache, component),
+        }
+    }
+}
+
+fn on_path(program: impl AsRef<Path>) -> Option<PathBuf> {
+    env::split_paths(&env::var_os("PATH")?)
+        .map(|folder| folder.join(&program))
+        .find(|path| path.is_file())
 }
 
 /// Where the pin folders are in this source tree.
@@ -194,6 +309,9 @@ mod tests {
             cache: Cache::at("/nonexistent"),
             ready: ready.map(Path::to_owned),
             kubebuilder: kubebuilder.map(Path::to_owned),
+            prebuilt: None,
+            allowed: None,
+            manager: None,
             // Whatever would have to be built fails with this name in its error.
             go: PathBuf::from("no-such-go"),
             npm: PathBuf::from("no-such-npm"),
@@ -209,12 +327,43 @@ mod tests {
     }
 
     #[test]
+    fn a_version_picks_a_package_or_the_source() {
+        let bare = components(None, None);
+        assert_eq!(bare.choose("").unwrap(), None);
+        let own = Components { manager: Some("conda".into()), ..bare };
+        for (wanted, expected) in [
+            ("", Some("1.34.3")),
+            ("1.31", Some("1.31.4")),
+            ("v1.33.2", Some("1.33.2")),
+            ("1.37", None),
+            ("1.37.2", None),
+            ("source", None),
+        ] {
+            assert_eq!(own.choose(wanted).unwrap().as_deref(), expected, "{wanted}");
+        }
+        for wanted in ["1", "1.3", "latest", "../1.2"] {
+            assert!(own.choose(wanted).unwrap_err().to_string().contains("choose one of 1.31.4"));
+        }
+    }
+
+    #[test]
+    fn a_missing_installer_is_named_before_anything_is_built() {
+        let bare = components(None, None);
+        assert!(matches!(bare.to_build(&Component::CLUSTER), Err(ComponentError::NoInstaller)));
+        let own =
+            Components { manager: Some("conda".into()), prebuilt: Some("1.34.3".into()), ..bare };
+        assert_eq!(own.to_build(&Component::CLUSTER).unwrap(), []);
+        let error = own.to_build(&Component::ALL).unwrap_err().to_string();
+        assert!(error.starts_with("go is not on PATH, and keda"), "{error}");
+    }
+
+    #[test]
     fn ready_binaries_are_taken_and_nothing_is_built() {
         let folder = folder_with(&["etcd", "helm3"]);
         let own = components(Some(folder.path()), None);
         assert_eq!(own.binary(Binary::Etcd).unwrap(), folder.path().join("etcd"));
         assert_eq!(own.binary(Binary::Helm3).unwrap(), folder.path().join("helm3"));
-        let missing = own.binary(Binary::Kwok).unwrap_err();
+        let missing = own.binary(Binary::Helm4).unwrap_err();
         assert!(matches!(missing, ComponentError::NotGiven { .. }), "{missing}");
     }
 

@@ -87,11 +87,11 @@ mod tests {
     #[test]
     fn a_pin_without_checksum_is_refused_by_name() {
         let dir = tempfile::tempdir().unwrap();
-        let folder = dir.path().join("kwok");
+        let folder = dir.path().join("krew");
         fs::create_dir(&folder).unwrap();
-        fs::write(folder.join("go.mod"), "module pin\nrequire sigs.k8s.io/kwok v0.8.0\n").unwrap();
-        fs::write(folder.join("go.sum"), "sigs.k8s.io/kwok v0.8.0/go.mod h1:x=\n").unwrap();
-        let refused = Pin::read(dir.path(), Component::Kwok).unwrap_err().to_string();
-        assert!(refused.contains("has no checksum of sigs.k8s.io/kwok v0.8.0"), "{refused}");
+        fs::write(folder.join("go.mod"), "module pin\nrequire sigs.k8s.io/krew v0.8.0\n").unwrap();
+        fs::write(folder.join("go.sum"), "sigs.k8s.io/krew v0.8.0/go.mod h1:x=\n").unwrap();
+        let refused = Pin::read(dir.path(), Component::Krew).unwrap_err().to_string();
+        assert!(refused.contains("has no checksum of sigs.k8s.io/krew v0.8.0"), "{refused}");
     }
 }

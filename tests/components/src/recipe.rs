@@ -18,8 +18,6 @@ pub enum Component {
     Etcd,
     /// kube-apiserver, kube-controller-manager, kube-scheduler and kubectl.
     Kubernetes,
-    /// Nodes and pods by script.
-    Kwok,
     /// Helm 3.
     Helm3,
     /// Helm 4.
@@ -47,13 +45,11 @@ pub enum Binary {
     KubeScheduler,
     /// `kubectl`
     Kubectl,
-    /// `kwok`
-    Kwok,
     /// Helm 3, named `helm3`
     Helm3,
     /// Helm 4, named `helm4`
     Helm4,
-    /// The registry, named `registry`
+    /// The registry, named `registry`: go-containerregistry's `cmd/registry`, or a link to `crane`
     Registry,
     /// The KEDA operator, named `keda-operator`
     KedaOperator,
@@ -73,36 +69,27 @@ pub(crate) enum Recipe {
 }
 
 impl Component {
-    /// In the order they are built: what most tests need comes first.
-    pub const ALL: [Self; 9] = [
+    /// In the order they are installed: what most tests need comes first.
+    pub const ALL: [Self; 8] = [
         Self::Etcd,
         Self::Registry,
         Self::Kubernetes,
-        Self::Kwok,
         Self::Helm3,
         Self::Helm4,
-        Self::Keda,
         Self::Yq,
+        Self::Keda,
         Self::Krew,
     ];
 
-    /// What a cluster to play with consists of, in the same order.
-    pub const CLUSTER: [Self; 7] = [
-        Self::Etcd,
-        Self::Registry,
-        Self::Kubernetes,
-        Self::Kwok,
-        Self::Helm3,
-        Self::Helm4,
-        Self::Keda,
-    ];
+    /// What the demo and most tests need. All of these come prebuilt.
+    pub const CLUSTER: [Self; 5] =
+        [Self::Etcd, Self::Registry, Self::Kubernetes, Self::Helm3, Self::Helm4];
 
     /// The folder's name.
     pub fn name(self) -> &'static str {
         match self {
             Self::Etcd => "etcd",
             Self::Kubernetes => "kubernetes",
-            Self::Kwok => "kwok",
             Self::Helm3 => "helm3",
             Self::Helm4 => "helm4",
             Self::Registry => "registry",
@@ -117,7 +104,6 @@ impl Component {
         match self {
             Self::Etcd => "go.etcd.io/etcd/server/v3",
             Self::Kubernetes => "k8s.io/kubernetes",
-            Self::Kwok => "sigs.k8s.io/kwok",
             Self::Helm3 => "helm.sh/helm/v3",
             Self::Helm4 => "helm.sh/helm/v4",
             Self::Registry => "github.com/google/go-containerregistry",
@@ -137,7 +123,6 @@ impl Component {
                 Binary::Kubectl,
                 Binary::KubeScheduler,
             ],
-            Self::Kwok => &[Binary::Kwok],
             Self::Helm3 => &[Binary::Helm3],
             Self::Helm4 => &[Binary::Helm4],
             Self::Registry => &[Binary::Registry],
@@ -147,16 +132,22 @@ impl Component {
         }
     }
 
+    /// Roughly how many minutes two cores take to build it.
+    pub(crate) fn build_minutes(self) -> u32 {
+        match self {
+            Self::Kubernetes => 10,
+            Self::Keda => 8,
+            Self::Helm3 | Self::Helm4 => 2,
+            Self::Etcd | Self::Registry | Self::Yq | Self::Krew => 1,
+        }
+    }
+
     pub(crate) fn recipe(self) -> Recipe {
         match self {
             Self::Etcd | Self::Kubernetes => Recipe::InPin,
-            Self::Kwok
-            | Self::Helm3
-            | Self::Helm4
-            | Self::Registry
-            | Self::Keda
-            | Self::Yq
-            | Self::Krew => Recipe::InModule,
+            Self::Helm3 | Self::Helm4 | Self::Registry | Self::Keda | Self::Yq | Self::Krew => {
+                Recipe::InModule
+            }
         }
     }
 
@@ -202,7 +193,7 @@ impl Component {
             Self::Keda => vec![own("github.com/kedacore/keda/v2/version.Version", version)],
             Self::Krew => vec![own("sigs.k8s.io/krew/internal/version.gitTag", version)],
             // Constants in their sources: nothing to stamp.
-            Self::Etcd | Self::Kwok | Self::Registry | Self::Yq => Vec::new(),
+            Self::Etcd | Self::Registry | Self::Yq => Vec::new(),
         }
     }
 }
@@ -221,7 +212,6 @@ impl Binary {
             Self::KubeControllerManager => "kube-controller-manager",
             Self::KubeScheduler => "kube-scheduler",
             Self::Kubectl => "kubectl",
-            Self::Kwok => "kwok",
             Self::Helm3 => "helm3",
             Self::Helm4 => "helm4",
             Self::Registry => "registry",
@@ -240,7 +230,6 @@ impl Binary {
             | Self::KubeControllerManager
             | Self::KubeScheduler
             | Self::Kubectl => Component::Kubernetes,
-            Self::Kwok => Component::Kwok,
             Self::Helm3 => Component::Helm3,
             Self::Helm4 => Component::Helm4,
             Self::Registry => Component::Registry,
@@ -257,7 +246,6 @@ impl Binary {
             Self::KubeControllerManager => "k8s.io/kubernetes/cmd/kube-controller-manager",
             Self::KubeScheduler => "k8s.io/kubernetes/cmd/kube-scheduler",
             Self::Kubectl => "k8s.io/kubernetes/cmd/kubectl",
-            Self::Kwok => "./cmd/kwok",
             Self::Helm3 | Self::Helm4 => "./cmd/helm",
             Self::Registry => "./cmd/registry",
             Self::KedaOperator => "./cmd/operator",

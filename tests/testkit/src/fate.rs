@@ -1,7 +1,4 @@
 //! What becomes of a pod, decided by words in the names of its images.
-//!
-//! kwok's stages and the scripted kubelet read the same words, so a test can change sides without
-//! changing its images.
 
 use k8s_openapi::api::core::v1::Pod;
 
@@ -62,32 +59,5 @@ mod tests {
         assert_eq!(Fate::of_image("registry/app:never-ready"), Fate::NeverReady);
         assert_eq!(Fate::of_image("registry/crash-loop:never-ready"), Fate::CrashLoop);
         assert_eq!(Fate::of_image("registry/crash-loop:no-pull"), Fate::NoPull);
-    }
-
-    #[test]
-    fn the_stages_of_kwok_know_the_same_words() {
-        let stages = include_str!("stages.yaml");
-        for word in Fate::ALL.into_iter().filter_map(Fate::word) {
-            assert!(stages.contains(&format!("contains \"{word}\" .image")), "{word}");
-        }
-    }
-
-    #[test]
-    fn every_stage_of_pods_leaves_those_of_the_chart_belay_alone() {
-        let stages = include_str!("stages.yaml").split("\n---\n");
-        let of_pods: Vec<_> = stages.filter(|stage| stage.contains("kind: Pod}")).collect();
-        assert_eq!(of_pods.len(), 2);
-        let (key, value) = crate::operator::LABEL;
-        let rule = format!(
-            "    - key: '.metadata.labels[\"{key}\"]'\n      operator: NotIn\n      values: [{value}]\n"
-        );
-        for stage in of_pods {
-            assert!(stage.contains(&rule), "{stage}");
-        }
-    }
-
-    #[test]
-    fn no_stage_of_kwok_completes_a_pod() {
-        assert!(!include_str!("stages.yaml").contains("Succeeded"));
     }
 }

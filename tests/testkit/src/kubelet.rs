@@ -4,20 +4,23 @@
 //! name decides ([`Fate`]) holds here too; only *when* is in the test's hand, if it asks for that.
 //! It never runs a container. A pod of a Job ends when the test calls [`Kubelet::complete`].
 //!
-//! It can also look after pods that carry a label, whatever node they are on: see
-//! [`operator`](crate::operator).
+//! The annotations `testbed/start` and `testbed/stop` of a pod, for example `4s`, make it slow.
+//!
+//! One kubelet serves all nodes of a [`Cluster`]. Another can look after pods that carry a label,
+//! whatever node they are on: see [`operator`](crate::operator).
 
 use std::{
     collections::{BTreeMap, HashMap},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::{Duration, Instant},
 };
 
 use futures::StreamExt as _;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::Pod;
 use kube::{
     Api, Client, ResourceExt,
-    api::{DeleteParams, Patch, PatchParams},
+    api::{DeleteParams, Patch, PatchParams, Preconditions},
     runtime::watcher,
 };
 use serde_json::{Value, json};
@@ -53,6 +56,8 @@ pub struct Kubelet {
 enum Whose {
     /// Those that name this node.
     Node(String),
+    /// Those on these nodes, except the pods of the chart `belay`, whose readiness is that of a process.
+    Nodes(Vec<String>),
     /// Those that a label selector matches, of one namespace or of all.
     Labelled { namespace: Option<String>, selector: String },
 }
@@ -69,8 +74,10 @@ struct Inner {
     pods: BTreeMap<String, Pod>,
     /// What the test said of a pod, by namespace/name.
     told: HashMap<String, Told>,
-    /// What was last written, so that nothing is written twice.
-    written: HashMap<String, (String, Told)>,
+    /// What was last written, by uid, so that nothing is written twice; `None`: the deletion.
+    written: HashMap<String, Option<Told>>,
+    /// When a pod's start or stop was first due, by uid and annotation.
+    begun: HashMap<(String, &'static str), Instant>,
     /// Failed writes, for the test's error message.
     trouble: Vec<String>,
 }
@@ -92,7 +99,7 @@ impl Kubelet {
     }
 
     /// Starts a kubelet for the pods of `namespace`, or of all namespaces, that `selector` matches.
-    /// kwok must leave them alone: `stages.yaml`.
+    /// They must be pods that the nodes' kubelet leaves alone.
     ///
     /// # Errors
     /// When no client or thread can be made.
@@ -118,6 +125,11 @@ impl Kubelet {
         Self::of(access, Whose::Node(node.to_owned()), node.to_owned(), pace)
     }
 
+    /// Starts the kubelet of a cluster's own nodes.
+    pub(crate) fn of_nodes(access: &Access, nodes: Vec<String>) -> Result<Self, TestbedError> {
+        Self::of(access, Whose::Nodes(nodes), "nodes".to_owned(), Pace::AtOnce)
+    }
+
     fn of(access: &Access, whose: Whose, name: String, pace: Pace) -> Result<Self, TestbedError> {
         let state = Arc::new(Shared {
             inner: Mutex::new(Inner {
@@ -125,6 +137,7 @@ impl Kubelet {
                 pods: BTreeMap::new(),
                 told: HashMap::new(),
                 written: HashMap::new(),
+                begun: HashMap::new(),
                 trouble: Vec::new(),
             }),
             changed: watch::Sender::new(0),
@@ -248,6 +261,13 @@ async fn serve(
         Whose::Node(node) => {
             (Api::<Pod>::all(client.clone()), config.fields(&format!("spec.nodeName={node}")))
         }
+        Whose::Nodes(_) => {
+            let (key, value) = crate::operator::LABEL;
+            (
+                Api::all(client.clone()),
+                config.fields("spec.nodeName!=").labels(&format!("{key}!={value}")),
+            )
+        }
         Whose::Labelled { namespace: Some(namespace), selector } => {
             (Api::namespaced(client.clone(), namespace), config.labels(selector))
         }
@@ -257,12 +277,13 @@ async fn serve(
     };
     let mut events = watcher(pods, config).boxed();
     let mut changed = shared.changed.subscribe();
+    let mut is_idle = true;
     loop {
         tokio::select! {
             biased;
             _ = stopped.changed() => return,
             event = events.next() => match event {
-                Some(Ok(event)) => shared.see(event),
+                Some(Ok(event)) => shared.see(whose, event),
                 Some(Err(error)) => {
                     shared.note(cluster::chain(&error));
                     wait::pause().await;
@@ -270,8 +291,9 @@ async fn serve(
                 None => return,
             },
             _ = changed.changed() => {}
+            () = wait::pause(), if !is_idle => {}
         }
-        work(&client, shared).await;
+        is_idle = work(&client, shared).await;
     }
 }
 
@@ -284,73 +306,90 @@ impl Shared {
         self.lock().trouble.push(trouble);
     }
 
-    fn see(&self, event: watcher::Event<Pod>) {
+    fn see(&self, whose: &Whose, event: watcher::Event<Pod>) {
         let mut inner = self.lock();
         match event {
             watcher::Event::Apply(pod) | watcher::Event::InitApply(pod) => {
-                inner.pods.insert(key(&pod), pod);
+                let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
+                // A field selector cannot name several nodes.
+                if !matches!((whose, node), (Whose::Nodes(own), Some(node)) if !own.contains(node))
+                {
+                    inner.pods.insert(key(&pod), pod);
+                }
             }
             watcher::Event::Delete(pod) => {
                 let key = key(&pod);
                 inner.pods.remove(&key);
                 inner.told.remove(&key);
-                inner.written.remove(&key);
+                let uid = pod.uid().unwrap_or_default();
+                inner.written.remove(&uid);
+                inner.begun.retain(|(of, _), _| *of != uid);
             }
             watcher::Event::Init => inner.pods.clear(),
             watcher::Event::InitDone => {}
         }
     }
 
-    /// What is to be done now, decided under the lock, done outside of it.
-    fn due(&self) -> Vec<(Pod, Option<Told>)> {
-        let inner = self.lock();
-        let mut due = Vec::new();
+    /// What is to be done now, decided under the lock, done outside of it; and whether that is all.
+    fn due(&self) -> (Vec<(Pod, Option<Told>)>, bool) {
+        let inner = &mut *self.lock();
+        let (mut due, mut is_all) = (Vec::new(), true);
         for (key, pod) in &inner.pods {
-            if pod.metadata.deletion_timestamp.is_some() {
-                due.push((pod.clone(), None));
-                continue;
-            }
             let told = match (inner.told.get(key), inner.pace) {
-                (Some(told), _) => *told,
-                (None, Pace::AtOnce) => Told::Go,
+                _ if pod.metadata.deletion_timestamp.is_some() => None,
+                (Some(told), _) => Some(*told),
+                (None, Pace::AtOnce) => Some(Told::Go),
                 (None, Pace::WhenTold) => continue,
             };
-            let uid = pod.uid().unwrap_or_default();
-            if inner.written.get(key) != Some(&(uid, told)) {
-                due.push((pod.clone(), Some(told)));
+            let uid = pod.metadata.uid.as_deref().unwrap_or_default();
+            if inner.written.get(uid) == Some(&told) {
+                continue;
+            }
+            let annotation = if told.is_some() { "testbed/start" } else { "testbed/stop" };
+            let delay = pod.annotations().get(annotation).and_then(|text| text.parse().ok());
+            let begun =
+                inner.begun.entry((uid.to_owned(), annotation)).or_insert_with(Instant::now);
+            if begun.elapsed() < delay.map_or(Duration::ZERO, SignedDuration::unsigned_abs) {
+                is_all = false;
+            } else {
+                due.push((pod.clone(), told));
             }
         }
-        due
+        (due, is_all)
     }
 }
 
-async fn work(client: &Client, shared: &Shared) {
-    for (pod, told) in shared.due() {
+/// Writes what is due, and says whether nothing is left for later.
+async fn work(client: &Client, shared: &Shared) -> bool {
+    let (due, mut is_idle) = shared.due();
+    for (pod, told) in due {
         let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
         let api: Api<Pod> = Api::namespaced(client.clone(), &namespace);
         let result = match told {
             None => {
-                let now = DeleteParams { grace_period_seconds: Some(0), ..DeleteParams::default() };
+                // A StatefulSet gives the next pod the same name.
+                let this_one = Preconditions { uid: pod.uid(), resource_version: None };
+                let now = DeleteParams::default().grace_period(0).preconditions(this_one);
                 api.delete(&name, &now).await.map(drop)
             }
             Some(told) => {
-                let status = json!({ "status": status(&pod, told) });
-                let params = PatchParams::default();
-                let answer = api.patch_status(&name, &params, &Patch::Strategic(status)).await;
-                if answer.is_ok() {
-                    let uid = pod.uid().unwrap_or_default();
-                    shared.lock().written.insert(key(&pod), (uid, told));
-                }
-                answer.map(drop)
+                let status = Patch::Strategic(json!({ "status": status(&pod, told) }));
+                api.patch_status(&name, &PatchParams::default(), &status).await.map(drop)
             }
         };
         match result {
-            Ok(()) => {}
+            Ok(()) => {
+                shared.lock().written.insert(pod.uid().unwrap_or_default(), told);
+            }
             // Gone meanwhile: the watch will say so.
             Err(kube::Error::Api(status)) if status.code == 404 => {}
-            Err(error) => shared.note(format!("{namespace}/{name}: {}", cluster::chain(&error))),
+            Err(error) => {
+                shared.note(format!("{namespace}/{name}: {}", cluster::chain(&error)));
+                is_idle = false;
+            }
         }
     }
+    is_idle
 }
 
 /// The status that a kubelet would report.

@@ -2,7 +2,7 @@
 //! faults on the wire, and object builders.
 //!
 //! Nothing here runs containers. What is real: etcd, the API server, its controllers, the scheduler,
-//! KEDA, Helm, kubectl, the registry. What is scripted: nodes and pods ([`kwok`](fate) or the
+//! KEDA, Helm, kubectl, the registry. What is scripted: nodes and pods (the
 //! [`kubelet`]), and GitHub. The operator is the real program, installed by its chart, as a process of
 //! the host: [`operator`].
 
@@ -11,9 +11,9 @@ pub mod error;
 pub mod fate;
 pub mod fault;
 pub mod github;
+mod https;
 pub mod keda;
 pub mod kubelet;
-mod kwok;
 pub mod metrics;
 pub mod objects;
 pub mod operator;
@@ -22,5 +22,6 @@ pub mod registry;
 pub mod standing;
 pub mod tool;
 pub mod wait;
+pub mod webhook;
 
 pub use crate::{cluster::Cluster, error::TestbedError};

@@ -7,17 +7,10 @@
 
 use std::{
     collections::HashMap,
-    io,
-    net::{Ipv4Addr, TcpListener},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    thread::JoinHandle,
 };
 
-use bytes::Bytes;
-use http::{Request, Response, StatusCode, header::CONTENT_TYPE};
-use http_body_util::Full;
-use hyper::{body::Incoming, server::conn::http1, service::service_fn};
-use hyper_util::rt::TokioIo;
+use http::Uri;
 use jiff::Timestamp;
 use k8s_openapi::{
     api::core::v1::{Namespace, Service},
@@ -27,14 +20,12 @@ use kube::{
     Api,
     api::{Patch, PatchParams},
 };
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
 use serde_json::{Value, json};
-use tokio::sync::oneshot;
-use tokio_rustls::TlsAcceptor;
 
 use crate::{
     TestbedError,
     cluster::{Cluster, FIELD_MANAGER, chain},
+    https::JsonServer,
     wait,
 };
 
@@ -51,9 +42,7 @@ const WHOSE: &str = "scaledobject.keda.sh/name=";
 #[derive(Debug)]
 pub struct ExternalMetrics {
     shared: Arc<Shared>,
-    port: u16,
-    stop: Option<oneshot::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
+    server: JsonServer,
 }
 
 /// What is known of one ScaledObject.
@@ -78,33 +67,10 @@ impl ExternalMetrics {
     /// # Errors
     /// What could not be set up.
     pub async fn start(cluster: &Cluster) -> Result<Self, TestbedError> {
-        let failed = |source| TestbedError::Start {
-            name: "the server of external metrics".to_owned(),
-            program: "a thread".into(),
-            source,
-        };
-        let acceptor = acceptor(cluster)?;
-        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).map_err(failed)?;
-        listener.set_nonblocking(true).map_err(failed)?;
-        let port = listener.local_addr().map_err(failed)?.port();
         let shared = Arc::<Shared>::default();
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
-        let (stop, stopped) = oneshot::channel();
         let served = Arc::clone(&shared);
-        // A thread and runtime of its own: it serves tests that each have another runtime.
-        let thread = std::thread::Builder::new()
-            .name(format!("metrics-{port}"))
-            .spawn(move || {
-                runtime.block_on(async {
-                    tokio::select! {
-                        () = accept(listener, acceptor, served) => {}
-                        _ = stopped => {}
-                    }
-                });
-            })
-            .map_err(failed)?;
-        let metrics = Self { shared, port, stop: Some(stop), thread: Some(thread) };
+        let server = JsonServer::start(cluster, SERVICE, move |uri, _| answer(&served, uri))?;
+        let metrics = Self { shared, server };
         metrics.register(cluster).await?;
         Ok(metrics)
     }
@@ -125,7 +91,7 @@ impl ExternalMetrics {
             "apiVersion": "v1", "kind": "Service", "metadata": { "name": SERVICE },
             "spec": {
                 "type": "ExternalName", "externalName": "localhost",
-                "ports": [{ "port": self.port, "protocol": "TCP" }],
+                "ports": [{ "port": self.server.port, "protocol": "TCP" }],
             },
         });
         Api::<Service>::namespaced(client.clone(), NAMESPACE)
@@ -140,7 +106,7 @@ impl ExternalMetrics {
                 "group": GROUP, "version": VERSION,
                 "groupPriorityMinimum": 100, "versionPriority": 100,
                 "insecureSkipTLSVerify": true,
-                "service": { "namespace": NAMESPACE, "name": SERVICE, "port": self.port },
+                "service": { "namespace": NAMESPACE, "name": SERVICE, "port": self.server.port },
             },
         });
         let services: Api<APIService> = Api::all(client);
@@ -196,7 +162,7 @@ impl ExternalMetrics {
     /// it.
     pub fn trigger(&self, namespace: &str, scaled_object: &str, each: u32) -> Value {
         json!({ "type": "metrics-api", "metadata": {
-            "url": format!("https://localhost:{}/value/{namespace}/{scaled_object}", self.port),
+            "url": format!("https://localhost:{}/value/{namespace}/{scaled_object}", self.server.port),
             "valueLocation": "value",
             "targetValue": each.to_string(),
             "unsafeSsl": "true",
@@ -204,63 +170,12 @@ impl ExternalMetrics {
     }
 }
 
-impl Drop for ExternalMetrics {
-    fn drop(&mut self) {
-        drop(self.stop.take());
-        if let Some(thread) = self.thread.take() {
-            // A panic in there has been printed by its own thread.
-            let _ = thread.join();
-        }
-    }
-}
-
-/// TLS with a certificate of the cluster's own authority.
-fn acceptor(cluster: &Cluster) -> Result<TlsAcceptor, TestbedError> {
-    let serving = cluster.authority().server("external-metrics", &[])?;
-    let unusable = |why: String| TestbedError::Start {
-        name: "the server of external metrics".to_owned(),
-        program: "its certificate".into(),
-        source: io::Error::other(why),
-    };
-    let certificate = CertificateDer::from_pem_slice(serving.certificate.as_bytes())
-        .map_err(|error| unusable(error.to_string()))?;
-    let key = PrivateKeyDer::from_pem_slice(serving.key.as_bytes())
-        .map_err(|error| unusable(error.to_string()))?;
-    let config = rustls::ServerConfig::builder()
-        .with_no_client_auth()
-        .with_single_cert(vec![certificate], key)
-        .map_err(|error| unusable(error.to_string()))?;
-    Ok(TlsAcceptor::from(Arc::new(config)))
-}
-
-async fn accept(listener: TcpListener, acceptor: TlsAcceptor, shared: Arc<Shared>) {
-    let Ok(listener) = tokio::net::TcpListener::from_std(listener) else { return };
-    loop {
-        let Ok((stream, _)) = listener.accept().await else {
-            // Out of file handles, say: let connections end before the next try.
-            wait::pause().await;
-            continue;
-        };
-        // A small answer must not wait for the acknowledgement of the one before it.
-        let _ = stream.set_nodelay(true);
-        let (acceptor, shared) = (acceptor.clone(), Arc::clone(&shared));
-        tokio::spawn(async move {
-            // A client that ends the handshake, or goes away later, is none of the test's business.
-            let Ok(stream) = acceptor.accept(stream).await else { return };
-            let service = service_fn(move |request: Request<Incoming>| {
-                std::future::ready(Ok::<_, std::convert::Infallible>(answer(&shared, &request)))
-            });
-            let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
-        });
-    }
-}
-
-fn answer<B>(shared: &Shared, request: &Request<B>) -> Response<Full<Bytes>> {
-    let path: Vec<&str> = request.uri().path().trim_matches('/').split('/').collect();
-    let found = match path[..] {
+fn answer(shared: &Shared, uri: &Uri) -> Option<Value> {
+    let path: Vec<&str> = uri.path().trim_matches('/').split('/').collect();
+    match path[..] {
         ["apis", GROUP, VERSION] => Some(resources()),
         ["apis", GROUP, VERSION, "namespaces", namespace, metric] => {
-            let query = request.uri().query().unwrap_or_default();
+            let query = uri.query().unwrap_or_default();
             whose(query).map(|name| list(shared, namespace, &name, metric))
         }
         ["value", namespace, name] => {
@@ -269,15 +184,7 @@ fn answer<B>(shared: &Shared, request: &Request<B>) -> Response<Full<Bytes>> {
             Some(json!({ "value": value }))
         }
         _ => None,
-    };
-    let body = Full::new(found.as_ref().map(Value::to_string).unwrap_or_default().into());
-    let mut response = Response::new(body);
-    if found.is_none() {
-        *response.status_mut() = StatusCode::NOT_FOUND;
     }
-    let json = http::HeaderValue::from_static("application/json");
-    response.headers_mut().insert(CONTENT_TYPE, json);
-    response
 }
 
 /// The ScaledObject that a label selector names.
@@ -321,11 +228,8 @@ mod tests {
     use super::*;
 
     fn get(shared: &Shared, path: &str) -> (u16, String) {
-        use http_body_util::BodyExt as _;
-        let response = answer(shared, &Request::get(path).body(()).unwrap());
-        let status = response.status().as_u16();
-        let body = wait::block_on(response.into_body().collect()).unwrap().unwrap().to_bytes();
-        (status, String::from_utf8(body.to_vec()).unwrap())
+        answer(shared, &path.parse().unwrap())
+            .map_or((404, String::new()), |body| (200, body.to_string()))
     }
 
     #[test]

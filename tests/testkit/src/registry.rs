@@ -37,8 +37,13 @@ impl Registry {
     /// Why it is not there.
     pub async fn start_with(binary: PathBuf, run: &Run) -> Result<Self, TestbedError> {
         let port = free_port()?;
-        let mut command = Command::new(binary);
-        command.args(["-port", &port.to_string()]);
+        let mut command = Command::new(&binary);
+        // Both programs serve go-containerregistry's registry.
+        if binary.canonicalize().is_ok_and(|program| program.ends_with("crane")) {
+            command.args(["registry", "serve", &format!("--address=127.0.0.1:{port}")]);
+        } else {
+            command.args(["-port", &port.to_string()]);
+        }
         let process = run.spawn("registry", command)?;
         // Tests on several runtimes share it, and a connection ends with the runtime it was made on.
         let http = reqwest::Client::builder().pool_max_idle_per_host(0).build();

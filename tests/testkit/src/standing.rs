@@ -226,12 +226,8 @@ async fn up(components: &Components, files: &Files, wanted: &Up) -> Result<()> {
 
 /// Builds in the foreground, where progress can be seen.
 fn build(components: &Components, wanted: &Up) -> Result<()> {
-    let is_wanted = |component: &Component| match component {
-        Component::Keda => wanted.with.contains(&Extra::Keda),
-        Component::Registry => wanted.with.contains(&Extra::Registry),
-        _ => true,
-    };
-    let all: Vec<_> = Component::CLUSTER.into_iter().filter(is_wanted).collect();
+    let mut all = Component::CLUSTER.to_vec();
+    all.extend(wanted.with.contains(&Extra::Keda).then_some(Component::Keda));
     Ok(components.ensure(&all)?)
 }
 

@@ -124,7 +124,7 @@ async fn a_cluster_that_is_dropped_leaves_nothing_behind() -> Result<()> {
 fn binaries_but(missing: Binary, instead: &Path) -> Result<tempfile::TempDir> {
     let real = Components::from_env()?;
     let folder = tempfile::tempdir()?;
-    for component in [Component::Etcd, Component::Kubernetes, Component::Kwok] {
+    for component in [Component::Etcd, Component::Kubernetes] {
         for binary in component.binaries() {
             let target =
                 if *binary == missing { instead.to_owned() } else { real.binary(*binary)? };
@@ -207,12 +207,12 @@ async fn a_standing_cluster_comes_up_says_so_and_goes_down_without_a_trace() -> 
         .env("KUBECONFIG", &kubeconfig)
         .output()?;
     let nodes = String::from_utf8(nodes.stdout)?;
-    ensure!(nodes.contains("kwok-0") && nodes.contains("Ready"), "{nodes}");
+    ensure!(nodes.contains("node-0") && nodes.contains("Ready"), "{nodes}");
     let status = String::from_utf8(testbed("status").output()?.stdout)?;
     ensure!(status.contains(&format!("cluster {name} is up")), "{status}");
     let pids: Vec<u32> =
         status.lines().filter_map(|line| line.split_whitespace().last()?.parse().ok()).collect();
-    ensure!(pids.len() >= 5, "{status}");
+    ensure!(pids.len() >= 4, "{status}");
     drop(down_at_the_end);
     ensure!(!Path::new(&kubeconfig).exists(), "the folder is left");
     ensure!(pids.iter().all(|pid| !is_running(*pid)), "something still runs");

@@ -9,7 +9,10 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
+use belay_components::{Components, KUBERNETES_VARIABLE};
 use serde::Deserialize;
+
+use crate::shared_target::SharedTarget;
 
 /// The programs that a program looks for beside itself.
 fn needs(program: &str) -> &'static [&'static str] {
@@ -23,10 +26,13 @@ fn needs(program: &str) -> &'static [&'static str] {
 }
 
 /// Cargo in this work tree.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub(crate) struct Cargo {
     root: PathBuf,
-    target: Option<PathBuf>,
+    components: Components,
+    /// `--kubernetes`, for every program that is started.
+    kubernetes: Option<String>,
+    target: Option<SharedTarget>,
 }
 
 /// A test executable.
@@ -76,27 +82,41 @@ struct ArtifactProfile {
 }
 
 impl Cargo {
-    pub(crate) fn new(root: &Path) -> Self {
-        Self { root: root.to_owned(), target: None }
+    pub(crate) fn new(root: &Path, kubernetes: Option<String>) -> Result<Self> {
+        let components = Components::for_kubernetes(kubernetes.as_deref())?;
+        Ok(Self { root: root.to_owned(), components, kubernetes, target: None })
     }
 
-    /// The same with another target folder.
-    pub(crate) fn with_target(self, target: PathBuf) -> Self {
-        Self { target: Some(target), ..self }
+    /// The same with the target folder that clones share, unless the user has chosen a folder.
+    pub(crate) fn shared(mut self) -> Result<Self> {
+        if std::env::var_os("CARGO_TARGET_DIR").is_none() {
+            self.target = Some(SharedTarget::take(self.components.cache(), &self.root)?);
+        }
+        Ok(self)
     }
 
     pub(crate) fn root(&self) -> &Path {
         &self.root
     }
 
+    pub(crate) fn components(&self) -> &Components {
+        &self.components
+    }
+
+    /// Any program, at the top of the work tree and with the chosen Kubernetes.
+    pub(crate) fn child(&self, program: impl AsRef<OsStr>) -> Command {
+        let mut command = Command::new(program);
+        command
+            .current_dir(&self.root)
+            .envs(self.kubernetes.as_ref().map(|version| (KUBERNETES_VARIABLE, version)));
+        command
+    }
+
     pub(crate) fn command(&self) -> Command {
-        let mut command = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
-        command.current_dir(&self.root).stdin(Stdio::null());
-        if let Some(target) = &self.target {
-            command.env("CARGO_TARGET_DIR", target);
-            // Another clone's work never helps this one, and keeping it takes time and room.
-            command.env("CARGO_INCREMENTAL", "0");
-        }
+        let mut command = self.child(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
+        command
+            .stdin(Stdio::null())
+            .envs(self.target.as_ref().map(|target| ("CARGO_TARGET_DIR", &target.folder)));
         command
     }
 
@@ -108,10 +128,10 @@ impl Cargo {
         Ok(())
     }
 
-    /// Builds every test executable of the workspace and says where they are.
+    /// Builds every test executable, and the programs that tests start.
     pub(crate) fn test_binaries(&self) -> Result<BTreeMap<String, TestBinary>> {
         let mut binaries = BTreeMap::new();
-        for artifact in self.build(&["test", "--no-run"])? {
+        for artifact in self.build(&["build", "--bins", "--tests"])? {
             let (true, Some(executable)) = (artifact.profile.test, artifact.executable) else {
                 continue;
             };
@@ -147,9 +167,7 @@ impl Cargo {
             .filter(|artifact| artifact.target.name == name && !artifact.profile.test)
             .find_map(|artifact| artifact.executable)
             .with_context(|| format!("the workspace has no program {name}"))?;
-        let mut command = Command::new(executable);
-        command.current_dir(&self.root);
-        Ok(command)
+        Ok(self.child(executable))
     }
 
     /// Runs sequences of the operator's model from this seed on.
@@ -166,11 +184,6 @@ impl Cargo {
             .with_context(|| format!("start {}", model.executable.display()))?;
         ensure!(status.success(), "the model from seed {first} failed ({status})");
         Ok(())
-    }
-
-    /// Builds every program of the workspace in the profile of the tests.
-    pub(crate) fn build_programs(&self) -> Result<()> {
-        self.build(&["build", "--bins"]).map(drop)
     }
 
     fn build(&self, arguments: &[&str]) -> Result<Vec<Artifact>> {

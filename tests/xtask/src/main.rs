@@ -2,11 +2,11 @@
 
 mod cargo;
 mod chart_crds;
-mod ci;
-mod failures;
+mod check;
 mod generate;
-mod groups;
+mod shared_target;
 mod soak;
+mod test;
 
 use std::{
     path::{Path, PathBuf},
@@ -14,13 +14,10 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use belay_components::Components;
+use belay_components::{Component, KUBERNETES_VARIABLE};
 use clap::{Parser, Subcommand};
 
-use crate::{
-    cargo::{Cargo, Profile},
-    groups::Group,
-};
+use crate::cargo::{Cargo, Profile};
 
 /// Tasks of this repository.
 #[derive(Debug, Parser)]
@@ -28,23 +25,17 @@ use crate::{
 struct Arguments {
     #[command(subcommand)]
     task: Task,
+    /// The Kubernetes to run against: 1.31 to 1.34 prebuilt (default 1.34), or 1.37, also called
+    /// `source`, for which Go builds all servers and the newest Helms.
+    #[arg(long, global = true, value_name = "VERSION", env = KUBERNETES_VARIABLE)]
+    kubernetes: Option<String>,
 }
 
 #[derive(Debug, Subcommand)]
 enum Task {
-    /// Runs the tests, all groups or one, and prints time and count for each.
-    Test {
-        /// Only this group.
-        #[arg(long, value_enum)]
-        group: Option<Group>,
-        /// Only tests whose name contains this; counts are then not compared with the floor.
-        #[arg(long)]
-        filter: Option<String>,
-        /// Raises the floor of test counts to what ran.
-        #[arg(long, conflicts_with_all = ["group", "filter"])]
-        bless: bool,
-    },
-    /// What CI runs: static checks, then all tests. The target folder is kept in the cache.
+    /// Runs the tests that need neither Go nor npm, or other groups, and prints the time of each executable.
+    Test(test::Selection),
+    /// Runs .ci/run: the default tests, the static checks and the KEDA group.
     Ci,
     /// Static checks alone: format, lints, dependencies, generated files, links, honest tests.
     Check,
@@ -75,6 +66,7 @@ enum Task {
     /// Shows what Belay is for on real components, tells what happens and why, and takes everything
     /// down.
     Demo {
+        /// `--keda` adds the pause of autoscaling (needs Go),
         /// `--fast` waits less, `--keep` leaves all up until Ctrl-C, `--kubeconfig FILE` plays on an existing
         /// cluster (and asks first, but with `--yes`), `--record` writes docs/demo.cast and the README's
         /// excerpt.
@@ -129,12 +121,12 @@ enum Task {
         #[arg(long)]
         out: Option<PathBuf>,
     },
-    /// Builds every component that is not in the cache yet.
+    /// Installs or builds every component that is not in the cache yet.
     Components,
 }
 
 fn main() -> ExitCode {
-    match run(Arguments::parse().task) {
+    match run(Arguments::parse()) {
         Ok(code) => code,
         Err(error) => {
             eprintln!("error: {error:#}");
@@ -143,22 +135,19 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(task: Task) -> Result<ExitCode> {
+fn run(Arguments { task, kubernetes }: Arguments) -> Result<ExitCode> {
     let root = root()?;
-    let cargo = Cargo::new(&root);
+    let cargo = Cargo::new(&root, kubernetes)?;
     match task {
-        Task::Test { group, filter, bless } => {
-            let selection = groups::Selection { group, filter, bless };
-            groups::run(&cargo, &selection, groups::Building::start())
-        }
-        Task::Ci => ci::run(&root),
-        Task::Check => ci::check(&cargo),
+        Task::Test(selection) => test::run(&cargo.shared()?, &selection),
+        Task::Ci => cargo::hand_over(cargo.child(root.join(".ci/run"))),
+        Task::Check => check::run(&cargo.shared()?),
         Task::Soak { kills: true, .. } => cargo.kills(),
         Task::Soak { minutes, .. } => soak::run(&cargo, minutes),
         Task::Cluster { arguments } => cargo.testbed("cluster", &arguments),
         Task::Github { arguments } => cargo.testbed("github", &arguments),
-        Task::Demo { arguments } => demo(cargo, &arguments),
-        Task::Generate { check } => generate::run(&cargo, check),
+        Task::Demo { arguments } => demo(&cargo.shared()?, &arguments),
+        Task::Generate { check } => generate::run(&cargo.shared()?, check),
         Task::Bench { only, json } => cargo.bench(only.as_deref(), json),
         Task::Dist { out } => cargo.dist(out.as_deref()),
         Task::Fuzz { name, seconds, seed } => cargo.fuzz(&name, seconds, seed),
@@ -167,18 +156,15 @@ fn run(task: Task) -> Result<ExitCode> {
             cargo.record_rollouts(only.as_deref(), out.as_deref())
         }
         Task::Components => {
-            groups::ensure_components()?;
+            cargo.components().github_description()?;
+            cargo.components().ensure(&Component::ALL)?;
             Ok(ExitCode::SUCCESS)
         }
     }
 }
 
-/// Builds what the demo needs, in the target folder that clones share: a new one then builds little.
-fn demo(cargo: Cargo, arguments: &[String]) -> Result<ExitCode> {
-    let building = groups::Building::cluster();
-    let target = Components::from_env()?.cache().cargo_target();
-    let mut demo = cargo.with_target(target).program("demo", Profile::Debug)?;
-    building.finish()?;
+fn demo(cargo: &Cargo, arguments: &[String]) -> Result<ExitCode> {
+    let mut demo = cargo.program("demo", Profile::Debug)?;
     demo.args(arguments);
     cargo::hand_over(demo)
 }

@@ -9,7 +9,7 @@ use anyhow::{Context as _, Result};
 
 use crate::{
     cargo::Cargo,
-    groups::{self, Building, Selection},
+    test::{self, Selection},
 };
 
 /// Sequences of the operator's model that a soak runs at least, however long they take.
@@ -33,7 +33,7 @@ pub(crate) fn run(cargo: &Cargo, minutes: u64) -> Result<ExitCode> {
         cargo.model(first + sequences, SEQUENCES_AT_ONCE)?;
         sequences += SEQUENCES_AT_ONCE;
         if start.elapsed() < limit {
-            let code = groups::run(cargo, &Selection::default(), Building::start())?;
+            let code = test::run(cargo, &Selection { all: true, ..Selection::default() })?;
             if code != ExitCode::SUCCESS {
                 return Ok(code);
             }

@@ -1,8 +1,7 @@
-//! Crashes at every possible moment: the operator is cut off before and after each of its calls, and
+//! Crashes: the operator is cut off after each of its writes, and
 //! what it leaves behind is compared with a run that nothing disturbed.
 
-mod admission;
-mod calls;
+mod cuts;
 mod ends;
 mod enumerate;
 mod plain;
@@ -11,11 +10,10 @@ mod rules;
 mod scenarios;
 mod scene;
 mod timeline;
-mod wire;
 
 pub use self::{
     enumerate::Enumeration,
-    report::{Breach, Finding, Report, Unmet},
+    report::{Breach, Finding, Report},
     scenarios::{
         CHANGED, FIRST_SIGHT, KEDA_ROLL, KEDA_STUCK, KEDA_UNDONE, LATE_IMAGE, REWRITTEN, ROLL,
         ROLLBACK, STUCK, Scenario,

@@ -7,7 +7,6 @@ use kube::api::PostParams;
 use serde_json::{Value, json};
 
 use super::{
-    admission,
     scene::Scene,
     timeline::{Kind, Objects, condition},
 };
@@ -68,13 +67,17 @@ pub const CHANGED: Scenario =
 pub const REWRITTEN: Scenario = Scenario {
     name: "crash-rewritten",
     play: |scene| Box::pin(rewritten(scene)),
-    admission: Some(admission::rewritten),
+    admission: Some(on_the_mirror),
 };
+
+fn on_the_mirror(image: &str) -> String {
+    format!("mirror.example/{}", image.split_once('/').map_or(image, |(_, path)| path))
+}
 
 async fn first_sight(scene: &Scene) -> Result<()> {
     scene.bed.release("v1.0.0").await?;
     scene.install(&scene.web("1.0.0")).await?;
-    scene.phase("start");
+    scene.begin();
     scene.start();
     healthy(scene, "v1.0.0").await
 }
@@ -91,7 +94,7 @@ async fn settled(scene: &Scene) -> Result<()> {
 async fn roll(scene: &Scene) -> Result<()> {
     settled(scene).await?;
     scene.bed.push("v1.1.0").await?;
-    scene.phase("published");
+    scene.begin();
     scene.bed.publish("v1.1.0")?;
     healthy(scene, "v1.1.0").await
 }
@@ -99,7 +102,7 @@ async fn roll(scene: &Scene) -> Result<()> {
 async fn stuck(scene: &Scene) -> Result<()> {
     settled(scene).await?;
     scene.bed.push("v1.1.0+no-pull").await?;
-    scene.phase("published");
+    scene.begin();
     scene.bed.publish("v1.1.0+no-pull")?;
     rolled_back(scene).await?;
     healthy(scene, "v1.0.0").await
@@ -118,7 +121,7 @@ async fn scaled(scene: &Scene) -> Result<()> {
 async fn keda_roll(scene: &Scene) -> Result<()> {
     scaled(scene).await?;
     scene.bed.push("v1.1.0").await?;
-    scene.phase("published");
+    scene.begin();
     scene.bed.publish("v1.1.0")?;
     healthy(scene, "v1.1.0").await?;
     let_go(scene).await
@@ -127,7 +130,7 @@ async fn keda_roll(scene: &Scene) -> Result<()> {
 async fn keda_stuck(scene: &Scene) -> Result<()> {
     scaled(scene).await?;
     scene.bed.push("v1.1.0+no-pull").await?;
-    scene.phase("published");
+    scene.begin();
     scene.bed.publish("v1.1.0+no-pull")?;
     rolled_back(scene).await?;
     healthy(scene, "v1.0.0").await?;
@@ -140,7 +143,7 @@ async fn keda_undone(scene: &Scene) -> Result<()> {
     scene.bed.publish("v1.1.0+never-ready")?;
     rolling(scene, "v1.1.0+never-ready").await?;
     scene.pause().await?;
-    scene.phase("asked");
+    scene.begin();
     ask_for_rollback(scene).await?;
     rolled_back(scene).await?;
     healthy(scene, "v1.0.0").await?;
@@ -193,7 +196,7 @@ async fn rollback(scene: &Scene) -> Result<()> {
     scene.bed.release("v1.1.0").await?;
     healthy(scene, "v1.1.0").await?;
     scene.pause().await?;
-    scene.phase("asked");
+    scene.begin();
     ask_for_rollback(scene).await?;
     rolled_back(scene).await?;
     healthy(scene, "v1.0.0").await
@@ -201,7 +204,7 @@ async fn rollback(scene: &Scene) -> Result<()> {
 
 async fn late_image(scene: &Scene) -> Result<()> {
     settled(scene).await?;
-    scene.phase("published");
+    scene.begin();
     scene.bed.publish("v1.1.0")?;
     scene
         .until("v1.1.0 to wait for its image", |objects| {
@@ -212,7 +215,6 @@ async fn late_image(scene: &Scene) -> Result<()> {
             if waits { Ok(()) } else { Err(status.to_string()) }
         })
         .await?;
-    scene.phase("pushed");
     scene.bed.push("v1.1.0").await?;
     healthy(scene, "v1.1.0").await
 }
@@ -220,10 +222,9 @@ async fn late_image(scene: &Scene) -> Result<()> {
 async fn changed(scene: &Scene) -> Result<()> {
     settled(scene).await?;
     scene.bed.push("v1.1.0+never-ready").await?;
-    scene.phase("published");
+    scene.begin();
     scene.bed.publish("v1.1.0+never-ready")?;
     rolling(scene, "v1.1.0+never-ready").await?;
-    scene.phase("changed");
     scene.set_image(&scene.image("0.9.0")).await?;
     scene
         .until("the target to be stalled", |objects| {
@@ -236,7 +237,6 @@ async fn changed(scene: &Scene) -> Result<()> {
 }
 
 async fn rewritten(scene: &Scene) -> Result<()> {
-    admission::rewrite(scene).await?;
     scene.bed.release("v1.0.0").await?;
     let asked = scene.image("");
     let repository = asked.trim_end_matches(':');
@@ -245,7 +245,7 @@ async fn rewritten(scene: &Scene) -> Result<()> {
     healthy(scene, "v1.0.0").await?;
     scene.pause().await?;
     scene.bed.push("v1.1.0").await?;
-    scene.phase("published");
+    scene.begin();
     scene.bed.publish("v1.1.0")?;
     healthy(scene, "v1.1.0").await
 }

@@ -17,6 +17,7 @@ use belay_testkit::{
     keda::Keda,
     objects::{ScaledObject, Workload},
     wait,
+    webhook::Webhook,
 };
 use hyper_util::{
     client::legacy::{Client as HyperClient, connect::HttpConnector},
@@ -27,11 +28,10 @@ use tokio::sync::{OnceCell, watch};
 use tower::Layer as _;
 
 use super::{
-    calls::{Cut, Phases},
+    cuts::{Cut, Writes},
     plain::Names,
     scenarios::Scenario,
     timeline::{Objects, Timeline},
-    wire::{Trap, Trapped},
 };
 use crate::{
     keda,
@@ -48,7 +48,7 @@ const NAMESPACE: &str = "ns";
 /// How long nothing may be written before a run counts as over. Longer than what an operator waits
 /// for by itself: an interval of GitHub's, a wake-up at the next whole second.
 const QUIET: Duration = Duration::from_millis(1500);
-/// The same between two phases, where what is late is only written in the next phase.
+/// The same at the end of the set-up.
 const PAUSE: Duration = Duration::from_millis(500);
 /// Longer than a run: renewals of the Lease come with time and would be calls by chance.
 const LEASE: Duration = Duration::from_mins(10);
@@ -72,8 +72,10 @@ pub(super) struct Scene {
     timeline: &'static Timeline,
     names: Names,
     admission: Option<fn(&str) -> String>,
-    trap: Trap,
-    phases: Mutex<Phases>,
+    _webhook: Option<Webhook>,
+    cut: Option<Cut>,
+    /// How many calls the set-up made.
+    begun: Mutex<usize>,
     /// Images that others than the operator wrote.
     foreign: Mutex<BTreeSet<String>>,
     started: watch::Sender<bool>,
@@ -107,7 +109,12 @@ impl Scene {
             (bed.namespace.clone(), NAMESPACE),
         ]);
         let config = config(&bed.world.operator)?;
-        let trap = Trap::new(&plan, names.clone(), cut);
+        let webhook = match scenario.admission {
+            Some(rewrite) => {
+                Some(Webhook::for_images(bed.world.cluster, &bed.namespace, rewrite).await?)
+            }
+            None => None,
+        };
         Ok(Self {
             bed,
             plan,
@@ -118,8 +125,9 @@ impl Scene {
             timeline,
             names,
             admission: scenario.admission,
-            trap,
-            phases: Mutex::default(),
+            _webhook: webhook,
+            cut,
+            begun: Mutex::default(),
             foreign: Mutex::default(),
             started: watch::Sender::new(false),
         })
@@ -163,8 +171,7 @@ impl Scene {
         let connector = self.config.rustls_https_connector_with_connector(tcp)?;
         let hyper: HyperClient<_, Body> =
             HyperClient::builder(TokioExecutor::new()).build(connector);
-        let inner = self.plan.kubernetes().layer(hyper);
-        let service = Trapped { trap: self.trap.clone(), inner };
+        let service = self.plan.kubernetes().layer(hyper);
         // Images whose host is rewritten are of a registry that no workload runs.
         let allow = match self.admission {
             Some(_) => Allow::new(false, Vec::new(), vec![self.registry.host().parse()?]),
@@ -191,17 +198,18 @@ impl Scene {
         self.started.send_replace(true);
     }
 
-    /// Begins a phase: what follows is called by this name. Calls of phases are what is cut; those
-    /// before the first one are not.
-    pub(super) fn phase(&self, name: &'static str) {
-        let mut phases = lock(&self.phases);
-        phases.begin(name, self.plan.look(<[_]>::len));
-        self.trap.phase(name);
+    /// The set-up is over: writes from now on are crash points.
+    pub(super) fn begin(&self) {
+        *lock(&self.begun) = self.plan.look(<[_]>::len);
+        if let Some(cut) = &self.cut {
+            cut.arm(&self.plan);
+        }
     }
 
-    /// The phases so far.
-    pub(super) fn phases(&self) -> Phases {
-        lock(&self.phases).clone()
+    /// The writes since the set-up.
+    pub(super) fn writes(&self) -> Writes {
+        let begun = *lock(&self.begun);
+        self.plan.look(|calls| Writes::of(&calls[begun..]))
     }
 
     /// Whether the cut was made.
@@ -294,7 +302,7 @@ impl Scene {
         }
     }
 
-    /// Waits until what was begun has been written down, before the next phase begins.
+    /// Waits until what was begun has been written down, before the scenario goes on.
     ///
     /// # Errors
     /// What is there instead.

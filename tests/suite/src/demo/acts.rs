@@ -43,9 +43,12 @@ pub(super) const ACTS: [Act; 8] = [
 
 async fn install(stage: &Stage) -> Result<String> {
     tell::say(
-        "The chart has a Deployment, annotated with the repository that it follows, and a \
-         ScaledObject: KEDA owns the number of replicas.",
+        "The chart has a Deployment, annotated with the repository that it follows. To keep the demo short \
+         it also sets belay.dev/bake=2s and belay.dev/deadline=60s.",
     );
+    if stage.with_keda {
+        tell::say("It has a ScaledObject too: KEDA owns the number of replicas.");
+    }
     born(stage.web()).await?;
     stage.kubectl("release status web").await?;
     Ok("v1.0.0 is the baseline".to_owned())
@@ -64,11 +67,22 @@ async fn born(service: Service<'_>) -> Result<()> {
 
 async fn roll(stage: &Stage) -> Result<String> {
     let web = stage.web();
-    let log = Log::open(&stage.client, SHOP).await?;
+    let log = if stage.with_keda { Some(Log::open(&stage.client, SHOP).await?) } else { None };
     let before = web.deployment().await?;
     let since = version(before["metadata"]["resourceVersion"].as_str())?;
     web.publish("1.1.0").await?;
     web.healthy("1.1.0").await?;
+    if let Some(log) = &log {
+        paused_throughout(web, log, since).await?;
+    }
+    only_the_image(before, &web.deployment().await?)?;
+    tell::fact("only the image moved, by server-side apply; v1.1.0 is healthy");
+    stage.kubectl("release history web").await?;
+    Ok(if stage.with_keda { "paused, rolled, resumed" } else { "rolled out, and healthy" }
+        .to_owned())
+}
+
+async fn paused_throughout(web: Service<'_>, log: &Log, since: u64) -> Result<()> {
     let wanted = Value::from(web.image("1.1.0"));
     let is_moved = |one: &Change| one.object.pointer(IMAGE) == Some(&wanted);
     let deployment = (Kind::Deployment, web.name);
@@ -85,10 +99,7 @@ async fn roll(stage: &Stage) -> Result<String> {
         moved.version
     );
     tell::fact("KEDA's scale-in was held before the image moved, and let go after the success");
-    only_the_image(before, &moved.object)?;
-    tell::fact("only the image moved, by server-side apply; v1.1.0 is healthy");
-    stage.kubectl("release history web").await?;
-    Ok("paused, rolled, resumed".to_owned())
+    Ok(())
 }
 
 /// Compares the pods that two states of a Deployment ask for, and looks who owns the image of the second.
@@ -181,17 +192,20 @@ async fn broken(stage: &Stage) -> Result<String> {
         .await?;
     tell::say("It is rolled out … and judged by its own pods.");
     api.healthy("1.1.0").await?;
-    let scaled = api.objects("keda.sh", "v1alpha1", "ScaledObject");
-    stage
-        .wait("the pause to be dropped", || async {
-            let object = scaled.get(api.name).await?;
-            let annotations = object.metadata.annotations.unwrap_or_default();
-            ensure!(!annotations.contains_key(SCALE_IN), "it is still there");
-            Ok(())
-        })
-        .await?;
+    if stage.with_keda {
+        let scaled = api.objects("keda.sh", "v1alpha1", "ScaledObject");
+        stage
+            .wait("the pause to be dropped", || async {
+                let object = scaled.get(api.name).await?;
+                let annotations = object.metadata.annotations.unwrap_or_default();
+                ensure!(!annotations.contains_key(SCALE_IN), "it is still there");
+                Ok(())
+            })
+            .await?;
+        tell::fact("nothing is left paused");
+    }
     api.says("RolledBack").await?;
-    tell::fact("Belay went back to v1.1.0 by itself; nothing is left paused");
+    tell::fact("Belay went back to v1.1.0 by itself");
     api.refused("1.2.0+crash-loop").await?;
     tell::fact("v1.2.0 is remembered, and not tried again");
     stage.kubectl("release why api").await?;

@@ -14,7 +14,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use belay_components::{Binary, Components};
+use belay_components::Binary;
 use belay_testkit::{Cluster, cluster::attach::Place, keda, operator::LABEL, wait};
 use k8s_openapi::{
     api::{apps::v1::Deployment, core::v1::Namespace},
@@ -28,6 +28,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{
+    Options,
     stage::{HOME, SHOP, make_namespace},
     tell,
 };
@@ -58,6 +59,7 @@ pub(super) struct Existing {
     namespaces: Api<Namespace>,
     crds: Api<CustomResourceDefinition>,
     title: String,
+    wants_keda: bool,
     /// All CRDs that were there before.
     known: BTreeSet<String>,
     /// The namespaces that the demo has made, with their UIDs: nothing else is its own.
@@ -69,19 +71,20 @@ impl Existing {
     ///
     /// # Errors
     /// Why the demo cannot be played there.
-    pub(super) async fn look(file: &Path) -> Result<Self> {
+    pub(super) async fn look(file: &Path, options: &Options) -> Result<Self> {
         let place = Place::read(file)?;
         let title =
             format!("context {} of {}, {}", place.context, file.display(), place.access.server);
         // It lives as long as the program, whose end ends what was started beside it.
         let cluster: &'static Cluster =
-            Box::leak(Box::new(Cluster::attach(&place, Components::from_env()?)?));
+            Box::leak(Box::new(Cluster::attach(&place, options.components()?)?));
         let client = cluster.admin()?;
         let crds = Api::all(client.clone());
         let known = names(&crds, "CRDs").await.with_context(|| format!("look at {title}"))?;
         let namespaces = Api::all(client.clone());
         let made = Mutex::default();
-        let existing = Self { cluster, namespaces, crds, title, known, made };
+        let existing =
+            Self { cluster, namespaces, crds, title, wants_keda: options.keda, known, made };
         let namespaces = names(&existing.namespaces, "namespaces").await?;
         let taken = existing.own().into_iter().find(|name| namespaces.contains(*name));
         if let Some(name) = taken {
@@ -110,9 +113,9 @@ impl Existing {
         Ok(existing)
     }
 
-    /// Whether somebody else brought KEDA, who then also runs it.
-    pub(super) fn has_keda(&self) -> bool {
-        self.has(KEDA)
+    /// Whether the demo runs KEDA. If its CRDs are there, whoever brought them does.
+    pub(super) fn brings_keda(&self) -> bool {
+        self.wants_keda && !self.has(KEDA)
     }
 
     fn has(&self, group: &str) -> bool {
@@ -122,7 +125,7 @@ impl Existing {
     /// The namespaces that the demo makes.
     fn own(&self) -> Vec<&'static str> {
         let mut all = vec![SHOP, HOME];
-        all.extend((!self.has_keda()).then_some(keda::NAMESPACE));
+        all.extend(self.brings_keda().then_some(keda::NAMESPACE));
         all
     }
 
@@ -142,17 +145,17 @@ impl Existing {
         tell::say(&format!("The demo plays on {}.", self.title));
         let mut crds = Vec::new();
         crds.extend((!self.has(BELAY)).then_some("Belay"));
-        crds.extend((!self.has_keda()).then_some("KEDA"));
+        crds.extend(self.brings_keda().then_some("KEDA"));
         let crds = if crds.is_empty() {
-            "no CRDs: those of Belay and KEDA are there".to_owned()
+            "no CRDs".to_owned()
         } else {
             format!("the CRDs of {}", crds.join(" and of "))
         };
         tell::say(&format!(
             "It makes the namespaces {}, the cluster roles and admission policies of charts/belay, and {crds}; at \
-             the end it removes all of these. {} a registry, the operator and the scripted GitHub run on this machine.",
+             the end it removes all of these. {} registry, the operator and the scripted GitHub run on this machine.",
             self.own().join(", "),
-            if self.has_keda() { "KEDA is there already;" } else { "KEDA," },
+            if self.brings_keda() { "KEDA, a" } else { "A" },
         ));
         if yes {
             return Ok(Answer::Yes);

@@ -6,6 +6,7 @@
 mod acts;
 mod cast;
 mod existing;
+mod files;
 mod service;
 mod stage;
 mod tell;
@@ -13,6 +14,7 @@ mod tell;
 use std::{path::PathBuf, process::ExitCode, time::Instant};
 
 use anyhow::{Context as _, Result, bail};
+use belay_components::{Component, ComponentError, Components, KUBERNETES_VARIABLE};
 
 use self::{
     acts::ACTS,
@@ -24,25 +26,37 @@ use self::{
 /// How the demo is run.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Options {
+    /// Adds KEDA, whose autoscaling Belay pauses around each rollout. Go builds KEDA the first time.
+    #[arg(long)]
+    pub keda: bool,
+    /// The version of Kubernetes to start.
+    #[arg(long, value_name = "VERSION", env = KUBERNETES_VARIABLE)]
+    pub kubernetes: Option<String>,
     /// Leaves all up at the end, until Ctrl-C, and says how to reach it.
     #[arg(long)]
     pub keep: bool,
-    /// Waits less: GitHub is asked every second, not every ten.
+    /// Waits less: GitHub is asked every second, not every two.
     #[arg(long)]
     pub fast: bool,
     /// Plays on the cluster that the current context of this file leads to, and removes at the end what
-    /// it made there. kwok must play its nodes, as in `cargo xtask cluster up`.
+    /// it made there. Its nodes must be scripted, as in `cargo xtask cluster up`.
     #[arg(long, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
     /// Does not ask before it makes anything in that cluster.
     #[arg(long, requires = "kubeconfig")]
     pub yes: bool,
     /// Writes what is shown with --fast to docs/demo.cast, and its excerpt to README.md.
-    #[arg(long, conflicts_with_all = ["keep", "kubeconfig"])]
+    #[arg(long, conflicts_with_all = ["keda", "keep", "kubeconfig"])]
     pub record: bool,
     /// Only compares what is shown with what is written there.
     #[arg(long, requires = "record")]
     pub check: bool,
+}
+
+impl Options {
+    fn components(&self) -> Result<Components, ComponentError> {
+        Components::for_kubernetes(self.kubernetes.as_deref())
+    }
 }
 
 /// Runs all acts in their order, and says how the program is to end.
@@ -54,12 +68,24 @@ pub async fn run(options: Options) -> Result<ExitCode> {
         cast::record(options.check)?;
         return Ok(ExitCode::SUCCESS);
     }
+    let mut needed = Component::CLUSTER.to_vec();
+    needed.extend(options.keda.then_some(Component::Keda));
+    match options.components()?.ensure(&needed) {
+        Err(ComponentError::NoInstaller)
+            if !(options.keda || options.keep || options.kubeconfig.is_some()) =>
+        {
+            files::play()?;
+            return Ok(ExitCode::SUCCESS);
+        }
+        provided => provided?,
+    }
     let Some(file) = &options.kubeconfig else {
         play(&options, None).await?;
         tell::say("Everything is stopped and removed.");
+        last_line(&options);
         return Ok(ExitCode::SUCCESS);
     };
-    let existing = Existing::look(file).await?;
+    let existing = Existing::look(file, &options).await?;
     match existing.ask(options.yes)? {
         Answer::Yes => {}
         Answer::No => {
@@ -74,7 +100,16 @@ pub async fn run(options: Options) -> Result<ExitCode> {
         }
     }
     play(&options, Some(&existing)).await?;
+    last_line(&options);
     Ok(ExitCode::SUCCESS)
+}
+
+fn last_line(options: &Options) {
+    tell::say(if options.keda {
+        "With --keda this included the pause of KEDA's autoscaling."
+    } else {
+        "`cargo xtask demo --keda` adds the pause of KEDA's autoscaling; it needs Go to build KEDA."
+    });
 }
 
 /// Plays in a cluster of the demo's own or in an existing one, which is cleaned up however it ended.

@@ -61,8 +61,9 @@ impl<'s> Service<'s> {
         let state = cluster.run().folder().join("state");
         let tool = helms::helm(cluster, self.helm, &state).await?;
         let tool = tool.args([verb, self.name]).arg(suite("charts/demo"));
-        let registry = format!("image.registry={}", self.stage.registry.host());
-        let tool = tool.args(more.split_whitespace()).args(["--set", &registry]);
+        let values =
+            format!("image.registry={},keda={}", self.stage.registry.host(), self.stage.with_keda);
+        let tool = tool.args(more.split_whitespace()).args(["--set", &values]);
         Ok(tool.args(["--namespace", SHOP]).run().await?)
     }
 

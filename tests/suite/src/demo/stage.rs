@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use belay_components::{Binary, Component, Components};
+use belay_components::{Binary, Components};
 use belay_testkit::{
     Cluster,
     cluster::Options as ClusterOptions,
@@ -18,7 +18,7 @@ use kube::{
     Api, Client,
     api::{ObjectMeta, PostParams},
 };
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     Options,
@@ -47,6 +47,8 @@ pub(super) struct Stage {
     pub(super) github: GitHub,
     pub(super) cluster: &'static Cluster,
     is_existing: bool,
+    /// Whether KEDA scales the services.
+    pub(super) with_keda: bool,
     pub(super) client: Client,
 }
 
@@ -56,9 +58,12 @@ impl Stage {
         tell::title("The stage");
         let cluster = match existing {
             Some(existing) => existing.cluster,
-            None => own().await?,
+            None => own(options.components()?).await?,
         };
         let client = cluster.admin()?;
+        let version =
+            client.apiserver_version().await.context("ask the API server for its version")?;
+        tell::fact(&format!("the API server says it is Kubernetes {}", version.git_version));
         match existing {
             Some(existing) => existing.take().await?,
             None => {
@@ -67,10 +72,8 @@ impl Stage {
                 }
             }
         }
-        let keda = match existing {
-            Some(existing) if existing.has_keda() => None,
-            _ => Some(Keda::start(cluster).await?),
-        };
+        let brings_keda = existing.map_or(options.keda, Existing::brings_keda);
+        let keda = if brings_keda { Some(Keda::start(cluster).await?) } else { None };
         let registry = Registry::start(cluster).await?;
         let github = GitHub::start().await?;
         github.set_limits(LimitSettings::off())?;
@@ -88,7 +91,8 @@ impl Stage {
         secrets.create(&PostParams::default(), &secret).await?;
         tell::say(
             "Helm installs charts/belay. The program of that Deployment runs as a process of this \
-             machine, with the command, the environment and the ServiceAccount of the chart.",
+             machine, with the command, the environment and the ServiceAccount of the chart. Only the \
+             values below differ from the defaults.",
         );
         let poll = if options.fast { "1s" } else { "2s" };
         let mut values = json!({
@@ -101,13 +105,22 @@ impl Stage {
         if let Some(existing) = existing {
             existing.adjust(&mut values);
         }
-        tell::command(&format!(
-            "helm install belay charts/belay --namespace {HOME} --set revertWindow=0s,pollInterval={poll} --wait"
-        ));
+        let mut words = vec![format!("helm install belay charts/belay --namespace {HOME} --wait")];
+        words.extend(settings("", &values));
+        tell::command(&words.join(" \\\n      --set "));
         let operator = HostedOperator::install(cluster, HOME, Installation::new(values)).await?;
         tell::fact("belay-operator is ready");
         let is_existing = existing.is_some();
-        Ok(Self { operator, _keda: keda, registry, github, cluster, is_existing, client })
+        Ok(Self {
+            operator,
+            _keda: keda,
+            registry,
+            github,
+            cluster,
+            is_existing,
+            with_keda: options.keda,
+            client,
+        })
     }
 
     /// The service that was born in Helm 3.
@@ -181,10 +194,29 @@ impl Stage {
     async fn nodes(&self) -> &'static str {
         match self.web().pods().await {
             Ok(pods) if self.is_existing && !pods.iter().any(is_ready) => {
-                "\nno pod of the web service is ready: the demo needs a cluster whose nodes are played by kwok, as \
+                "\nno pod of the web service is ready: the demo needs a cluster whose nodes are scripted, as \
                  `cargo xtask cluster up` starts it, for its images hold no program"
             }
             _ => "",
+        }
+    }
+}
+
+/// A value of the chart as Helm's `--set` takes it, one for each leaf.
+fn settings(path: &str, value: &Value) -> Vec<String> {
+    match value {
+        Value::Object(map) => map
+            .iter()
+            .flat_map(|(key, value)| {
+                settings(&format!("{path}.{}", key.replace('.', r"\\.")), value)
+            })
+            .collect(),
+        Value::Array(items) => (0..)
+            .zip(items)
+            .flat_map(|(at, item)| settings(&format!("{path}[{at}]"), item))
+            .collect(),
+        leaf => {
+            vec![format!("{}={}", path.trim_start_matches('.'), leaf.to_string().trim_matches('"'))]
         }
     }
 }
@@ -199,13 +231,11 @@ pub(super) async fn make_namespace(client: &Client, name: &str) -> Result<String
 }
 
 /// A cluster of the demo's own, which lives as long as the program, whose end ends it.
-async fn own() -> Result<&'static Cluster> {
-    let components = Components::from_env()?;
-    let kubernetes = components.version(Component::Kubernetes)?;
-    tell::say(&format!(
-        "Starting etcd, kube-apiserver {kubernetes}, its controllers, one node, KEDA and a registry. Nothing here \
-         runs containers: kwok plays the node, and GitHub is scripted. All else is real."
-    ));
+async fn own(components: Components) -> Result<&'static Cluster> {
+    tell::say(
+        "Starting etcd, kube-apiserver, its controllers, one node and a registry. Nothing here runs containers: \
+         the node and GitHub are scripted. All else is real.",
+    );
     let options = ClusterOptions { components: Some(components), ..ClusterOptions::default() };
     Ok(Box::leak(Box::new(Cluster::start(options).await?)))
 }

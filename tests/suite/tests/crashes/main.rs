@@ -1,6 +1,5 @@
-//! The operator dies at every possible moment: before and after each of its calls to the API server, to
-//! GitHub and to the registry. The next one, which knows nothing, must come to the same objects with at
-//! most one more write to each, and on the way no rule may be broken.
+//! The operator dies after each of its writes. The next one, which knows nothing, must come to the same
+//! objects with at most one more write to each, and on the way no rule may be broken.
 
 use std::io::Write as _;
 
@@ -15,7 +14,7 @@ use belay_suite::{
 };
 use rstest::rstest;
 
-/// On the terminal even where a test's output is kept back: how many plans there were is part of the
+/// On the terminal even where a test's output is kept back: how many crashes there were is part of the
 /// result.
 fn show(report: &Report) -> Result<()> {
     writeln!(std::io::stdout(), "{report}")?;
@@ -61,8 +60,8 @@ async fn an_operator_that_records_the_intent_last_is_found_out() -> Result<()> {
     let rules = found(Breach::Rule);
     writeln!(
         std::io::stdout(),
-        "with the intent last: {} runs, {rules} breaches of rules, {ends} other ends",
-        report.runs
+        "with the intent last: {} crashes, {rules} breaches of rules, {ends} other ends",
+        report.crashes
     )?;
     ensure!(rules > 0, "an image was applied that no Release names, and nobody saw it\n{report}");
     ensure!(ends > 0, "every crash was made up for\n{report}");

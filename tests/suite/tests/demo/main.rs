@@ -1,5 +1,5 @@
-//! The demo on a cluster that is there already: it asks, it refuses what it could spoil, and it leaves
-//! nothing behind. The demo on a cluster of its own is run by `cargo xtask test --group demo` itself.
+//! The demo: on files, on a cluster of its own, and on one that is there already. There it asks, it refuses
+//! what it could spoil, and it leaves nothing behind.
 
 use std::{
     io::{Read as _, Write as _},
@@ -158,13 +158,33 @@ impl Shown {
     }
 }
 
+#[test]
+fn with_nothing_but_rust_it_plays_on_files_and_says_what_to_install() -> Result<()> {
+    let cache = tempfile::tempdir()?;
+    let output = Command::new(env!("CARGO_BIN_EXE_demo"))
+        .env_clear()
+        .env("BELAY_CACHE", cache.path())
+        .output()?;
+    let text = text(&output);
+    ensure!(output.status.success(), "{text}");
+    ensure!(text.contains("✔ the image is the live one") && text.contains("micromamba"), "{text}");
+    Ok(())
+}
+
+#[test]
+fn on_its_own_cluster_it_shows_what_the_recording_does() -> Result<()> {
+    let output = Command::new(env!("CARGO_BIN_EXE_demo")).args(["--record", "--check"]).output()?;
+    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}
+
 #[tokio::test]
 async fn on_a_cluster_that_stands_all_is_shown_and_nothing_is_left() -> Result<()> {
     let standing = Standing::up()?;
     let place = Place::read(&standing.kubeconfig)?;
     let cluster = Cluster::attach(&place, Components::from_env()?)?;
     let before = all_of(&cluster).await?;
-    let demo = Shown::start(demo(&standing.kubeconfig, &["--yes", "--keep"]))?;
+    let demo = Shown::start(demo(&standing.kubeconfig, &["--yes", "--keep", "--keda"]))?;
     let text = demo.until_it_stays().await?;
     let said: String = text.split_whitespace().collect::<Vec<_>>().join(" ");
     let file = standing.kubeconfig.display();

@@ -1,4 +1,4 @@
-//! When admission has its own word on the image (operator specification, sections 3.6 and 6).
+//! When admission has its own word on the image.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{
@@ -6,7 +6,10 @@ use belay_api::{
     reasons::{Note, StalledReason},
 };
 use belay_suite::operator::{Bed, condition};
-use belay_testkit::fault::{Calls, FaultPlan, PatchKind, Verb};
+use belay_testkit::{
+    fault::{Calls, FaultPlan, PatchKind, Verb},
+    webhook::Webhook,
+};
 use kube::{
     Api,
     api::{ApiResource, DeleteParams, DynamicObject, Patch, PatchParams},
@@ -21,51 +24,40 @@ use crate::support::{
 /// The host that admission writes into images.
 const MIRROR: &str = "mirror.example";
 
+const POLICY: &str = "ValidatingAdmissionPolicy";
+const BINDING: &str = "ValidatingAdmissionPolicyBinding";
+
 /// A policy for Deployments of a bed's namespace. Dropping the bed does not remove it: it does not
 /// concern others.
 struct Policy<'b> {
     bed: &'b Bed,
-    kind: &'static str,
     name: String,
 }
 
 impl<'b> Policy<'b> {
-    /// Creates it, and waits until it says what `is_in_force` looks for of the image `probe`.
-    async fn create(
-        bed: &'b Bed,
-        kind: &'static str,
-        mut spec: Value,
-        probe: &str,
-        is_in_force: impl Fn(kube::Result<String>) -> bool,
-    ) -> Result<Self> {
-        let policy = Self { bed, kind, name: format!("test-{}", bed.namespace) };
+    /// Creates it, and waits until it refuses the image `probe`.
+    async fn create(bed: &'b Bed, mut spec: Value, probe: &str) -> Result<Self> {
+        let policy = Self { bed, name: format!("test-{}", bed.namespace) };
         spec["failurePolicy"] = json!("Fail");
         spec["matchConstraints"] = json!({ "resourceRules": [{
             "apiGroups": ["apps"], "apiVersions": ["v1"],
             "operations": ["CREATE", "UPDATE"], "resources": ["deployments"],
         }]});
-        policy.apply(kind, &spec).await?;
-        let mut binding = json!({
+        policy.apply(POLICY, &spec).await?;
+        let binding = json!({
+            "validationActions": ["Deny"],
             "policyName": policy.name,
             "matchResources": { "namespaceSelector": {
                 "matchLabels": { "kubernetes.io/metadata.name": bed.namespace },
             }},
         });
-        if kind == "ValidatingAdmissionPolicy" {
-            binding["validationActions"] = json!(["Deny"]);
-        }
-        policy.apply(&format!("{kind}Binding"), &binding).await?;
+        policy.apply(BINDING, &binding).await?;
         bed.wait("the policy to be in force", || async {
             let containers = json!([{ "name": "app", "image": probe }]);
             let patch = json!({ "spec": { "template": { "spec": { "containers": containers } } } });
             let params = PatchParams { dry_run: true, ..PatchParams::default() };
             let answer = bed.deployments().patch("web", &params, &Patch::Strategic(&patch)).await;
-            let image = answer.map(|web| {
-                let pod = web.spec.and_then(|spec| spec.template.spec);
-                let container = pod.and_then(|pod| pod.containers.into_iter().next());
-                container.and_then(|one| one.image).unwrap_or_default()
-            });
-            ensure!(is_in_force(image), "not yet");
+            ensure!(answer.is_err(), "not yet");
             Ok(())
         })
         .await?;
@@ -94,8 +86,8 @@ impl<'b> Policy<'b> {
     }
 
     async fn remove(self) -> Result<()> {
-        for kind in [format!("{}Binding", self.kind), self.kind.to_owned()] {
-            self.api(&kind).delete(&self.name, &DeleteParams::default()).await?;
+        for kind in [BINDING, POLICY] {
+            self.api(kind).delete(&self.name, &DeleteParams::default()).await?;
         }
         Ok(())
     }
@@ -109,20 +101,8 @@ async fn an_image_that_admission_rewrites_is_written_once() -> Result<()> {
     wiring.client = Some(traced(&bed, &plan)?);
     let operator = bed.following(wiring).await?;
     let host = bed.world.registry.host();
-    let image = "object.spec.template.spec.containers[0].image";
-    let spec = json!({
-        "reinvocationPolicy": "Never",
-        "matchConditions": [{
-            "name": "own", "expression": format!("{image}.startsWith('{host}/')"),
-        }],
-        "mutations": [{ "patchType": "JSONPatch", "jsonPatch": { "expression": format!(
-            "[JSONPatch{{op: 'replace', path: '/spec/template/spec/containers/0/image', \
-             value: {image}.replace('{host}', '{MIRROR}')}}]"
-        )}}],
-    });
-    let kind = "MutatingAdmissionPolicy";
-    let is_in_force = |image: kube::Result<String>| image.is_ok_and(|one| one.starts_with(MIRROR));
-    let policy = Policy::create(&bed, kind, spec, &bed.image("probe"), is_in_force).await?;
+    let to_mirror = move |image: &str| image.replace(host, MIRROR);
+    let _webhook = Webhook::for_images(bed.world.cluster, &bed.namespace, to_mirror).await?;
     bed.release("v1.1.0").await?;
     let stored = bed.image("1.1.0").replace(host, MIRROR);
     bed.wait_for_image("web", &stored).await?;
@@ -152,7 +132,6 @@ async fn an_image_that_admission_rewrites_is_written_once() -> Result<()> {
     bed.wait_for_healthy("web", "v1.2.0").await?;
     polls(&bed, 6).await?;
     assert_eq!(applies(), 2, "{}", plan.trace().writes());
-    policy.remove().await?;
     operator.stop().await
 }
 
@@ -167,9 +146,7 @@ async fn an_image_that_admission_refuses_is_said_and_a_newer_one_is_tried() -> R
     let spec = json!({ "validations": [{
         "expression": format!("!{image}.endsWith(':1.1.0')"), "message": "1.1.0 is unsafe",
     }]});
-    let kind = "ValidatingAdmissionPolicy";
-    let refused = |answer: kube::Result<String>| answer.is_err();
-    let policy = Policy::create(&bed, kind, spec, &bed.image("1.1.0"), refused).await?;
+    let policy = Policy::create(&bed, spec, &bed.image("1.1.0")).await?;
     bed.release("v1.1.0").await?;
     let message = stalled(&bed, "web", StalledReason::ApplyRefused).await?;
     assert!(message.contains("1.1.0 is unsafe"), "{message}");

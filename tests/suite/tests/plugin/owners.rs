@@ -58,8 +58,8 @@ async fn kinds_are_found_by_any_of_their_names() -> Result<()> {
         let told = run(&["owners", words[0], words[1], "--path", "data.lag"]).await.ok()?;
         has(&told, &["configmap/config", "data.lag = 5", "helm"])?;
     }
-    let node = run(&["owners", "no/kwok-0", "-o", "name"]).await.ok()?;
-    ensure!(node == "node/kwok-0\n", "{node}");
+    let node = run(&["owners", "no/node-0", "-o", "name"]).await.ok()?;
+    ensure!(node == "node/node-0\n", "{node}");
     let crd = run(&["owners", "crd/releases.belay.dev"]).await.ok()?;
     has(&crd, &["MANAGER"])?;
     let unknown = run(&["owners", "flower/rose"]).await;

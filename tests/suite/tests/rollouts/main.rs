@@ -63,12 +63,15 @@ fn every_scenario_has_a_recording_that_shows_what_it_must() -> Result<()> {
 }
 
 #[test]
-fn the_recordings_are_of_the_pinned_kubernetes_and_small() -> Result<()> {
-    let version = Components::from_env()?.version(Component::Kubernetes)?;
+fn the_recordings_are_of_the_newest_kubernetes_and_small() -> Result<()> {
+    let version = Components::for_kubernetes(Some("source"))?.version(Component::Kubernetes)?;
     let mut bytes = 0;
     for Recorded { scenario, recording, .. } in recorded()? {
         let name = scenario.name;
-        assert_eq!(recording.head.kubernetes, version, "{name}: `cargo xtask record-rollouts`");
+        assert_eq!(
+            recording.head.kubernetes, version,
+            "{name}: `cargo xtask record-rollouts --kubernetes source`"
+        );
         assert_eq!(recording.head.about, scenario.about, "{name}");
         bytes += Recording::file(&folder(), name).metadata()?.len();
     }

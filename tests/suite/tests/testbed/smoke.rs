@@ -7,9 +7,8 @@ use belay_components::Binary;
 use belay_testkit::{
     Cluster,
     cluster::FIELD_MANAGER,
-    keda::Keda,
     kubelet::{Kubelet, Pace},
-    objects::{ScaledObject, Workload},
+    objects::Workload,
     registry::Registry,
     wait,
 };
@@ -23,8 +22,6 @@ use serde_json::{Value, json};
 
 fn api_of(cluster: &Cluster, namespace: &str, kind: &str) -> Result<Api<DynamicObject>> {
     let (group, version) = match kind {
-        "ScaledObject" => ("keda.sh", "v1alpha1"),
-        "HorizontalPodAutoscaler" => ("autoscaling", "v2"),
         "Job" => ("batch", "v1"),
         _ => ("apps", "v1"),
     };
@@ -165,43 +162,6 @@ async fn a_scripted_kubelet_holds_a_pod_until_the_test_says_so() -> Result<()> {
 }
 
 #[tokio::test]
-async fn keda_becomes_ready_and_pauses_a_scaled_object() -> Result<()> {
-    let cluster = Cluster::shared().await?;
-    let namespace = cluster.namespace("keda").await?;
-    let _keda = Keda::start(cluster).await?;
-    let workload = Workload::deployment("web").replicas(1).image("app", "registry.example/web:1");
-    apply(cluster, &namespace, workload.json()).await?;
-    apply(cluster, &namespace, ScaledObject::of("web").json()).await?;
-    let objects = api_of(cluster, &namespace, "ScaledObject")?;
-    let condition = |kind: &'static str, status: &'static str| {
-        let objects = objects.clone();
-        async move {
-            wait::until(&format!("{kind}={status} of the ScaledObject"), wait::SOON, || async {
-                let object = objects.get("web").await.map_err(|error| error.to_string())?;
-                let conditions = object.data["status"]["conditions"].clone();
-                let found = conditions.as_array().into_iter().flatten();
-                if found.into_iter().any(|c| c["type"] == kind && c["status"] == status) {
-                    Ok(())
-                } else {
-                    Err(conditions.to_string())
-                }
-            })
-            .await
-        }
-    };
-    condition("Ready", "True").await?;
-    let pause = json!({ "metadata": { "annotations": {
-        "autoscaling.keda.sh/paused-scale-in": "true",
-    }}});
-    objects.patch("web", &PatchParams::default(), &Patch::Merge(&pause)).await?;
-    condition("Paused", "True").await?;
-    let hpas = api_of(cluster, &namespace, "HorizontalPodAutoscaler")?;
-    wait_for(&hpas, "keda-hpa-web", "/spec/behavior/scaleDown/selectPolicy", json!("Disabled"))
-        .await?;
-    Ok(())
-}
-
-#[tokio::test]
 async fn the_registry_answers_a_head_with_the_digest_that_was_pushed() -> Result<()> {
     let cluster = Cluster::shared().await?;
     let registry = Registry::start(cluster).await?;
@@ -268,7 +228,7 @@ async fn an_impersonated_user_is_who_the_kubeconfig_says() -> Result<()> {
 }
 
 #[tokio::test]
-async fn kwok_and_the_scripted_kubelet_agree_on_every_fate() -> Result<()> {
+async fn each_kubelet_gives_its_own_pods_their_fates() -> Result<()> {
     let cluster = Cluster::shared().await?;
     let namespace = cluster.namespace("fates").await?;
     let kubelet = Kubelet::start(cluster, &format!("kubelet-{namespace}"), Pace::AtOnce)?;
@@ -279,7 +239,7 @@ async fn kwok_and_the_scripted_kubelet_agree_on_every_fate() -> Result<()> {
         ("no-pull", "Pending", false, Some("ImagePullBackOff")),
         ("crash-loop", "Running", false, Some("CrashLoopBackOff")),
     ] {
-        for node in ["kwok-0", kubelet.node()] {
+        for node in ["node-0", kubelet.node()] {
             let name = format!("{}-{}", word.replace('.', "-"), &node[..4]);
             let pod = json!({
                 "apiVersion": "v1", "kind": "Pod", "metadata": { "name": name },

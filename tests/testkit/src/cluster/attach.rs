@@ -87,7 +87,8 @@ impl Cluster {
         install_tls_provider();
         let run = Arc::new(Run::start(components.cache(), &program_name())?);
         let cluster = Self {
-            processes: std::sync::Mutex::default(),
+            kubelet: None,
+            processes: Vec::new(),
             access: place.access.clone(),
             authority: Authority::new()?,
             components,

@@ -12,6 +12,7 @@ use super::{
 use crate::{
     TestbedError,
     process::{Process, Run, free_port, require_port, write_private},
+    tool::Tool,
 };
 
 /// A busy machine takes 10 s; the deadline only ends what hangs.
@@ -38,9 +39,26 @@ struct Starter<'a> {
     gates: Option<String>,
 }
 
-fn without(features: &[&str]) -> Option<String> {
+/// Features of the API server that need progress notifications, which etcd 3.4.16 lacks.
+const NEED_NEWER_ETCD: [&str; 2] = ["WatchList", "SizeBasedListCostEstimate"];
+
+/// The flag that switches features off, as far as this Kubernetes knows them. The programs are asked,
+/// because ready binaries may have any version.
+async fn feature_gates(
+    components: &Components,
+    unwanted: &[&str],
+) -> Result<Option<String>, TestbedError> {
+    let ask = async |binary, flag| {
+        Tool::new(Command::new(components.binary(binary)?)).arg(flag).run().await
+    };
+    let mut features = unwanted.to_vec();
+    if ask(Binary::Etcd, "--version").await?.stdout.contains("etcd Version: 3.4.") {
+        features.extend(NEED_NEWER_ETCD);
+    }
+    let help = ask(Binary::KubeApiserver, "--help").await?.stdout;
+    features.retain(|feature| help.contains(&format!("{feature}=true|false")));
     let off: Vec<_> = features.iter().map(|feature| format!("{feature}=false")).collect();
-    (!off.is_empty()).then(|| format!("--feature-gates={}", off.join(",")))
+    Ok((!off.is_empty()).then(|| format!("--feature-gates={}", off.join(","))))
 }
 
 pub(super) async fn start(
@@ -60,7 +78,7 @@ pub(super) async fn start(
         run,
         authority: Authority::new()?,
         server: format!("https://127.0.0.1:{api_port}"),
-        gates: without(options.without_features),
+        gates: feature_gates(components, options.without_features).await?,
     };
     let admin = starter.access("belay-admin", &["system:masters"])?;
     let (etcd, etcd_url) = starter.etcd(options.ports.etcd).await?;
@@ -82,7 +100,7 @@ pub(super) async fn start(
         processes.push(starter.scheduler()?);
     }
     if options.controllers {
-        let manager = starter.controller_manager()?;
+        let manager = starter.controller_manager(options)?;
         manager
             .ready(START, || async {
                 client
@@ -141,7 +159,10 @@ impl Starter<'_> {
     }
 
     fn command(&self, binary: Binary) -> Result<Command, TestbedError> {
-        Ok(Command::new(self.components.binary(binary)?))
+        let mut command = Command::new(self.components.binary(binary)?);
+        // Heaps are small here, so by default Go would spend much of its time collecting them.
+        command.env("GOGC", "300");
+        Ok(command)
     }
 
     async fn etcd(&self, wanted: Option<u16>) -> Result<(Process, String), TestbedError> {
@@ -165,6 +186,7 @@ impl Starter<'_> {
             &format!("--initial-cluster=testbed={peer}"),
             // The data is thrown away with the run.
             "--unsafe-no-fsync",
+            "--logger=zap",
             "--log-level=warn",
         ]);
         let process = self.run.spawn("etcd", command)?;
@@ -220,7 +242,7 @@ impl Starter<'_> {
         self.run.spawn("kube-apiserver", command)
     }
 
-    fn controller_manager(&self) -> Result<Process, TestbedError> {
+    fn controller_manager(&self, options: &Options) -> Result<Process, TestbedError> {
         let folder = self.run.folder();
         let kubeconfig = self.kubeconfig("system:kube-controller-manager")?;
         let mut command = self.command(Binary::KubeControllerManager)?;
@@ -242,6 +264,10 @@ impl Starter<'_> {
             "--kube-api-burst=1000",
         ]);
         command.args(&self.gates);
+        if options.nodes > 0 {
+            // Scripted nodes send no heartbeat.
+            command.arg("--node-monitor-grace-period=8760h");
+        }
         self.run.spawn("kube-controller-manager", command)
     }
 

@@ -3,13 +3,14 @@
 pub mod attach;
 mod control_plane;
 pub mod identity;
+mod nodes;
 pub mod pki;
 
 use std::{
     path::{Path, PathBuf},
     process::Command,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU32, Ordering},
     },
     time::Duration,
@@ -30,7 +31,8 @@ use kube::{
 use serde_json::json;
 
 use crate::{
-    TestbedError, kwok,
+    TestbedError,
+    kubelet::Kubelet,
     process::{Process, Run, write_private},
     tool::Tool,
     wait,
@@ -49,11 +51,12 @@ pub struct Options {
     pub controllers: bool,
     /// kube-scheduler, for workloads that name no node.
     pub scheduler: bool,
-    /// kwok with this many nodes, `kwok-0` and on.
+    /// This many scripted nodes, `node-0` and on.
     pub nodes: u32,
     /// Ports that must be these and no others.
     pub ports: Ports,
-    /// Features of Kubernetes that are switched off, as in a version that does not have them yet.
+    /// Features of Kubernetes that are switched off, as in a version that does not have them yet. Such
+    /// a version is not told.
     pub without_features: &'static [&'static str],
     /// Where binaries come from; `None` reads the environment.
     pub components: Option<Components>,
@@ -96,7 +99,6 @@ impl Options {
         let mut wanted = vec![Binary::Etcd, Binary::KubeApiserver];
         wanted.extend(self.controllers.then_some(Binary::KubeControllerManager));
         wanted.extend(self.scheduler.then_some(Binary::KubeScheduler));
-        wanted.extend((self.nodes > 0).then_some(Binary::Kwok));
         wanted
     }
 }
@@ -104,8 +106,9 @@ impl Options {
 /// A running control plane. Dropping it stops it and removes its data.
 #[derive(Debug)]
 pub struct Cluster {
-    // Dropped in this order: processes before the run's folder.
-    processes: Mutex<Vec<Process>>,
+    // Dropped in this order: the kubelet, the processes, the run's folder.
+    kubelet: Option<Kubelet>,
+    processes: Vec<Process>,
     access: Access,
     authority: Authority,
     components: Components,
@@ -155,8 +158,9 @@ impl Cluster {
         })??;
         let run = Arc::new(Run::start(components.cache(), &program_name())?);
         let plane = control_plane::start(&components, &run, &options).await?;
-        let cluster = Self {
-            processes: Mutex::new(plane.processes),
+        let mut cluster = Self {
+            kubelet: None,
+            processes: plane.processes,
             access: plane.access,
             authority: plane.authority,
             components,
@@ -165,8 +169,7 @@ impl Cluster {
         };
         cluster.write_kubeconfig("admin", &cluster.access)?;
         if options.nodes > 0 {
-            let kwok = kwok::start(&cluster, options.nodes).await?;
-            cluster.keep(kwok);
+            cluster.kubelet = Some(nodes::start(&cluster, options.nodes).await?);
         }
         Ok(cluster)
     }
@@ -377,13 +380,7 @@ impl Cluster {
 
     /// Process ids of what runs, by name: for tests about the test bed itself.
     pub fn process_ids(&self) -> Vec<(String, u32)> {
-        let processes = self.processes.lock().unwrap_or_else(PoisonError::into_inner);
-        processes.iter().map(|process| (process.name().to_owned(), process.id())).collect()
-    }
-
-    /// Hands a further process to the cluster, which stops it with the rest.
-    pub(crate) fn keep(&self, process: Process) {
-        self.processes.lock().unwrap_or_else(PoisonError::into_inner).push(process);
+        self.processes.iter().map(|process| (process.name().to_owned(), process.id())).collect()
     }
 
     fn kubeconfig_path(&self, name: &str) -> PathBuf {

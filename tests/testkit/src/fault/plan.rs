@@ -165,8 +165,11 @@ impl State {
         let mut fault = None;
         for (rule, count) in &mut self.rules {
             if rule.calls.contains(id) {
-                *count = count.saturating_add(1);
-                if fault.is_none() && rule.nth.includes(*count) {
+                let number = count.saturating_add(1);
+                if !matches!(rule.nth, Nth::Taken(_)) {
+                    *count = number;
+                }
+                if fault.is_none() && rule.nth.includes(number) {
                     fault = Some(rule.fault.clone());
                 }
             }
@@ -262,11 +265,19 @@ pub(crate) struct Record {
 impl Record {
     /// Notes what the server said, once.
     pub(crate) fn close(&self, outcome: Outcome) {
-        let mut state = self.plan.lock();
+        let state = &mut *self.plan.lock();
         if let Some(call) = state.calls.get_mut(self.index)
             && call.outcome == Outcome::InFlight
         {
             call.outcome = outcome;
+            for (rule, count) in &mut state.rules {
+                if matches!(rule.nth, Nth::Taken(_))
+                    && call.is_taken()
+                    && rule.calls.contains(&call.id)
+                {
+                    *count = count.saturating_add(1);
+                }
+            }
         }
     }
 }

@@ -53,6 +53,11 @@ const TELLING: [&str; 8] = [
 ];
 
 impl Call {
+    /// Whether the server said yes, whatever the client heard.
+    pub fn is_taken(&self) -> bool {
+        matches!(self.outcome, Outcome::Status(status) if status.is_success())
+    }
+
     /// The status the caller got, if it got one.
     pub fn answered(&self) -> Option<StatusCode> {
         match (&self.fault, &self.outcome) {

@@ -4,7 +4,7 @@
 //! started with command, arguments, environment and ServiceAccount of that Deployment's container,
 //! hence with exactly the rights that the chart gives. The operator's own pod is looked after by a
 //! scripted kubelet, which reports it Ready exactly while the process answers its readiness probe:
-//! `helm install --wait` ends only then. kwok leaves that pod alone.
+//! `helm install --wait` ends only then. The nodes' kubelet leaves that pod alone.
 //!
 //! What differs from a node, and nothing else does:
 //!
@@ -60,7 +60,7 @@ use crate::{
     wait,
 };
 
-/// The label of every pod of the chart: what kwok's stages exclude.
+/// The label of every pod of the chart: the nodes' kubelet leaves these alone.
 pub const LABEL: (&str, &str) = ("app.kubernetes.io/name", "belay");
 
 /// What a pod that runs to its end lacks.

@@ -8,7 +8,8 @@ const CHECK: &str = "leaks";
 const FOLDERS: [&str; 3] = [concat!("/", "root"), concat!("/", "work"), concat!("/", "home/")];
 
 /// Hosts that package managers talk to: the user's configuration says which, not a file of ours.
-const HOSTS: [&str; 8] = [
+const HOSTS: [&str; 9] = [
+    concat!("conda.", "anaconda.org"),
     concat!("files.", "pythonhosted.org"),
     concat!("index.", "crates.io"),
     concat!("proxy.", "golang.org"),

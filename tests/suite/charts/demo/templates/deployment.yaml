@@ -5,11 +5,15 @@ metadata:
   annotations:
     belay.dev/repo: acme/{{ .Release.Name }}
     belay.dev/container: app
+    {{- if .Values.keda }}
     belay.dev/scaledobject: {{ .Release.Name }}
+    {{- end }}
     belay.dev/bake: 2s
     belay.dev/deadline: 60s
 spec:
-  # KEDA owns the number of replicas.
+  {{- if not .Values.keda }}
+  replicas: 3
+  {{- end }}
   selector: {matchLabels: {app: {{ .Release.Name }}}}
   template:
     metadata: {labels: {app: {{ .Release.Name }}}}

@@ -1,3 +1,4 @@
+{{- if .Values.keda }}
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
 metadata:
@@ -9,3 +10,4 @@ spec:
   triggers:
     - type: cron
       metadata: {timezone: UTC, start: 0 0 * * *, end: 59 23 * * *, desiredReplicas: "3"}
+{{- end }}

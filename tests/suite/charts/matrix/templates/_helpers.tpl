@@ -28,7 +28,7 @@ template:
     labels:
       app: {{ .name }}
   spec:
-    nodeName: kwok-0
+    nodeName: node-0
     initContainers:
     - name: init
       image: registry.example/init:1.0.0

@@ -43,6 +43,11 @@ fn mask(line: &str) -> Option<String> {
     {
         return None;
     }
+    if let [.., name, version] = &mut words[..]
+        && name == "Kubernetes"
+    {
+        "VERSION".clone_into(version);
+    }
     // "2.4 s"
     for at in 1..words.len() {
         if words[at] == "s" && is_number(&words[at - 1]) {

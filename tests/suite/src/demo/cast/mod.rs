@@ -164,7 +164,7 @@ fn chapter<'l>(lines: &'l [String], title: &str) -> Result<Vec<&'l str>> {
     let mut chapter = vec![heading.as_str()];
     chapter.extend(rest.take_while(|line| !line.starts_with("━━ ")).map(|line| line.trim_end()));
     // The narrator's last words are not of the summary.
-    while chapter.last().is_some_and(|line| line.is_empty() || line.starts_with("▸ Everything")) {
+    while chapter.last().is_some_and(|line| line.is_empty() || line.starts_with('▸')) {
         chapter.pop();
     }
     Ok(chapter)

@@ -203,7 +203,7 @@ async fn replaced_late(stage: &Stage<'_>) -> Result<()> {
 }
 
 async fn preempted(stage: &Stage<'_>) -> Result<()> {
-    let node = "kwok-2";
+    let node = "node-2";
     // There is no place for two, not even while one of them ends.
     stage.install(&large(stage, node).spec("strategy", json!({ "type": "Recreate" }))).await?;
     stage.roll("2.0.0").await?;

@@ -67,7 +67,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         traps: &[(1, Trap::Wrong(Naive::Available))],
         play: |stage| {
             Box::pin(async {
-                let web = stage.web_anywhere("1.0.0", 2).on_node("kwok-0");
+                let web = stage.web_anywhere("1.0.0", 2).on_node("node-0");
                 let web = web.spec("strategy", json!({ "type": "Recreate" }));
                 stage.install(&web.pod_annotation("testbed/stop", "2s")).await?;
                 stage.roll("2.0.0").await?;
@@ -89,7 +89,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         traps: &[(1, Trap::OldStillEnding)],
         play: |stage| {
             Box::pin(async {
-                let web = stage.web_anywhere("1.0.0", 2).on_node("kwok-0");
+                let web = stage.web_anywhere("1.0.0", 2).on_node("node-0");
                 let web = web.spec("strategy", no_surge()).pod_annotation("testbed/stop", "3s");
                 stage.install(&web).await?;
                 stage.roll("2.0.0").await?;

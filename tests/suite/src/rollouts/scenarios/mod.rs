@@ -39,13 +39,13 @@ type Play = for<'s, 'c> fn(&'s Stage<'c>) -> LocalBoxFuture<'s, Result<()>>;
 /// The cluster that a scenario needs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bed {
-    /// With a scheduler and nodes of kwok.
+    /// With a scheduler and scripted nodes.
     Nodes,
-    /// Without kwok, which keeps every node alive.
+    /// Without scripted nodes, with which no node is ever taken for lost.
     NodesMayDie,
 }
 
-/// How many nodes of kwok the scenarios share: one for all, and one each for those that fill it.
+/// How many scripted nodes the scenarios share: one for all, and one each for those that fill it.
 pub const NODES: u32 = 3;
 
 /// All scenarios.

@@ -60,7 +60,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         traps: &[(1, Trap::WrongForLong(Naive::UpdatedObserved))],
         play: |stage| {
             Box::pin(async {
-                stage.install(&large(stage, "kwok-1")).await?;
+                stage.install(&large(stage, "node-1")).await?;
                 stage.roll("2.0.0").await?;
                 stage.given_up().await
             })

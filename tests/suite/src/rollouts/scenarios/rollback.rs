@@ -66,7 +66,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
         traps: &[(2, Trap::Wrong(Naive::GaveUpObserved))],
         play: |stage| {
             Box::pin(async {
-                let web = stage.web_anywhere("1.0.0", 2).on_node("kwok-0");
+                let web = stage.web_anywhere("1.0.0", 2).on_node("node-0");
                 let web = web.spec("strategy", json!({ "type": "Recreate" }));
                 there_and_back(stage, &web.pod_annotation("testbed/stop", "4s")).await
             })

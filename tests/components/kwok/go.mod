@@ -1,5 +1,0 @@
-module pin
-
-go 1.26.0
-
-require sigs.k8s.io/kwok v0.8.0

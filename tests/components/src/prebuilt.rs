@@ -1,0 +1,171 @@
+//! Prebuilt programs from conda-forge, installed by exact version with the user's package manager.
+
+use std::{
+    env::consts::{ARCH, OS},
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+use crate::{Cache, Component, ComponentError, build::tail, entry::Entry};
+
+/// Only the name: the user's configuration says where the channel is.
+const CHANNEL: &str = "conda-forge";
+
+/// The package managers, in the order they are looked for.
+pub(crate) const MANAGERS: [&str; 4] = ["micromamba", "mamba", "conda", "pixi"];
+
+/// The Kubernetes that tests run against unless they are told another.
+pub const DEFAULT_KUBERNETES: &str = "1.34.3";
+
+/// The release that stands for each supported minor version.
+pub(crate) const KUBERNETES: [&str; 4] = ["1.31.4", "1.32.3", "1.33.4", DEFAULT_KUBERNETES];
+
+/// Room for the largest package, packed and unpacked.
+const ROOM: u64 = 2 << 30;
+
+/// The packages of one component.
+pub(crate) struct Package<'v> {
+    component: Component,
+    names: &'static [&'static str],
+    pub(crate) version: &'v str,
+    /// What the package calls the program, if we call it something else.
+    program: Option<&'static str>,
+}
+
+impl<'v> Package<'v> {
+    /// `None` for a component that the channel does not have.
+    pub(crate) fn of(component: Component, kubernetes: &'v str) -> Option<Self> {
+        let (names, version, program): (&[&str], _, _) = match component {
+            Component::Etcd => (&["etcd"], "3.4.16", None),
+            Component::Kubernetes => {
+                (&["kubernetes-server", "kubernetes-client"], kubernetes, None)
+            }
+            Component::Helm3 => (&["kubernetes-helm"], "3.19.0", Some("helm")),
+            Component::Helm4 => (&["kubernetes-helm"], "4.2.0", Some("helm")),
+            Component::Registry => (&["crane"], "0.21.6", Some("crane")),
+            Component::Yq => (&["go-yq"], "4.53.2", None),
+            Component::Keda | Component::Krew => return None,
+        };
+        Some(Self { component, names, version, program })
+    }
+
+    pub(crate) fn entry(&self, cache: &Cache) -> Entry {
+        Entry::new(cache, self.component, &format!("{CHANNEL}-{}-{OS}-{ARCH}", self.version))
+    }
+
+    /// Returns the component's folder, and installs it first if the cache lacks it.
+    pub(crate) fn ensure(
+        &self,
+        manager: Option<&Path>,
+        cache: &Cache,
+    ) -> Result<PathBuf, ComponentError> {
+        self.entry(cache).fill(|scratch| {
+            let manager = manager
+                .ok_or_else(|| ComponentError::NoManager { wanted: self.specs().join(" ") })?;
+            cache.require(ROOM)?;
+            // The programs are Go's and name no prefix, so the environment can be moved.
+            let prefix = self.install(manager, cache, scratch)?;
+            if let (Some(program), [binary]) = (self.program, self.component.binaries()) {
+                let link = prefix.join("bin").join(binary.file_name());
+                symlink(program, &link).map_err(ComponentError::cache("create", &link))?;
+            }
+            Ok(prefix)
+        })
+    }
+
+    fn specs(&self) -> Vec<String> {
+        self.names.iter().map(|name| format!("{name}=={}", self.version)).collect()
+    }
+
+    /// Makes an environment below `scratch` and returns its prefix.
+    fn install(
+        &self,
+        manager: &Path,
+        cache: &Cache,
+        scratch: &Path,
+    ) -> Result<PathBuf, ComponentError> {
+        let (name, wanted) = (self.component.name(), self.specs().join(" "));
+        eprintln!("components: installing {wanted} from {CHANNEL} …");
+        // pixi chooses this place, and the others take any.
+        let prefix = scratch.join("envs").join(name);
+        let mut command = Command::new(manager);
+        if manager.ends_with("pixi") {
+            command.args(["global", "install", "--environment", name]).env("PIXI_HOME", scratch);
+        } else {
+            command
+                .args(["create", "--yes", "--quiet", "--override-channels", "--prefix"])
+                .arg(&prefix);
+            command.env("CONDA_REGISTER_ENVS", "false");
+        }
+        let output =
+            command.args(["--channel", CHANNEL]).args(self.specs()).stdin(Stdio::null()).output();
+        let output = output.map_err(|source| ComponentError::Start {
+            tool: manager.to_owned(),
+            wanted: wanted.clone(),
+            source,
+        })?;
+        if output.status.success() {
+            return Ok(prefix);
+        }
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        if text.to_lowercase().contains("no space left on device") {
+            let why = format!("while installing {wanted}");
+            return Err(ComponentError::CacheFull { folder: cache.root().to_owned(), why });
+        }
+        Err(ComponentError::Install { manager: manager.to_owned(), wanted, tail: tail(&text) })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{fs, thread};
+
+    use super::*;
+
+    /// Installs Helm 3 with a stand-in that behaves as its name says.
+    fn install(manager: &str, cache: &Path) -> Result<PathBuf, ComponentError> {
+        let bin = tempfile::tempdir().unwrap();
+        let manager = bin.path().join(manager);
+        symlink(crate::pins().join("testdata/package-manager"), &manager).unwrap();
+        Package::of(Component::Helm3, "").unwrap().ensure(Some(&manager), &Cache::at(cache))
+    }
+
+    #[test]
+    fn a_failed_install_names_the_way_out_and_leaves_nothing() {
+        for (manager, cause, way_out) in [
+            ("unreachable", "Could not connect", "check that it reaches"),
+            ("lacks-it", "does not exist", "--kubernetes source"),
+            ("fills-the-disk", "is full", "set BELAY_CACHE"),
+            ("installs-half", "lacks helm3", "BELAY_COMPONENTS"),
+        ] {
+            let cache = tempfile::tempdir().unwrap();
+            let error = install(manager, cache.path()).unwrap_err().to_string();
+            assert!(error.contains(cause) && error.contains(way_out), "{manager}: {error}");
+            assert_eq!(fs::read_dir(cache.path().join("components/helm3")).unwrap().count(), 0);
+        }
+    }
+
+    #[test]
+    fn runs_at_the_same_time_share_one_install() {
+        let cache = tempfile::tempdir().unwrap();
+        let installer =
+            || fs::read(install("works", cache.path()).unwrap().join("bin/helm3")).unwrap();
+        thread::scope(|scope| {
+            let other = scope.spawn(installer);
+            assert_eq!(installer(), other.join().unwrap());
+        });
+    }
+
+    #[test]
+    fn a_damaged_or_interrupted_install_is_made_again() {
+        let cache = tempfile::tempdir().unwrap();
+        let folder = install("works", cache.path()).unwrap();
+        assert_eq!(install("unreachable", cache.path()).unwrap(), folder);
+        fs::remove_file(folder.join("bin/helm")).unwrap();
+        fs::create_dir_all(folder.with_added_extension("partial").join("envs/helm3/stale"))
+            .unwrap();
+        assert!(install("works", cache.path()).unwrap().join("bin/helm3").is_file());
+        assert!(!folder.join("stale").exists());
+    }
+}

@@ -1,0 +1,130 @@
+//! Where a run is cut: after the n-th write of a kind of step.
+//!
+//! The operator keeps nothing in memory that its next step needs. A crash at a read, or before a write,
+//! therefore leaves the same objects as a crash after the write before it. Events are only messages.
+//! A cut is not named by what the write says, because that depends on how busy the machine is.
+
+use std::{collections::BTreeMap, fmt};
+
+use belay_testkit::fault::{Call, Calls, Fault, FaultPlan, Nth};
+use serde_json::Value;
+
+/// A crash point.
+#[derive(Debug, Clone)]
+pub(super) struct Cut {
+    /// The kind of step: a verb and a resource.
+    step: Calls,
+    /// Which write of that kind, from 1. Refused ones do not count: they may be lost races.
+    nth: u32,
+    /// Whether every run gets this far. A run that sees fewer states of a rollout writes fewer statuses.
+    pub(super) is_certain: bool,
+}
+
+impl Cut {
+    /// Makes the operator crash there, counting from now.
+    pub(super) fn arm(&self, plan: &FaultPlan) {
+        plan.inject(self.step.clone(), Nth::Taken(self.nth), Fault::CrashAfter);
+    }
+}
+
+impl fmt::Display for Cut {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} #{}", self.step, self.nth)
+    }
+}
+
+/// The writes of a run.
+#[derive(Debug, Default)]
+pub(super) struct Writes {
+    /// One after each write that the API server took.
+    pub(super) cuts: Vec<Cut>,
+    /// By object: its writes, of its status only those that repeat the one before.
+    counts: BTreeMap<String, usize>,
+}
+
+impl Writes {
+    pub(super) fn of(calls: &[Call]) -> Self {
+        let mut writes = Self::default();
+        let mut steps: BTreeMap<String, u32> = BTreeMap::new();
+        let mut statuses = BTreeMap::new();
+        for call in calls.iter().filter(|call| call.id.is_write() && call.is_taken()) {
+            let Some(target) = call.id.resource().filter(|one| one.resource != "events") else {
+                continue;
+            };
+            let is_status = target.subresource.as_deref() == Some("status");
+            let resource = format!("{}{}", target.resource, if is_status { "/status" } else { "" });
+            let step = Calls::any().writes().verb(call.id.verb.clone()).resource(&resource);
+            let nth = *steps.entry(step.to_string()).and_modify(|nth| *nth += 1).or_insert(1);
+            writes.cuts.push(Cut { step, nth, is_certain: !is_status || nth == 1 });
+            let object = format!("{}/{}", target.resource, call.object_name().unwrap_or_default());
+            let body =
+                call.body.as_ref().and_then(|body| serde_json::from_slice::<Value>(body).ok());
+            let status = body.unwrap_or_default()["status"].take();
+            if !is_status || statuses.insert(object.clone(), status.clone()) == Some(status) {
+                *writes.counts.entry(object).or_default() += 1;
+            }
+        }
+        writes
+    }
+
+    /// A line for each object that was written more often than in `reference` and once more.
+    pub(super) fn excess(&self, reference: &Self) -> Vec<String> {
+        let line = |(object, count): (&String, &usize)| {
+            let expected = reference.counts.get(object).copied().unwrap_or_default();
+            (*count > expected + 1)
+                .then(|| format!("{object}: {count} writes, {expected} without a crash"))
+        };
+        self.counts.iter().filter_map(line).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_testkit::fault::{CallId, Outcome};
+    use http::{Request, StatusCode};
+    use serde_json::json;
+
+    use super::*;
+
+    /// Method, path, the answer's code, and the status that is written.
+    fn writes(calls: &[(&str, &str, u16, &str)]) -> Writes {
+        let call = |&(method, path, code, status): &(&str, &str, u16, &str)| {
+            let request =
+                Request::builder().method(method).uri(format!("/apis/a/v1/namespaces/ns/{path}"));
+            Call {
+                id: CallId::kubernetes(&request.body(()).unwrap(), ""),
+                process: 1,
+                query: Vec::new(),
+                body: Some(json!({ "status": status }).to_string().into()),
+                fault: None,
+                outcome: Outcome::Status(StatusCode::from_u16(code).unwrap()),
+            }
+        };
+        Writes::of(&calls.iter().map(call).collect::<Vec<_>>())
+    }
+
+    #[test]
+    fn a_run_is_cut_after_each_write_that_changed_an_object() {
+        let writes = writes(&[
+            ("GET", "releases/a", 200, ""),
+            ("PUT", "releases/a/status", 409, "Rolling"),
+            ("PUT", "releases/a/status", 200, "Rolling"),
+            ("POST", "events", 201, ""),
+            ("POST", "releases", 201, ""),
+            ("PUT", "releases/b/status", 200, "Baking"),
+            ("POST", "releases", 201, ""),
+        ]);
+        let cuts: Vec<_> = writes.cuts.iter().map(|cut| (cut.nth, cut.is_certain)).collect();
+        assert_eq!(cuts, [(1, true), (1, true), (2, false), (2, true)]);
+    }
+
+    #[test]
+    fn a_crash_may_cost_one_more_write_and_any_number_of_new_statuses() {
+        let step = ("PUT", "releases/a", 200, "");
+        let status = |says| ("PUT", "releases/a/status", 200, says);
+        let excess = |calls: &[_]| writes(calls).excess(&writes(&[step]));
+        assert!(excess(&[step, step, status("a"), status("b"), status("c")]).is_empty());
+        assert_eq!(excess(&[step; 3]), ["releases/a: 3 writes, 1 without a crash"]);
+        assert_eq!(excess(&[step, status("a"), status("a"), status("a")]).len(), 1);
+    }
+}

@@ -1,0 +1,123 @@
+//! A JSON server on loopback that the API server can call, with a certificate of the cluster's authority.
+
+use std::{
+    io,
+    net::{Ipv4Addr, TcpListener},
+    sync::Arc,
+    thread::JoinHandle,
+};
+
+use bytes::Bytes;
+use http::{HeaderValue, Request, Response, StatusCode, Uri, header::CONTENT_TYPE};
+use http_body_util::{BodyExt as _, Full};
+use hyper::{body::Incoming, server::conn::http1, service::service_fn};
+use hyper_util::rt::TokioIo;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
+use serde_json::Value;
+use tokio::sync::oneshot;
+use tokio_rustls::TlsAcceptor;
+
+use crate::{Cluster, TestbedError, wait};
+
+type Handler = Arc<dyn Fn(&Uri, &Value) -> Option<Value> + Send + Sync>;
+
+/// A running server. Dropping it stops it.
+#[derive(Debug)]
+pub(crate) struct JsonServer {
+    pub(crate) port: u16,
+    stop: Option<oneshot::Sender<()>>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl JsonServer {
+    /// `handler` gets the address and the body of each request; `None` is a 404.
+    pub(crate) fn start(
+        cluster: &Cluster,
+        name: &str,
+        handler: impl Fn(&Uri, &Value) -> Option<Value> + Send + Sync + 'static,
+    ) -> Result<Self, TestbedError> {
+        let serving = cluster.authority().server(name, &[])?;
+        acceptor(&serving.certificate, &serving.key)
+            .and_then(|acceptor| Self::spawn(name, acceptor, Arc::new(handler)))
+            .map_err(|source| TestbedError::Start {
+                name: name.to_owned(),
+                program: "a thread".into(),
+                source,
+            })
+    }
+
+    fn spawn(name: &str, acceptor: TlsAcceptor, handler: Handler) -> io::Result<Self> {
+        let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        listener.set_nonblocking(true)?;
+        let port = listener.local_addr()?.port();
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+        let (stop, stopped) = oneshot::channel();
+        // A thread and runtime of its own: it serves tests that each have another runtime.
+        let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
+            runtime.block_on(async {
+                tokio::select! {
+                    () = accept(listener, acceptor, handler) => {}
+                    _ = stopped => {}
+                }
+            });
+        })?;
+        Ok(Self { port, stop: Some(stop), thread: Some(thread) })
+    }
+}
+
+impl Drop for JsonServer {
+    fn drop(&mut self) {
+        drop(self.stop.take());
+        if let Some(thread) = self.thread.take() {
+            // A panic in there has been printed by its own thread.
+            let _ = thread.join();
+        }
+    }
+}
+
+fn acceptor(certificate: &str, key: &str) -> io::Result<TlsAcceptor> {
+    let certificate =
+        CertificateDer::from_pem_slice(certificate.as_bytes()).map_err(io::Error::other)?;
+    let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(io::Error::other)?;
+    let config = rustls::ServerConfig::builder()
+        .with_no_client_auth()
+        .with_single_cert(vec![certificate], key)
+        .map_err(io::Error::other)?;
+    Ok(TlsAcceptor::from(Arc::new(config)))
+}
+
+async fn accept(listener: TcpListener, acceptor: TlsAcceptor, handler: Handler) {
+    let Ok(listener) = tokio::net::TcpListener::from_std(listener) else { return };
+    loop {
+        let Ok((stream, _)) = listener.accept().await else {
+            // Out of file handles, say: let connections end before the next try.
+            wait::pause().await;
+            continue;
+        };
+        // A small answer must not wait for the acknowledgement of the one before it.
+        let _ = stream.set_nodelay(true);
+        let (acceptor, handler) = (acceptor.clone(), Arc::clone(&handler));
+        tokio::spawn(async move {
+            // A client that ends the handshake, or goes away later, is none of the test's business.
+            let Ok(stream) = acceptor.accept(stream).await else { return };
+            let service = service_fn(move |request| answer(Arc::clone(&handler), request));
+            let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
+        });
+    }
+}
+
+async fn answer(
+    handler: Handler,
+    request: Request<Incoming>,
+) -> hyper::Result<Response<Full<Bytes>>> {
+    let (head, body) = request.into_parts();
+    let body = serde_json::from_slice(&body.collect().await?.to_bytes()).unwrap_or_default();
+    let found = handler(&head.uri, &body);
+    let mut response =
+        Response::new(found.as_ref().map(Value::to_string).unwrap_or_default().into());
+    if found.is_none() {
+        *response.status_mut() = StatusCode::NOT_FOUND;
+    }
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    Ok(response)
+}

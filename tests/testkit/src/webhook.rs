@@ -1,0 +1,111 @@
+//! A mutating admission webhook for Deployments.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicBool, Ordering},
+};
+
+use data_encoding::BASE64;
+use k8s_openapi::api::{
+    admissionregistration::v1::MutatingWebhookConfiguration, apps::v1::Deployment,
+};
+use kube::{
+    Api,
+    api::{Patch, PatchParams},
+};
+use serde_json::{Value, json};
+
+use crate::{
+    Cluster, TestbedError,
+    cluster::{FIELD_MANAGER, chain},
+    https::JsonServer,
+    objects::Workload,
+    wait,
+};
+
+const IMAGE: &str = "/spec/template/spec/containers/0/image";
+
+/// Changes the Deployments in one namespace. Once it is dropped, the API server
+/// refuses to create or change them.
+#[derive(Debug)]
+#[must_use = "dropping it stops the webhook"]
+pub struct Webhook {
+    _server: JsonServer,
+}
+
+impl Webhook {
+    /// One that rewrites the first image, as mirrors and digest pinners do.
+    ///
+    /// # Errors
+    /// What could not be set up.
+    pub async fn for_images(
+        cluster: &Cluster,
+        namespace: &str,
+        rewrite: impl Fn(&str) -> String + Send + Sync + 'static,
+    ) -> Result<Self, TestbedError> {
+        let mutate = move |object: &Value| {
+            let image = object.pointer(IMAGE).and_then(Value::as_str).map(&rewrite);
+            json!([{ "op": "replace", "path": IMAGE, "value": image }])
+        };
+        Self::start(cluster, namespace, mutate).await
+    }
+
+    /// Registers a webhook and waits until the API server calls it. `mutate` returns a JSON patch.
+    ///
+    /// # Errors
+    /// What could not be set up.
+    pub async fn start(
+        cluster: &Cluster,
+        namespace: &str,
+        mutate: impl Fn(&Value) -> Value + Send + Sync + 'static,
+    ) -> Result<Self, TestbedError> {
+        let was_called = Arc::new(AtomicBool::new(false));
+        let called = Arc::clone(&was_called);
+        let server = JsonServer::start(cluster, "webhook", move |_, review| {
+            called.store(true, Ordering::Relaxed);
+            Some(admit(&review["request"], &mutate))
+        })?;
+        let configuration = json!({
+            "apiVersion": "admissionregistration.k8s.io/v1", "kind": "MutatingWebhookConfiguration",
+            "metadata": { "name": namespace },
+            "webhooks": [{
+                "name": "images.testbed.example",
+                "admissionReviewVersions": ["v1"], "sideEffects": "None",
+                "clientConfig": {
+                    "url": format!("https://127.0.0.1:{}", server.port),
+                    "caBundle": BASE64.encode(cluster.authority().certificate().as_bytes()),
+                },
+                "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": namespace } },
+                "rules": [{
+                    "apiGroups": ["apps"], "apiVersions": ["v1"],
+                    "operations": ["CREATE", "UPDATE"], "resources": ["deployments"],
+                }],
+            }],
+        });
+        let (client, params) = (cluster.admin()?, PatchParams::apply(FIELD_MANAGER));
+        Api::<MutatingWebhookConfiguration>::all(client.clone())
+            .patch(namespace, &params, &Patch::Apply(configuration))
+            .await
+            .map_err(TestbedError::api(format!("register a webhook for {namespace}")))?;
+        let deployments: Api<Deployment> = Api::namespaced(client, namespace);
+        let probe = Workload::deployment("probe").image("app", "registry.example/probe:1");
+        let (probe, params) = (Patch::Apply(probe.json()), params.dry_run());
+        wait::until("the API server to call the webhook", wait::SOON, || async {
+            deployments.patch("probe", &params, &probe).await.map_err(|error| chain(&error))?;
+            if was_called.load(Ordering::Relaxed) { Ok(()) } else { Err("no call".to_owned()) }
+        })
+        .await?;
+        Ok(Self { _server: server })
+    }
+}
+
+fn admit(request: &Value, mutate: impl Fn(&Value) -> Value) -> Value {
+    let patch = mutate(&request["object"]).to_string();
+    json!({
+        "apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview",
+        "response": {
+            "uid": request["uid"], "allowed": true,
+            "patchType": "JSONPatch", "patch": BASE64.encode(patch.as_bytes()),
+        },
+    })
+}

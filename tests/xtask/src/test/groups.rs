@@ -1,0 +1,116 @@
+//! The groups of tests: which tests belong to each, and what each needs.
+
+use anyhow::{Context as _, Result};
+use belay_components::Component;
+use clap::ValueEnum;
+
+/// A group of tests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+pub(crate) enum Group {
+    /// Crates by themselves and documentation examples. Starts no server.
+    Units,
+    /// The post-renderer, by itself and under both Helms; the guide.
+    PostRenderer,
+    /// The test bed: real servers, scripted GitHub, faults, clean-up.
+    Testbed,
+    /// The operator, its chart and the kubectl plugin on the real control plane.
+    Operator,
+    /// Everything that needs the real KEDA or its CRDs. Needs Go.
+    Keda,
+    /// The demo, with and without KEDA. Needs Go.
+    Demo,
+    /// The plugin installed by krew. Needs Go.
+    Krew,
+    /// The scripted GitHub against GitHub's OpenAPI description. Needs npm.
+    Openapi,
+    /// Every crash scenario, the whole Helm matrix, kills and fuzzing. Needs Go.
+    Exhaustive,
+}
+
+/// Beginnings of `EXECUTABLE TEST`. The first row that fits decides.
+const MEMBERS: &[(&str, Group)] = &[
+    ("tests/suite:crashes", Group::Exhaustive),
+    ("tests/suite:kills", Group::Exhaustive),
+    ("tests/suite:demo with_nothing_but_rust", Group::Units),
+    ("tests/suite:demo", Group::Demo),
+    ("tests/suite:plugin krew::", Group::Krew),
+    ("tests/testkit:github_openapi", Group::Openapi),
+    ("operator/adapters:cluster pauses::", Group::Keda),
+    ("tests/suite:chart admission::", Group::Keda),
+    ("tests/suite:chart uninstall::", Group::Keda),
+    ("tests/suite:guide examples::", Group::Keda),
+    ("tests/suite:guide pages::from_the_installation", Group::Keda),
+    ("tests/suite:keda", Group::Keda),
+    ("tests/suite:pause", Group::Keda),
+    ("operator/adapters:cluster", Group::Operator),
+    ("operator/adapters:registry", Group::Operator),
+    ("tests/suite:api", Group::Operator),
+    ("tests/suite:chart", Group::Operator),
+    ("tests/suite:hostile", Group::Operator),
+    ("tests/suite:operator", Group::Operator),
+    ("tests/suite:ownership", Group::Operator),
+    ("tests/suite:plugin", Group::Operator),
+    ("post-renderer:", Group::PostRenderer),
+    ("tests/suite:guide", Group::PostRenderer),
+    ("tests/suite:image_chart", Group::PostRenderer),
+    ("tests/suite:post_renderer", Group::PostRenderer),
+    ("tests/suite:testbed", Group::Testbed),
+    ("tests/testkit:", Group::Testbed),
+    ("operator/", Group::Units),
+    ("plugins/", Group::Units),
+    ("tests/components:", Group::Units),
+    ("tests/suite:bin:", Group::Units),
+    ("tests/suite:fuzz_corpus", Group::Units),
+    ("tests/suite:lib", Group::Units),
+    ("tests/suite:rollouts", Group::Units),
+    ("tests/xtask:", Group::Units),
+];
+
+impl Group {
+    /// What `cargo xtask test` runs: these need neither Go nor npm.
+    pub(super) const DEFAULT: [Self; 4] =
+        [Self::Units, Self::PostRenderer, Self::Testbed, Self::Operator];
+
+    pub(super) fn name(self) -> String {
+        self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
+    }
+
+    /// The group of a test. One that is in none would never run, hence an error.
+    pub(super) fn of(executable: &str, test: &str) -> Result<Self> {
+        let name = format!("{executable} {test}");
+        let row = MEMBERS.iter().find(|(start, _)| name.starts_with(start));
+        row.map(|(_, group)| *group)
+            .with_context(|| format!("{name} belongs to no group: add it to {}", file!()))
+    }
+
+    pub(super) fn needs(self, component: Component) -> bool {
+        match component {
+            Component::Keda => matches!(self, Self::Keda | Self::Demo | Self::Exhaustive),
+            Component::Krew => self == Self::Krew,
+            _ => {
+                Component::CLUSTER.contains(&component)
+                    && !matches!(self, Self::Units | Self::Openapi)
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_test_has_a_group_or_is_an_error() {
+        assert_eq!(Group::of("operator/api:lib", "a").unwrap(), Group::Units);
+        assert_eq!(Group::of("tests/suite:plugin", "why::a").unwrap(), Group::Operator);
+        assert_eq!(Group::of("tests/suite:plugin", "krew::a").unwrap(), Group::Krew);
+        Group::of("tests/suite:forgotten", "a").unwrap_err();
+    }
+
+    #[test]
+    fn no_row_is_hidden_by_an_earlier_one() {
+        for (at, (row, _)) in MEMBERS.iter().enumerate() {
+            assert!(MEMBERS[..at].iter().all(|(earlier, _)| !row.starts_with(earlier)), "{row}");
+        }
+    }
+}

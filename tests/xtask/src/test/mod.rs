@@ -1,0 +1,157 @@
+//! `cargo xtask test`: provides the servers, builds the tests, runs the chosen groups.
+
+mod groups;
+mod job;
+mod output;
+mod report;
+
+use std::{collections::BTreeMap, fs, path::Path, process::ExitCode, sync::Mutex, thread};
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use belay_components::Component;
+use clap::ValueEnum as _;
+use xtask::floors::{self, Floors};
+
+pub(crate) use self::groups::Group;
+use self::job::{Finished, Job};
+use crate::cargo::{Cargo, Profile, TestBinary};
+
+/// Executables that run side by side: most of them wait for servers much of the time.
+const LANES: usize = 2;
+
+/// More timeouts than this in one run are not chance, and retrying each alone would take long.
+const MOST_RETRIES: usize = 5;
+
+/// Seconds that each fuzz target gets.
+const FUZZ_SECONDS: &str = "60";
+
+/// What to run.
+#[derive(Debug, Default, clap::Args)]
+pub(crate) struct Selection {
+    /// Only these groups. Default: units, post-renderer, testbed and operator.
+    #[arg(long, value_enum, value_delimiter = ',')]
+    pub(crate) group: Vec<Group>,
+    /// Every group. Needs Go and npm.
+    #[arg(long, conflicts_with = "group")]
+    pub(crate) all: bool,
+    /// Only tests whose name contains this; counts are then not compared with the floor.
+    #[arg(long)]
+    pub(crate) filter: Option<String>,
+    /// Raises the floor of test counts to what ran.
+    #[arg(long, conflicts_with = "filter")]
+    pub(crate) bless: bool,
+}
+
+impl Selection {
+    fn groups(&self) -> &[Group] {
+        match &self.group[..] {
+            [] if self.all => Group::value_variants(),
+            [] => &Group::DEFAULT,
+            chosen => chosen,
+        }
+    }
+}
+
+/// Runs tests and prints a table; the exit code says whether all passed.
+pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
+    let (groups, components) = (selection.groups(), cargo.components());
+    let mut needed = Component::ALL.to_vec();
+    needed.retain(|component| groups.iter().any(|group| group.needs(*component)));
+    if groups.contains(&Group::Openapi) {
+        components.github_description()?;
+    }
+    components.ensure(&needed)?;
+    let binaries = cargo.test_binaries()?;
+    let logs = components.cache().root().join("test-output");
+    let mut finished = run_all(jobs(cargo, &binaries, selection)?, &logs)?;
+    retry(cargo, &binaries, &mut finished, &logs.join("retries"))?;
+    report::summary(&finished, groups);
+    if finished.iter().any(|job| !job.failures.is_empty()) {
+        return Ok(ExitCode::FAILURE);
+    }
+    ensure!(!finished.is_empty(), "no test ran: check --filter, or add --all");
+    if selection.filter.is_none() {
+        floors(cargo, &report::passed_by_group(&finished), selection)?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+fn jobs(
+    cargo: &Cargo,
+    binaries: &BTreeMap<String, TestBinary>,
+    selection: &Selection,
+) -> Result<Vec<Job>> {
+    let mut jobs = Vec::new();
+    for binary in binaries.values() {
+        let groups = job::list(binary, selection.filter.as_deref().unwrap_or_default())?;
+        jobs.extend(groups.iter().map(|(group, tests)| Job::tests(cargo, *group, binary, tests)));
+    }
+    if selection.filter.is_none() {
+        let mut doc = cargo.command();
+        doc.args(["test", "--workspace", "--locked", "--doc"]);
+        jobs.push(Job::program(Group::Units, "documentation examples", doc));
+        if selection.groups().contains(&Group::Exhaustive) {
+            // In the profile that is built anyway.
+            let mut fuzz = cargo.program("fuzz", Profile::Debug)?;
+            fuzz.args(["all", "--seconds", FUZZ_SECONDS, "--seed", "1"]);
+            jobs.push(Job::program(Group::Exhaustive, "fuzzing", fuzz));
+        }
+    }
+    jobs.retain(|job| selection.groups().contains(&job.group));
+    jobs.sort_by_key(|job| job.group);
+    Ok(jobs)
+}
+
+/// Takes jobs from the end, so that the short units fill the time beside the last long job.
+fn run_all(jobs: Vec<Job>, logs: &Path) -> Result<Vec<Finished>> {
+    report::heading();
+    let queue = Mutex::new(jobs);
+    let lane = || -> Result<Vec<_>> {
+        let jobs = std::iter::from_fn(|| queue.lock().ok()?.pop());
+        jobs.map(|job| job.run(logs).inspect(report::row)).collect()
+    };
+    thread::scope(|scope| {
+        let mut finished = Vec::new();
+        for lane in [(); LANES].map(|()| scope.spawn(lane)) {
+            finished.extend(lane.join().map_err(|_| anyhow!("the test runner panicked"))??);
+        }
+        Ok(finished)
+    })
+}
+
+fn retry(
+    cargo: &Cargo,
+    binaries: &BTreeMap<String, TestBinary>,
+    finished: &mut [Finished],
+    logs: &Path,
+) -> Result<()> {
+    let timeouts =
+        finished.iter().flat_map(|job| &job.failures).filter(|one| one.is_timeout()).count();
+    if timeouts > MOST_RETRIES {
+        println!("{timeouts} tests timed out, too many to be chance: none is run again");
+        return Ok(());
+    }
+    for job in finished {
+        let (group, Some(binary)) = (job.group, binaries.get(&job.name)) else { continue };
+        job.retry(|test| {
+            println!("{} {test} timed out: running it once more, alone", binary.name);
+            Ok(Job::tests(cargo, group, binary, &[test.to_owned()]).run(logs)?.failures.is_empty())
+        })?;
+    }
+    Ok(())
+}
+
+/// The number of tests may not fall unnoticed.
+fn floors(cargo: &Cargo, counts: &BTreeMap<String, u64>, selection: &Selection) -> Result<()> {
+    let path = cargo.root().join(floors::FILE);
+    let text = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
+    let mut floors = Floors::parse(&text)?;
+    if selection.bless {
+        floors.raise(counts);
+        return fs::write(&path, floors.print()?)
+            .with_context(|| format!("write {}", path.display()));
+    }
+    let wrong = floors.compare(counts, selection.all);
+    ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
+    Ok(())
+}

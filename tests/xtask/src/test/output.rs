@@ -1,0 +1,116 @@
+//! Reads what a test executable printed: how many tests passed, which failed, and why.
+
+/// Lines that are shown of one failure.
+const LINES: usize = 20;
+/// Characters that are shown of a line: some hold whole objects.
+const WIDTH: usize = 500;
+
+/// What the test bed says when a wait runs out (`TestbedError::Timeout` and `NotReady`).
+const TIMEOUTS: [&str; 2] = ["; last seen: ", " was not ready within "];
+/// What shows that the product did something wrong, whatever else timed out.
+const VERDICTS: [&str; 2] = ["broken rule", "\nassertion "];
+
+/// A test that failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Failure {
+    pub(super) test: String,
+    pub(super) output: String,
+}
+
+impl Failure {
+    /// Whether a slow machine may be the only cause.
+    pub(super) fn is_timeout(&self) -> bool {
+        let says = |words: &&str| self.output.contains(words);
+        TIMEOUTS.iter().any(says) && !VERDICTS.iter().any(says)
+    }
+
+    /// The beginning of its output, without the backtrace.
+    pub(super) fn excerpt(&self) -> Vec<String> {
+        let lines = self.output.lines().filter(|line| !line.trim().is_empty());
+        let lines = lines.take_while(|line| !line.trim().eq_ignore_ascii_case("stack backtrace:"));
+        lines.take(LINES).map(|line| line.chars().take(WIDTH).collect()).collect()
+    }
+}
+
+/// The sums of all lines like `test result: ok. 3 passed; 1 failed; …`.
+pub(super) fn counts(output: &str) -> (usize, usize) {
+    let sum = |word: &str| {
+        let parts = output
+            .lines()
+            .filter_map(|line| line.strip_prefix("test result: "))
+            .flat_map(|line| line.split("; "));
+        parts
+            .filter_map(|part| part.strip_suffix(word)?.rsplit(' ').next()?.parse::<usize>().ok())
+            .sum()
+    };
+    (sum(" passed"), sum(" failed"))
+}
+
+pub(super) fn failures(output: &str) -> Vec<Failure> {
+    let mut failures = Vec::new();
+    let mut current = None;
+    for line in output.lines() {
+        let title = line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" stdout ----"));
+        if title.is_some() || line == "failures:" {
+            failures.extend(current);
+            current = title.map(|test| Failure { test: test.to_owned(), output: String::new() });
+        } else if let Some(failure) = &mut current {
+            failure.output.extend([line, "\n"]);
+        }
+    }
+    failures
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[test]
+    fn failures_are_read_and_shown_without_their_backtraces() {
+        let output = "\
+test one ... ok
+
+failures:
+
+---- two stdout ----
+Error: it is Tuesday
+
+Stack backtrace:
+   0: somewhere
+
+---- three stdout ----
+
+not three
+
+failures:
+    three
+    two
+
+test result: FAILED. 1 passed; 2 failed; 0 ignored";
+        assert_eq!(counts(output), (1, 2));
+        let shown = |one: &Failure| format!("{}: {}", one.test, one.excerpt().concat());
+        let shown: Vec<_> = failures(output).iter().map(shown).collect();
+        assert_eq!(shown, ["two: Error: it is Tuesday", "three: not three"]);
+    }
+
+    #[test]
+    fn a_long_output_is_cut() {
+        let output = ("ä".repeat(1000) + "\n").repeat(100);
+        assert_eq!(
+            Failure { test: String::new(), output }.excerpt(),
+            vec!["ä".repeat(WIDTH); LINES]
+        );
+    }
+
+    #[rstest]
+    #[case("Error: waited 60 s for a pod; last seen: none", true)]
+    #[case("Error: etcd was not ready within 120 s", true)]
+    #[case("Error: the image is 1.0.0", false)]
+    #[case("waited 60 s for a pod; last seen: none\nbroken rule (Writes)", false)]
+    #[case("waited 60 s for a pod; last seen: none\nassertion failed: paused", false)]
+    fn only_a_wait_that_ran_out_is_a_timeout(#[case] output: String, #[case] expected: bool) {
+        assert_eq!(Failure { test: String::new(), output }.is_timeout(), expected);
+    }
+}
