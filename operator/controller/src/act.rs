@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use belay_adapters::cluster::{Class, Done, Place, ScaledObject, WriteError};
 use belay_api::events::EventReason;
+use belay_connect::error_chain;
 use belay_engine::{
     observed::{PauseRefused, Refusal, Refused},
     plan::{Intent, Notice, PauseIntent, Precondition, Step},
 };
 
-use crate::{images::words, key::Key, memory::wait_until, operator::Operator};
+use crate::{key::Key, memory::wait_until, operator::Operator};
 
 /// How soon a world that has moved on is looked at again, if no watch says how.
 const AGAIN: Duration = Duration::from_millis(500);
@@ -61,7 +62,7 @@ impl Operator {
                     && self.is_refused(key, place, step, cause)
                 {
                     self.metrics.wrote(kind, error.category());
-                    tracing::warn!(workload = %key, error = words(&error), "write");
+                    tracing::warn!(workload = %key, error = error_chain(&error), "write");
                     return Acted::Refused;
                 }
                 return self.failed(key, kind, &error, least_wait(place));
@@ -192,11 +193,11 @@ impl Operator {
             Class::Conflict => AGAIN,
             Class::Throttled { until } => wait_until(self.clock.now(), until).max(AGAIN),
             Class::Gone => {
-                tracing::debug!(workload = %key, error = words(error), "its namespace goes");
+                tracing::debug!(workload = %key, error = error_chain(error), "its namespace goes");
                 return Acted::Failed;
             }
             Class::Transient | Class::Denied | Class::Invalid | Class::Bug => {
-                tracing::warn!(workload = %key, error = words(error), "write");
+                tracing::warn!(workload = %key, error = error_chain(error), "write");
                 self.memory.of(key, crate::memory::OfWorkload::failed).max(least)
             }
         };
@@ -208,7 +209,7 @@ impl Operator {
 /// What the engine must know of an apply that failed; nothing where the world moved on, and it is to
 /// be observed again.
 fn refusal(error: &WriteError) -> Option<Refusal> {
-    let message = belay_api::limits::clip(&words(error), belay_api::limits::ITEM_MESSAGE);
+    let message = belay_api::limits::clip(&error_chain(error), belay_api::limits::ITEM_MESSAGE);
     match error.class() {
         Class::Denied | Class::Invalid | Class::Bug => Some(Refusal::Denied { message }),
         Class::Transient => Some(Refusal::Failed { message }),

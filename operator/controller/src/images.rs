@@ -6,6 +6,7 @@ use belay_adapters::{
     cluster::{ServerClock, keyring},
     registry::{Access, Head, Image, Platform, Registry, Trouble},
 };
+use belay_connect::error_chain;
 use belay_engine::observed::{Fact, ImageAnswer};
 
 use crate::{
@@ -49,7 +50,7 @@ impl Images {
     }
 
     async fn answer(&self, question: &Question) -> Result<ImageAnswer, String> {
-        let image = Image::parse(&question.image).map_err(|error| words(&error))?;
+        let image = Image::parse(&question.image).map_err(|error| error_chain(&error))?;
         let containers = &question.workload.facts.containers;
         let live = containers.iter().map(|one| &one.live.image).chain(&question.asked_before);
         let live: Vec<Image> = live.filter_map(|one| Image::parse(one).ok()).collect();
@@ -63,7 +64,7 @@ impl Images {
             let Question { namespace, workload, .. } = question;
             let (secrets, account) = (&workload.pull_secrets, &workload.service_account);
             let keyring = keyring(&self.client, namespace, secrets, account).await;
-            keyring.map_err(|error| words(&error))?.lookup(&asked)
+            keyring.map_err(|error| error_chain(&error))?.lookup(&asked)
         } else {
             Vec::new()
         };
@@ -77,7 +78,7 @@ impl Images {
             Err(Trouble::Denied { .. }) => Ok(ImageAnswer::Denied { secret: checked.secret }),
             Err(Trouble::NotAllowed { .. }) => Ok(ImageAnswer::NotAllowed),
             Err(Trouble::Throttled { until, .. }) => Ok(ImageAnswer::Throttled { until }),
-            Err(trouble) => Err(words(&trouble)),
+            Err(trouble) => Err(error_chain(&trouble)),
         }
     }
 
@@ -93,7 +94,7 @@ impl Images {
             return Ok(Vec::new());
         }
         let found = self.registry.platforms(image, digest, access).await;
-        let found = found.map_err(|trouble| words(&trouble))?;
+        let found = found.map_err(|trouble| error_chain(&trouble))?;
         let lacks = |(os, architecture): &&(String, String)| {
             !found.iter().any(|one: &Platform| one.os == *os && one.architecture == *architecture)
         };
@@ -112,15 +113,4 @@ pub(crate) fn category(answer: &Fact<ImageAnswer>) -> &'static str {
         Some(ImageAnswer::Throttled { .. }) => "throttled",
         None => "unknown",
     }
-}
-
-/// An error with its causes in one line.
-pub(crate) fn words(error: &dyn std::error::Error) -> String {
-    let mut words = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        words = format!("{words}: {error}");
-        cause = error.source();
-    }
-    words
 }

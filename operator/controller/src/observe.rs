@@ -3,6 +3,7 @@
 use std::{collections::HashMap, sync::Mutex, time::Duration};
 
 use belay_api::{Release, ReleaseTarget, Rollback, annotations::NamespaceAnnotation};
+use belay_connect::error_chain;
 use belay_engine::{
     observed::{
         Fact, Forge, Handicaps, Observed, Registries, Surroundings, TargetRecord, WorkloadFacts,
@@ -15,7 +16,6 @@ use tokio::time::Instant;
 
 use crate::{
     forge::{self, Sight},
-    images::words,
     key::Key,
     operator::Operator,
     stores::{Seen, TargetId, Workload},
@@ -86,7 +86,7 @@ impl Operator {
                 Fact::known(facts, now)
             }
             Err(error) => Fact::Unknown {
-                why: format!("read Deployment {key}: {}", words(&error)),
+                why: format!("read Deployment {key}: {}", error_chain(&error)),
                 read: now,
             },
         }
@@ -112,7 +112,7 @@ impl Operator {
                 found.and_then(|found| found.metadata.annotations?.remove(&key))
             }
             Err(error) => {
-                tracing::debug!(namespace, error = words(&error), "read a namespace");
+                tracing::debug!(namespace, error = error_chain(&error), "read a namespace");
                 None
             }
         };

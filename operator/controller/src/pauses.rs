@@ -4,6 +4,7 @@
 use std::{collections::HashSet, sync::Arc, time::Duration};
 
 use belay_adapters::cluster::ScaledObject;
+use belay_connect::error_chain;
 use futures::StreamExt as _;
 use kube::{
     Api,
@@ -12,7 +13,6 @@ use kube::{
 use tokio::{sync::watch, time::Instant};
 
 use crate::{
-    images::words,
     queue::Bell,
     stores::{Kept, Stores},
     watch::PAGE,
@@ -120,7 +120,7 @@ async fn until_blind(
                 if let Some(blind) = Blind::of(&error) {
                     return blind;
                 }
-                let error = words(&error);
+                let error = error_chain(&error);
                 tracing::warn!(kind = "ScaledObject", error, "watch; it is tried again");
                 failures = failures.saturating_add(1);
                 if failures >= PATIENCE {

@@ -6,13 +6,14 @@ use anyhow::{Context as _, Result, bail};
 use belay_adapters::cluster::{
     Class, Found, Place, Scalers, ServerClock, Stopper, WriteError, Writer, WriterSettings,
 };
+use belay_connect::error_chain;
 use belay_engine::{
     Timestamp,
     plan::{Precondition, Step},
 };
 use tokio::time::Instant;
 
-use crate::{images::words, memory::wait_until};
+use crate::memory::wait_until;
 
 /// The wait between two rounds.
 const ROUND: Duration = Duration::from_millis(500);
@@ -103,7 +104,7 @@ async fn round(
         Ok(found) => found,
         Err(error) => {
             round.note(&error);
-            round.trouble = Some(words(&error));
+            round.trouble = Some(error_chain(&error));
             return Ok(round);
         }
     };
@@ -116,7 +117,7 @@ async fn round(
             }
             Err(error) => {
                 round.note(&error);
-                round.left.insert(name, words(&error));
+                round.left.insert(name, error_chain(&error));
             }
         }
     }
@@ -184,10 +185,10 @@ async fn stop(stopper: &Stopper, namespace: &str, name: &str, end: Instant) -> R
         match stopper.scale_to_none(namespace, name).await {
             Ok(()) => break,
             Err(error) if Instant::now() + ROUND >= end => {
-                bail!("stop the operator before its pauses are dropped: {}", words(&error));
+                bail!("stop the operator before its pauses are dropped: {}", error_chain(&error));
             }
             Err(error) => {
-                tracing::warn!(error = words(&error), "stop the operator; it is tried again");
+                tracing::warn!(error = error_chain(&error), "stop the operator; it is tried again");
                 tokio::time::sleep_until(Instant::now() + ROUND).await;
             }
         }
@@ -197,7 +198,7 @@ async fn stop(stopper: &Stopper, namespace: &str, name: &str, end: Instant) -> R
         let said = match stopper.is_held(namespace, name).await {
             Ok(false) => return Ok(()),
             Ok(true) => "it holds its Lease".to_owned(),
-            Err(error) => words(&error),
+            Err(error) => error_chain(&error),
         };
         if Instant::now() >= patience {
             // One that was killed gives nothing back. Whatever claims again is found by the rounds.

@@ -15,6 +15,7 @@ use belay_adapters::{
     registry::Registry,
 };
 use belay_api::{Release, ReleaseTarget, Rollback};
+use belay_connect::error_chain;
 use belay_engine::{plan::plan, settings::Settings};
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Node};
 use kube::{Api, Resource};
@@ -24,7 +25,7 @@ use tokio::{sync::watch, task::JoinSet};
 use crate::{
     admin::Inspect,
     config::{Allow, RegistryConfig},
-    images::{Images, words},
+    images::Images,
     key::Key,
     memory::Memory,
     metrics::Metrics,
@@ -245,7 +246,7 @@ pub async fn operate(
     handle.unready(Some("shutting down".to_owned()));
     *handle.0.operator.lock().unwrap_or_else(PoisonError::into_inner) = None;
     if let Err(error) = marker.release().await {
-        tracing::warn!(error = words(&error), "give the Lease back; it expires by itself");
+        tracing::warn!(error = error_chain(&error), "give the Lease back; it expires by itself");
     }
     Ok(())
 }
@@ -263,7 +264,7 @@ async fn until_the_schema_fits(client: &kube::Client, settings: &Settings, handl
     loop {
         looks.tick().await;
         let Err(problem) = check_crds(client, &settings.prefix).await else { return };
-        let why = words(&problem);
+        let why = error_chain(&problem);
         if told.as_ref() != Some(&why) {
             tracing::error!(problem = why, "the CRDs do not fit; nothing is written");
         }

@@ -6,6 +6,7 @@ use std::{
 };
 
 use belay_adapters::cluster::Class;
+use belay_connect::error_chain;
 use belay_engine::{
     Timestamp,
     observed::{Fact, Scaler},
@@ -14,7 +15,6 @@ use jiff::SignedDuration;
 use tokio::time::Instant;
 
 use crate::{
-    images::words,
     key::Key,
     memory::{Reading, Scaling, wait_until},
     operator::Operator,
@@ -84,7 +84,8 @@ impl Operator {
                     Class::Throttled { until } => wait_until(now, until).max(LONGEST),
                     _ => LONGEST,
                 };
-                let why = belay_api::limits::clip(&words(&error), belay_api::limits::ITEM_MESSAGE);
+                let why =
+                    belay_api::limits::clip(&error_chain(&error), belay_api::limits::ITEM_MESSAGE);
                 (Fact::Unknown { why, read: now }, wait)
             }
         }

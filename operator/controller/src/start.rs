@@ -84,14 +84,16 @@ pub(crate) async fn release_pauses(
         timeout: arguments.timeout.into(),
     };
     let clock = ServerClock::new();
-    let client = connect(&clock).await?;
+    let client = connect(&clock)?;
     release_pauses::release_pauses(client, clock, &task, out).await
 }
 
-async fn connect(clock: &ServerClock) -> anyhow::Result<kube::Client> {
-    let access = kube::Config::infer().await.context(
-        "find the API server: neither KUBECONFIG nor a ServiceAccount's token in this pod",
-    )?;
+fn connect(clock: &ServerClock) -> anyhow::Result<kube::Client> {
+    let endpoint =
+        belay_connect::resolve(&belay_connect::Overrides::default(), &belay_connect::environment());
+    let access = endpoint
+        .context("find the API server in KUBECONFIG, or by this pod's ServiceAccount")?
+        .config;
     cluster::client(&access, clock).context("set up the client of the API server")
 }
 
@@ -102,7 +104,7 @@ async fn bind(option: &str, address: SocketAddr) -> anyhow::Result<TcpListener> 
 
 async fn parts(config: &Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
     let clock = ServerClock::new();
-    let client = connect(&clock).await?;
+    let client = connect(&clock)?;
     let forge = config.forge.client(clock.clock())?;
     let registry = config.registry.client(clock.clock())?;
     let seed = u64::from(std::process::id());

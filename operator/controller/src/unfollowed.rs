@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use belay_adapters::cluster::Place;
 use belay_api::Rollback;
+use belay_connect::error_chain;
 use belay_engine::plan::{end_unfollowed, end_unfollowed_claim};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{Api, api::ListParams};
 
-use crate::{images::words, key::Key, operator::Operator, pass::NOTHING, stores::Workload};
+use crate::{key::Key, operator::Operator, pass::NOTHING, stores::Workload};
 
 /// How soon is looked again after what could not be read, or what the stores do not show yet.
 const AGAIN: Duration = Duration::from_secs(15);
@@ -36,7 +37,7 @@ impl Operator {
                 return NOTHING;
             }
             Err(error) => {
-                let error = words(&error);
+                let error = error_chain(&error);
                 tracing::warn!(target = %key, error, "look for the workload of a target");
                 self.bell.ring_in(key, AGAIN);
                 return "failed";

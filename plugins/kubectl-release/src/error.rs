@@ -2,13 +2,15 @@
 //! `hint:` lines. The class alone gives the exit code (specification of the plugin, section C.5).
 
 use std::{
-    fmt, io, iter,
+    fmt, io,
     ops::{Deref, DerefMut},
 };
 
 use kube::core::Status;
 
-use crate::{connect::proxy::ProxyError, exit::Exit};
+use belay_connect::{ProxyError, error_chain};
+
+use crate::exit::Exit;
 
 /// What kind of failure it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,7 +115,7 @@ impl Error {
 
     /// What kube said about `attempt`.
     pub fn of_kube(attempt: &str, error: &kube::Error) -> Self {
-        if let Some(proxy) = of_proxy(error) {
+        if let Some(proxy) = ProxyError::within(error) {
             return Self::new(Class::Unreachable, format!("{attempt}: {proxy}")).hint(&proxy.hint);
         }
         match error {
@@ -123,7 +125,7 @@ impl Error {
                 error
             }
             kube::Error::HyperError(_) | kube::Error::Service(_) => {
-                let words = chain(error);
+                let words = error_chain(error);
                 // The layers of the client are no news for people.
                 let words = words.trim_start_matches("ServiceError: ");
                 let why = match words.strip_prefix("client error (Connect): ") {
@@ -132,7 +134,7 @@ impl Error {
                 };
                 Self::new(Class::Unreachable, format!("{attempt}: {why}"))
             }
-            _ => Self::other(format!("{attempt}: {}", chain(error))),
+            _ => Self::other(format!("{attempt}: {}", error_chain(error))),
         }
     }
 
@@ -211,26 +213,6 @@ impl From<io::Error> for Error {
         }
         Self::other(format!("write the output: {error}"))
     }
-}
-
-/// The proxy's part in a failure.
-fn of_proxy<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a ProxyError> {
-    let mut causes = iter::successors(Some(error), |&error| error.source());
-    causes.find_map(|cause| cause.downcast_ref())
-}
-
-/// All causes in one line; some libraries repeat theirs.
-pub fn chain(error: &(dyn std::error::Error + 'static)) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(inner) = cause {
-        let words = inner.to_string();
-        if !text.contains(&words) {
-            text = format!("{text}: {words}");
-        }
-        cause = inner.source();
-    }
-    text
 }
 
 #[cfg(test)]

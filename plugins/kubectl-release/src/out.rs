@@ -1,7 +1,6 @@
 //! Everything that goes out, and what decides how: streams, terminal, environment, clock.
 
 use std::{
-    collections::BTreeMap,
     fmt,
     io::{self, BufRead, BufReader, IsTerminal as _, Write},
     sync::{Arc, Mutex, PoisonError},
@@ -36,7 +35,7 @@ pub enum Clock {
 }
 
 /// A variable of the environment, by name.
-pub type Environment = BTreeMap<String, String>;
+pub use belay_connect::Environment;
 
 /// The one way out.
 pub struct Out {

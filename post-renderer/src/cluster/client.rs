@@ -1,45 +1,29 @@
-//! A connection to one API server: kube's configuration, credentials and TLS under a stack of our
-//! own, which sends small packets at once (TCP_NODELAY), retries nothing and follows no redirect.
-//! Several requests share one connection by HTTP/2, where the server has it.
+//! GETs to one API server, with statuses and bodies as they come.
 
+use std::time::Duration;
+
+use belay_connect::{ProxyError, Transport, error_chain};
 use bytes::Bytes;
-use http::{Request, StatusCode, Uri, header};
+use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
-use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::{
-    client::{
-        legacy::{
-            Client as HyperClient,
-            connect::{HttpConnector, proxy::Tunnel},
-        },
-        proxy::matcher::Matcher,
-    },
-    rt::TokioExecutor,
-};
-use kube::{
-    Config,
-    client::{Body, ConfigExt as _},
-};
-use rustls::pki_types::ServerName;
-use tower::{BoxError, Service, ServiceBuilder, ServiceExt as _, util::BoxCloneService};
+use kube::client::Body;
+use secrecy::{ExposeSecret, SecretString};
+use tower::ServiceExt as _;
 
-use crate::{
-    cluster::{ConfigError, Destination, ReadError, words},
-    helm::Secret,
-};
+use crate::cluster::{ConfigError, Destination, ReadError};
+
+const USER_AGENT: &str = concat!("belay/", env!("CARGO_PKG_VERSION"));
 
 /// The largest answer that is read, in bytes. etcd holds objects of at most 1.5 MiB by default, and
 /// their JSON is not much larger.
 const MAX_ANSWER: usize = 8 << 20;
 
-type Answer = http::Response<hyper::body::Incoming>;
-
-/// An API server, as one identity. Make it inside a runtime.
+/// An API server, as one identity.
 #[derive(Clone)]
 pub struct Cluster {
-    service: BoxCloneService<Request<Body>, Answer, BoxError>,
+    service: Transport,
     pub(super) server: String,
-    token: Option<Secret>,
+    token: Option<SecretString>,
 }
 
 impl std::fmt::Debug for Cluster {
@@ -49,16 +33,20 @@ impl std::fmt::Debug for Cluster {
 }
 
 impl Cluster {
-    /// Prepares the connection for that many requests; nothing is sent yet. A credential plugin of the
-    /// kubeconfig runs here.
+    /// Prepares the connection; nothing is sent yet. A credential plugin of the
+    /// kubeconfig runs here. A request is repeated within `patience`.
     ///
     /// # Errors
     /// The credentials, certificates or proxy of the configuration cannot be used.
-    pub fn new(destination: &Destination, requests: usize) -> Result<Self, ConfigError> {
+    pub fn new(destination: &Destination, patience: Duration) -> Result<Self, ConfigError> {
         let server = destination.server.value.clone();
-        let service = stack(&destination.config, requests > 1)
-            .map_err(|cause| ConfigError::Client { server: server.clone(), cause })?;
-        Ok(Self { service, server, token: destination.token.clone() })
+        let failed = |cause| ConfigError::Client { server: server.clone(), cause };
+        let proxy = destination
+            .proxy()
+            .map_err(|error| failed(format!("{error}; {}", error.hint).into()))?;
+        let service = belay_connect::transport(&destination.config, proxy, USER_AGENT, patience)
+            .map_err(failed)?;
+        Ok(Self { service, server, token: destination.config.auth_info.token.clone() })
     }
 
     /// One GET. The status and the whole body; any status is an answer.
@@ -69,11 +57,11 @@ impl Cluster {
     ) -> Result<(StatusCode, Bytes), ReadError> {
         let unreachable = |error: &(dyn std::error::Error + 'static)| ReadError::Unreachable {
             server: self.server.clone(),
-            why: chain(error),
+            why: ProxyError::within(error)
+                .map_or_else(|| error_chain(error), |proxy| format!("{proxy}; {}", proxy.hint)),
         };
         let request = Request::get(path)
             .header(header::ACCEPT, accept)
-            .header(header::USER_AGENT, concat!("belay/", env!("CARGO_PKG_VERSION")))
             .body(Body::empty())
             .map_err(|error| unreachable(&error))?;
         let answer = self
@@ -99,113 +87,10 @@ impl Cluster {
     }
 
     fn without_token(&self, body: Bytes) -> Bytes {
-        let Some(token) = self.token.as_ref().map(Secret::expose) else { return body };
+        let Some(token) = self.token.as_ref().map(ExposeSecret::expose_secret) else { return body };
         if token.is_empty() || memchr::memmem::find(&body, token.as_bytes()).is_none() {
             return body;
         }
         String::from_utf8_lossy(&body).replace(token, "[redacted]").into()
     }
-}
-
-fn stack(
-    config: &Config,
-    multiplex: bool,
-) -> Result<BoxCloneService<Request<Body>, Answer, BoxError>, BoxError> {
-    if !words::can_be_sent(&config.auth_info) {
-        return Err("its token holds a line end or another character that no header may".into());
-    }
-    let mut tcp = HttpConnector::new();
-    tcp.enforce_http(false);
-    tcp.set_nodelay(true);
-    match proxy(config)? {
-        None => over(config, tcp, multiplex),
-        Some((uri, authorization)) => {
-            let tunnel = Tunnel::new(uri, tcp);
-            match authorization {
-                None => over(config, tunnel, multiplex),
-                Some(authorization) => over(config, tunnel.with_auth(authorization), multiplex),
-            }
-        }
-    }
-}
-
-/// kube's own connector speaks HTTP/1.1 alone, hence one handshake for each request under way.
-fn https<C>(config: &Config, connector: C, multiplex: bool) -> Result<HttpsConnector<C>, BoxError> {
-    if !multiplex {
-        return Ok(config.rustls_https_connector_with_connector(connector)?);
-    }
-    let mut builder = HttpsConnectorBuilder::new()
-        .with_tls_config(config.rustls_client_config()?)
-        .https_or_http();
-    if let Some(name) = &config.tls_server_name {
-        let name = ServerName::try_from(name.clone())?;
-        builder = builder.with_server_name_resolver(FixedServerNameResolver::new(name));
-    }
-    Ok(builder.enable_all_versions().wrap_connector(connector))
-}
-
-fn over<C>(
-    config: &Config,
-    connector: C,
-    multiplex: bool,
-) -> Result<BoxCloneService<Request<Body>, Answer, BoxError>, BoxError>
-where
-    C: Service<Uri> + Clone + Send + Sync + 'static,
-    C::Response: hyper_util::client::legacy::connect::Connection
-        + hyper::rt::Read
-        + hyper::rt::Write
-        + Send
-        + Unpin
-        + 'static,
-    C::Future: Send + 'static,
-    C::Error: std::error::Error + Send + Sync + 'static,
-{
-    let connector = https(config, connector, multiplex)?;
-    let hyper: HyperClient<_, Body> = HyperClient::builder(TokioExecutor::new()).build(connector);
-    let service = ServiceBuilder::new()
-        .layer(config.base_uri_layer())
-        .option_layer(config.auth_layer().map_err(words::of_credentials)?)
-        .layer(config.extra_headers_layer()?)
-        .map_err(BoxError::from)
-        .service(hyper);
-    Ok(BoxCloneService::new(service))
-}
-
-type Proxy = (Uri, Option<http::HeaderValue>);
-
-/// The proxy of the kubeconfig or, as in Helm, that of the environment for this host.
-fn proxy(config: &Config) -> Result<Option<Proxy>, BoxError> {
-    let matcher = match &config.proxy_url {
-        Some(proxy) => Matcher::builder().all(proxy.to_string()).build(),
-        None if is_loopback(&config.cluster_url) => return Ok(None),
-        None => Matcher::from_env(),
-    };
-    let Some(intercept) = matcher.intercept(&config.cluster_url) else { return Ok(None) };
-    if intercept.uri().scheme_str() != Some("http") {
-        return Err("its proxy is not spoken to over plain HTTP, which is all belay can do; \
-                    name the API server in NO_PROXY if it can be reached without"
-            .into());
-    }
-    Ok(Some((intercept.uri().clone(), intercept.basic_auth().cloned())))
-}
-
-/// Go's clients never use a proxy of the environment for these.
-fn is_loopback(uri: &Uri) -> bool {
-    let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
-    host == "localhost"
-        || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
-}
-
-/// All causes in one line; some libraries repeat theirs.
-pub(crate) fn chain(error: &(dyn std::error::Error + 'static)) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(inner) = cause {
-        let words = inner.to_string();
-        if !text.contains(&words) {
-            text = format!("{text}: {words}");
-        }
-        cause = inner.source();
-    }
-    text
 }

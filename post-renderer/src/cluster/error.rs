@@ -1,68 +1,12 @@
 //! What can go wrong on the way to a live object, in words that a person can act on.
 
-use std::path::PathBuf;
-
-use crate::locate::Source;
-
 /// A cluster that cannot be reached because of how it is configured.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// A kubeconfig cannot be read.
-    #[error("read the kubeconfig {}", path.display())]
-    Kubeconfig {
-        /// The file.
-        path: PathBuf,
-        /// Why not.
-        #[source]
-        cause: Box<dyn std::error::Error + Send + Sync>,
-    },
-    /// There is none, and no pod around us.
-    #[error(
-        "find a cluster: there is no kubeconfig in KUBECONFIG or the home folder, and this is no \
-         pod; add `--kubeconfig FILE`, or `--offline` to contact no cluster"
-    )]
-    NoCluster,
-    /// The kubeconfig has no such context.
-    #[error("use the context {name:?} of the kubeconfig: it has {known}")]
-    NoContext {
-        /// The name.
-        name: String,
-        /// Those it has.
-        known: String,
-    },
-    /// The kubeconfig names no current context.
-    #[error("use the kubeconfig's current context: it has none; add `--kube-context NAME`")]
-    NoCurrentContext,
-    /// kube does not take the configuration.
-    #[error("use the kubeconfig's context {context:?}")]
-    Context {
-        /// The context.
-        context: String,
-        /// Why not.
-        #[source]
-        cause: Box<dyn std::error::Error + Send + Sync>,
-    },
-    /// A value is no URL.
-    #[error("use {value:?} as the API server's URL ({from})")]
-    Url {
-        /// The value.
-        value: String,
-        /// Where it comes from.
-        from: Source,
-        /// Why not.
-        #[source]
-        cause: http::uri::InvalidUri,
-    },
-    /// A certificate authority cannot be used.
-    #[error("read the certificate authority {}", path.display())]
-    Authority {
-        /// The file.
-        path: PathBuf,
-        /// Why not.
-        #[source]
-        cause: Box<dyn std::error::Error + Send + Sync>,
-    },
+    /// Options, kubeconfigs and the pod lead to no server.
+    #[error("{0}{hint}", hint = hint(.0))]
+    Resolve(belay_connect::ConfigError),
     /// The API server is not the one that `--expect-server` names.
     #[error(
         "use the API server {server}: --expect-server allows {expected} only; nothing was asked of \
@@ -96,6 +40,16 @@ pub enum ConfigError {
         #[source]
         cause: Box<dyn std::error::Error + Send + Sync>,
     },
+}
+
+fn hint(error: &belay_connect::ConfigError) -> &'static str {
+    match error {
+        belay_connect::ConfigError::NoCluster => {
+            "; add `--kubeconfig FILE`, or `--offline` to contact no cluster"
+        }
+        belay_connect::ConfigError::NoCurrentContext => "; add `--kube-context NAME`",
+        _ => "",
+    }
 }
 
 /// An object that could not be read. It may exist, or not.

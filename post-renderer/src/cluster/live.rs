@@ -6,6 +6,7 @@ use belay_api::{
     AnnotationPrefix,
     annotations::{OwnAnnotation, TargetAnnotation},
 };
+use belay_connect::redact::one_line;
 use belay_ownership::{FieldPath, Ownership};
 use futures::{StreamExt as _, stream};
 use http::StatusCode;
@@ -13,7 +14,7 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::Deserialize;
 
 use crate::{
-    cluster::{Cluster, ReadError, words::one_line},
+    cluster::{Cluster, ReadError},
     decide::{Followed, Live, LiveContainer, LiveObject, Operation, Owner},
     scan::{ContainerList, WorkloadKind},
 };

@@ -7,8 +7,8 @@ mod error;
 mod live;
 mod record;
 mod saved;
-mod words;
 
+pub(crate) use self::saved::read_saved;
 pub use self::{
     client::Cluster,
     config::{Destination, resolve},
@@ -16,4 +16,3 @@ pub use self::{
     live::{Fetched, Found, LiveReader, ObjectKey},
     record::{ApplyMethod, RecordAnswer},
 };
-pub(crate) use self::{client::chain, saved::read_saved};

@@ -50,11 +50,8 @@ fn key(object: &Value) -> Result<Option<ObjectKey>, String> {
         let missing = || format!("an object has no {}", path[1..].replace('/', "."));
         object.pointer(path).and_then(Value::as_str).ok_or_else(missing)
     };
-    let kind = match (field("/apiVersion")?, field("/kind")?) {
-        ("apps/v1", "Deployment") => WorkloadKind::Deployment,
-        ("apps/v1", "StatefulSet") => WorkloadKind::StatefulSet,
-        ("apps/v1", "DaemonSet") => WorkloadKind::DaemonSet,
-        _ => return Ok(None),
+    let Some(kind) = WorkloadKind::of(field("/apiVersion")?, field("/kind")?) else {
+        return Ok(None);
     };
     Ok(Some(ObjectKey::new(kind, field("/metadata/namespace")?, field("/metadata/name")?)))
 }

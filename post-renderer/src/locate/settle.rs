@@ -75,42 +75,23 @@ impl<T: Clone + PartialEq> Settle<T> {
     fn settle(self, show: impl Fn(&T) -> String) -> Result<Option<Told<T>>, LocateError> {
         let variable =
             self.variable.map(|(value, name)| Told::new(value, Source::HelmVariable(name)));
-        let flag = match self.helm {
+        let helms = match self.helm {
             // Helm itself is not seen: an option of belay's is the last word.
             Helms::Unseen => return Ok(self.belay.or(variable)),
-            Helms::Silent => None,
-            Helms::Empty => match variable {
-                None => None,
-                Some(variable) => {
-                    return Err(LocateError::Contradiction {
-                        what: self.what,
-                        one: variable.from,
-                        one_value: show(&variable.value),
-                        other: Source::HelmCommandLine,
-                        other_value: "that it is not set".to_owned(),
-                    });
-                }
-            },
+            Helms::Silent => variable,
+            Helms::Empty => None,
             Helms::Says(value) => Some(Told::new(value, Source::HelmCommandLine)),
         };
-        let differs = |one: &Told<T>, other: &Told<T>| {
-            Err(LocateError::Contradiction {
-                what: self.what,
-                one: one.from,
-                one_value: show(&one.value),
-                other: other.from,
-                other_value: show(&other.value),
-            })
-        };
-        // What Helm itself uses: its flag, else the variable. Neither may be contradicted.
-        if let (Some(flag), Some(variable)) = (&flag, &variable)
-            && flag.value != variable.value
-        {
-            return differs(variable, flag);
-        }
-        let helms = flag.or(variable);
         match (self.belay, helms) {
-            (Some(ours), Some(helms)) if ours.value != helms.value => differs(&ours, &helms),
+            (Some(ours), Some(helms)) if ours.value != helms.value => {
+                Err(LocateError::Contradiction {
+                    what: self.what,
+                    one: ours.from,
+                    one_value: show(&ours.value),
+                    other: helms.from,
+                    other_value: show(&helms.value),
+                })
+            }
             (_, Some(helms)) => Ok(Some(helms)),
             (ours, None) => Ok(ours),
         }

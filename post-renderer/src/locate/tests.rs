@@ -61,6 +61,13 @@ fn a_plain_helm_upgrade_tells_everything_by_its_defaults() {
     "shop",
     Source::HelmVariable("HELM_NAMESPACE")
 )]
+#[case::flag_over_variable(
+    Given::default(),
+    variable("a"),
+    Some("b"),
+    "b",
+    Source::HelmCommandLine
+)]
 #[case::the_option_alone(namespace("shop"), nothing(), None, "shop", OPTION)]
 fn the_namespace_is_told_by(
     #[case] given: Given,
@@ -83,12 +90,6 @@ fn the_namespace_is_told_by(
     nothing(),
     Some("b"),
     "--namespace says \"a\", but helm's command line says \"b\""
-)]
-#[case::variable_and_flag(
-    Given::default(),
-    variable("a"),
-    Some("b"),
-    "HELM_NAMESPACE says \"a\", but helm's command line says \"b\""
 )]
 #[case::option_and_variable(
     namespace("a"),
@@ -139,10 +140,9 @@ fn where_nothing_tells_the_run_fails(
 }
 
 #[test]
-fn an_empty_flag_hides_helms_variable_so_the_two_contradict_each_other() {
+fn an_empty_flag_hides_helms_variable() {
     let parent = helm(|helm| helm.given = vec!["namespace"]);
-    let error = locate(&Given::default(), &variable("a"), &parent, false).unwrap_err();
-    assert!(error.to_string().contains("HELM_NAMESPACE says \"a\""), "{error}");
+    assert_eq!(locate(&Given::default(), &variable("a"), &parent, false).unwrap().namespace, None);
 }
 
 #[test]

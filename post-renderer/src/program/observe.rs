@@ -5,6 +5,7 @@ use std::{
     path::Path,
 };
 
+use belay_connect::error_chain;
 use tokio::runtime::Runtime;
 
 use crate::{
@@ -82,9 +83,9 @@ fn from_cluster(
 ) -> Result<Observed, String> {
     let Setting { cli, environment, parent, so_far } = setting;
     let place = locate::locate(cli.place(), environment, parent, all_name_their_namespace(targets))
-        .map_err(|error| cluster::chain(&error))?;
+        .map_err(|error| error_chain(&error))?;
     let expected = cli.expect_server.as_deref().filter(|url| !url.is_empty());
-    let destination = cluster::resolve(&place, expected).map_err(|error| cluster::chain(&error))?;
+    let destination = cluster::resolve(&place, expected).map_err(|error| error_chain(&error))?;
     report.server = Some(Fact::from(&destination.server));
     report.context = destination.context.as_ref().map(Fact::from);
     report.namespace = Some(Fact::from(&destination.namespace));
@@ -94,8 +95,9 @@ fn from_cluster(
     let keys = observed.keys(targets);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("start the runtime: {error}"))?;
-    let cluster = runtime.block_on(async { Cluster::new(&destination, keys.len()) });
-    let cluster = cluster.map_err(|error| cluster::chain(&error))?;
+    // Retries end before the deadline, so that the error can quote the server.
+    let cluster = Cluster::new(&destination, cli.timeout / 5 * 4);
+    let cluster = cluster.map_err(|error| error_chain(&error))?;
     let fetched =
         runtime.block_on(LiveReader::new(&cluster, cli.annotation_prefix.clone()).read(&keys));
     Ok(Observed {

@@ -2,8 +2,9 @@
 
 use std::borrow::Cow;
 
+use belay_connect::error_chain;
+
 use crate::{
-    cluster,
     decide::{self, Apply, Decision, Force, Live, Question, Role, Settings, Verdict},
     helm::{Command, DryRun, Invocation, Parent},
     program::{
@@ -26,7 +27,7 @@ pub(super) fn render<'i>(
     report: &mut Report,
 ) -> Result<Cow<'i, [u8]>, String> {
     let manifest = scan::read(input, setting.cli.annotation_prefix.as_str().to_owned())
-        .map_err(|error| cluster::chain(&error))?;
+        .map_err(|error| error_chain(&error))?;
     report.input.documents = split::count(&manifest.documents);
     report.input.workloads = manifest.targets.len();
     if input.trim_ascii().is_empty() && setting.environment.plugin_name.is_some() {
@@ -40,8 +41,8 @@ pub(super) fn render<'i>(
     }
     let edits: Vec<Edit<'_>> =
         verdicts.iter().filter_map(|(at, verdict)| edit(*at, verdict)).collect();
-    let spliced = splice::apply(&manifest, &edits).map_err(|error| cluster::chain(&error))?;
-    verify::check(&manifest, &edits, &spliced).map_err(|error| cluster::chain(&error))?;
+    let spliced = splice::apply(&manifest, &edits).map_err(|error| error_chain(&error))?;
+    verify::check(&manifest, &edits, &spliced).map_err(|error| error_chain(&error))?;
     let edited = verdicts.iter().filter(|(at, verdict)| edit(*at, verdict).is_some());
     let notes = edited.zip(&spliced.outcomes);
     report

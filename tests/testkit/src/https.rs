@@ -1,4 +1,4 @@
-//! A JSON server on loopback that the API server can call, with a certificate of the cluster's authority.
+//! A JSON server on loopback with TLS.
 
 use std::{
     io,
@@ -8,7 +8,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use http::{HeaderValue, Request, Response, StatusCode, Uri, header::CONTENT_TYPE};
+use http::{HeaderValue, Request, Response, StatusCode, header::CONTENT_TYPE, request::Parts};
 use http_body_util::{BodyExt as _, Full};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
@@ -17,26 +17,27 @@ use serde_json::Value;
 use tokio::sync::oneshot;
 use tokio_rustls::TlsAcceptor;
 
-use crate::{Cluster, TestbedError, wait};
+use crate::{TestbedError, cluster::pki::Authority, wait};
 
-type Handler = Arc<dyn Fn(&Uri, &Value) -> Option<Value> + Send + Sync>;
+type Handler = Arc<dyn Fn(&Parts, &Value) -> Option<Value> + Send + Sync>;
 
 /// A running server. Dropping it stops it.
 #[derive(Debug)]
-pub(crate) struct JsonServer {
-    pub(crate) port: u16,
+pub struct JsonServer {
+    /// Where it listens.
+    pub port: u16,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl JsonServer {
-    /// `handler` gets the address and the body of each request; `None` is a 404.
-    pub(crate) fn start(
-        cluster: &Cluster,
+    /// `handler` gets the head and the body of each request; `None` is a 404.
+    pub fn start(
+        authority: &Authority,
         name: &str,
-        handler: impl Fn(&Uri, &Value) -> Option<Value> + Send + Sync + 'static,
+        handler: impl Fn(&Parts, &Value) -> Option<Value> + Send + Sync + 'static,
     ) -> Result<Self, TestbedError> {
-        let serving = cluster.authority().server(name, &[])?;
+        let serving = authority.server(name, &[])?;
         acceptor(&serving.certificate, &serving.key)
             .and_then(|acceptor| Self::spawn(name, acceptor, Arc::new(handler)))
             .map_err(|source| TestbedError::Start {
@@ -112,7 +113,7 @@ async fn answer(
 ) -> hyper::Result<Response<Full<Bytes>>> {
     let (head, body) = request.into_parts();
     let body = serde_json::from_slice(&body.collect().await?.to_bytes()).unwrap_or_default();
-    let found = handler(&head.uri, &body);
+    let found = handler(&head, &body);
     let mut response =
         Response::new(found.as_ref().map(Value::to_string).unwrap_or_default().into());
     if found.is_none() {

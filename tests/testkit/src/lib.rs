@@ -11,7 +11,7 @@ pub mod error;
 pub mod fate;
 pub mod fault;
 pub mod github;
-mod https;
+pub mod https;
 pub mod keda;
 pub mod kubelet;
 pub mod metrics;

@@ -69,7 +69,9 @@ impl ExternalMetrics {
     pub async fn start(cluster: &Cluster) -> Result<Self, TestbedError> {
         let shared = Arc::<Shared>::default();
         let served = Arc::clone(&shared);
-        let server = JsonServer::start(cluster, SERVICE, move |uri, _| answer(&served, uri))?;
+        let server = JsonServer::start(cluster.authority(), SERVICE, move |head, _| {
+            answer(&served, &head.uri)
+        })?;
         let metrics = Self { shared, server };
         metrics.register(cluster).await?;
         Ok(metrics)

@@ -61,7 +61,7 @@ impl Webhook {
     ) -> Result<Self, TestbedError> {
         let was_called = Arc::new(AtomicBool::new(false));
         let called = Arc::clone(&was_called);
-        let server = JsonServer::start(cluster, "webhook", move |_, review| {
+        let server = JsonServer::start(cluster.authority(), "webhook", move |_, review| {
             called.store(true, Ordering::Relaxed);
             Some(admit(&review["request"], &mutate))
         })?;

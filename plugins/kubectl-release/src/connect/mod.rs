@@ -1,20 +1,18 @@
 //! The cluster that the command line and the kubeconfig name.
 
-mod config;
-mod identity;
-pub(crate) mod proxy;
-mod stack;
-mod words;
+use std::{
+    collections::HashMap,
+    env::consts::{ARCH, OS},
+    path::PathBuf,
+    time::Duration,
+};
 
-use std::time::Duration;
+use belay_connect::{ConfigError, Environment, Overrides, Proxy, error_chain, kubeconfig};
+use kube::{Client, config::AuthInfo};
 
-use kube::Client;
-
-use self::proxy::Proxy;
 use crate::{
-    cli::cluster::ClusterArgs,
-    error::{Error, chain},
-    out::Environment,
+    cli::cluster::{ClusterArgs, Hidden},
+    error::Error,
 };
 
 /// A cluster, as one identity. Nothing has been asked yet.
@@ -22,7 +20,7 @@ use crate::{
 pub struct Cluster {
     /// The client.
     pub client: Client,
-    /// The namespace: `-n`, else that of the context, else `default`.
+    /// The namespace: `-n`, else that of the context or the pod, else `default`.
     pub namespace: String,
     /// Whether `-n` says it: then commands must say it too.
     pub is_namespace_told: bool,
@@ -47,23 +45,90 @@ impl std::fmt::Debug for Cluster {
 /// # Errors
 /// The kubeconfig, the flags, or the credentials cannot be used.
 pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster, Error> {
-    let place = config::resolve(args, environment)?;
-    let server = config::shown(&place.config.cluster_url);
+    let overrides = overrides(args)?;
+    let endpoint = belay_connect::resolve(&overrides, environment)?;
+    let server = endpoint.server();
     let attempt = format!("prepare the connection to {server}");
-    let proxy = Proxy::of(&place.config, place.proxy_origin, environment)
+    let proxy = Proxy::of(&endpoint.config, &overrides, environment)
         .map_err(|error| Error::other(format!("{attempt}: {error}")).hint(error.hint))?;
     let shown = proxy.as_ref().map(Proxy::shown);
-    let service = stack::stack(&place.config, proxy)
-        .map_err(|cause| Error::other(format!("{attempt}: {}", chain(cause.as_ref()))))?;
+    let agent = format!("kubectl-release/{} ({OS}/{ARCH})", env!("CARGO_PKG_VERSION"));
+    let timeout = Some(args.request_timeout).filter(|limit| !limit.is_zero());
+    let service =
+        belay_connect::transport(&endpoint.config, proxy, &agent, timeout.unwrap_or(Duration::MAX))
+            .map_err(|cause| Error::other(format!("{attempt}: {}", error_chain(cause.as_ref()))))?;
     Ok(Cluster {
-        client: Client::new(service, place.config.default_namespace.clone()),
-        namespace: place.config.default_namespace,
+        client: Client::new(service, endpoint.config.default_namespace.clone()),
+        namespace: endpoint.config.default_namespace,
         is_namespace_told: args.namespace.as_ref().is_some_and(|name| !name.is_empty()),
-        context: place.context,
+        context: endpoint.context,
         server,
         proxy: shown,
-        timeout: Some(args.request_timeout).filter(|limit| !limit.is_zero()),
+        timeout,
     })
+}
+
+fn overrides(args: &ClusterArgs) -> Result<Overrides, Error> {
+    let args = args.clone();
+    // An empty flag says nothing, as in kubectl.
+    let text = |flag: Option<String>| flag.filter(|text| !text.is_empty());
+    let secret =
+        |flag: Option<Hidden>| text(flag.map(|one| one.expose().to_owned())).map(Into::into);
+    let path = |flag: Option<PathBuf>| flag.map(|path| path.to_string_lossy().into_owned());
+    let mut extra: HashMap<String, Vec<String>> = HashMap::new();
+    for pair in &args.as_user_extra {
+        let malformed = || Error::usage(format!("--as-user-extra {pair:?}: expected KEY=VALUE"));
+        let (key, value) =
+            pair.split_once('=').filter(|(key, _)| !key.is_empty()).ok_or_else(malformed)?;
+        extra.entry(key.to_owned()).or_default().push(value.to_owned());
+    }
+    let login = AuthInfo {
+        token: secret(args.token),
+        username: text(args.username),
+        password: secret(args.password),
+        client_certificate: path(args.client_certificate),
+        client_key: path(args.client_key),
+        impersonate: text(args.as_user),
+        impersonate_uid: text(args.as_uid),
+        impersonate_groups: Some(args.as_group).filter(|all| !all.is_empty()),
+        impersonate_user_extra: Some(extra).filter(|all| !all.is_empty()),
+        ..AuthInfo::default()
+    };
+    if login.token.is_some() && (login.username.is_some() || login.password.is_some()) {
+        return Err(Error::usage("--token goes without --username and --password"));
+    }
+    if args.certificate_authority.is_some() && args.insecure_skip_tls_verify == Some(true) {
+        return Err(Error::usage(
+            "--certificate-authority and --insecure-skip-tls-verify exclude each other",
+        ));
+    }
+    Ok(Overrides {
+        kubeconfig: args.kubeconfig,
+        context: args.context,
+        cluster: args.cluster,
+        user: args.user,
+        namespace: args.namespace,
+        server: args.server,
+        proxy_url: args.proxy_url,
+        certificate_authority: args.certificate_authority,
+        tls_server_name: args.tls_server_name,
+        insecure_skip_tls_verify: args.insecure_skip_tls_verify,
+        login,
+    })
+}
+
+impl From<ConfigError> for Error {
+    fn from(error: ConfigError) -> Self {
+        let failed = Self::other(error.to_string());
+        match error {
+            ConfigError::Usage(why) => Self::usage(why),
+            ConfigError::NoCluster => failed.hint("name one with --kubeconfig or in KUBECONFIG"),
+            ConfigError::NoCurrentContext => {
+                failed.hint("name one with --context, or set one with kubectl config use-context")
+            }
+            _ => failed,
+        }
+    }
 }
 
 /// What a kubeconfig has under names.
@@ -86,5 +151,13 @@ pub fn names(
     environment: &Environment,
     entry: Entry,
 ) -> Result<Vec<String>, Error> {
-    config::names(args, environment, entry)
+    let config = kubeconfig::load(args.kubeconfig.as_deref(), environment)?;
+    Ok(match entry {
+        Entry::Context => config.contexts.into_iter().map(|named| named.name).collect(),
+        Entry::Cluster => config.clusters.into_iter().map(|named| named.name).collect(),
+        Entry::User => config.auth_infos.into_iter().map(|named| named.name).collect(),
+    })
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,3 +1,5 @@
+use std::{fs, path::PathBuf};
+
 use rstest::rstest;
 
 use super::*;
@@ -52,7 +54,6 @@ fn the_current_context_tells_server_and_namespace() {
     assert_eq!(found.server.value, "https://Dev.example:6443");
     assert_eq!(found.context.map(|told| told.value).as_deref(), Some("dev"));
     assert_eq!(found.namespace.value, "shop");
-    assert!(!found.config.default_retry);
 }
 
 #[test]
@@ -68,7 +69,10 @@ fn an_unknown_context_is_an_error_with_those_there_are() {
     let bed = bed();
     let access = Access { context: Some(ours("test")), ..bed.access };
     let error = resolve(&place(access), None).unwrap_err().to_string();
-    assert_eq!(error, "use the context \"test\" of the kubeconfig: it has dev, prod, copy");
+    assert_eq!(
+        error,
+        "context \"test\" does not exist in the kubeconfig, which has dev, prod, copy"
+    );
 }
 
 #[test]
@@ -153,31 +157,5 @@ fn an_authority_without_a_certificate_is_an_error() {
     let path = bed.access.kubeconfig.as_ref().unwrap().value.clone();
     let ca_file = Some(Told::new(path, Source::HelmCommandLine));
     let error = resolve(&place(Access { ca_file, ..bed.access }), None).unwrap_err();
-    assert!(matches!(error, ConfigError::Authority { .. }), "{error}");
-}
-
-#[test]
-fn files_are_merged_and_the_first_word_counts() {
-    let folder = tempfile::tempdir().unwrap();
-    let write = |name: &str, text: &str| {
-        let path = folder.path().join(name);
-        fs::write(&path, text).unwrap();
-        path
-    };
-    let first = write("first", "current-context: ''\n");
-    let second = write("second", KUBECONFIG);
-    let third = write("third", "current-context: prod\n");
-    let merged = merge(&[folder.path().join("missing"), first, second, third]).unwrap();
-    let merged = merged.unwrap();
-    assert_eq!(merged.current_context.as_deref(), Some("dev"));
-    assert_eq!(merged.contexts.len(), 3);
-}
-
-#[test]
-fn files_that_say_nothing_are_as_good_as_none() {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("empty");
-    fs::write(&path, "").unwrap();
-    assert!(merge(&[path]).unwrap().is_none());
-    assert!(merge(&[]).unwrap().is_none());
+    assert!(error.to_string().ends_with("it holds no certificate"), "{error}");
 }

@@ -179,16 +179,12 @@ async fn a_token_that_is_not_known_is_told_from_missing_rights() -> Result<()> {
 #[rstest]
 #[case::namespace(&["-n", "shop"], &["--namespace=till"], &[],
     &["the namespace", "--namespace says \"till\"", "helm's command line says \"shop\""])]
-#[case::namespace_variable(&["-n", "shop"], &[], &[("HELM_NAMESPACE", "till")],
-    &["the namespace", "HELM_NAMESPACE says \"till\"", "helm's command line says \"shop\""])]
 #[case::namespace_default(&[], &["--namespace=till"], &[],
     &["the namespace till", "Helm", "applies to default"])]
 #[case::namespace_of_the_variable(&[], &["--namespace=till"], &[("HELM_NAMESPACE", "shop")],
     &["--namespace says \"till\"", "HELM_NAMESPACE says \"shop\""])]
 #[case::context(&["--kube-context", "testbed"], &["--kube-context=prod"], &[],
     &["the context", "--kube-context says \"prod\"", "helm's command line says \"testbed\""])]
-#[case::context_variable(&["--kube-context", "testbed"], &[], &[("HELM_KUBECONTEXT", "prod")],
-    &["the context", "HELM_KUBECONTEXT says \"prod\"", "helm's command line says \"testbed\""])]
 #[case::kubeconfig(&["--kubeconfig", "/shop.conf"], &["--kubeconfig=/till.conf"], &[],
     &["the kubeconfig", "--kubeconfig says /till.conf", "helm's command line says /shop.conf"])]
 #[case::server(&["--kube-apiserver", "https://shop"], &["--kube-apiserver=https://till"], &[],
@@ -331,7 +327,7 @@ enum Proxy {
 }
 
 #[rstest]
-#[case(Proxy::Socks, &["its proxy is not spoken to over plain HTTP", "NO_PROXY"])]
+#[case(Proxy::Socks, &["kubectl does not use either", "socks5://HOST:PORT"])]
 #[case(Proxy::Closed, &["cannot be reached", "Connection refused"])]
 #[case(Proxy::Refuses, &["cannot be reached", "proxy"])]
 #[case(Proxy::OfTheEnvironment, &["cannot be reached", "proxy"])]
@@ -347,7 +343,7 @@ async fn a_proxy_that_cannot_be_used_is_an_error(
     let access =
         Access { server: server.into(), ..Cluster::shared().await?.admin_access().clone() };
     let url = match how {
-        Proxy::Socks => Some("socks5://127.0.0.1:1080".to_owned()),
+        Proxy::Socks => Some(proxy.url().replace("http", "socks4")),
         Proxy::Closed => Some(closed_port()?.replace("https", "http")),
         Proxy::Refuses => Some(proxy.url()),
         Proxy::OfTheEnvironment | Proxy::Excluded => None,

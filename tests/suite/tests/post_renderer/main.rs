@@ -1,5 +1,6 @@
 //! The post-renderer under the real Helm 3 and Helm 4, against the real API server.
 
+mod agreement;
 mod charts;
 mod errors;
 mod fake_server;

@@ -13,7 +13,8 @@ const CHECK: &str = "tests";
 const SLEEPS: [&str; 5] = ["park_timeout", "sleep", "sleep_for", "sleep_ms", "sleep_until"];
 
 /// Files that may sleep, with the reason.
-const MAY_SLEEP: [(&str, &str); 6] = [
+const MAY_SLEEP: [(&str, &str); 7] = [
+    ("operator/connect/src/retry.rs", "the wait before a request is sent again"),
     ("operator/adapters/src/cluster/pods/follow.rs", "the wait after a watch that failed"),
     ("operator/controller/src/pauses.rs", "the wait for a kind that the cluster does not have"),
     ("operator/controller/src/release_pauses.rs", "the wait between two rounds over all claims"),

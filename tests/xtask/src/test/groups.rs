@@ -17,6 +17,8 @@ pub(crate) enum Group {
     Operator,
     /// Everything that needs the real KEDA or its CRDs. Needs Go.
     Keda,
+    /// `belay` and Helm as in a pod. Needs `unshare` and user namespaces.
+    Pod,
     /// The demo, with and without KEDA. Needs Go.
     Demo,
     /// The plugin installed by krew. Needs Go.
@@ -30,6 +32,8 @@ pub(crate) enum Group {
 /// Beginnings of `EXECUTABLE TEST`. The first row that fits decides.
 const MEMBERS: &[(&str, Group)] = &[
     ("tests/suite:crashes", Group::Exhaustive),
+    ("tests/suite:post_renderer agreement::in_a_pod", Group::Pod),
+    ("tests/suite:post_renderer agreement::in_every", Group::Exhaustive),
     ("tests/suite:kills", Group::Exhaustive),
     ("tests/suite:demo with_nothing_but_rust", Group::Units),
     ("tests/suite:demo", Group::Demo),

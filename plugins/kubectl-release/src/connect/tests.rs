@@ -1,4 +1,4 @@
-use std::io::Write as _;
+use std::{env, io::Write as _};
 
 use clap::Parser as _;
 use rstest::rstest;
@@ -46,9 +46,12 @@ fn environment(files: &[&NamedTempFile]) -> Environment {
     [("KUBECONFIG".to_owned(), list)].into()
 }
 
-fn resolved(flags: &[&str], environment: &Environment) -> Result<Place, Error> {
+fn resolved(flags: &[&str], environment: &Environment) -> Result<belay_connect::Endpoint, Error> {
     let words = ["kubectl-release", "version"].iter().chain(flags);
-    resolve(&Cli::try_parse_from(words).unwrap().global.cluster, environment)
+    Ok(belay_connect::resolve(
+        &overrides(&Cli::try_parse_from(words).unwrap().global.cluster)?,
+        environment,
+    )?)
 }
 
 #[rstest]
@@ -84,7 +87,7 @@ fn the_first_file_decides_and_missing_ones_do_not_count() {
 #[case::context(&["--context", "red"], "context \"red\" does not exist")]
 #[case::cluster(&["--cluster", "red"], "cluster \"red\" does not exist in the kubeconfig")]
 #[case::user(&["--user", "red"], "user \"red\" does not exist in the kubeconfig")]
-#[case::url(&["--server", "https://bob:pw@x y"], "--server \"https://x y\" is no URL")]
+#[case::url(&["--server", "https://bob:pw@x y"], "the API server \"https://x y\" is no URL")]
 #[case::file(&["--kubeconfig", "/no/such/file"], "read the kubeconfig /no/such/file")]
 #[case::authority(
     &["--certificate-authority", "/no/ca"],
@@ -135,4 +138,40 @@ fn certificates_are_checked_unless_told_not_to(#[case] flags: &[&str], #[case] s
     let one = file(ONE);
     let place = resolved(flags, &environment(&[&one])).unwrap();
     assert_eq!(place.config.accept_invalid_certs, skips);
+}
+
+fn login(user: &str, flags: &str) -> Result<serde_json::Value, Error> {
+    let one = file(&ONE.replace("{token: secret}", user));
+    let endpoint = resolved(&flags.split(' ').collect::<Vec<_>>(), &environment(&[&one]))?;
+    Ok(serde_json::to_value(endpoint.config.auth_info).unwrap())
+}
+
+#[rstest]
+#[case(
+    "{as: bob}",
+    "--as=ann --as-uid=u --as-group=a --as-group=b --as-user-extra=k=a --as-user-extra=k=b=c",
+    "{as: ann, as-uid: u, as-groups: [a, b], as-user-extra: {k: [a, b=c]}}"
+)]
+#[case("{as: bob}", "--as-group=a", "{as: bob, as-groups: [a]}")]
+#[case("{tokenFile: /t, username: u, exec: {command: c}}", "--token=t", "{token: t}")]
+#[case("{token: t, password: p}", "--username=ann", "{username: ann, password: p}")]
+#[case("{token: t}", "--token=", "{token: t}")]
+fn flags_go_over_the_user(#[case] user: &str, #[case] flags: &str, #[case] expected: &str) {
+    assert_eq!(
+        login(user, flags).unwrap(),
+        serde_yaml::from_str::<serde_json::Value>(expected).unwrap()
+    );
+}
+
+#[test]
+fn half_an_impersonation_and_two_logins_are_refused() {
+    for flags in [
+        "--as-group=a",
+        "--as-uid=7",
+        "--as-user-extra=k=1",
+        "--as=a --as-user-extra=k",
+        "--username=a --token=t",
+    ] {
+        assert_eq!(login("{}", flags).unwrap_err().class, crate::Class::Usage, "{flags}");
+    }
 }

@@ -24,15 +24,14 @@ use rustls::ClientConfig;
 use tokio::net::TcpStream;
 use tower::{BoxError, Service, ServiceExt as _, service_fn};
 
-use super::{config::shown, words};
-use crate::{error::chain, out::Environment};
+use crate::{Environment, Overrides, error_chain, nonempty, redact};
 
 /// A connection to the API server, or to the proxy before it.
-pub(super) type Wire = MaybeHttpsStream<TokioIo<TcpStream>>;
+pub(crate) type Wire = MaybeHttpsStream<TokioIo<TcpStream>>;
 
 /// A proxy, and who named it.
 #[derive(Clone)]
-pub(super) struct Proxy {
+pub struct Proxy {
     uri: Uri,
     login: Login,
     origin: String,
@@ -48,25 +47,37 @@ enum Login {
 /// Why there is no way through a proxy.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{why}")]
-pub(crate) struct ProxyError {
-    pub(crate) why: String,
-    pub(crate) hint: String,
+pub struct ProxyError {
+    /// What went wrong.
+    pub why: String,
+    /// What to do.
+    pub hint: String,
+}
+
+impl ProxyError {
+    /// The proxy's part in a failure.
+    pub fn within<'e>(error: &'e (dyn std::error::Error + 'static)) -> Option<&'e Self> {
+        std::iter::successors(Some(error), |&error| error.source())
+            .find_map(|cause| cause.downcast_ref())
+    }
 }
 
 impl Proxy {
-    /// The proxy of the configuration, which stands in `origin`, or, as in kubectl, that of the
+    /// The proxy of the configuration or, as in kubectl, that of the
     /// environment for this host.
     ///
     /// # Errors
     /// One is named that cannot be used: never is the API server then asked without it.
-    pub(super) fn of(
+    pub fn of(
         config: &Config,
-        origin: &str,
+        overrides: &Overrides,
         environment: &Environment,
     ) -> Result<Option<Self>, ProxyError> {
         let server = &config.cluster_url;
         if let Some(proxy) = &config.proxy_url {
             let text = proxy.to_string();
+            let origin = nonempty(overrides.proxy_url.as_ref())
+                .map_or("proxy-url of the kubeconfig", |_| "--proxy-url");
             return Self::read(&text, origin, server).map(Some);
         }
         let variables = match server.scheme_str() {
@@ -79,7 +90,7 @@ impl Proxy {
         };
         let Some((variable, text)) = first(variables) else { return Ok(None) };
         let exceptions = first(["NO_PROXY", "no_proxy"]).map_or("", |(_, list)| list);
-        if is_loopback(server) || is_excepted(server, exceptions) {
+        if is_loopback(server) || is_excepted(server, &exceptions.to_ascii_lowercase()) {
             return Ok(None);
         }
         Self::read(text, variable, server).map(Some)
@@ -87,7 +98,7 @@ impl Proxy {
 
     fn read(text: &str, origin: &str, server: &Uri) -> Result<Self, ProxyError> {
         let refused = |why: &str| ProxyError {
-            why: format!("the proxy {} {why}", words::without_user(text)),
+            why: format!("the proxy {} {why}", redact::without_user(text)),
             hint: format!("it stands in {origin}; write http://, https:// or socks5://HOST:PORT"),
         };
         let matcher = Matcher::builder().all(text.trim()).build();
@@ -105,8 +116,8 @@ impl Proxy {
     }
 
     /// Its URL without user and password.
-    pub(super) fn shown(&self) -> String {
-        shown(&self.uri)
+    pub fn shown(&self) -> String {
+        redact::url(&self.uri)
     }
 
     fn error(&self, why: &str) -> BoxError {
@@ -153,14 +164,14 @@ impl Login {
 
 /// Opens connections to the API server, through the proxy if there is one.
 #[derive(Clone)]
-pub(super) struct Route {
+pub(crate) struct Route {
     tcp: HttpConnector,
     through: Option<(Proxy, HttpsConnector<HttpConnector>)>,
 }
 
 impl Route {
     /// Through that proxy, if any. As in kubectl, an `https` proxy is trusted as the API server is.
-    pub(super) fn new(tcp: HttpConnector, proxy: Option<Proxy>, trust: &ClientConfig) -> Self {
+    pub(crate) fn new(tcp: HttpConnector, proxy: Option<Proxy>, trust: &ClientConfig) -> Self {
         let through = proxy.map(|proxy| {
             let mut trust = trust.clone();
             // What is spoken inside the tunnel is agreed on there.
@@ -197,7 +208,7 @@ async fn through(
     server: Uri,
 ) -> Result<Wire, BoxError> {
     let unreachable = |error: &(dyn std::error::Error + 'static)| {
-        proxy.error(&format!("cannot be connected to: {}", chain(error)))
+        proxy.error(&format!("cannot be connected to: {}", error_chain(error)))
     };
     let is_socks = proxy.uri.scheme_str().is_some_and(|scheme| scheme.starts_with("socks"));
     let wire: Wire = if is_socks {
@@ -246,7 +257,11 @@ fn is_loopback(uri: &Uri) -> bool {
 
 /// Whether `NO_PROXY` names the API server. Go's clients also know entries with a port and with `*.`.
 fn is_excepted(server: &Uri, list: &str) -> bool {
-    let port = server.port_u16().unwrap_or(443).to_string();
+    let host = server.host().unwrap_or_default().to_ascii_lowercase();
+    let port = server
+        .port_u16()
+        .unwrap_or(if server.scheme_str() == Some("http") { 80 } else { 443 })
+        .to_string();
     let entries = list.split(',').map(str::trim).filter_map(|entry| {
         let entry = if entry.starts_with("*.") { entry.trim_start_matches('*') } else { entry };
         match entry.rsplit_once(':') {
@@ -256,9 +271,14 @@ fn is_excepted(server: &Uri, list: &str) -> bool {
             _ => Some(entry.trim_matches(['[', ']'])),
         }
     });
-    let list = entries.collect::<Vec<_>>().join(",");
+    // To Go a leading dot means subdomains only, and `*` also means addresses.
+    let entries: Vec<_> = entries.filter(|entry| entry.strip_prefix('.') != Some(&host)).collect();
+    if entries.contains(&"*") {
+        return true;
+    }
+    let list = entries.join(",");
     let matcher = Matcher::builder().all("http://unset.invalid").no(list).build();
-    matcher.intercept(server).is_none()
+    format!("https://{host}").parse().is_ok_and(|server| matcher.intercept(&server).is_none())
 }
 
 #[cfg(test)]
@@ -270,7 +290,8 @@ mod tests {
     fn chosen(server: &str, variables: &[(&str, &str)]) -> Result<Option<String>, ProxyError> {
         let own = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
         let environment = variables.iter().map(own).collect();
-        let proxy = Proxy::of(&Config::new(server.parse().unwrap()), "", &environment)?;
+        let proxy =
+            Proxy::of(&Config::new(server.parse().unwrap()), &Overrides::default(), &environment)?;
         Ok(proxy.map(|proxy| proxy.shown()))
     }
 
@@ -309,6 +330,7 @@ mod tests {
     #[case("a.example:6443", true)]
     #[case("a.example:443", false)]
     #[case("b.example", false)]
+    #[case(".a.example", false)]
     #[case("ample", false)]
     #[case("", false)]
     fn exceptions_are_read_as_go_does(#[case] list: &str, #[case] expected: bool) {
@@ -320,6 +342,7 @@ mod tests {
     #[rstest]
     #[case("10.1.2.3", "10.0.0.0/8", true)]
     #[case("10.1.2.3", "10.1.2.3:6443", true)]
+    #[case("10.1.2.3", "*", true)]
     #[case("10.1.2.3", "10.1.2.4", false)]
     #[case("[fd00::1]", "fd00::1", true)]
     #[case("[fd00::1]", "fd00::/8", true)]

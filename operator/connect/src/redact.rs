@@ -1,48 +1,15 @@
-//! Errors of others in words that quote no secret. A parser quotes the line of the kubeconfig that it
-//! does not understand, a failed credential plugin is quoted with all that it printed, and some
-//! servers repeat the request.
+//! Texts of others without their secrets: URLs may hold passwords, and some servers repeat the request.
 
-use kube::{
-    client::AuthError,
-    config::{AuthInfo, KubeconfigError},
-};
-use secrecy::ExposeSecret;
-use tower::BoxError;
+use http::Uri;
 
-/// A kubeconfig that cannot be read: where it is wrong, not what stands there.
-pub(super) fn of_kubeconfig(error: KubeconfigError) -> BoxError {
-    match error {
-        KubeconfigError::Parse(error) => match error.location() {
-            Some(at) => format!("it is wrong at line {}, column {}", at.line(), at.column()).into(),
-            None => "it is no kubeconfig".into(),
-        },
-        other => Box::new(other),
-    }
-}
-
-/// Credentials that cannot be had. What a plugin says on standard error is for people; on standard
-/// output it prints credentials.
-pub(super) fn of_credentials(error: kube::Error) -> BoxError {
-    match error {
-        kube::Error::Auth(AuthError::AuthExecRun { out, .. }) => {
-            let said = one_line(String::from_utf8_lossy(&out.stderr).trim());
-            format!("its credential plugin failed ({}): {said}", out.status).into()
-        }
-        kube::Error::Auth(AuthError::AuthExecParse(_) | AuthError::ExecPluginFailed) => {
-            "its credential plugin printed no ExecCredential with a status".into()
-        }
-        other => Box::new(other),
-    }
-}
-
-/// Whether the token, if there is one, can stand in a header. kube panics where it cannot.
-pub(super) fn can_be_sent(credentials: &AuthInfo) -> bool {
-    let token = credentials.token.as_ref().map(ExposeSecret::expose_secret);
-    token.is_none_or(|token| http::HeaderValue::from_str(token).is_ok())
+/// A URL without user, password and query.
+pub(crate) fn url(uri: &Uri) -> String {
+    let host = without_user(uri.authority().map_or("", |authority| authority.as_str()));
+    format!("{}://{host}{}", uri.scheme_str().unwrap_or("https"), uri.path().trim_end_matches('/'))
 }
 
 /// The beginning of a text, in one line, without credentials of HTTP.
-pub(super) fn one_line(text: &str) -> String {
+pub fn one_line(text: &str) -> String {
     let line: String =
         text.chars().take(500).map(|c| if c.is_control() { ' ' } else { c }).collect();
     let mut hide = false;
@@ -56,7 +23,7 @@ pub(super) fn one_line(text: &str) -> String {
 }
 
 /// A URL, or what was meant to be one, without user and password.
-pub(super) fn without_user(url: &str) -> String {
+pub(crate) fn without_user(url: &str) -> String {
     match (url.split_once("://"), url.rsplit_once('@')) {
         (Some((scheme, _)), Some((_, host))) => format!("{scheme}://{host}"),
         (None, Some((_, host))) => host.to_owned(),

@@ -15,50 +15,49 @@ use kube::{
     client::{Body, ConfigExt as _},
 };
 use rustls::{ClientConfig, pki_types::ServerName};
-use secrecy::ExposeSecret;
 use tower::{BoxError, ServiceBuilder, util::BoxCloneService};
 
-use super::{
+use crate::{
+    credentials,
     proxy::{Proxy, Route},
-    words,
+    retry::Retries,
 };
-
-/// What audit logs show.
-const USER_AGENT: &str = concat!("kubectl-release/", env!("CARGO_PKG_VERSION"));
 
 /// A watch over HTTP/2 that nobody answers any more is noticed after that.
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
 
-type Answer = http::Response<hyper::body::Incoming>;
-type Stack = BoxCloneService<Request<Body>, Answer, BoxError>;
+/// Sends requests that have a path. It follows no redirect.
+pub type Transport =
+    BoxCloneService<Request<Body>, http::Response<hyper::body::Incoming>, BoxError>;
 
-/// The stack for a cluster, through that proxy if there is one.
+/// Prepares the connection; nothing is sent yet, but a credential plugin runs here. `agent` is what audit
+/// logs show. A GET that meets 429, 5xx or a reset is repeated within `patience`.
 ///
 /// # Errors
 /// The credentials or certificates cannot be used.
-pub(super) fn stack(config: &Config, proxy: Option<Proxy>) -> Result<Stack, BoxError> {
-    // kube panics on a token that no header can hold.
-    let token = config.auth_info.token.as_ref().map(ExposeSecret::expose_secret);
-    if token.is_some_and(|token| HeaderValue::from_str(token).is_err()) {
-        return Err("the token holds a line end or another character that no header may".into());
-    }
+pub fn transport(
+    config: &Config,
+    proxy: Option<Proxy>,
+    agent: &str,
+    patience: Duration,
+) -> Result<Transport, BoxError> {
+    let (login, tls) = credentials::load(config.clone())?;
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(config.connect_timeout);
-    let tls = config.rustls_client_config().map_err(words::of_credentials)?;
     let route = Route::new(tcp, proxy, &tls);
     let hyper: HyperClient<_, Body> = HyperClient::builder(TokioExecutor::new())
         .timer(TokioTimer::new())
         .http2_keep_alive_interval(KEEP_ALIVE)
         .build(https(config, tls, route)?);
     let mut config = config.clone();
-    let agent = format!("{USER_AGENT} ({}/{})", std::env::consts::OS, std::env::consts::ARCH);
-    config.headers.push((header::USER_AGENT, HeaderValue::from_str(&agent)?));
+    config.headers.push((header::USER_AGENT, HeaderValue::from_str(agent)?));
     let service = ServiceBuilder::new()
         .layer(config.base_uri_layer())
-        .option_layer(config.auth_layer().map_err(words::of_credentials)?)
+        .option_layer(login)
         .layer(config.extra_headers_layer()?)
+        .retry(Retries::within(patience))
         .map_err(BoxError::from)
         .service(hyper);
     Ok(BoxCloneService::new(service))

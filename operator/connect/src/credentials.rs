@@ -1,0 +1,120 @@
+//! Tokens, client certificates and credential plugins.
+
+use std::{fs, time::UNIX_EPOCH};
+
+use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
+use http::HeaderValue;
+use kube::{
+    Config,
+    client::{AuthError, ConfigExt as _, middleware::AuthLayer},
+    config::AuthInfo,
+};
+use rustls::ClientConfig;
+use secrecy::ExposeSecret as _;
+use serde_json::Value;
+use tower::BoxError;
+
+use crate::redact::one_line;
+
+/// The layer that signs requests, and the TLS configuration. A credential plugin runs here.
+pub(crate) fn load(mut config: Config) -> Result<(Option<AuthLayer>, ClientConfig), BoxError> {
+    settle_token(&mut config.auth_info)?;
+    let layer = config.auth_layer().map_err(without_output)?;
+    if layer.is_some() {
+        // kube would run the plugin again, to see whether it prints a certificate.
+        (config.auth_info.exec, config.auth_info.auth_provider) = (None, None);
+    }
+    Ok((layer, config.rustls_client_config().map_err(without_output)?))
+}
+
+fn settle_token(login: &mut AuthInfo) -> Result<(), BoxError> {
+    // Go prefers the file, and trims it. kube does neither, but follows a file that is rotated.
+    if let Some(text) = login.token_file.as_ref().and_then(|path| fs::read_to_string(path).ok()) {
+        login.token = (text.trim() != text).then(|| text.trim().into());
+    }
+    // Renewing would use up a refresh token that only kubectl writes back to the kubeconfig.
+    if let Some(provider) = login.auth_provider.take_if(|provider| provider.name == "oidc") {
+        let token = provider.config.get("id-token").filter(|token| has_expired(token) != Some(true)).ok_or(
+            "the kubeconfig's OIDC id-token is missing or has expired, and Belay does not renew it: run any kubectl \
+             command against this cluster, or use a credential plugin",
+        )?;
+        login.token = Some(token.as_str().into());
+    }
+    // kube panics on such a token.
+    if login
+        .token
+        .as_ref()
+        .is_some_and(|token| HeaderValue::from_str(token.expose_secret()).is_err())
+    {
+        return Err("its token holds a line end or another character that no header may".into());
+    }
+    Ok(())
+}
+
+fn has_expired(jwt: &str) -> Option<bool> {
+    let claims = BASE64_URL_SAFE_NO_PAD.decode(jwt.split('.').nth(1)?).ok()?;
+    let expiry = serde_json::from_slice::<Value>(&claims).ok()?["exp"].as_u64()?;
+    Some(expiry <= UNIX_EPOCH.elapsed().ok()?.as_secs())
+}
+
+/// A plugin's standard error is for people. Its standard output and its arguments may hold secrets.
+fn without_output(error: kube::Error) -> BoxError {
+    match error {
+        kube::Error::Auth(AuthError::AuthExecRun { out, .. }) => {
+            let stderr = one_line(String::from_utf8_lossy(&out.stderr).trim());
+            format!("the credential plugin failed ({}): {stderr}", out.status).into()
+        }
+        kube::Error::Auth(AuthError::AuthExecParse(_) | AuthError::ExecPluginFailed) => {
+            "the credential plugin printed no ExecCredential with a status".into()
+        }
+        kube::Error::Auth(AuthError::AuthExecStart(error)) => {
+            format!("the credential plugin cannot be started: {error}").into()
+        }
+        other => Box::new(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    fn token(user: Value) -> Result<String, BoxError> {
+        let mut login = serde_json::from_value(user).unwrap();
+        settle_token(&mut login).map(|()| login.token.unwrap().expose_secret().to_owned())
+    }
+
+    #[test]
+    fn an_oidc_token_is_used_until_it_expires() {
+        let jwt = |expiry: u64| {
+            format!("a.{}.b", BASE64_URL_SAFE_NO_PAD.encode(json!({ "exp": expiry }).to_string()))
+        };
+        let oidc = |config| token(json!({ "auth-provider": { "name": "oidc", "config": config } }));
+        assert_eq!(oidc(json!({ "id-token": jwt(1 << 40) })).unwrap(), jwt(1 << 40));
+        for config in [json!({ "id-token": jwt(1000) }), json!({})] {
+            assert!(oidc(config).unwrap_err().to_string().contains("run any kubectl command"));
+        }
+    }
+
+    #[test]
+    fn a_token_file_wins_and_may_end_in_a_line_break() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, "new\r\n").unwrap();
+        assert_eq!(token(json!({ "token": "old", "tokenFile": file.path() })).unwrap(), "new");
+    }
+
+    #[test]
+    fn a_plugin_that_prints_a_token_runs_once() {
+        let runs = tempfile::NamedTempFile::new().unwrap();
+        let script = r#"echo ran >>"$0"; echo '{"status": {"token": "t"}}'"#;
+        let mut config = Config::new("https://cluster.invalid".parse().unwrap());
+        config.root_cert = Some(Vec::new());
+        config.auth_info = serde_json::from_value(
+            json!({ "exec": { "command": "sh", "args": ["-c", script, runs.path()] } }),
+        )
+        .unwrap();
+        assert!(load(config).unwrap().0.is_some());
+        assert_eq!(fs::read_to_string(&runs).unwrap(), "ran\n");
+    }
+}

@@ -1,0 +1,96 @@
+//! Finds, reads and merges kubeconfig files.
+
+use std::{
+    env,
+    path::{MAIN_SEPARATOR, Path, PathBuf},
+};
+
+use kube::config::{Kubeconfig, KubeconfigError};
+use serde_json::Value;
+
+use crate::{
+    ConfigError, Environment, error_chain,
+    file::{self, FileError},
+    nonempty,
+};
+
+/// The file that a flag names, else the files of `KUBECONFIG` merged, else the one in the home folder.
+/// The first file that sets something wins. Without any file the result is empty.
+///
+/// # Errors
+/// A file is malformed, or the one that the flag names is missing.
+pub fn load(flag: Option<&Path>, environment: &Environment) -> Result<Kubeconfig, ConfigError> {
+    let flag = flag.filter(|path| !path.as_os_str().is_empty());
+    let paths = match (flag, nonempty(environment.get("KUBECONFIG"))) {
+        (Some(path), _) => vec![path.to_owned()],
+        (None, Some(list)) => env::split_paths(list).collect(),
+        (None, None) => {
+            // Without HOME, Go looks in the current folder and not in the user database.
+            let home = environment.get("HOME").or_else(|| environment.get("USERPROFILE"));
+            vec![home.map(PathBuf::from).unwrap_or_default().join(".kube/config")]
+        }
+    };
+    let mut paths =
+        paths.into_iter().filter(|path| flag.is_some() || !matches!(path.try_exists(), Ok(false)));
+    paths.try_fold(Kubeconfig::default(), |merged, path| {
+        merge(merged, &path).map_err(|why| ConfigError::Kubeconfig(path, why))
+    })
+}
+
+/// kube's own reader refuses files that Go takes: a key that stands twice, a context without a cluster.
+fn merge(merged: Kubeconfig, path: &Path) -> Result<Kubeconfig, String> {
+    let bytes = file::read(path).map_err(|error| error.to_string())?;
+    let documents = match file::objects(&bytes) {
+        Err(FileError::Empty) => return Ok(merged),
+        read => read.map_err(|error| error.to_string())?,
+    };
+    // Go reads only the first document.
+    let Some(mut document) = documents.into_iter().next() else { return Ok(merged) };
+    complete(&mut document, path.parent().unwrap_or(path));
+    let mut next: Kubeconfig = serde_json::from_value(document).map_err(|_| wrong_at(&bytes))?;
+    next.current_context.take_if(|name| name.is_empty());
+    merged.merge(next).map_err(|error| error_chain(&error))
+}
+
+/// Drops empty texts, gives each context a cluster name, and makes paths relative to the file's folder.
+fn complete(document: &mut Value, folder: &Path) {
+    for kind in ["cluster", "user", "context"] {
+        let entries = document
+            .get_mut(format!("{kind}s"))
+            .and_then(Value::as_array_mut)
+            .into_iter()
+            .flatten();
+        for entry in entries.filter_map(|named| named.get_mut(kind)) {
+            if let Some(fields) = entry.as_object_mut() {
+                fields.retain(|_, value| value != "");
+                if kind == "context" {
+                    fields.entry("cluster").or_insert_with(|| "".into());
+                }
+            }
+            for field in [
+                "/certificate-authority",
+                "/client-certificate",
+                "/client-key",
+                "/tokenFile",
+                "/exec/command",
+            ] {
+                if let Some(Value::String(path)) = entry.pointer_mut(field)
+                    && (field != "/exec/command" || path.contains(MAIN_SEPARATOR))
+                {
+                    *path = folder.join(&*path).to_string_lossy().into_owned();
+                }
+            }
+        }
+    }
+}
+
+/// Where a file has a value of the wrong type. The parser's own message would quote the value.
+fn wrong_at(bytes: &[u8]) -> String {
+    if let Err(KubeconfigError::Parse(error)) =
+        Kubeconfig::from_yaml(&String::from_utf8_lossy(bytes))
+        && let Some(at) = error.location()
+    {
+        return format!("it is wrong at line {}, column {}", at.line(), at.column());
+    }
+    "a value has the wrong type; `kubectl config view` says which".to_owned()
+}

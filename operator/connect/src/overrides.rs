@@ -1,0 +1,125 @@
+//! What a command line says in place of the kubeconfig.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use http::Uri;
+use kube::{Config, config::AuthInfo};
+use rustls::pki_types::{CertificateDer, pem::PemObject as _};
+
+use crate::{ConfigError, nonempty, redact};
+
+/// The flags that Helm and kubectl share, as client-go's `ConfigOverrides`.
+#[derive(Debug, Clone, Default)]
+pub struct Overrides {
+    /// The only kubeconfig to read.
+    pub kubeconfig: Option<PathBuf>,
+    /// In place of the current context.
+    pub context: Option<String>,
+    /// In place of the context's cluster.
+    pub cluster: Option<String>,
+    /// In place of the context's user.
+    pub user: Option<String>,
+    /// In place of the context's namespace.
+    pub namespace: Option<String>,
+    /// The API server's URL.
+    pub server: Option<String>,
+    /// The proxy's URL.
+    pub proxy_url: Option<String>,
+    /// The file of the server's certificate authority.
+    pub certificate_authority: Option<PathBuf>,
+    /// The name that the server's certificate must carry.
+    pub tls_server_name: Option<String>,
+    /// Whether the server's certificate goes unchecked.
+    pub insecure_skip_tls_verify: Option<bool>,
+    /// Token, password, certificate files and impersonation.
+    pub login: AuthInfo,
+}
+
+impl Overrides {
+    /// `host:port` without a scheme is HTTPS.
+    pub(crate) fn server_url(&self) -> Result<Option<Uri>, ConfigError> {
+        let Some(text) = nonempty(self.server.as_ref()).map(str::trim) else { return Ok(None) };
+        let scheme = if text.contains("://") { "" } else { "https://" };
+        url("the API server", &format!("{scheme}{text}")).map(Some)
+    }
+
+    /// Whether the kubeconfig's certificate authority is not used.
+    pub(crate) fn replaces_trust(&self) -> bool {
+        self.certificate_authority.is_some() || self.insecure_skip_tls_verify == Some(true)
+    }
+
+    pub(crate) fn apply(&self, config: &mut Config) -> Result<(), ConfigError> {
+        if let Some(proxy) = nonempty(self.proxy_url.as_ref()) {
+            config.proxy_url = Some(url("the proxy", proxy)?);
+        }
+        if let Some(name) = nonempty(self.tls_server_name.as_ref()) {
+            config.tls_server_name = Some(name.to_owned());
+        }
+        if self.replaces_trust() {
+            config.root_cert =
+                self.certificate_authority.as_deref().map(certificates).transpose()?;
+            config.root_cert_file = None;
+            config.accept_invalid_certs = false;
+        }
+        config.accept_invalid_certs =
+            self.insecure_skip_tls_verify.unwrap_or(config.accept_invalid_certs);
+        config.auth_info = login(self.login.clone(), std::mem::take(&mut config.auth_info))?;
+        Ok(())
+    }
+}
+
+fn login(flags: AuthInfo, mut file: AuthInfo) -> Result<AuthInfo, ConfigError> {
+    if flags.token.is_some() || flags.username.is_some() || flags.password.is_some() {
+        (file.token, file.token_file, file.exec, file.auth_provider) = (None, None, None, None);
+    }
+    let login = AuthInfo {
+        username: flags.username.or(file.username).filter(|_| flags.token.is_none()),
+        password: flags.password.or(file.password).filter(|_| flags.token.is_none()),
+        token: flags.token.or(file.token),
+        client_certificate_data: file
+            .client_certificate_data
+            .filter(|_| flags.client_certificate.is_none()),
+        client_certificate: flags.client_certificate.or(file.client_certificate),
+        client_key_data: file.client_key_data.filter(|_| flags.client_key.is_none()),
+        client_key: flags.client_key.or(file.client_key),
+        impersonate: flags.impersonate.or(file.impersonate),
+        impersonate_uid: flags.impersonate_uid.or(file.impersonate_uid),
+        impersonate_groups: flags
+            .impersonate_groups
+            .or(file.impersonate_groups)
+            .filter(|all| !all.is_empty()),
+        impersonate_user_extra: flags
+            .impersonate_user_extra
+            .or(file.impersonate_user_extra)
+            .filter(|all| !all.is_empty()),
+        ..file
+    };
+    let has_more = login.impersonate_uid.is_some()
+        || login.impersonate_groups.is_some()
+        || login.impersonate_user_extra.is_some();
+    if has_more && login.impersonate.is_none() {
+        let why =
+            "a UID, groups or extra values can only be impersonated together with a user: name one";
+        return Err(ConfigError::Usage(why.to_owned()));
+    }
+    Ok(login)
+}
+
+fn url(what: &str, text: &str) -> Result<Uri, ConfigError> {
+    text.parse().map_err(|error| {
+        ConfigError::Usage(format!("{what} {:?} is no URL: {error}", redact::without_user(text)))
+    })
+}
+
+fn certificates(path: &Path) -> Result<Vec<Vec<u8>>, ConfigError> {
+    let failed = |why: String| ConfigError::Authority(path.to_owned(), why);
+    let pem = fs::read(path).map_err(|error| failed(error.to_string()))?;
+    match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
+        Ok(all) if all.is_empty() => Err(failed("it holds no certificate".to_owned())),
+        Ok(all) => Ok(all.iter().map(|one| one.to_vec()).collect()),
+        Err(error) => Err(failed(error.to_string())),
+    }
+}
