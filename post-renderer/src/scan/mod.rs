@@ -4,6 +4,7 @@
 //! read does (rule 5.7). Nothing is decided here, and what makes an edit hard is only noted: most
 //! containers are never edited.
 
+pub(crate) mod dialect;
 mod extract;
 mod layout;
 mod precheck;
@@ -205,6 +206,11 @@ pub enum ScanError {
     /// The input is larger than [`MAX_INPUT`].
     #[error("read a manifest of {0} bytes: more than {MAX_INPUT} are refused")]
     TooLarge(usize),
+    /// The input has objects in an encoding that kubectl reads and this does not.
+    #[error(
+        "read the manifests: they are UTF-16; convert them to UTF-8, for example with `iconv -f UTF-16 -t UTF-8`"
+    )]
+    Utf16,
     /// A document that is, or looks like, a target cannot be read.
     #[error("read the workload in document {document} of the manifest, at {position}")]
     Unreadable {
@@ -229,6 +235,9 @@ pub fn read<'a>(
     if input.len() > MAX_INPUT {
         return Err(ScanError::TooLarge(input.len()));
     }
+    if Finder::new("k\0i\0n\0d\0").find(input).is_some() {
+        return Err(ScanError::Utf16);
+    }
     let documents = split(input);
     let precheck = Precheck::new();
     let prefix = prefix.into();
@@ -246,9 +255,10 @@ pub fn read<'a>(
                     events.push(said);
                 }
             };
-            let targets = read_document(input, &documents[index], index, &prefix, &mut take)?;
+            let Scanned { targets, is_observed } =
+                read_document(input, &documents[index], index, &prefix, &mut take)?;
             if !targets.is_empty() {
-                let reading = (events.len() <= room).then_some(events);
+                let reading = (is_observed && events.len() <= room).then_some(events);
                 room -= reading.as_ref().map_or(0, Vec::len);
                 found.push((index, targets, reading));
             }
@@ -263,6 +273,14 @@ pub fn read<'a>(
     Ok(Manifest { input, documents, targets, prefix, readings })
 }
 
+/// The targets of one document.
+#[derive(Default)]
+pub(crate) struct Scanned {
+    pub(crate) targets: Vec<Target>,
+    /// Whether the observer was told of the whole document.
+    pub(crate) is_observed: bool,
+}
+
 /// Finds the targets of one document; `index` is only for errors and for [`Target::document`].
 pub(crate) fn read_document<'a>(
     input: &'a [u8],
@@ -270,7 +288,7 @@ pub(crate) fn read_document<'a>(
     index: usize,
     prefix: &str,
     observer: Observer<'_, 'a>,
-) -> Result<Vec<Target>, ScanError> {
+) -> Result<Scanned, ScanError> {
     let body = document.body(input);
     let unreadable = |broken: Broken| ScanError::Unreadable {
         document: index + 1,
@@ -283,22 +301,64 @@ pub(crate) fn read_document<'a>(
             let at = document.body + error.valid_up_to();
             return Err(unreadable(Broken { at, what: "not UTF-8".to_owned() }));
         }
-        Err(_) => return Ok(Vec::new()),
+        Err(_) => return Ok(Scanned::default()),
     };
-    let (tree, result) = tree::build(text, document.body, observer);
+    let first = match targets_in(text, document.body, index, prefix, observer) {
+        Ok(Some(targets)) => return Ok(Scanned { targets, is_observed: true }),
+        Err(broken) if broken.is_too_deep() => return Err(unreadable(broken)),
+        other => other,
+    };
+    let text = dialect::respelled(text);
+    let second = match &text {
+        Cow::Borrowed(_) => first,
+        Cow::Owned(text) => targets_in(text, document.body, index, prefix, &mut |_| ()),
+    };
+    let targets = second
+        .or_else(|broken| without_spans(&text, broken.at, index, prefix).map(Some).ok_or(broken));
+    Ok(Scanned { targets: targets.map_err(unreadable)?.unwrap_or_default(), is_observed: false })
+}
+
+/// `None` for a broken document that is no workload.
+fn targets_in<'a>(
+    text: &'a str,
+    base: usize,
+    index: usize,
+    prefix: &str,
+    observer: Observer<'_, 'a>,
+) -> Result<Option<Vec<Target>>, Broken> {
+    let (tree, result) = tree::build(text, base, observer);
     let extractor = Extractor::new(&tree, index, prefix);
     if let Err(broken) = result {
-        let ours = extractor.is_target_so_far().unwrap_or_else(|| looks_like_target(body));
-        return if ours { Err(unreadable(broken)) } else { Ok(Vec::new()) };
+        let ours =
+            extractor.is_target_so_far().unwrap_or_else(|| looks_like_target(text.as_bytes()));
+        return if ours { Err(broken) } else { Ok(None) };
     }
-    let targets = extractor.targets().map_err(unreadable)?;
+    let mut targets = extractor.targets()?;
     if !targets.is_empty()
-        && let Some(at) = odd_line_break(body)
+        && let Some(at) = odd_line_break(text.as_bytes())
     {
         let what = "U+0085, U+2028 or U+2029, which some YAML readers take for the end of a line";
-        return Err(unreadable(Broken { at: document.body + at, what: what.to_owned() }));
+        return Err(Broken { at: base + at, what: what.to_owned() });
     }
-    Ok(targets)
+    // Only the check of an edit expands them.
+    if tree.aliased > 400_000 {
+        hinder(&mut targets, base, "the aliases of its document expand to more than 400,000 nodes");
+    }
+    Ok(Some(targets))
+}
+
+/// The targets of a document that only Helm's kind of reader takes. They can be decided about, not edited.
+fn without_spans(text: &str, at: usize, index: usize, prefix: &str) -> Option<Vec<Target>> {
+    let json = dialect::as_json(text)?.replace(['\u{85}', '\u{2028}', '\u{2029}'], " ");
+    let mut targets = targets_in(&json, 0, index, prefix, &mut |_| ()).ok()??;
+    hinder(&mut targets, at, "what stands there is not standard YAML, and readers differ about it");
+    Some(targets)
+}
+
+fn hinder(targets: &mut [Target], at: usize, what: &'static str) {
+    for container in targets.iter_mut().flat_map(|target| &mut target.containers) {
+        container.layout = Layout { hindrance: Some(Hindrance { at, what }), ..Layout::default() };
+    }
 }
 
 /// Readers of the libyaml family break lines at these, others do not: what such a document means

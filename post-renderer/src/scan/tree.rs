@@ -7,7 +7,7 @@
 
 use std::{borrow::Cow, collections::HashMap, ops::Range};
 
-use granit_parser::{Event, Parser, ScalarStyle, Span, StructureStyle, Tag};
+use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, Span, StructureStyle, Tag};
 
 use crate::{MAX_NESTING, scan::said::Said};
 
@@ -110,6 +110,16 @@ pub(crate) struct Broken {
     pub(crate) what: String,
 }
 
+impl Broken {
+    pub(super) fn is_too_deep(&self) -> bool {
+        self.what == too_deep()
+    }
+}
+
+fn too_deep() -> String {
+    format!("nested deeper than {MAX_NESTING} levels")
+}
+
 /// The first document of a text.
 #[derive(Debug, Default)]
 pub(crate) struct Tree<'a> {
@@ -117,6 +127,8 @@ pub(crate) struct Tree<'a> {
     pub(crate) root: Option<NodeId>,
     pub(crate) anchors: HashMap<AnchorId, NodeId>,
     pub(crate) uses: HashMap<AnchorId, Uses>,
+    /// How many nodes its aliases stand for.
+    pub(crate) aliased: usize,
 }
 
 /// A collection that is being read.
@@ -127,6 +139,8 @@ struct Frame {
     /// Below an anchor: everything is kept.
     whole: bool,
     mapping: bool,
+    /// Its anchor, and how many nodes came before it.
+    start: (AnchorId, usize),
     /// In a mapping, after a key: the key, where it is kept, and what its value is.
     key: Option<(Option<NodeId>, Place)>,
 }
@@ -135,6 +149,20 @@ struct Builder<'a> {
     tree: Tree<'a>,
     frames: Vec<Frame>,
     base: usize,
+    /// Nodes so far, and those of each anchored collection, as if aliases were expanded.
+    expanded: usize,
+    sizes: HashMap<AnchorId, usize>,
+}
+
+pub(super) fn parser(
+    text: &str,
+) -> impl Iterator<Item = Result<(Event<'_>, Span), granit_parser::ScanError>> {
+    let mut options = granit_parser::options! {
+        flow_nesting_limit: MAX_NESTING,
+        block_nesting_limit: MAX_NESTING,
+    };
+    options.set_emit_comments(false);
+    Parser::new_from_str_with_options(text, options)
 }
 
 /// Is told what the parser says of each node, in the order of the text.
@@ -147,16 +175,12 @@ pub(crate) fn build<'a>(
     base: usize,
     observer: Observer<'_, 'a>,
 ) -> (Tree<'a>, Result<(), Broken>) {
-    let mut options = granit_parser::options! {
-        flow_nesting_limit: MAX_NESTING,
-        block_nesting_limit: MAX_NESTING,
-    };
-    options.set_emit_comments(false);
     // Of a workload as many nodes are kept; grown step by step, they would take twice the room.
     let nodes = Vec::with_capacity((text.len() / 32).min(MOST_NODES));
     let tree = Tree { nodes, ..Tree::default() };
-    let mut builder = Builder { tree, frames: Vec::with_capacity(16), base };
-    for event in Parser::new_from_str_with_options(text, options) {
+    let mut builder =
+        Builder { tree, frames: Vec::with_capacity(16), base, expanded: 0, sizes: HashMap::new() };
+    for event in parser(text) {
         let done = match event {
             Ok((Event::DocumentEnd | Event::StreamEnd, _)) => return (builder.tree, Ok(())),
             Ok((event, span)) => {
@@ -167,7 +191,11 @@ pub(crate) fn build<'a>(
             }
             Err(error) => Err(Broken {
                 at: base + error.marker().byte_offset().unwrap_or(0).min(text.len()),
-                what: error.info(),
+                what: if *error.kind() == ErrorKind::RecursionLimitExceeded {
+                    too_deep()
+                } else {
+                    error.info()
+                },
             }),
         };
         if let Err(broken) = done {
@@ -189,6 +217,9 @@ impl<'a> Builder<'a> {
                 self.attach(node, key.as_deref());
             }
             Event::Alias(anchor) => {
+                let size = self.sizes.get(&anchor).copied().unwrap_or_default();
+                self.expanded = self.expanded.saturating_add(size);
+                self.tree.aliased = self.tree.aliased.saturating_add(size);
                 let uses = self.tree.uses.entry(anchor);
                 uses.or_insert(Uses { count: 0, first: span.start }).count += 1;
                 let node = self.place(Kind::Alias(anchor), span, 0);
@@ -202,6 +233,9 @@ impl<'a> Builder<'a> {
                 self.open(Kind::Sequence { items: Vec::new() }, span, anchor)?;
             }
             Event::MappingEnd | Event::SequenceEnd => {
+                if let Some(&Frame { start: (anchor @ 1.., before), .. }) = self.frames.last() {
+                    self.sizes.insert(anchor, self.expanded - before);
+                }
                 if let Some(node) = self.frames.pop().and_then(|frame| frame.node) {
                     self.tree.nodes[node].span.end = span.end;
                 }
@@ -239,6 +273,7 @@ impl<'a> Builder<'a> {
     /// Stores a node unless nothing can look at it.
     fn place(&mut self, kind: Kind<'a>, span: Range<usize>, anchor: AnchorId) -> Option<NodeId> {
         let (place, whole) = self.next_place();
+        self.expanded = self.expanded.saturating_add(1);
         let needed = place != Place::Elsewhere || whole || anchor != 0;
         if !needed && !self.keeps_entries() {
             return None;
@@ -283,8 +318,7 @@ impl<'a> Builder<'a> {
 
     fn open(&mut self, kind: Kind<'a>, span: Range<usize>, anchor: usize) -> Result<(), Broken> {
         if self.frames.len() >= MAX_NESTING {
-            let what = format!("nested deeper than {MAX_NESTING} levels");
-            return Err(Broken { at: span.start, what });
+            return Err(Broken { at: span.start, what: too_deep() });
         }
         let mapping = matches!(kind, Kind::Mapping { .. });
         let (place, whole) = self.next_place();
@@ -292,7 +326,14 @@ impl<'a> Builder<'a> {
         let dropped = matches!(place, Place::Elsewhere | Place::Value) && !whole;
         let node = self.place(if dropped { Kind::Dropped } else { kind }, span, anchor);
         self.attach(node, None);
-        self.frames.push(Frame { node, place, whole, mapping, key: None });
+        self.frames.push(Frame {
+            node,
+            place,
+            whole,
+            mapping,
+            start: (anchor, self.expanded),
+            key: None,
+        });
         Ok(())
     }
 }

@@ -14,7 +14,7 @@ mod values;
 use std::{collections::BTreeMap, str};
 
 use crate::{
-    scan::{self, Manifest, Said, ScanError, Target},
+    scan::{self, Manifest, Said, ScanError, Target, dialect::respelled},
     shares::in_shares,
     splice::{Edit, Outcome, Spliced, Subject},
     split::{self, Document},
@@ -252,7 +252,7 @@ fn check_scan(
     // Targets are in the order of their documents.
     let first = manifest.targets.partition_point(|target| target.document < pair.document);
     let old = manifest.targets[first..].iter().take_while(|old| old.document == pair.document);
-    let mut new = scanned.iter();
+    let mut new = scanned.targets.iter();
     for (index, target) in (first..).zip(old) {
         let again = new.next().filter(|again| same_target(target, again)).ok_or_else(more)?;
         for (place, (old, new)) in target.containers.iter().zip(&again.containers).enumerate() {
@@ -266,7 +266,11 @@ fn check_scan(
             }
         }
     }
-    if new.next().is_some() { Err(more()) } else { Ok(recorder.finish()) }
+    match new.next() {
+        Some(_) => Err(more()),
+        None if scanned.is_observed => Ok(recorder.finish()),
+        None => pair.read(Reader::First, pair.after, paths, "after"),
+    }
 }
 
 fn same_target(old: &Target, new: &Target) -> bool {
@@ -307,13 +311,16 @@ impl Pair<'_> {
         paths: &Paths,
         when: &'static str,
     ) -> Result<Fingerprint, VerifyError> {
-        let read = || -> Result<Fingerprint, Box<dyn std::error::Error + Send + Sync>> {
-            let text = str::from_utf8(body)?;
-            Ok(match reader {
-                Reader::First => events::read(text, paths)?,
-                Reader::Second => values::read(text, paths)?,
-            })
-        };
+        let read =
+            || -> Result<Fingerprint, Box<dyn std::error::Error + Send + Sync>> {
+                let text = str::from_utf8(body)?;
+                Ok(match reader {
+                    Reader::First => events::read(text, paths)
+                        .or_else(|_| events::read(&respelled(text), paths))?,
+                    Reader::Second => values::read(text, paths)
+                        .or_else(|_| values::read(&respelled(text), paths))?,
+                })
+            };
         read().map_err(|cause| VerifyError::Unreadable {
             document: self.document + 1,
             reader: reader.name(),

@@ -48,7 +48,6 @@ fn deep_blocks(depth: usize) -> String {
 #[case::aliases("kind: ConfigMap\na: &a [x, x]\nb: &b [*a, *a]\nc: &c [*b, *b]\nd: [*c, *c]\n")]
 #[case::nul(b"kind: ConfigMap\ndata: {a: \"\0\"}\n")]
 #[case::not_utf8(b"kind: ConfigMap\ndata: {a: \"\xff\xfe\"}\n")]
-#[case::utf16(b"\xff\xfek\0i\0n\0d\0:\0 \0A\0\n\0")]
 #[case::separator("---\n")]
 #[case::separators("---\n---\n\n---\n")]
 #[case::no_newline("---")]

@@ -2,6 +2,7 @@
 
 mod agreement;
 mod charts;
+mod dialect;
 mod errors;
 mod fake_server;
 mod guide;
