@@ -1,7 +1,6 @@
 //! The fuzz target of this crate: bytes in, a panic if an invariant is broken.
 
 use crate::{
-    decide::reference,
     scan::{self, Form, Manifest},
     splice::{self, Action, Edit, Outcome},
     split,
@@ -19,8 +18,6 @@ const MOST_EDITS: usize = 32;
 /// an ordinary image breaks what both parsers could read.
 pub fn fuzz(data: &[u8]) {
     check_split(data);
-    let text = String::from_utf8_lossy(data);
-    let _ = (reference::repository(&text), reference::tag(&text), splice::is_writable(&text));
     let Ok(manifest) = scan::read(data, "belay.dev") else { return };
     check_untouched(&manifest);
     let places = manifest.targets.iter().enumerate().flat_map(|(target, found)| {

@@ -7,12 +7,13 @@
 //! The core is pure: no I/O, no cluster, no clock.
 //!
 //! [`split`] cuts the input into documents as Helm does, [`scan`] finds the workloads in it and
-//! where their images stand, [`decide`] is the decision table, [`splice`] edits nothing but the
+//! where their images stand, the engine's `post_render` is the decision table, [`splice`] edits nothing but the
 //! bytes of an image, and [`verify`] reads the result again with two independent parsers before
 //! anybody may write it. Around it, [`helm`] reads the command line of the Helm that runs us,
 //! [`locate`] settles where Helm applies, [`cluster`] asks there, [`report`] tells what happened, and
-//! [`program`] puts them together as the binary `belay`. Numbers in comments ("rule 5.4") are those of the post-renderer
-//! specification.
+//! [`program`] puts them together as the binary `belay`.
+//!
+//! This crate is the inside of that program. Its items may change in any version.
 //!
 //! ```
 //! use belay_post_renderer::{scan, splice::{self, Action, Edit}, verify};
@@ -31,7 +32,6 @@
 //! ```
 
 pub mod cluster;
-pub mod decide;
 #[doc(hidden)]
 pub mod fuzzing;
 pub mod helm;

@@ -3,6 +3,8 @@
 //! Everything here is a pure and total function of its arguments, of which time is one: bad input
 //! gives a decision that says so, never an error that ends a pass and never a panic. Nothing is
 //! remembered between calls; what the next decision needs stands in the objects of the cluster.
+//!
+//! This crate is the inside of Belay's programs. Its items may change in any version.
 
 pub mod annotations;
 pub mod block;
@@ -11,7 +13,7 @@ pub mod judge;
 pub mod observed;
 pub mod pause;
 pub mod plan;
-
+pub mod post_render;
 pub mod selection;
 pub mod settings;
 mod text;

@@ -7,6 +7,7 @@ use belay_api::{
     annotations::{OwnAnnotation, TargetAnnotation},
 };
 use belay_connect::redact::one_line;
+use belay_engine::post_render::{Followed, Live, LiveContainer, LiveObject, Owner};
 use belay_ownership::{FieldPath, Ownership};
 use futures::{StreamExt as _, stream};
 use http::StatusCode;
@@ -15,7 +16,6 @@ use serde::Deserialize;
 
 use crate::{
     cluster::{Cluster, ReadError},
-    decide::{Followed, Live, LiveContainer, LiveObject, Operation, Owner},
     scan::{ContainerList, WorkloadKind},
 };
 
@@ -314,10 +314,7 @@ impl Found {
             .iter()
             .map(|owner| Owner {
                 manager: owner.entry.manager().to_owned(),
-                operation: match owner.entry.operation() {
-                    belay_ownership::Operation::Apply => Operation::Apply,
-                    belay_ownership::Operation::Update => Operation::Update,
-                },
+                operation: owner.entry.operation(),
             })
             .collect()
     }

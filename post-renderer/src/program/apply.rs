@@ -1,8 +1,9 @@
 //! Whether Helm will apply on the client side or on the server side.
 
+use belay_engine::post_render::Apply;
+
 use crate::{
     cluster::{ApplyMethod, RecordAnswer},
-    decide::Apply,
     helm::{Driver, ServerSide as HelmServerSide},
     locate::Source,
     program::{Setting, cli::ServerSide, observe::Observed},

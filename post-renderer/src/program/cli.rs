@@ -8,6 +8,7 @@ use std::{
 };
 
 use belay_api::AnnotationPrefix;
+use belay_engine::post_render;
 use clap::{
     Arg, CommandFactory as _, FromArgMatches as _, Id, Parser, ValueEnum,
     builder::{BoolishValueParser, Resettable},
@@ -15,7 +16,6 @@ use clap::{
 };
 
 use crate::{
-    decide,
     helm::Secret,
     locate::{Given, Source, Told},
 };
@@ -168,7 +168,7 @@ pub enum Format {
     Json,
 }
 
-impl From<Mode> for decide::Mode {
+impl From<Mode> for post_render::Mode {
     fn from(mode: Mode) -> Self {
         match mode {
             Mode::Auto => Self::Auto,

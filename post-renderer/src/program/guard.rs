@@ -14,10 +14,10 @@ use std::{
     time::{Duration, Instant},
 };
 
+use belay_engine::post_render::one_line;
 use signal_hook::consts::{SIGINT, SIGTERM};
 
 use crate::{
-    decide::one_line,
     helm::parent,
     program::{cli::Format, exit::Exit},
     report::{Report, file},

@@ -6,11 +6,11 @@ use std::{
 };
 
 use belay_connect::error_chain;
+use belay_engine::post_render::Live;
 use tokio::runtime::Runtime;
 
 use crate::{
     cluster::{self, Cluster, Fetched, LiveReader, ObjectKey},
-    decide::Live,
     locate::{self, Source, Told},
     program::Setting,
     report::{Fact, Report},

@@ -3,9 +3,11 @@
 use std::borrow::Cow;
 
 use belay_connect::error_chain;
+use belay_engine::post_render::{
+    self, Apply, Decision, Force, Live, Question, Role, Settings, Verdict,
+};
 
 use crate::{
-    decide::{self, Apply, Decision, Force, Live, Question, Role, Settings, Verdict},
     helm::{Command, DryRun, Invocation, Parent},
     program::{
         Setting, apply,
@@ -181,7 +183,10 @@ fn settings(setting: &Setting) -> Settings {
         apply: Apply::Unknown,
         force: if helm.is_some_and(|helm| helm.force_replace) { Force::Yes } else { Force::No },
         owners: cli.owner.clone(),
-        helm: "helm".to_owned(),
+        helm: match &setting.parent {
+            Parent::Other { program } => program.clone(),
+            _ => "helm".to_owned(),
+        },
         release: None,
         release_namespace: None,
         accept_repository: cli.accept_repository,
@@ -211,7 +216,7 @@ fn each(manifest: &Manifest<'_>, observed: &Observed, settings: &Settings) -> Ve
                 chart_annotation: target.annotations.get("image").map(String::as_str),
                 live,
             };
-            verdicts.push(((index, place), decide::decide(&question, settings)));
+            verdicts.push(((index, place), post_render::decide(&question, settings)));
         }
     }
     verdicts

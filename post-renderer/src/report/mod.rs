@@ -3,14 +3,11 @@
 pub mod file;
 mod text;
 
+use belay_engine::post_render::{Decision, Verdict};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::{
-    decide::{Decision, Verdict},
-    locate::Told,
-    splice::Outcome,
-};
+use crate::{locate::Told, splice::Outcome};
 
 /// The report of one run: what `--report json` prints.
 #[derive(Debug, Clone, Serialize, JsonSchema)]

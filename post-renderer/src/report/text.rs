@@ -2,10 +2,9 @@
 
 use std::fmt::Write as _;
 
-use crate::{
-    decide::one_line,
-    report::{Fact, Report},
-};
+use belay_engine::post_render::one_line;
+
+use crate::report::{Fact, Report};
 
 pub(super) fn text(report: &Report) -> String {
     let mut text = String::new();

@@ -15,7 +15,8 @@ use std::{
     ops::Range,
 };
 
-pub use self::scalar::is_writable;
+use belay_engine::image::is_writable;
+
 use crate::scan::{Container, Entry, Manifest, Position, Target};
 
 /// What to do with the image of one container.

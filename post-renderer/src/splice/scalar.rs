@@ -9,19 +9,6 @@ pub(super) enum Style {
     Double,
 }
 
-/// Whether `value` can be written at all: one line of printable text. Anything else is no image,
-/// whoever put it into the live object.
-pub fn is_writable(value: &str) -> bool {
-    let printable = |character: char| {
-        !character.is_control()
-            && !matches!(
-                character,
-                '\u{85}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}'
-            )
-    };
-    !value.is_empty() && value.trim() == value && value.chars().all(printable)
-}
-
 pub(super) fn write(value: &str, style: Style) -> String {
     match style {
         Style::Plain if is_plain(value) => value.to_owned(),
@@ -109,6 +96,6 @@ mod tests {
     #[case("web\u{85}x", false)]
     #[case("web\u{2028}x", false)]
     fn control_characters_are_no_image(#[case] value: &str, #[case] expected: bool) {
-        assert_eq!(is_writable(value), expected);
+        assert_eq!(belay_engine::image::is_writable(value), expected);
     }
 }

@@ -31,3 +31,16 @@ impl InvalidImage {
         self.problem
     }
 }
+
+/// Whether `value` can be written at all: one line of printable text. Anything else is no image,
+/// whoever put it into the live object.
+pub fn is_writable(value: &str) -> bool {
+    let printable = |character: char| {
+        !character.is_control()
+            && !matches!(
+                character,
+                '\u{85}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}'
+            )
+    };
+    !value.is_empty() && value.trim() == value && value.chars().all(printable)
+}

@@ -54,6 +54,14 @@ impl Repository {
         self.path == other.path || (hub && short(&self.path) == short(&other.path))
     }
 
+    /// Whether one of the two is the other on a mirror, which may put folders before the path.
+    pub fn is_copy_of(&self, other: &Self) -> bool {
+        let is_below =
+            |copy: &Self, origin: &Self| copy.path.ends_with(&format!("/{}", origin.path));
+        self.is_mirror_of(other)
+            || self.host != other.host && (is_below(self, other) || is_below(other, self))
+    }
+
     /// The image string of `tag` in this repository.
     pub fn with_tag(&self, tag: &str) -> String {
         format!("{}:{tag}", self.spelled)

@@ -179,7 +179,7 @@ impl<'a> Pass<'a> {
     /// Whether a manager's image may be replaced without asking.
     pub(super) fn is_taken_over(&self, owner: &HeldBy) -> bool {
         let manager = owner.manager.as_str();
-        manager == "helm"
+        crate::post_render::is_helm(manager)
             // Who applies server-side under this name is somebody else.
             || (manager == "kubectl-client-side-apply" && !owner.applies)
             || self.settings.migrate_from.as_deref() == Some(manager)

@@ -125,11 +125,11 @@ async fn a_change_of_repository_is_refused_and_passes_once_when_it_is_accepted()
     object["metadata"]["annotations"]["belay.dev/release"] = json!("v1.4.2");
     object["metadata"]["annotations"]["belay.dev/repo"] = json!("acme/web");
     let server = FakeServer::answering(Answer::json("200 OK", &object)).await?;
-    let moved = WEB_MANIFEST.replace(CHART_IMAGE, "elsewhere.example/web:2.0.0");
+    let moved = WEB_MANIFEST.replace(CHART_IMAGE, "elsewhere.example/shop:2.0.0");
     let run = || Belay::at(&server.url(), "shop").map(|run| run.input(&*moved));
     let words = [
         "Deployment shop/web app",
-        "from registry.example/web to elsewhere.example/web",
+        "from registry.example/web to elsewhere.example/shop",
         "--accept-repository",
     ];
     run()?.run().await?.refused(&words);

@@ -172,7 +172,7 @@ fn owners(target: &Examined<'_>, live: &Live, container: &LiveContainer) -> Opti
     }
     let take_over = live.annotation(target.prefix, TargetAnnotation::TakeOver).unwrap_or_default();
     let is_taken = |manager: &str, operation| {
-        manager == MANAGER
+        belay_engine::post_render::is_helm(manager)
             || (manager == "kubectl-client-side-apply" && operation == Operation::Update)
             || take_over.split(',').any(|one| one.trim() == manager)
     };

@@ -41,7 +41,11 @@ pub struct Container<'a> {
 impl ChartImage {
     /// What a record says about a container.
     pub fn of(record: &Record, wanted: Container<'_>) -> Self {
-        let Some(container) = find(&record.manifest, wanted) else { return Self::Absent };
+        let Some(container) =
+            find(&record.manifest, wanted).and_then(|object| container(&object, wanted))
+        else {
+            return Self::Absent;
+        };
         let image = container.get("image").and_then(Value::as_str).unwrap_or_default();
         if image.is_empty() {
             return Self::Stripped;
@@ -69,14 +73,19 @@ fn is_the_charts(record: &Record, image: &str) -> bool {
     }
 }
 
-/// The container in a manifest. A document that cannot be read is not the one.
+/// An annotation that the chart sets on the container's workload.
+pub fn annotation(record: &Record, wanted: Container<'_>, key: &str) -> Option<String> {
+    find(&record.manifest, wanted)?["metadata"]["annotations"][key].as_str().map(str::to_owned)
+}
+
+/// The container's workload in a manifest. A document that cannot be read is not the one.
 fn find(manifest: &str, wanted: Container<'_>) -> Option<Value> {
     documents(manifest).find_map(|document| {
         let items = match document.get("items") {
             Some(Value::Array(items)) => items.clone(),
             _ => vec![document],
         };
-        items.iter().find_map(|object| container(object, wanted))
+        items.into_iter().find(|object| container(object, wanted).is_some())
     })
 }
 
@@ -145,7 +154,10 @@ mod tests {
     #[case::the_charts(&line("acme/web:1.0.0"), "1.0.0", "", ChartImage::Sets("acme/web:1.0.0".into()))]
     #[case::preserved(&line("acme/web:1.4.0"), "1.0.0", "", ChartImage::Hidden)]
     #[case::stripped("", "1.0.0", "", ChartImage::Stripped)]
-    #[case::looked_up(&line("acme/web:1.4.0"), "1.0.0", "{{ lookup \"apps/v1\" }}", ChartImage::FollowsLive)]
+    #[case::looked_up(&line("acme/web:1.4.0"), "1.0.0", "{{ (lookup \"apps/v1\").spec.template.spec.containers }}", ChartImage::FollowsLive)]
+    #[case::a_secret(&line("acme/web:1.4.0"), "1.0.0", "{{ lookup \"v1\" \"Secret\" }}", ChartImage::Hidden)]
+    #[case::only_replicas(&line("acme/web:1.4.0"), "1.0.0", "{{ (lookup \"apps/v1\").spec.replicas }}", ChartImage::Hidden)]
+    #[case::the_library(&line("acme/web:1.4.0"), "1.0.0", "{{ include \"belay-image.image\" . }}", ChartImage::FollowsLive)]
     #[case::written_out(&line("acme/web:1.4.0"), "", "image: acme/web:1.4.0", ChartImage::Sets("acme/web:1.4.0".into()))]
     fn a_stored_image_is_the_charts_only_if_the_chart_says_it(
         #[case] image: &str,

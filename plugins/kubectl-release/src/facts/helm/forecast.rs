@@ -9,7 +9,7 @@ use k8s_openapi::api::core::v1::Secret;
 
 use super::{
     RELEASE_NAME,
-    chart::{ChartImage, Container},
+    chart::{ChartImage, Container, annotation},
     predict::{Major, Outcome, Question, Renderer, predict},
     record::{ApplyMethod, Record},
 };
@@ -99,9 +99,9 @@ impl Forecast {
         owners: &[Identity],
         prefix: &AnnotationPrefix,
     ) -> Option<Self> {
-        let (chart, method) = match source {
+        let (chart, method, annotation) = match source {
             Source::NotHelm => return None,
-            Source::Unread { why, .. } => (Err(why.clone()), None),
+            Source::Unread { why, .. } => (Err(why.clone()), None, None),
             Source::Release(record) => {
                 let wanted = Container {
                     kind: &live.kind,
@@ -109,7 +109,11 @@ impl Forecast {
                     list: container.name.list(),
                     name: &container.name.name,
                 };
-                (Ok(ChartImage::of(record, wanted)), Some(record.method))
+                (
+                    Ok(ChartImage::of(record, wanted)),
+                    Some(record.method),
+                    annotation(record, wanted, &prefix.key(TargetAnnotation::Image)),
+                )
             }
         };
         let release = prefix.key(OwnAnnotation::Release);
@@ -121,6 +125,7 @@ impl Forecast {
             operator: &live.operator,
             has_repo: live.annotation(prefix, TargetAnnotation::Repo).is_some(),
             has_release: live.annotations.contains_key(&release),
+            chart_annotation: annotation.as_deref(),
             image_annotation: live.annotation(prefix, TargetAnnotation::Image),
         };
         let ask = |major, renderer| predict(&question, major, renderer);

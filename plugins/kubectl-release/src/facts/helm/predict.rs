@@ -1,7 +1,9 @@
 //! What the next `helm upgrade` does to the image of one container, with the chart as it was rendered
-//! last and without flags of its own. Each rule is a row of the lab report, named where it stands.
+//! last and without flags of its own.
 
-use belay_engine::image::ImageRef;
+use belay_engine::post_render::{
+    self, Apply, Decision, Followed, Live, LiveContainer, LiveObject, Owner, Role, Settings,
+};
 use belay_ownership::{Identity, Operation};
 
 use super::{MANAGER, chart::ChartImage, record::ApplyMethod};
@@ -43,6 +45,8 @@ pub struct Question<'a> {
     pub has_release: bool,
     /// The `image` annotation, which permits another repository.
     pub image_annotation: Option<&'a str>,
+    /// The same annotation in the chart.
+    pub chart_annotation: Option<&'a str>,
 }
 
 /// What becomes of the image.
@@ -99,8 +103,8 @@ fn plain(question: &Question<'_>, major: Major) -> Outcome {
     apply(question, major, &incoming)
 }
 
-/// Whether Helm applies on the server side. Helm 4 goes on as the newest record says (A15, B18), and
-/// takes one that says nothing for client-side (D11).
+/// Whether Helm applies on the server side. Helm 4 goes on as the newest record says, and
+/// takes one that says nothing for client-side.
 fn is_server_side(question: &Question<'_>, major: Major) -> Result<bool, String> {
     match (major, question.method) {
         (Major::Three, _) => Ok(false),
@@ -118,9 +122,9 @@ fn apply(question: &Question<'_>, major: Major, incoming: &Incoming<'_>) -> Outc
     };
     let others = others(question);
     match (incoming, server_side) {
-        // C1, C2: the same value changes nothing on the client side.
+        // The same value changes nothing on the client side.
         (Incoming::Nothing, _) | (Incoming::Live, false) => Outcome::Keeps,
-        // A10, C8.
+        // Applying the same value makes Helm an owner too.
         (Incoming::Live, true) => {
             let helm_applies = question
                 .owners
@@ -128,9 +132,8 @@ fn apply(question: &Question<'_>, major: Major, incoming: &Incoming<'_>) -> Outc
                 .any(|owner| owner.manager() == MANAGER && owner.operation() == Operation::Apply);
             if others.is_empty() || helm_applies { Outcome::Keeps } else { Outcome::Shares }
         }
-        // A6 to A8.
         (Incoming::Image(_), true) if !others.is_empty() => Outcome::Conflicts(others),
-        // A1 to A3, A14, A15: a three-way merge overwrites the live value, whoever owns it.
+        // A three-way merge overwrites the live value, whoever owns it.
         (Incoming::Image(image), _) => Outcome::Resets(image.map(ToOwned::to_owned)),
     }
 }
@@ -149,41 +152,51 @@ fn others(question: &Question<'_>) -> Vec<String> {
     names
 }
 
-/// The post-renderer's table (specification of the post-renderer, section 3).
+/// Asks the post-renderer's own table, and lets Helm apply what comes out.
 fn rendered(question: &Question<'_>, major: Major) -> Outcome {
-    let followed = question.has_repo && question.has_release;
-    let listed = question.owners.iter().any(|owner| owner.manager() == question.operator);
-    let once = question.has_release && !question.has_repo;
-    if followed && let Some(why) = moves_repository(question) {
-        return Outcome::Refuses(why);
-    }
-    if !followed && (once || !listed) {
-        return plain(question, major);
-    }
-    // What is not known is preserved or stripped: the image stays.
-    if matches!(question.chart, Ok(ChartImage::Absent) | Err(_)) {
-        return Outcome::Keeps;
-    }
-    match is_server_side(question, major) {
-        // Whether it is preserved or stripped, it stays.
-        Err(_) => Outcome::Keeps,
-        // B7, B10, B11: stripped, Helm lets go.
-        Ok(true) if !others(question).is_empty() => Outcome::Keeps,
-        // C1 to C5; B6 is why it is not stripped.
-        Ok(_) => apply(question, major, &Incoming::Live),
-    }
-}
-
-/// The chart's image is of another repository than the live one and the one that is annotated.
-fn moves_repository(question: &Question<'_>) -> Option<String> {
-    let Ok(ChartImage::Sets(wanted)) = &question.chart else { return None };
-    let repository = |image: &str| match image.parse::<ImageRef>() {
-        Ok(image) => image.repository().spelled().to_owned(),
-        Err(_) => image.to_owned(),
+    let container = LiveContainer {
+        image: question.live.to_owned(),
+        owners: question.owners.iter().map(Owner::from).collect(),
     };
-    let (to, from) = (repository(wanted), repository(question.live));
-    let is_known = question.image_annotation.is_some_and(|image| repository(image) == to);
-    (to != from && !is_known).then(|| format!("the chart moves the image from {from} to {to}"))
+    let asked = post_render::Question {
+        kind: "",
+        namespace: "",
+        name: "",
+        container: "",
+        role: Role::Workload,
+        chart_image: if let Ok(ChartImage::Sets(image)) = &question.chart {
+            Some(image)
+        } else {
+            None
+        },
+        has_image: question.chart != Ok(ChartImage::Absent),
+        chart_annotation: question.chart_annotation,
+        live: Live::Found(LiveObject {
+            followed: Followed::of(question.has_release, question.has_repo),
+            release_name: None,
+            release_namespace: None,
+            image_annotation: question.image_annotation.map(str::to_owned),
+            container: Some(container),
+        }),
+    };
+    let method = match is_server_side(question, major) {
+        Ok(true) => Apply::ServerSide,
+        Ok(false) => Apply::ClientSide,
+        Err(_) => Apply::Unknown,
+    };
+    let settings = Settings {
+        apply: method,
+        owners: vec![question.operator.to_owned()],
+        ..Settings::default()
+    };
+    match post_render::decide(&asked, &settings).decision {
+        Decision::Fail { why } => Outcome::Refuses(why),
+        Decision::Pass { .. } => plain(question, major),
+        Decision::Preserve { .. } if method != Apply::Unknown => {
+            apply(question, major, &Incoming::Live)
+        }
+        Decision::Preserve { .. } | Decision::Strip { .. } => Outcome::Keeps,
+    }
 }
 
 impl Outcome {
@@ -249,21 +262,21 @@ mod tests {
     use Renderer::{Belay, None as Plain};
 
     #[rstest]
-    #[case::a1(sets("1.0.0"), Unsaid, &["OP"], Three, Plain, resets())]
-    #[case::a4(sets("1.1.0"), Unsaid, &["OP"], Three, Plain, Keeps)]
-    #[case::a6(sets("1.0.0"), ServerSide, &["OP"], Four, Plain, conflict(OPERATOR))]
-    #[case::a10(sets("1.1.0"), ServerSide, &["OP"], Four, Plain, Shares)]
-    #[case::a10_again(sets("1.1.0"), ServerSide, &["OP", "h/A"], Four, Plain, Keeps)]
-    #[case::a14(sets("1.0.0"), ClientSide, &["OP"], Four, Plain, resets())]
-    #[case::a15(sets("1.0.0"), Unsaid, &["OP"], Four, Plain, resets())]
-    #[case::a17(sets("1.0.0"), ServerSide, &["OP"], Three, Plain, resets())]
-    #[case::b7(sets("1.0.0"), ServerSide, &["OP"], Four, Belay, Keeps)]
-    #[case::b10(sets("1.0.0"), ServerSide, &["OP", "h/A"], Four, Belay, Keeps)]
-    #[case::b13(ChartImage::Stripped, ServerSide, &["OP"], Four, Plain, conflict(OPERATOR))]
-    #[case::b16(sets("1.0.0"), Unsaid, &["OP"], Four, Belay, Keeps)]
-    #[case::c1(sets("1.0.0"), Unsaid, &["h/U"], Three, Belay, Keeps)]
-    #[case::c2(sets("1.0.0"), Unsaid, &["OP"], Three, Belay, Keeps)]
-    #[case::c6(ChartImage::Hidden, Unsaid, &["OP"], Three, Plain, Outcome::Resets(None))]
+    #[case(sets("1.0.0"), Unsaid, &["OP"], Three, Plain, resets())]
+    #[case(sets("1.1.0"), Unsaid, &["OP"], Three, Plain, Keeps)]
+    #[case(sets("1.0.0"), ServerSide, &["OP"], Four, Plain, conflict(OPERATOR))]
+    #[case(sets("1.1.0"), ServerSide, &["OP"], Four, Plain, Shares)]
+    #[case(sets("1.1.0"), ServerSide, &["OP", "h/A"], Four, Plain, Keeps)]
+    #[case(sets("1.0.0"), ClientSide, &["OP"], Four, Plain, resets())]
+    #[case(sets("1.0.0"), Unsaid, &["OP"], Four, Plain, resets())]
+    #[case(sets("1.0.0"), ServerSide, &["OP"], Three, Plain, resets())]
+    #[case(sets("1.0.0"), ServerSide, &["OP"], Four, Belay, Keeps)]
+    #[case(sets("1.0.0"), ServerSide, &["OP", "h/A"], Four, Belay, Keeps)]
+    #[case(ChartImage::Stripped, ServerSide, &["OP"], Four, Plain, conflict(OPERATOR))]
+    #[case(sets("1.0.0"), Unsaid, &["OP"], Four, Belay, Keeps)]
+    #[case(sets("1.0.0"), Unsaid, &["h/U"], Three, Belay, Keeps)]
+    #[case(sets("1.0.0"), Unsaid, &["OP"], Three, Belay, Keeps)]
+    #[case(ChartImage::Hidden, Unsaid, &["OP"], Three, Plain, Outcome::Resets(None))]
     #[case::helm_alone(sets("1.0.0"), ServerSide, &["h/A"], Four, Belay, Keeps)]
     #[case::helm_alone_without(sets("1.0.0"), ServerSide, &["h/A"], Four, Plain, resets())]
     #[case::nobody(sets("1.0.0"), ServerSide, &[], Four, Plain, resets())]
@@ -288,6 +301,7 @@ mod tests {
             has_repo: true,
             has_release: true,
             image_annotation: None,
+            chart_annotation: None,
         };
         assert_eq!(predict(&question, major, renderer), expected);
     }
@@ -302,6 +316,7 @@ mod tests {
             has_repo: true,
             has_release: true,
             image_annotation: None,
+            chart_annotation: None,
         }
     }
 
@@ -323,6 +338,10 @@ mod tests {
         let moved = ChartImage::Sets("acme/other:1.0.0".to_owned());
         let moved = Question { chart: Ok(moved), ..question(&owners) };
         assert!(matches!(predict(&moved, Four, Belay), Outcome::Refuses(_)));
+        let by_the_chart = Question { chart_annotation: Some("acme/other"), ..moved.clone() };
+        assert_eq!(predict(&by_the_chart, Four, Belay), Keeps);
+        let spelled_out = Question { live: "docker.io/acme/other:2", ..moved.clone() };
+        assert_eq!(predict(&spelled_out, Four, Belay), Keeps);
         let annotated = Question { image_annotation: Some("acme/other"), ..moved };
         assert_eq!(predict(&annotated, Four, Belay), Keeps);
     }

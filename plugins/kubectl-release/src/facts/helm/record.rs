@@ -52,9 +52,17 @@ impl Record {
         self.sources.iter().any(|source| has_word(source, word))
     }
 
-    /// Whether a template of the chart looks at the live object.
+    /// Whether a template of the chart reads the containers of a live workload. A record holds no
+    /// templates of dependencies, so `belay-image` shows only by its use.
     pub fn looks_up(&self) -> bool {
-        self.sources.iter().any(|source| has_word(source, "lookup"))
+        self.sources.iter().any(|source| {
+            let mut arguments = source.split("lookup").skip(1).map(str::trim_start);
+            let reads_containers = [".containers", ".initContainers", "ontainers\""]
+                .iter()
+                .any(|path| source.contains(path));
+            source.contains("\"belay-image.image\"")
+                || reads_containers && arguments.any(|rest| rest.starts_with("\"apps/v1\""))
+        })
     }
 
     /// `web-2.4.0`, as `helm list` names a chart.

@@ -1,25 +1,29 @@
-//! The decision table (section 3 of the specification), as a pure function.
+//! What Helm may write of an image: the table that `belay` acts on and `kubectl release` predicts from.
 //!
 //! Preserve never fails for being used in the wrong place, Strip does: without evidence that Helm
 //! applies on the server side, and that a manager other than Helm owns the image, nothing is
 //! stripped.
 
 mod question;
-pub mod reference;
 mod report;
 
-pub(crate) use self::report::one_line;
 pub use self::{
     question::{
-        Apply, Followed, Force, Live, LiveContainer, LiveObject, Mode, Operation, Owner, Question,
-        Role, Settings,
+        Apply, Followed, Force, Live, LiveContainer, LiveObject, Mode, Owner, Question, Role,
+        Settings,
     },
-    report::{Decision, Verdict},
+    report::{Decision, Verdict, one_line},
 };
 use crate::{
-    decide::reference::{is_above, repository, tag},
-    splice::is_writable,
+    image::{ImageRef, is_writable},
+    version::parse_version,
 };
+
+/// Whether a field manager is Helm. Programs that embed it sign with their own file name, and before
+/// 3.7 Helm signed with the name of Go's HTTP client.
+pub fn is_helm(manager: &str) -> bool {
+    matches!(manager, "helm" | "Go-http-client") || manager.starts_with("terraform-provider-helm")
+}
 
 /// Decides about one container.
 pub fn decide(question: &Question<'_>, settings: &Settings) -> Verdict {
@@ -91,8 +95,13 @@ struct Ownership<'o> {
 
 impl<'o> Ownership<'o> {
     fn of(container: &'o LiveContainer, settings: &Settings) -> Self {
-        let others = || container.owners.iter().filter(|owner| owner.manager != settings.helm);
-        let listed = others().find(|owner| settings.owners.contains(&owner.manager));
+        let is_listed = |owner: &Owner| settings.owners.contains(&owner.manager);
+        let others = || {
+            container.owners.iter().filter(|owner| {
+                (is_listed(owner) || !is_helm(&owner.manager)) && owner.manager != settings.helm
+            })
+        };
+        let listed = others().find(|owner| is_listed(owner));
         Self { other: listed.or_else(|| others().next()), listed: listed.is_some() }
     }
 }
@@ -266,26 +275,36 @@ fn repository_change(
     container: &LiveContainer,
     chart: &str,
 ) -> Option<Result<String, String>> {
-    let wanted = repository(chart.trim());
-    let live = repository(&container.image);
+    // A placeholder that is no reference names no repository, and the live image takes its place.
+    let (chart, live) = (reference(chart)?, reference(&container.image)?);
+    let (wanted, live) = (chart.repository(), live.repository());
     let annotations = [question.chart_annotation, object.image_annotation.as_deref()];
-    let known = annotations.into_iter().flatten().any(|image| repository(image) == wanted);
-    if container.image.is_empty() || wanted == live || known {
+    let mut annotated = annotations.into_iter().flatten().filter_map(reference);
+    if wanted == live || annotated.any(|image| image.repository() == wanted) {
         return None;
     }
     let change = format!("the chart moves the image from {live} to {wanted}");
-    Some(if settings.accept_repository {
-        Ok(format!("{change}, accepted this once by --accept-repository"))
-    } else {
-        Err(format!("{change}; run once with --accept-repository if that is meant"))
-    })
+    if settings.accept_repository {
+        return Some(Ok(format!(
+            "{change}, accepted this once by --accept-repository: Helm installs {chart}"
+        )));
+    }
+    let advice =
+        format!("run once with --accept-repository if that is meant, which installs {chart}");
+    (!wanted.is_copy_of(live)).then(|| Err(format!("{change}; {advice}")))
+}
+
+fn reference(image: &str) -> Option<ImageRef> {
+    image.trim().parse().ok()
 }
 
 /// The line that says that the chart's version is overridden.
 fn overridden(chart: &str, live: &str) -> Option<String> {
-    let chart = chart.trim();
-    let (wanted, running) = (tag(chart)?, tag(live)?);
-    (repository(chart) == repository(live) && is_above(wanted, running))
+    let (chart, live) = (reference(chart)?, reference(live)?);
+    let (wanted, running) = (chart.tag()?, live.tag()?);
+    // In a tag, `_` stands for the `+` of build metadata.
+    let version = |tag: &str| parse_version(tag.split('_').next()?);
+    (chart.repository().is_copy_of(live.repository()) && version(wanted)? > version(running)?)
         .then(|| format!("the chart's version {wanted} is overridden by the live {running}"))
 }
 

@@ -1,6 +1,6 @@
 //! A decision, and the line of the report that states it.
 
-use crate::decide::{LiveContainer, Question};
+use super::{LiveContainer, Question};
 
 /// What is done with the image of one container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,10 +88,6 @@ impl Verdict {
 }
 
 /// A value of a manifest or a server must not make a second line, or move a terminal's cursor.
-pub(crate) fn one_line(words: &str) -> String {
-    // Nearly all words are, and to look at bytes is quicker.
-    if words.bytes().all(|byte| matches!(byte, b' '..=b'~')) {
-        return words.to_owned();
-    }
+pub fn one_line(words: &str) -> String {
     words.replace(char::is_control, "\u{fffd}")
 }

@@ -1,5 +1,6 @@
 //! The decision table, row by row and column by column.
 
+use belay_ownership::Operation;
 use rstest::rstest;
 
 use super::*;
@@ -173,13 +174,13 @@ fn a_document_without_a_name_passes_with_a_warning(#[values(CSA, SSA)] apply: Ap
 }
 
 #[rstest]
-#[case::another("docker.io/acme/web:1.0.0", None, Some("ghcr.io/acme/web"), true)]
-#[case::another_and_no_annotation("docker.io/acme/web:1.0.0", None, None, true)]
-#[case::the_new_manifest_says_so("quay.io/acme/web:1.0.0", Some("quay.io/acme/web"), None, false)]
+#[case::another("docker.io/acme/shop:1.0.0", None, Some("ghcr.io/acme/web"), true)]
+#[case::another_and_no_annotation("docker.io/acme/shop:1.0.0", None, None, true)]
+#[case::the_new_manifest_says_so("quay.io/acme/shop:1.0.0", Some("quay.io/acme/shop"), None, false)]
 #[case::the_live_annotation_says_so(
-    "quay.io/acme/web:1.0.0",
+    "quay.io/acme/shop:1.0.0",
     None,
-    Some("quay.io/acme/web"),
+    Some("quay.io/acme/shop"),
     false
 )]
 #[case::the_same(N, None, None, false)]
@@ -340,4 +341,35 @@ fn the_report_says_it_in_one_line(
 ) {
     let question = ask(N, Live::Found(live(followed, owners)));
     assert_eq!(decide(&question, &settings(apply)).sentence, expected);
+}
+
+#[rstest]
+#[case("ghcr.io/acme/web:1", "cache.example/acme/web:2", "preserve")]
+#[case("ghcr.io/acme/web:1", "cache.example/proxy/ghcr.io/acme/web:2", "preserve")]
+#[case("cache.example/ghcr/acme/web:1", "ghcr.io/acme/web:2", "preserve")]
+#[case("redis:1", "cache.example/hub/library/redis:2", "preserve")]
+#[case("ghcr.io/acme/web:1", "cache.example/notacme/web:2", "fail")]
+#[case("ghcr.io/acme/web:1", "ghcr.io/fork/acme/web:2", "fail")]
+fn a_mirror_is_no_other_repository(
+    #[case] chart: &str,
+    #[case] image: &str,
+    #[case] expected: &str,
+) {
+    let mut object = live(Followed::Yes, &["belay-operator"]);
+    image.clone_into(&mut object.container.as_mut().unwrap().image);
+    let question = ask(chart, Live::Found(object));
+    assert_eq!(short(&decide(&question, &settings(CSA))), expected);
+    let accepted = decide(&question, &Settings { accept_repository: true, ..settings(CSA) });
+    assert!(accepted.sentence.contains(&format!("Helm installs {chart}")), "{accepted:?}");
+}
+
+#[test]
+fn an_image_that_only_helm_owns_is_not_stripped_under_any_of_its_names() {
+    for manager in ["helm", "Go-http-client", "terraform-provider-helm_v3.0.2_x5", "deployer"] {
+        let settings = Settings { helm: "deployer".to_owned(), ..settings(SSA) };
+        assert_eq!(
+            short(&decide(&ask(N, Live::Found(live(Followed::Yes, &[manager]))), &settings)),
+            "preserve"
+        );
+    }
 }

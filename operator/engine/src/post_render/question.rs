@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use belay_ownership::{Identity, Operation};
+
 /// A container of the manifest, and what the cluster says about it.
 #[derive(Debug, Clone)]
 pub struct Question<'a> {
@@ -107,6 +109,12 @@ pub struct Owner {
     pub operation: Operation,
 }
 
+impl From<&Identity> for Owner {
+    fn from(entry: &Identity) -> Self {
+        Self { manager: entry.manager().to_owned(), operation: entry.operation() }
+    }
+}
+
 impl fmt::Display for Owner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let operation = match self.operation {
@@ -115,15 +123,6 @@ impl fmt::Display for Owner {
         };
         write!(f, "{}, {operation}", self.manager)
     }
-}
-
-/// The operation of an owner.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Operation {
-    /// Server-side apply.
-    Apply,
-    /// Any other write.
-    Update,
 }
 
 /// How Helm will apply the manifest.
@@ -168,7 +167,7 @@ pub struct Settings {
     pub force: Force,
     /// `--owner`: field managers that may keep an image.
     pub owners: Vec<String>,
-    /// Helm's own field manager.
+    /// The field manager of the program that runs the post-renderer.
     pub helm: String,
     /// The release that is upgraded, where it is known.
     pub release: Option<String>,
