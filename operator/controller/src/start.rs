@@ -41,7 +41,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
     let handle = Handle::default();
     let sampled = handle.clone();
     metrics.sample_with(move || sampled.sample());
-    let parts = parts(&config, metrics.clone()).await?;
+    let parts = parts(&config, metrics.clone())?;
     let (ended, end) = watch::channel(());
     let over = |mut end: watch::Receiver<()>| async move {
         // The sender is dropped once the operator has ended.
@@ -102,7 +102,7 @@ async fn bind(option: &str, address: SocketAddr) -> anyhow::Result<TcpListener> 
     bound.with_context(|| format!("listen on {address}; another address is set with {option}"))
 }
 
-async fn parts(config: &Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
+fn parts(config: &Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
     let clock = ServerClock::new();
     let client = connect(&clock)?;
     let forge = config.forge.client(clock.clock())?;

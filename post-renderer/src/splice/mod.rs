@@ -238,6 +238,11 @@ fn change(
         entry.uses.saturating_sub(gone)
     };
     let layout = &container.layout;
+    if layout.hindrance.is_some()
+        && matches!(action, Action::Preserve { image } if container.image.as_deref() == Some(image))
+    {
+        return Ok((Outcome::Unchanged, Vec::new()));
+    }
     let instead = match action {
         Action::Preserve { .. } => None,
         Action::Strip { .. } => match strip::strip(input, layout, container.at, survivors) {

@@ -11,6 +11,7 @@ use crate::TestbedError;
 pub const SOON: Duration = Duration::from_mins(1);
 
 const INTERVAL: Duration = Duration::from_millis(25);
+const LONGEST_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Looks again and again until `look` answers `Ok`, and returns that.
 ///
@@ -28,6 +29,7 @@ where
 {
     let start = Instant::now();
     loop {
+        let asked = Instant::now();
         let last = match look().await {
             Ok(found) => return Ok(found),
             Err(last) => last.to_string(),
@@ -35,14 +37,19 @@ where
         if start.elapsed() >= within {
             return Err(TestbedError::Timeout { what: what.to_owned(), within, last });
         }
-        pause().await;
+        // Looks at a busy server would otherwise take the CPU from what they wait for.
+        pause_for((asked.elapsed() * 10).clamp(INTERVAL, LONGEST_INTERVAL)).await;
     }
 }
 
 /// One interval between two looks.
-#[expect(clippy::disallowed_methods, reason = "the one wait everything else is built on")]
 pub(crate) async fn pause() {
-    tokio::time::sleep(INTERVAL).await;
+    pause_for(INTERVAL).await;
+}
+
+#[expect(clippy::disallowed_methods, reason = "the one wait everything else is built on")]
+async fn pause_for(interval: Duration) {
+    tokio::time::sleep(interval).await;
 }
 
 /// Runs a future to its end from code that may or may not be inside a runtime.

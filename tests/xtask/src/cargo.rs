@@ -170,18 +170,16 @@ impl Cargo {
         Ok(self.child(executable))
     }
 
-    /// Runs sequences of the operator's model from this seed on.
+    /// Runs sequences of the operator's model from this seed on, with the engine optimised.
     pub(crate) fn model(&self, first: u64, sequences: u64) -> Result<()> {
-        const NAME: &str = "operator/engine:model";
-        let binaries = self.test_binaries()?;
-        let model = binaries.get(NAME).with_context(|| format!("there is no test {NAME}"))?;
-        let status = Command::new(&model.executable)
-            .current_dir(&model.folder)
-            .stdin(Stdio::null())
+        let status = self
+            .command()
+            .args(["test", "--workspace", "--locked", "--test=model"])
+            .arg("--config=profile.dev.package.belay-engine.opt-level=2")
             .env("BELAY_MODEL_FIRST", first.to_string())
             .env("BELAY_MODEL_SEQUENCES", sequences.to_string())
             .status()
-            .with_context(|| format!("start {}", model.executable.display()))?;
+            .context("start cargo")?;
         ensure!(status.success(), "the model from seed {first} failed ({status})");
         Ok(())
     }

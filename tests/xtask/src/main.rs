@@ -39,6 +39,8 @@ enum Task {
     Ci,
     /// Static checks alone: format, lints, dependencies, generated files, links, honest tests.
     Check,
+    /// Runs 20,000 sequences of the operator's model, with the engine optimised.
+    Model,
     /// Long runs that do not fit into CI: fresh seeds, many repetitions.
     Soak {
         /// How long, in minutes; in any case until the operator's model has run 2 million sequences.
@@ -142,6 +144,7 @@ fn run(Arguments { task, kubernetes }: Arguments) -> Result<ExitCode> {
         Task::Test(selection) => test::run(&cargo.shared()?, &selection),
         Task::Ci => cargo::hand_over(cargo.child(root.join(".ci/run"))),
         Task::Check => check::run(&cargo.shared()?),
+        Task::Model => cargo.shared()?.model(1, 20_000).map(|()| ExitCode::SUCCESS),
         Task::Soak { kills: true, .. } => cargo.kills(),
         Task::Soak { minutes, .. } => soak::run(&cargo, minutes),
         Task::Cluster { arguments } => cargo.testbed("cluster", &arguments),

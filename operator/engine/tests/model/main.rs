@@ -4,7 +4,8 @@
 //! and then 50 passes write nothing.
 //!
 //! `BELAY_MODEL_SEED=N` runs one sequence and prints what happens; `BELAY_MODEL_SEQUENCES=N` sets
-//! how many are run (20,000 unless set; long runs set more), `BELAY_MODEL_FIRST=N` the first seed.
+//! how many are run (300 unless set; `cargo xtask model` runs 20,000), `BELAY_MODEL_FIRST=N`
+//! the first seed.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -29,7 +30,8 @@ use std::{
 use belay_engine::settings::Settings;
 use world::World;
 
-const SEQUENCES: u64 = 20_000;
+const SEQUENCES: u64 = 300;
+const MANY_SEQUENCES: u64 = 20_000;
 const MOVES: u32 = 40;
 
 /// What so many sequences must come to.
@@ -46,24 +48,19 @@ const MUST_MEET: &[&str] = &[
     "Progressing RollingBack",
     "Progressing TargetPaused",
     "Ready RolledBack",
-    "ResumeUnproven ResumeUnproven",
     "RolledUnpaused RolledUnpaused",
     "Stalled ApplyRefused",
-    "Stalled BreakerOpen",
     "Stalled Broken",
     "Stalled ChangedByPerson",
     "Stalled FieldConflict",
     "Stalled ManagedByGitOps",
     "Stalled RollbackFailed",
-    "Stalled TugOfWar",
     "block RolledBack",
     "block RolledBackByHelm",
     "block RolledBackByPerson",
     "block RolloutFailed",
-    "block Superseded",
     "gate Blocked",
     "gate InFlight",
-    "gate TagMoved",
     "gate WaitingForImage",
     "rollback DeadlineExceeded",
     "rollback DeploymentSucceeded",
@@ -73,7 +70,16 @@ const MUST_MEET: &[&str] = &[
     "step ClaimPause",
     "step CreateRollback",
     "step DropPause",
+];
+
+/// What many must come to besides.
+const RARE: &[&str] = &[
+    "Stalled BreakerOpen",
+    "block Superseded",
+    "gate TagMoved",
     "told PauseLost",
+    "ResumeUnproven ResumeUnproven",
+    "Stalled TugOfWar",
 ];
 
 fn number(name: &str) -> Option<u64> {
@@ -146,8 +152,9 @@ fn whatever_happens_the_rules_hold_and_the_world_comes_to_rest() {
     assert!(sum.broken.is_empty(), "{}", sum.broken.join("\n"));
     // Rules that are never put to the test say nothing.
     if sequences >= SEQUENCES && one.is_none() {
+        let rare = if sequences >= MANY_SEQUENCES { RARE } else { &[] };
         let missing: Vec<_> =
-            MUST_MEET.iter().filter(|what| !sum.met.contains_key(**what)).collect();
+            MUST_MEET.iter().chain(rare).filter(|what| !sum.met.contains_key(**what)).collect();
         assert!(missing.is_empty(), "never met: {missing:?}");
     }
 }

@@ -27,20 +27,32 @@ fn settings() -> Settings {
 }
 
 #[rstest]
-#[case::first_sight(&FIRST_SIGHT)]
 #[case::roll(&ROLL)]
+#[case::stuck_and_rolled_back_with_keda(&KEDA_STUCK)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_main_paths_end_the_same_after_every_crash(
+    #[case] scenario: &'static Scenario,
+) -> Result<()> {
+    enumerate(scenario).await
+}
+
+#[rstest]
+#[case::first_sight(&FIRST_SIGHT)]
 #[case::stuck_and_rolled_back(&STUCK)]
 #[case::rolled_back_by_hand(&ROLLBACK)]
 #[case::image_not_there_yet(&LATE_IMAGE)]
 #[case::changed_by_a_person_in_mid_rollout(&CHANGED)]
 #[case::rewritten_by_admission(&REWRITTEN)]
 #[case::roll_with_keda(&KEDA_ROLL)]
-#[case::stuck_and_rolled_back_with_keda(&KEDA_STUCK)]
 #[case::undone_in_mid_rollout_with_keda(&KEDA_UNDONE)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_every_crash_it_comes_to_the_same_end(
+async fn the_other_paths_end_the_same_after_every_crash(
     #[case] scenario: &'static Scenario,
 ) -> Result<()> {
+    enumerate(scenario).await
+}
+
+async fn enumerate(scenario: &'static Scenario) -> Result<()> {
     let report = Enumeration::of(scenario, settings()).run().await?;
     show(&report)?;
     report.check()

@@ -1,9 +1,6 @@
 //! A hundred sets at once, and what the operator says of each.
 
-use std::{
-    collections::BTreeSet,
-    time::{Duration, Instant},
-};
+use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, bail, ensure};
 use belay_suite::operator::Bed;
@@ -26,17 +23,10 @@ const SEED: u64 = 5;
 pub(crate) struct Batch {
     number: usize,
     pub(crate) sets: Vec<Set>,
-    /// When the first create was sent.
-    pub(crate) begun: Instant,
-    /// Each bad set, and how long it took to call it bad: from the moment at which the answer to its
-    /// create was there until the watch showed the word. The longest first.
-    pub(crate) took: Vec<(Duration, String)>,
 }
 
 impl Batch {
     /// Creates all Deployments of a batch at once, and waits for a word about each.
-    ///
-    /// Another `attempt` gives the same sets under other names.
     ///
     /// # Errors
     /// What was said of a set that is not right.
@@ -44,37 +34,29 @@ impl Batch {
         bed: &Bed,
         targets: &Targets,
         terms: &Terms,
-        (number, attempt): (usize, usize),
+        number: usize,
     ) -> Result<Self> {
-        let sets = (0..SIZE).map(|one| Set::new(SEED, number * SIZE + one, attempt, terms));
+        let sets = (0..SIZE).map(|one| Set::new(SEED, number * SIZE + one, terms));
         let sets: Vec<_> = sets.collect();
         let objects = sets.iter().map(|set| serde_json::from_value(set.workload(number)));
         let objects: Vec<Deployment> = objects.collect::<Result<_, _>>()?;
-        let begun = Instant::now();
         let mut creates = JoinSet::new();
         for (at, object) in objects.into_iter().enumerate() {
             let api = bed.deployments();
             creates.spawn(async move {
                 let manager = Some("helm".to_owned());
                 let as_helm = PostParams { field_manager: manager, ..PostParams::default() };
-                (at, api.create(&as_helm, &object).await, Instant::now())
+                (at, api.create(&as_helm, &object).await)
             });
         }
-        let mut created = vec![begun; SIZE];
         while let Some(answer) = creates.join_next().await {
-            let (at, made, answered) = answer?;
+            let (at, made) = answer?;
             made.with_context(|| format!("create {}", sets[at].describe()))?;
-            created[at] = answered;
         }
         await_words(targets, &sets).await?;
-        let mut took = Vec::new();
-        for (set, created) in sets.iter().zip(created) {
-            let seen = check(targets, set).with_context(|| set.describe())?;
-            let time = seen.map(|seen| seen.saturating_duration_since(created));
-            took.extend(time.map(|time| (time, set.name.clone())));
-        }
-        took.sort_by(|one, other| other.cmp(one));
-        Ok(Self { number, sets, begun, took })
+        let batch = Self { number, sets };
+        batch.check(targets)?;
+        Ok(batch)
     }
 
     /// Whether the right thing is still said of each set.
@@ -119,22 +101,21 @@ async fn await_words(targets: &Targets, sets: &[Set]) -> Result<()> {
     Ok(())
 }
 
-/// Whether the right thing is said of a set; returns when a bad one was first called so.
-fn check(targets: &Targets, set: &Set) -> Result<Option<Instant>> {
+/// Whether the right thing is said of a set.
+fn check(targets: &Targets, set: &Set) -> Result<()> {
     let told = targets.of(&set.shown_as);
     match (&set.label, told) {
-        (Label::NotFollowed, None) => Ok(None),
+        (Label::NotFollowed, None) => Ok(()),
         (Label::NotFollowed, Some(told)) => bail!("it is followed: {:?}", told.status),
         (_, None) => bail!("nothing is said of it"),
         (Label::Valid, Some(told)) => match told.invalid {
-            None => Ok(None),
-            Some(invalid) => bail!("it is valid: {}", invalid.message),
+            None => Ok(()),
+            Some(invalid) => bail!("it is valid: {invalid}"),
         },
         (Label::Bad(groups), Some(told)) => {
             let invalid = told.invalid;
             let invalid = invalid.with_context(|| format!("it is bad: {:?}", told.status))?;
-            check_blame(groups, &invalid.message)?;
-            Ok(Some(invalid.seen))
+            check_blame(groups, &invalid)
         }
     }
 }

@@ -14,7 +14,7 @@ use kube::api::PostParams;
 use rstest::rstest;
 
 use crate::{
-    neighbours::Neighbours, objects::rollback, panics, servers::Trap, targets::Targets, turn,
+    neighbours::Neighbours, objects::rollback, panics, servers::Trap, targets::Targets,
     words::say_nothing_of,
 };
 
@@ -81,7 +81,6 @@ fn cases(trap: &Trap) -> Vec<Case> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn answers_of_github_that_make_no_sense_are_said_so_and_hurt_nobody_else() -> Result<()> {
-    let _turn = turn::with_others().await;
     panics::watch();
     let bed = Bed::new("forge").await?;
     let (trap, targets) = (Trap::new()?, Targets::watch(&bed));
@@ -135,7 +134,6 @@ async fn answers_of_github_that_make_no_sense_are_said_so_and_hurt_nobody_else()
 /// Page after page without an end, and each of them names a place of its own for the next.
 #[tokio::test]
 async fn a_list_without_an_end_is_read_to_a_bound() -> Result<()> {
-    let _turn = turn::with_others().await;
     panics::watch();
     let bed = Bed::new("pages").await?;
     let (trap, targets) = (Trap::new()?, Targets::watch(&bed));
@@ -192,7 +190,6 @@ async fn a_wait_without_an_end_is_a_day_at_most(
     #[case] header: &str,
     #[case] value: &str,
 ) -> Result<()> {
-    let _turn = turn::with_others().await;
     panics::watch();
     let bed = Bed::new("patience").await?;
     let targets = Targets::watch(&bed);

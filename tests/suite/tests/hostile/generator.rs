@@ -92,12 +92,11 @@ struct Draft<'t> {
 }
 
 impl Set {
-    /// Number `number` of a seed. Each can be had without those before it, and again under another
-    /// name: `attempt` is part of that.
-    pub(crate) fn new(seed: u64, number: usize, attempt: usize, terms: &Terms) -> Self {
+    /// The set of this number: the same for the same seed.
+    pub(crate) fn new(seed: u64, number: usize, terms: &Terms) -> Self {
         let mut dice = Dice::new(seed.wrapping_mul(1_000_003).wrapping_add(number as u64));
         let pod = Pod::new(&mut dice, &terms.repositories);
-        let name = format!("set-{number:05}-{attempt}");
+        let name = format!("set-{number:05}");
         let draft = Draft { dice, terms, name, pod, values: BTreeMap::new(), bad: BTreeSet::new() };
         draft.finish()
     }
@@ -281,7 +280,7 @@ fn the_sets_hold_every_key_with_many_good_and_bad_values_and_fit_on_an_object() 
     let mut bad: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
     let mut full = 0;
     for number in 0..10_000 {
-        let set = Set::new(1, number, 0, &terms(number % 2 == 0));
+        let set = Set::new(1, number, &terms(number % 2 == 0));
         let size = size(&set.annotations);
         assert!(size <= MOST, "{} has {size} bytes", set.name);
         full += usize::from(size == MOST);
@@ -317,7 +316,7 @@ fn the_sets_hold_every_key_with_many_good_and_bad_values_and_fit_on_an_object() 
 
 #[test]
 fn a_seed_brings_its_sets_back() {
-    let all = |seed| (0..50).map(move |number| Set::new(seed, number, 0, &terms(true)).describe());
+    let all = |seed| (0..50).map(move |number| Set::new(seed, number, &terms(true)).describe());
     assert!(all(7).eq(all(7)));
     assert!(!all(7).eq(all(8)));
 }

@@ -3,7 +3,6 @@
 //! on.
 
 mod batch;
-mod control;
 mod dice;
 mod forge;
 mod generator;
@@ -14,9 +13,7 @@ mod pods;
 mod registry;
 mod servers;
 mod sets;
-mod strangers;
 mod targets;
-mod turn;
 mod values;
 mod words;
 mod workloads;

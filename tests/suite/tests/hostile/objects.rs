@@ -23,7 +23,7 @@ use kube::{
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 
-use crate::{neighbours::Neighbours, panics, targets::Targets, turn};
+use crate::{neighbours::Neighbours, panics, targets::Targets};
 
 /// A Rollback that a person asks for; empty `to` for the latest that was healthy.
 pub(crate) fn rollback(name: &str, target: &str, to: &str) -> Rollback {
@@ -93,7 +93,6 @@ async fn follow(bed: &Bed, targets: &Targets, names: &[&str]) -> Result<()> {
 
 #[tokio::test]
 async fn a_release_that_somebody_else_has_made_is_taken_for_what_it_is() -> Result<()> {
-    let _turn = turn::with_others().await;
     panics::watch();
     let bed = Bed::new("made").await?;
     let targets = Targets::watch(&bed);
@@ -173,7 +172,6 @@ async fn made_up_release(bed: &Bed, target: &str, image: &str) -> Result<String>
 /// Who may write into a status is believed in nothing that would move an image somewhere else.
 #[tokio::test]
 async fn a_status_that_somebody_else_has_written_moves_nothing() -> Result<()> {
-    let _turn = turn::with_others().await;
     panics::watch();
     let bed = Bed::new("forged").await?;
     let targets = Targets::watch(&bed);
@@ -279,7 +277,6 @@ type Change = fn(&mut RollbackSpec);
 
 #[tokio::test]
 async fn rollbacks_with_odd_content_end_and_say_why() -> Result<()> {
-    let _turn = turn::with_others().await;
     panics::watch();
     let bed = Bed::new("odd").await?;
     let targets = Targets::watch(&bed);

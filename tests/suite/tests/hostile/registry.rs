@@ -19,7 +19,6 @@ use crate::{
     panics,
     servers::{Answer, Server, Trap, head},
     targets::Targets,
-    turn,
     words::say_nothing_of,
 };
 
@@ -157,7 +156,6 @@ async fn kept_back(targets: &Targets, name: &str, words: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn answers_of_registries_that_make_no_sense_are_said_so_and_hurt_nobody_else() -> Result<()> {
-    let _turn = turn::with_others().await;
     panics::watch();
     let bed = Bed::new("registry").await?;
     let (trap, targets) = (Trap::new()?, Targets::watch(&bed));
@@ -239,7 +237,6 @@ async fn pull_secret(bed: &Bed, name: &str, host: &str) -> Result<()> {
 /// Images that a person has put on hosts of his choice: nobody comes there.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn images_on_hosts_of_the_operators_own_network_are_not_asked_for() -> Result<()> {
-    let _turn = turn::with_others().await;
     panics::watch();
     let bed = Bed::new("hosts").await?;
     let (trap, targets) = (Trap::new()?, Targets::watch(&bed));
@@ -278,7 +275,6 @@ async fn images_on_hosts_of_the_operators_own_network_are_not_asked_for() -> Res
 /// A registry that says "not before the year 9999" is believed for a day, and not asked meanwhile.
 #[tokio::test]
 async fn a_registrys_wait_without_an_end_is_a_day_at_most() -> Result<()> {
-    let _turn = turn::with_others().await;
     panics::watch();
     let bed = Bed::new("wait").await?;
     let targets = Targets::watch(&bed);

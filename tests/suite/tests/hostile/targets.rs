@@ -1,9 +1,8 @@
-//! What ReleaseTargets say, by a watch: the last word of each, and when each was first called invalid.
+//! What ReleaseTargets say, by a watch: the last word of each, and why each was first called invalid.
 
 use std::{
     collections::HashMap,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Instant,
 };
 
 use belay_api::{ReleaseTarget, conditions::find, target::TargetStatus};
@@ -22,16 +21,7 @@ pub(crate) struct Told {
     /// Its last status.
     pub(crate) status: TargetStatus,
     /// The first word that it is invalid.
-    pub(crate) invalid: Option<Invalid>,
-}
-
-/// That something is invalid.
-#[derive(Debug, Clone)]
-pub(crate) struct Invalid {
-    /// When the watch showed it.
-    pub(crate) seen: Instant,
-    /// Why it is.
-    pub(crate) message: String,
+    pub(crate) invalid: Option<String>,
 }
 
 type All = Arc<Mutex<HashMap<String, Told>>>;
@@ -109,7 +99,7 @@ fn note(all: &All, target: &ReleaseTarget) {
         && let Some(stalled) = find(&status.conditions, "Stalled")
         && stalled.reason == "InvalidConfig"
     {
-        told.invalid = Some(Invalid { seen: Instant::now(), message: stalled.message.clone() });
+        told.invalid = Some(stalled.message.clone());
     }
     told.status = status;
 }

@@ -10,7 +10,7 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::{neighbours::Neighbours, panics, targets::Targets, turn};
+use crate::{neighbours::Neighbours, panics, targets::Targets};
 
 /// Containers of a crowd.
 const CROWD: usize = 50;
@@ -28,7 +28,6 @@ fn crowd(bed: &Bed, name: &str) -> Workload {
 
 #[tokio::test]
 async fn deployments_of_odd_shapes_are_moved_or_said_why_not() -> Result<()> {
-    let _turn = turn::with_others().await;
     panics::watch();
     let bed = Bed::new("shapes").await?;
     let targets = Targets::watch(&bed);
@@ -93,7 +92,6 @@ async fn deployments_of_odd_shapes_are_moved_or_said_why_not() -> Result<()> {
 /// A Deployment that is deleted in the middle of its rollout takes no place from others.
 #[tokio::test]
 async fn a_workload_that_goes_in_mid_rollout_gives_its_place_back() -> Result<()> {
-    let _turn = turn::with_others().await;
     panics::watch();
     let bed = Bed::new("gone").await?;
     let targets = Targets::watch(&bed);

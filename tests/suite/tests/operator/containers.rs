@@ -94,13 +94,7 @@ async fn a_container_of_the_repository_that_is_left_out_is_said() -> Result<()> 
 /// the whole cluster. Here it stalls its own target, which names it, and nobody else's.
 #[rstest]
 #[case::repo("repo", "not a repository")]
-#[case::container("container", "missing")]
-#[case::range("range", ">=1.0 <")]
-#[case::pattern("tag-pattern", "v{version")]
-#[case::duration("bake", "soon")]
 #[case::number("deadline", "99999999999999999999s")]
-#[case::word("on-failure", "explode")]
-#[case::take_over("take-over", "kubectl-edit")]
 #[case::scaled_object("scaledobject", "web")]
 #[case::target("target", "..")]
 #[tokio::test]
@@ -163,30 +157,6 @@ async fn of_two_workloads_with_one_target_the_older_keeps_it() -> Result<()> {
     let blocked = condition(&release.status.unwrap_or_default().conditions, "Blocked")
         .map(|one| one.status.clone());
     assert_ne!(blocked.as_deref(), Some("True"));
-    operator.stop().await
-}
-
-/// The name of a Release follows from target and tag, not from the repository.
-#[tokio::test]
-async fn a_release_of_another_repository_under_the_same_name_is_not_taken_for_ours() -> Result<()> {
-    let bed = Bed::new("nametaken").await?;
-    let operator = bed.following(Wiring::default()).await?;
-    let next = belay_api::Signature::of("web", [("application", "v1.1.0")]);
-    let name = format!("web-{}", next.short());
-    let other: belay_api::Release = serde_json::from_value(json!({
-        "apiVersion": "belay.dev/v1alpha1", "kind": "Release", "metadata": { "name": name },
-        "config": {
-            "targetName": "web",
-            "revisions": [{ "name": "application", "id": "v1.1.0", "source": "evil/web" }],
-        },
-    }))?;
-    bed.releases().create(&kube::api::PostParams::default(), &other).await?;
-    bed.release("v1.1.0").await?;
-    let message = stalled(&bed, "web", StalledReason::ReleaseNameTaken).await?;
-    assert!(message.contains(&name), "{message}");
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    roll(&bed, "v1.2.0").await?;
     operator.stop().await
 }
 

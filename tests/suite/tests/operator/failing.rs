@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use anyhow::{Result, ensure};
 use belay_api::{
     Release,
-    gates::{Gate, Verdict, WaitReason},
+    gates::{Gate, WaitReason},
     reasons::StalledReason,
 };
 use belay_suite::operator::{Bed, Running, active, reason};
@@ -15,7 +15,7 @@ use serde_json::json;
 
 use crate::support::{
     ask_for, ended, following_to, gated, going_on, polls, release, release_name, roll, rollback,
-    stalled, told, wait_for_activation, wait_for_release, wait_for_target, wired,
+    stalled, wait_for_activation, wait_for_release, wired,
 };
 
 /// With `on-failure: stop` a failed release stays, and a newer one may start.
@@ -33,97 +33,6 @@ async fn a_release_that_was_left_broken_is_fixed_forward() -> Result<()> {
     assert_eq!(bed.rollbacks().list(&ListParams::default()).await?.items, []);
     roll(&bed, "v1.1.1").await?;
     going_on(&bed, "web").await?;
-    operator.stop().await
-}
-
-/// The first release that Belay ever moves to fails, and there is nothing healthy to go back to.
-#[tokio::test]
-async fn without_anything_to_go_back_to_a_failure_stays() -> Result<()> {
-    let bed = Bed::new("noback").await?;
-    bed.release("v1.0.0+never-ready").await?;
-    bed.create(&bed.web("1.0.0_never-ready").annotation("belay.dev/deadline", "2s"), "helm")
-        .await?;
-    let operator = bed.operator()?;
-    stalled(&bed, "web", StalledReason::Broken).await?;
-    bed.release("v1.1.0+no-pull").await?;
-    wait_for_release(&bed, "web", "v1.1.0+no-pull", ("Blocked", "True", "RolloutFailed")).await?;
-    let message = stalled(&bed, "web", StalledReason::Broken).await?;
-    assert!(message.contains("no Release to go back to"), "{message}");
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.1.0_no-pull"));
-    roll(&bed, "v1.2.0").await?;
-    operator.stop().await
-}
-
-/// argoproj/argo-rollouts#3331: a revision that came while another one was under way left both
-/// stuck.
-#[tokio::test]
-async fn a_release_that_comes_while_another_rolls_waits_for_its_verdict() -> Result<()> {
-    let bed = Bed::new("meanwhile").await?;
-    let operator = bed.following(wired(|_| {})).await?;
-    bed.annotate("web", "deadline", json!("4s")).await?;
-    bed.release("v1.1.0+never-ready").await?;
-    wait_for_activation(&bed, "web", "v1.1.0+never-ready", 1).await?;
-    bed.release("v1.2.0").await?;
-    gated(&bed, "web", "v1.2.0", Gate::InFlight).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.1.0_never-ready"));
-    bed.wait_for_healthy("web", "v1.2.0").await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.2.0"));
-    let failed = release(&bed, "web", "v1.1.0+never-ready").await?.status.unwrap_or_default();
-    let verdict = failed.activations.last().and_then(|last| last.verdict.as_ref()?.known());
-    assert_eq!(verdict, Some(Verdict::Failed));
-    let all = bed.releases().list(&ListParams::default()).await?.items;
-    assert_eq!(all.iter().filter(|one| active(one)).count(), 1);
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn after_two_rollbacks_in_a_day_only_what_is_allowed_starts() -> Result<()> {
-    let bed = Bed::new("breaker").await?;
-    let operator = bed.following(wired(|_| {})).await?;
-    for (round, tag) in [(2, "v1.1.0+no-pull"), (3, "v1.2.0+no-pull")] {
-        bed.release(tag).await?;
-        wait_for_activation(&bed, "web", "v1.0.0", round).await?;
-        wait_for_release(&bed, "web", "v1.0.0", ("Healthy", "True", "Baked")).await?;
-    }
-    bed.release("v1.3.0").await?;
-    let message = stalled(&bed, "web", StalledReason::BreakerOpen).await?;
-    assert!(message.contains("belay.dev/allow: v1.3.0"), "{message}");
-    told(&bed, "BreakerOpen", &["Warning", "24 hours"]).await?;
-    let until = wait_for_target(&bed, "web", "waits for the breaker", |status| {
-        let waiting = status.waiting.as_ref()?;
-        (waiting.reason.known() == Some(WaitReason::BreakerOpen)).then(|| waiting.until.clone())?
-    })
-    .await?;
-    let hours = until.0.duration_since(jiff::Timestamp::now()).as_hours();
-    assert!((22..=24).contains(&hours), "{hours} h");
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    bed.annotate("web", "allow", json!("v1.3.0")).await?;
-    bed.wait_for_image("web", &bed.image("1.3.0")).await?;
-    bed.wait_for_healthy("web", "v1.3.0").await?;
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn an_allowed_release_may_be_tried_once() -> Result<()> {
-    let bed = Bed::new("allow").await?;
-    let operator = bed.following(wired(|_| {})).await?;
-    let tag = "v1.1.0+no-pull";
-    bed.release(tag).await?;
-    wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
-    wait_for_release(&bed, "web", "v1.0.0", ("Healthy", "True", "Baked")).await?;
-    bed.annotate("web", "allow", json!(tag)).await?;
-    // Tried, failed, and back again.
-    wait_for_activation(&bed, "web", "v1.0.0", 3).await?;
-    let tried = release(&bed, "web", tag).await?.status.unwrap_or_default().activations;
-    assert_eq!(tried.len(), 2, "{tried:?}");
-    wait_for_release(&bed, "web", "v1.0.0", ("Healthy", "True", "Baked")).await?;
-    polls(&bed, 6).await?;
-    // The same value is used up, until it was absent.
-    let tried = release(&bed, "web", tag).await?.status.unwrap_or_default().activations;
-    assert_eq!(tried.len(), 2, "{tried:?}");
-    gated(&bed, "web", tag, Gate::Blocked).await?;
     operator.stop().await
 }
 

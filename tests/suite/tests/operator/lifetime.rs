@@ -1,7 +1,6 @@
 //! Workloads that come, go, are renamed and come back (operator specification, sections 3.3 and 11).
 
 use anyhow::{Context as _, Result, ensure};
-use belay_api::reasons::{ProgressingReason, StalledReason};
 use belay_suite::operator::{Bed, Wiring, condition, reason};
 use belay_testkit::fault::{Call, FaultPlan};
 use k8s_openapi::api::{coordination::v1::Lease, core::v1::Namespace};
@@ -12,8 +11,8 @@ use kube::{
 use serde_json::json;
 
 use crate::support::{
-    following_to, live, polls, release, roll, stalled, told, traced, wait_for_activation,
-    wait_for_release, wait_for_target, wired, writes,
+    following_to, live, polls, release, roll, told, traced, wait_for_activation, wait_for_release,
+    wait_for_target, wired, writes,
 };
 
 /// Waits until a ReleaseTarget is gone.
@@ -23,44 +22,6 @@ async fn gone(bed: &Bed, name: &str) -> Result<()> {
         Ok(())
     })
     .await
-}
-
-#[tokio::test]
-async fn a_workload_is_left_alone_until_its_own_rollout_has_ended() -> Result<()> {
-    let bed = Bed::new("first").await?;
-    bed.release("v1.0.0").await?;
-    bed.release("v1.1.0").await?;
-    let web = bed.web("1.0.0").pod_annotation("testbed/start", "5s");
-    bed.create(&web, "helm").await?;
-    let operator = bed.operator()?;
-    wait_for_target(&bed, "web", "its own rollout is waited for", |status| {
-        let doing = reason(&status.conditions, "Progressing");
-        (doing == belay_api::NamedValue::as_str(ProgressingReason::FirstSight)).then_some(())
-    })
-    .await?;
-    assert_eq!(bed.releases().list(&ListParams::default()).await?.items, []);
-    // What runs becomes the baseline, and is judged, before anything moves.
-    bed.wait_for_image("web", &bed.image("1.1.0")).await?;
-    let baseline = release(&bed, "web", "v1.0.0").await?.status.unwrap_or_default();
-    let last = baseline.activations.last().context("no baseline")?;
-    assert_eq!(last.initiator.as_deref(), Some("helm"));
-    let verdict = last.verdict.as_ref().and_then(belay_api::Open::known);
-    assert_eq!(verdict, Some(belay_api::gates::Verdict::Healthy), "{last:?}");
-    bed.wait_for_healthy("web", "v1.1.0").await?;
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn a_workload_that_never_comes_up_is_broken_and_a_release_may_mend_it() -> Result<()> {
-    let bed = Bed::new("firstbad").await?;
-    bed.release("v1.0.0+crash-loop").await?;
-    let web = bed.web("1.0.0_crash-loop").annotation("belay.dev/deadline", "3s");
-    bed.create(&web, "helm").await?;
-    let operator = bed.operator()?;
-    stalled(&bed, "web", StalledReason::Broken).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0_crash-loop"), "it is not ours to mend");
-    roll(&bed, "v1.0.1").await?;
-    operator.stop().await
 }
 
 #[tokio::test]

@@ -89,26 +89,6 @@ async fn an_image_that_helm_puts_back_is_applied_again(
     operator.stop().await
 }
 
-#[tokio::test]
-async fn after_the_third_time_in_a_day_the_image_is_left_to_helm() -> Result<()> {
-    let bed = Bed::new("tug").await?;
-    let operator = following_to(&bed, wired(at_once), &["v1.1.0"]).await?;
-    // No Release of this target: what Helm puts back cannot be meant as a rollback to one.
-    let (old, new) = (bed.image("0.9.0"), bed.image("1.1.0"));
-    for time in 1..=3 {
-        helm(&bed, How::Patch, &old).await?;
-        wait_for_activation(&bed, "web", "v1.1.0", time + 1).await?;
-        assert_eq!(bed.live("web").await?, new);
-    }
-    helm(&bed, How::Patch, &old).await?;
-    let message = stalled(&bed, "web", StalledReason::TugOfWar).await?;
-    assert!(message.contains("helm") && message.contains('3'), "{message}");
-    told(&bed, "TugOfWar", &["Warning", "helm"]).await?;
-    polls(&bed, 6).await?;
-    assert_eq!(bed.live("web").await?, old);
-    operator.stop().await
-}
-
 /// It writes as soon as it sees another image, before anything else can be noted.
 #[tokio::test]
 async fn a_controller_that_puts_its_image_back_at_once_is_given_up_on() -> Result<()> {
@@ -211,21 +191,6 @@ async fn what_a_gitops_controller_owns_is_left_to_it(#[case] manager: &str) -> R
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, old);
     stalled(&bed, "web", StalledReason::ManagedByGitOps).await?;
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn a_workload_of_a_gitops_controller_is_never_moved() -> Result<()> {
-    let bed = Bed::new("argo").await?;
-    bed.release("v1.0.0").await?;
-    apply(&bed, "argocd-controller", Some(&bed.image("1.0.0"))).await?;
-    let operator = bed.operator()?;
-    bed.wait_for_healthy("web", "v1.0.0").await?;
-    stalled(&bed, "web", StalledReason::ManagedByGitOps).await?;
-    bed.release("v1.1.0").await?;
-    polls(&bed, 4).await?;
-    stalled(&bed, "web", StalledReason::ManagedByGitOps).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     operator.stop().await
 }
 

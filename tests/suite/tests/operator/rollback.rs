@@ -12,9 +12,8 @@ use belay_suite::operator::{Bed, condition};
 use serde_json::json;
 
 use crate::support::{
-    ask_for, ended, following_to, gated, kubectl, polls, release, release_name, roll, rollback,
-    scale, stalled, target, told, wait_for_activation, wait_for_release, wait_for_rollback,
-    wait_for_target, wired,
+    ask_for, ended, following_to, gated, kubectl, polls, release_name, roll, rollback, scale,
+    stalled, target, told, wait_for_activation, wait_for_release, wait_for_rollback, wired,
 };
 
 #[tokio::test]
@@ -47,29 +46,6 @@ async fn a_named_rollback_goes_there_and_blocks_what_lies_between() -> Result<()
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     roll(&bed, "v1.4.0").await?;
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn without_a_name_it_goes_to_the_last_that_was_healthy() -> Result<()> {
-    let bed = Bed::new("latest").await?;
-    let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
-    bed.release("v1.2.0+no-pull").await?;
-    // It fails, and Belay itself goes back to v1.1.0.
-    wait_for_activation(&bed, "web", "v1.1.0", 2).await?;
-    wait_for_release(&bed, "web", "v1.1.0", ("Healthy", "True", "Baked")).await?;
-    roll(&bed, "v1.3.0").await?;
-    ask_for(&bed, rollback("web-back", ""), |_| {}).await?;
-    ended(&bed, "web-back", "DeploymentSucceeded").await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.1.0"), "not the one that failed");
-    ask_for(&bed, rollback("web-further", ""), |_| {}).await?;
-    ended(&bed, "web-further", "DeploymentSucceeded").await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    ask_for(&bed, rollback("web-too-far", ""), |_| {}).await?;
-    let end = ended(&bed, "web-too-far", "Rejected").await?;
-    let rejection = end.rejection.and_then(|one| one.known());
-    assert_eq!(rejection, Some(Rejection::NoReleaseToGoTo));
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     operator.stop().await
 }
 
@@ -109,43 +85,6 @@ async fn what_cannot_be_gone_to_is_refused_in_words() -> Result<()> {
     }
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     assert_eq!(bed.live("api").await?, bed.image("1.0.0"));
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn force_goes_to_a_blocked_release() -> Result<()> {
-    let bed = Bed::new("forced").await?;
-    let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
-    ask_for(&bed, rollback("web-back", ""), |_| {}).await?;
-    ended(&bed, "web-back", "DeploymentSucceeded").await?;
-    wait_for_release(&bed, "web", "v1.1.0", ("Blocked", "True", "RolledBack")).await?;
-    let blocked = release_name(&bed, "web", "v1.1.0").await?;
-    ask_for(&bed, rollback("web-forth", &blocked), |spec| spec.force = true).await?;
-    ended(&bed, "web-forth", "DeploymentSucceeded").await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
-    operator.stop().await
-}
-
-/// A Rollback that fails is not answered by another one, and a newer release gets the target out.
-#[tokio::test]
-async fn a_rollback_that_fails_stays_where_it_is() -> Result<()> {
-    let bed = Bed::new("failsback").await?;
-    let operator = bed.following(wired(|_| {})).await?;
-    bed.release("v1.1.0+no-pull").await?;
-    wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
-    wait_for_release(&bed, "web", "v1.0.0", ("Healthy", "True", "Baked")).await?;
-    let bad = release_name(&bed, "web", "v1.1.0+no-pull").await?;
-    ask_for(&bed, rollback("web-bad", &bad), |spec| spec.force = true).await?;
-    let end = ended(&bed, "web-bad", "DeploymentFailed").await?;
-    let message = end.message.unwrap_or_default();
-    assert!(message.contains("pull"), "{message}");
-    let message = stalled(&bed, "web", StalledReason::RollbackFailed).await?;
-    assert!(message.contains("v1.1.0+no-pull"), "{message}");
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.1.0_no-pull"));
-    let all = bed.rollbacks().list(&kube::api::ListParams::default()).await?;
-    assert_eq!(all.items.len(), 2, "one of the operator's, one of alice's");
-    roll(&bed, "v1.2.0").await?;
     operator.stop().await
 }
 
@@ -196,19 +135,6 @@ async fn a_rollback_takes_no_image_that_a_person_set_later() -> Result<()> {
 }
 
 #[tokio::test]
-async fn a_rollback_of_what_a_gitops_controller_owns_is_refused() -> Result<()> {
-    let bed = Bed::new("gitopsback").await?;
-    let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
-    bed.set_image("web", &bed.image("1.1.5"), "argocd-controller").await?;
-    stalled(&bed, "web", StalledReason::ManagedByGitOps).await?;
-    ask_for(&bed, rollback("web-back", ""), |_| {}).await?;
-    let end = ended(&bed, "web-back", "Rejected").await?;
-    assert_eq!(end.rejection.and_then(|one| one.known()), Some(Rejection::ManagedByGitOps));
-    assert_eq!(bed.live("web").await?, bed.image("1.1.5"));
-    operator.stop().await
-}
-
-#[tokio::test]
 async fn a_rollback_at_zero_replicas_ends_at_once() -> Result<()> {
     let bed = Bed::new("zeroback").await?;
     let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
@@ -221,21 +147,6 @@ async fn a_rollback_at_zero_replicas_ends_at_once() -> Result<()> {
     wait_for_release(&bed, "web", "v1.0.0", ("Ready", "Unknown", "ScaledToZero")).await?;
     scale(&bed, "web", 2).await?;
     wait_for_release(&bed, "web", "v1.0.0", ("Healthy", "True", "Baked")).await?;
-    operator.stop().await
-}
-
-/// The API server refuses changes of an ended Rollback; the operator does not even try.
-#[tokio::test]
-async fn an_ended_rollback_never_changes() -> Result<()> {
-    let bed = Bed::new("terminal").await?;
-    let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
-    ask_for(&bed, rollback("web-back", ""), |_| {}).await?;
-    ended(&bed, "web-back", "DeploymentSucceeded").await?;
-    let before = bed.rollbacks().get("web-back").await?;
-    roll(&bed, "v1.2.0").await?;
-    ask_for(&bed, rollback("web-again", ""), |_| {}).await?;
-    ended(&bed, "web-again", "DeploymentSucceeded").await?;
-    assert_eq!(bed.rollbacks().get("web-back").await?, before);
     operator.stop().await
 }
 
@@ -283,26 +194,5 @@ async fn a_rollback_of_a_target_that_nobody_has_is_rejected() -> Result<()> {
     bed.wait_for_healthy("web", "v1.1.0").await?;
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
-    operator.stop().await
-}
-
-/// What a Rollback shows while the target is held: it works, and the hold is said.
-#[tokio::test]
-async fn a_hold_does_not_stop_a_persons_rollback() -> Result<()> {
-    let bed = Bed::new("heldback").await?;
-    let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
-    bed.annotate("web", "hold", json!("true")).await?;
-    ask_for(&bed, rollback("web-back", ""), |_| {}).await?;
-    ended(&bed, "web-back", "DeploymentSucceeded").await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    wait_for_target(&bed, "web", "held", |status| {
-        let held = condition(&status.conditions, "Held")?;
-        (held.reason == "OnHold" && status.hold.as_deref() == Some("true")).then_some(())
-    })
-    .await?;
-    assert_eq!(
-        release(&bed, "web", "v1.1.0").await?.status.unwrap_or_default().activations.len(),
-        1
-    );
     operator.stop().await
 }

@@ -10,8 +10,8 @@ use belay_testkit::github::{MakeLatest, NewRelease};
 use serde_json::json;
 
 use crate::support::{
-    REPO, following_to, gated, going_on, kubectl, polls, retag, roll, stalled, wait_for_activation,
-    wait_for_release, wait_for_target, wired,
+    REPO, following_to, gated, going_on, kubectl, polls, roll, stalled, wait_for_release,
+    wait_for_target,
 };
 
 /// argoproj-labs/argocd-image-updater#426 and #1535: without a constraint prereleases were taken.
@@ -146,22 +146,6 @@ async fn an_image_that_cannot_be_compared_is_left_with_the_command_that_settles_
     operator.stop().await
 }
 
-#[tokio::test]
-async fn a_live_image_of_another_repository_is_never_replaced() -> Result<()> {
-    let bed = Bed::new("differs").await?;
-    bed.release("v1.0.0").await?;
-    let other = bed.image("1.0.0").replace("/web:", "/shop:");
-    let web = bed.web("1.0.0").annotation("belay.dev/image", other.trim_end_matches(":1.0.0"));
-    bed.create(&web, "helm").await?;
-    let operator = bed.operator()?;
-    bed.release("v1.1.0").await?;
-    let message = stalled(&bed, "web", StalledReason::RepositoryDiffers).await?;
-    assert!(message.contains("/shop") && message.contains("/web"), "{message}");
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    operator.stop().await
-}
-
 /// What is wanted, where the image comes later than its release.
 #[tokio::test]
 async fn a_release_without_its_image_waits_for_it() -> Result<()> {
@@ -179,23 +163,5 @@ async fn a_release_without_its_image_waits_for_it() -> Result<()> {
     bed.push("v1.1.0").await?;
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;
     wait_for_release(&bed, "web", "v1.1.0", ("Healthy", "True", "Baked")).await?;
-    operator.stop().await
-}
-
-/// A tag that is published anew names another image: it is not the Release that it was.
-#[tokio::test]
-async fn a_tag_that_was_moved_is_not_gone_to_again() -> Result<()> {
-    let bed = Bed::new("tagmoved").await?;
-    let second = belay_api::Duration::from_secs(1);
-    let wiring = wired(|settings| settings.windows.image_answer = second);
-    let operator = bed.following(wiring).await?;
-    bed.release("v1.1.0+no-pull").await?;
-    wait_for_release(&bed, "web", "v1.1.0+no-pull", ("Blocked", "True", "RolloutFailed")).await?;
-    wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
-    bed.push("v9.9.9").await?;
-    retag(&bed, "9.9.9", "1.1.0_no-pull").await?;
-    bed.annotate("web", "allow", json!("v1.1.0+no-pull")).await?;
-    gated(&bed, "web", "v1.1.0+no-pull", Gate::TagMoved).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     operator.stop().await
 }

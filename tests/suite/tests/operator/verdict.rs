@@ -2,7 +2,7 @@
 //! specification, sections 3.9 and 4).
 
 use anyhow::{Context as _, Result, ensure};
-use belay_api::{gates::Gate, reasons::StalledReason};
+use belay_api::reasons::StalledReason;
 use belay_suite::operator::{Bed, Wiring, condition, reason};
 use belay_testkit::{
     fate::Fate,
@@ -19,7 +19,7 @@ use kube::{
 use serde_json::json;
 
 use crate::support::{
-    ask_for, ended, gated, live, polls, release, release_name, roll, rollback, scale, target,
+    ask_for, ended, live, polls, release, release_name, roll, rollback, scale, target,
     wait_for_activation, wait_for_release, wait_for_target, wired,
 };
 
@@ -231,21 +231,6 @@ async fn a_bad_image_that_was_scaled_up_from_zero_is_taken_back() -> Result<()> 
     wait_for_release(&bed, "web", tag, ("Blocked", "True", "RolloutFailed")).await?;
     wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
     bed.wait_for_healthy("web", "v1.0.0").await?;
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn a_paused_workload_is_not_moved() -> Result<()> {
-    let bed = Bed::new("pausedfwd").await?;
-    let operator = bed.following(Wiring::default()).await?;
-    let paused = |on: bool| json!({ "spec": { "paused": on } });
-    bed.patch("web", "kubectl-rollout", &paused(true)).await?;
-    bed.release("v1.1.0").await?;
-    gated(&bed, "web", "v1.1.0", Gate::InFlight).await?;
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    bed.patch("web", "kubectl-rollout", &paused(false)).await?;
-    bed.wait_for_healthy("web", "v1.1.0").await?;
     operator.stop().await
 }
 

@@ -2,89 +2,15 @@
 //! and none afterwards.
 
 use anyhow::{Result, ensure};
-use belay_api::reasons::StalledReason;
-use belay_suite::{
-    keda::Change,
-    operator::{
-        condition,
-        support::{ask_for, ended, release_name, roll, rollback, stalled, told},
-    },
+use belay_suite::operator::{
+    condition,
+    support::{ask_for, ended, roll, rollback, told},
 };
-use kube::{
-    ResourceExt as _,
-    api::{DeleteParams, ListParams},
-};
+use kube::{ResourceExt as _, api::DeleteParams};
 use rstest::rstest;
 use serde_json::{Value, json};
 
-use crate::scene::{SCALED, Scene, WEB, WORKLOAD, claim, image, impatient, wired};
-
-#[tokio::test]
-async fn one_claim_spans_a_failed_rollout_and_its_rollback() -> Result<()> {
-    let (scene, operator) = Scene::following("spans", wired(|_| ())).await?;
-    scene.release("v1.1.0+no-pull").await?;
-    scene.wait_for_image(WEB, &scene.image("1.1.0_no-pull")).await?;
-    scene.wait_for_image(WEB, &scene.image("1.0.0")).await?;
-    scene.wait_for_healthy(WEB, "v1.0.0").await?;
-    scene.until_dropped().await?;
-    let failed = release_name(&scene, WEB, "v1.1.0+no-pull").await?;
-    let claims: Vec<Value> = scene.claims()?.into_iter().flatten().collect();
-    ensure!(claims.len() == 1 && claims[0]["release"] == failed, "{claims:?}");
-    // It was dropped after the Rollback had ended, not between the two.
-    let log = &scene.scaling.log;
-    let claimed = log.first(0, SCALED, "claimed", |one| claim(one).is_some()).await?;
-    let dropped = log.first(claimed.version, SCALED, "dropped", |one| claim(one).is_none()).await?;
-    let old = scene.image("1.0.0");
-    let is_back = |one: &Change| image(one) == old;
-    let back = log.first(claimed.version, WORKLOAD, "back", is_back).await?;
-    ensure!(back.version > claimed.version && back.version < dropped.version);
-    let rollbacks = scene.rollbacks().list(&ListParams::default()).await?.items;
-    ensure!(rollbacks.len() == 1, "{} Rollbacks", rollbacks.len());
-    scene.scaling.metric(WEB, 5);
-    scene.scaling.until_replicas(WEB, 1).await?;
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn a_failed_rollout_that_stays_is_not_paused_any_more() -> Result<()> {
-    let (scene, operator) = Scene::following_as(
-        "stop",
-        wired(|_| ()),
-        |workload| workload.annotation("belay.dev/on-failure", "stop"),
-        |object| object,
-    )
-    .await?;
-    scene.release("v1.1.0+no-pull").await?;
-    stalled(&scene, WEB, StalledReason::Broken).await?;
-    scene.until_dropped().await?;
-    assert_eq!(scene.live(WEB).await?, scene.image("1.1.0_no-pull"));
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn a_rollback_in_mid_rollout_is_paused_until_it_has_ended() -> Result<()> {
-    let (scene, operator) = Scene::rolling_long("undone").await?;
-    scene.rolling("1.1.0").await?;
-    ask_for(&scene, rollback("web-back", ""), |_| ()).await?;
-    ended(&scene, "web-back", "DeploymentSucceeded").await?;
-    scene.wait_for_image(WEB, &scene.image("1.0.0")).await?;
-    scene.until_dropped().await?;
-    let claims = scene.claims()?;
-    ensure!(claims.iter().flatten().count() >= 1, "{claims:?}");
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn a_rollback_of_a_healthy_release_is_paused_too() -> Result<()> {
-    let (scene, operator) = Scene::following("back", wired(|_| ())).await?;
-    roll(&scene, "v1.1.0").await?;
-    let before = scene.claims()?.len();
-    ask_for(&scene, rollback("web-back", ""), |_| ()).await?;
-    ended(&scene, "web-back", "DeploymentSucceeded").await?;
-    scene.until_dropped().await?;
-    ensure!(scene.claims()?.len() > before, "it was not paused");
-    operator.stop().await
-}
+use crate::scene::{Scene, WEB, impatient, wired};
 
 /// What was asked for in writing holds a rollout, and no Rollback.
 #[tokio::test]

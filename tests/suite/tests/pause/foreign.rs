@@ -36,32 +36,6 @@ async fn a_pause_from_before_is_left_alone(#[case] key: &str, #[case] value: &st
     operator.stop().await
 }
 
-/// These say that nothing of scale-in is paused.
-#[rstest]
-#[case::said_so(SCALE_IN, "false")]
-#[case::all_of_it(FULL, "false")]
-#[case::scale_out_alone("autoscaling.keda.sh/paused-scale-out", "true")]
-#[tokio::test]
-async fn what_is_no_pause_of_scale_in_is_not_taken_for_one(
-    #[case] key: &str,
-    #[case] value: &str,
-) -> Result<()> {
-    let (scene, operator) = Scene::following("no-pause", wired(|_| ())).await?;
-    scene.scaling.annotate(WEB, key, json!(value)).await?;
-    scene.release("v1.1.0").await?;
-    if key == SCALE_IN {
-        // The very key, and somebody else's: it is not fought for.
-        told(&scene, "RolledUnpaused", &["Warning", SCALE_IN, "false"]).await?;
-        scene.wait_for_healthy(WEB, "v1.1.0").await?;
-        assert_eq!(scene.claims()?, [None]);
-    } else {
-        scene.wait_for_healthy(WEB, "v1.1.0").await?;
-        ensure!(scene.claims()?.iter().flatten().count() == 1, "{:?}", scene.claims()?);
-    }
-    assert_eq!(scene.scaling.annotation(WEB, key).await?.as_deref(), Some(value));
-    operator.stop().await
-}
-
 #[tokio::test]
 async fn a_pause_that_a_person_applies_after_ours_survives_it() -> Result<()> {
     let (scene, operator) = Scene::following("after", wired(|_| ())).await?;

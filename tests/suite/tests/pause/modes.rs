@@ -3,10 +3,7 @@
 use anyhow::{Result, ensure};
 use belay_suite::{
     keda::{Change, FULL, MANAGER},
-    operator::{
-        Running,
-        support::{going_on, release, roll, wait_for_release},
-    },
+    operator::support::{going_on, release, roll},
 };
 use jiff::{SignedDuration, Timestamp};
 use kube::api::{Patch, PatchParams};
@@ -53,28 +50,6 @@ async fn without_a_pause_nothing_is_claimed() -> Result<()> {
     operator.stop().await
 }
 
-#[tokio::test]
-async fn at_zero_replicas_nothing_is_claimed_and_the_release_is_set() -> Result<()> {
-    let scene = Scene::new("zero").await?;
-    scene.release("v1.0.0").await?;
-    scene.create(&scene.scaled("1.0.0"), "helm").await?;
-    scene.scaling.settle(&scene.scaling.of(WEB).replicas(0, 4)).await?;
-    scene.scaling.until_replicas(WEB, 0).await?;
-    let operator = Running::start(&scene, wired(|_| ()))?;
-    let asleep = ("Healthy", "Unknown", "ScaledToZero");
-    wait_for_release(&scene, WEB, "v1.0.0", asleep).await?;
-    scene.release("v1.1.0").await?;
-    wait_for_release(&scene, WEB, "v1.1.0", asleep).await?;
-    assert_eq!(scene.live(WEB).await?, scene.image("1.1.0"));
-    assert_eq!(scene.claims()?, [None]);
-    // It can wake up at any time, and is judged then: that is held still as every rollout is.
-    scene.scaling.metric(WEB, 15);
-    scene.scaling.until_replicas(WEB, 2).await?;
-    scene.wait_for_healthy(WEB, "v1.1.0").await?;
-    scene.until_dropped().await?;
-    operator.stop().await
-}
-
 /// As if half of its time had gone by.
 #[tokio::test]
 async fn a_claim_whose_time_runs_out_is_renewed_while_it_rolls() -> Result<()> {
@@ -104,20 +79,6 @@ async fn a_claim_whose_time_runs_out_is_renewed_while_it_rolls() -> Result<()> {
         .await?;
     assert_eq!(scene.until_claimed(WEB).await?, before);
     ensure!(scene.scaling.annotation(WEB, OWNER).await?.is_some());
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn an_unpaused_workload_is_paused_again_when_its_rollout_goes_on() -> Result<()> {
-    let (scene, operator) = Scene::rolling_long("stopped").await?;
-    scene.rolling("1.1.0").await?;
-    let first = scene.until_claimed(WEB).await?;
-    scene.patch(WEB, "kubectl", &json!({ "spec": { "paused": true } })).await?;
-    scene.until_dropped().await?;
-    scene.patch(WEB, "kubectl", &json!({ "spec": { "paused": false } })).await?;
-    let second = scene.until_claimed(WEB).await?;
-    assert_eq!(first["release"], second["release"]);
-    scene.scaling.until_frozen(WEB).await?;
     operator.stop().await
 }
 

@@ -84,6 +84,15 @@ async fn owners_are_told_of_a_field_of_all_and_of_each_line() -> Result<()> {
     let field = shell.run("owners web --path image").await?.answer()?;
     insta::assert_snapshot!("field", masked(&undated(&field), &scene.namespace));
     let all = shell.run("owners web").await?.answer()?;
+    // Newer servers have one more field in a status, `terminatingReplicas`.
+    let all = all.lines().map(|line| {
+        if line.starts_with("kube-controller") {
+            line.replace(" 17 ", " 18 ")
+        } else {
+            line.to_owned()
+        }
+    });
+    let all = all.collect::<Vec<_>>().join("\n");
     insta::assert_snapshot!("summary", masked(&undated(&all), &scene.namespace));
     let blame = shell.run("owners web --blame").await?.answer()?;
     insta::assert_snapshot!("blame", undated(&blame).replace(&scene.namespace, "shop"));

@@ -235,6 +235,7 @@ impl Starter<'_> {
             &file("service-account-signing-key-file", &sa_key),
             &format!("--cert-dir={}", self.folder("apiserver")?),
             "--profiling=false",
+            "--enable-priority-and-fairness=false",
             "--max-requests-inflight=4000",
             "--max-mutating-requests-inflight=2000",
         ]);

@@ -354,6 +354,8 @@ impl Cluster {
             .env("HELM_CACHE_HOME", home.join("helm/cache"))
             .env("HELM_CONFIG_HOME", home.join("helm/config"))
             .env("HELM_DATA_HOME", home.join("helm/data"))
+            // It ends before collecting garbage would pay.
+            .env("GOGC", "1000")
             .env("KUBECTL_KUBERC", "false");
         Ok(Tool::new(command))
     }

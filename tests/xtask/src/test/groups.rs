@@ -31,6 +31,13 @@ pub(crate) enum Group {
 
 /// Beginnings of `EXECUTABLE TEST`. The first row that fits decides.
 const MEMBERS: &[(&str, Group)] = &[
+    ("tests/suite:crashes the_main_paths", Group::Keda),
+    ("tests/suite:plugin doctor::the_doctor_knows_what_helm_will_do::state_01", Group::Operator),
+    ("tests/suite:plugin doctor::the_doctor_knows_what_helm_will_do::state_02", Group::Operator),
+    ("tests/suite:plugin doctor::the_doctor_knows_what_helm_will_do", Group::Exhaustive),
+    ("tests/suite:hostile sets::", Group::Exhaustive),
+    ("tests/suite:keda", Group::Exhaustive),
+    ("tests/suite:post_renderer matrix::the_other", Group::Exhaustive),
     ("tests/suite:crashes", Group::Exhaustive),
     ("tests/suite:post_renderer agreement::in_a_pod", Group::Pod),
     ("tests/suite:post_renderer agreement::in_every", Group::Exhaustive),
@@ -44,7 +51,6 @@ const MEMBERS: &[(&str, Group)] = &[
     ("tests/suite:chart uninstall::", Group::Keda),
     ("tests/suite:guide examples::", Group::Keda),
     ("tests/suite:guide pages::from_the_installation", Group::Keda),
-    ("tests/suite:keda", Group::Keda),
     ("tests/suite:pause", Group::Keda),
     ("operator/adapters:cluster", Group::Operator),
     ("operator/adapters:registry", Group::Operator),

@@ -62,8 +62,14 @@ impl Job {
     ) -> Self {
         let mut command = cargo.child(&binary.executable);
         // Tests that wait for servers may outnumber the cores.
-        command.args((group != Group::Units).then_some("--test-threads=8"));
+        command.args((group != Group::Units).then_some("--test-threads=6"));
         command.env("RUSTC_BOOTSTRAP", "1").args(["-Zunstable-options", "--report-time"]); // TEMP
+        // No test speaks to a public host, and a debug build is slow to read the system's authorities.
+        command
+            .env("SSL_CERT_FILE", cargo.root().join("tests/xtask/no-authority.pem"))
+            .env_remove("SSL_CERT_DIR");
+        // Else every look that finds nothing yet would walk the stack. Panics keep their backtrace.
+        command.env("RUST_LIB_BACKTRACE", "0");
         command.current_dir(&binary.folder).arg("--exact").args(tests);
         Self { expected: Some(tests.len()), ..Self::program(group, &binary.name, command) }
     }

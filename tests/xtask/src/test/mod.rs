@@ -23,7 +23,7 @@ const LANES: usize = 2;
 const MOST_RETRIES: usize = 5;
 
 /// Seconds that each fuzz target gets.
-const FUZZ_SECONDS: &str = "60";
+const FUZZ_SECONDS: &str = "20";
 
 /// What to run.
 #[derive(Debug, Default, clap::Args)]

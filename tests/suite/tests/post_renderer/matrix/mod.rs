@@ -26,8 +26,20 @@ fn read() -> Result<Matrix> {
 /// Names of a mode and a situation.
 type Id = (String, String);
 
+/// How each Helm applies unless it is told otherwise.
+const USUAL: [&str; 2] = ["helm3", "helm4-ssa"];
+
 #[tokio::test(flavor = "multi_thread")]
-async fn every_cell_is_as_the_matrix_says() -> Result<()> {
+async fn the_usual_modes_are_as_the_matrix_says() -> Result<()> {
+    check(|mode| USUAL.contains(&mode)).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_other_modes_are_as_the_matrix_says() -> Result<()> {
+    check(|mode| !USUAL.contains(&mode)).await
+}
+
+async fn check(is_wanted: fn(&str) -> bool) -> Result<()> {
     let matrix = Arc::new(read()?);
     let part = std::env::var("BELAY_MATRIX").unwrap_or_default();
     let permits = Arc::new(Semaphore::new(AT_ONCE));
@@ -37,7 +49,7 @@ async fn every_cell_is_as_the_matrix_says() -> Result<()> {
     let mut cells = JoinSet::new();
     let mut declared: BTreeSet<Id> = BTreeSet::new();
     for situation in 0..matrix.situations.len() {
-        for mode in 0..matrix.modes.len() {
+        for mode in (0..matrix.modes.len()).filter(|at| is_wanted(&matrix.modes[*at].name)) {
             let name = &matrix.situations[situation].name;
             let id = (matrix.modes[mode].name.clone(), name.clone());
             declared.insert(id.clone());
@@ -67,6 +79,7 @@ async fn every_cell_is_as_the_matrix_says() -> Result<()> {
     let missing: Vec<_> = declared.difference(&ran).collect();
     println!("{} cells ran, {} failed", ran.len(), failed.len());
     ensure!(failed.is_empty(), "{} cells:\n{}", failed.len(), failed.join("\n"));
+    ensure!(!declared.is_empty(), "the matrix has no such mode");
     ensure!(missing.is_empty(), "{} cells did not run: {missing:?}", missing.len());
     Ok(())
 }
