@@ -18,10 +18,16 @@ const AGAIN: Duration = Duration::from_millis(500);
 /// The same for what has no workload, of which nothing is remembered from one failure to the next.
 const UNFOLLOWED: Duration = Duration::from_secs(15);
 
-/// What became of a step.
+/// What became of a reconcile, or of its step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Acted {
-    /// It was carried out, or had been.
+pub(crate) enum Outcome {
+    /// There was nothing to do.
+    Nothing,
+    /// The workload is not followed.
+    NotFollowed,
+    /// Only the status was written.
+    Reported,
+    /// The step was carried out, or had been.
     Written,
     /// It was refused; the next decision knows why.
     Refused,
@@ -29,9 +35,12 @@ pub(crate) enum Acted {
     Failed,
 }
 
-impl Acted {
+impl Outcome {
     pub(crate) fn as_str(self) -> &'static str {
         match self {
+            Self::Nothing => "nothing",
+            Self::NotFollowed => "not-followed",
+            Self::Reported => "reported",
             Self::Written => "written",
             Self::Refused => "refused",
             Self::Failed => "failed",
@@ -41,14 +50,14 @@ impl Acted {
 
 impl Operator {
     /// Carries out one step; the next pass follows at once where the world has changed.
-    pub(crate) async fn act(&self, key: &Key, place: Place<'_>, step: &Step) -> Acted {
+    pub(crate) async fn act(&self, key: &Key, place: Place<'_>, step: &Step) -> Outcome {
         let kind = kind(step);
         if let Step::Apply(intent) = step
             && let Some(image) = intent.images.iter().find(|one| !self.allow.may_run(&one.image))
         {
             let message = format!("{} is not permitted, or does not exist", image.image);
             self.refused(key, intent, Refusal::Denied { message });
-            return Acted::Refused;
+            return Outcome::Refused;
         }
         let done = self.writer.act(place, step).await;
         if pause_of(step).is_some() {
@@ -63,7 +72,7 @@ impl Operator {
                 {
                     self.metrics.wrote(kind, error.category());
                     tracing::warn!(workload = %key, error = error_chain(&error), "write");
-                    return Acted::Refused;
+                    return Outcome::Refused;
                 }
                 return self.failed(key, kind, &error, least_wait(place));
             }
@@ -100,7 +109,7 @@ impl Operator {
                     if !self.is_refused(key, place, step, Refusal::Denied { message }) {
                         self.bell.ring_in(key, UNFOLLOWED);
                     }
-                    return Acted::Refused;
+                    return Outcome::Refused;
                 }
                 self.memory.with(key, |of| of.pause_refused = None);
             }
@@ -108,17 +117,17 @@ impl Operator {
                 if !self.is_refused(key, place, step, cause) {
                     self.bell.ring_in(key, UNFOLLOWED);
                 }
-                return Acted::Refused;
+                return Outcome::Refused;
             }
             Done::Deleted => self.deleted(key, place, step),
             // The watch has not shown it yet.
             Done::Exists => {
                 self.bell.ring_in(key, AGAIN);
-                return Acted::Written;
+                return Outcome::Written;
             }
         }
         self.bell.ring(key);
-        Acted::Written
+        Outcome::Written
     }
 
     fn deleted(&self, key: &Key, place: Place<'_>, step: &Step) {
@@ -187,14 +196,14 @@ impl Operator {
         kind: &'static str,
         error: &WriteError,
         least: Duration,
-    ) -> Acted {
+    ) -> Outcome {
         self.metrics.wrote(kind, error.category());
         let wait = match error.class() {
             Class::Conflict => AGAIN,
             Class::Throttled { until } => wait_until(self.clock.now(), until).max(AGAIN),
             Class::Gone => {
                 tracing::debug!(workload = %key, error = error_chain(error), "its namespace goes");
-                return Acted::Failed;
+                return Outcome::Failed;
             }
             Class::Transient | Class::Denied | Class::Invalid | Class::Bug => {
                 tracing::warn!(workload = %key, error = error_chain(error), "write");
@@ -202,7 +211,7 @@ impl Operator {
             }
         };
         self.bell.ring_in(key, wait);
-        Acted::Failed
+        Outcome::Failed
     }
 }
 

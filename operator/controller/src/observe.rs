@@ -21,9 +21,6 @@ use crate::{
     stores::{Seen, TargetId, Workload},
 };
 
-/// How long what a namespace says is used.
-const NAMESPACE_KEPT: Duration = Duration::from_mins(5);
-
 /// What a pass reads beyond the stores, before it plans.
 #[derive(Default)]
 pub(crate) struct Ahead {
@@ -50,10 +47,6 @@ pub(crate) fn record_of(target: &ReleaseTarget) -> TargetRecord {
     }
 }
 
-/// Answers about namespaces, each used for a while.
-#[derive(Default)]
-pub(crate) struct Namespaces(Mutex<HashMap<String, (Instant, Option<String>)>>);
-
 impl Operator {
     /// Reads what only some passes need, and the stores do not have.
     pub(crate) async fn read_ahead(&self, key: &Key, seen: &Seen) -> Ahead {
@@ -64,7 +57,10 @@ impl Operator {
         }
         // Nothing is removed while there is only one.
         if seen.releases.len() > 1 {
-            ahead.release_limit = self.release_limit(key.namespace()).await;
+            ahead.release_limit = self
+                .namespaces
+                .release_limit(&self.client, &self.settings.prefix, key.namespace())
+                .await;
         }
         let instance =
             seen.target.as_ref().and_then(|target| target.status.as_ref()?.instance.clone());
@@ -90,35 +86,6 @@ impl Operator {
                 read: now,
             },
         }
-    }
-
-    /// What the namespace says about how many Releases are kept. Where it cannot be read, the default
-    /// counts.
-    async fn release_limit(&self, namespace: &str) -> Option<String> {
-        let known = {
-            let known = self.namespaces.0.lock();
-            let known = known.unwrap_or_else(std::sync::PoisonError::into_inner);
-            known.get(namespace).cloned()
-        };
-        if let Some((read, limit)) = known
-            && read.elapsed() < NAMESPACE_KEPT
-        {
-            return limit;
-        }
-        let api: Api<Namespace> = Api::all(self.client.clone());
-        let limit = match api.get_metadata_opt(namespace).await {
-            Ok(found) => {
-                let key = self.settings.prefix.key(NamespaceAnnotation::ReleaseLimit);
-                found.and_then(|found| found.metadata.annotations?.remove(&key))
-            }
-            Err(error) => {
-                tracing::debug!(namespace, error = error_chain(&error), "read a namespace");
-                None
-            }
-        };
-        let mut known = self.namespaces.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
-        known.insert(namespace.to_owned(), (Instant::now(), limit.clone()));
-        limit
     }
 
     /// All facts, at one moment.

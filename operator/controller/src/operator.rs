@@ -9,7 +9,7 @@ use belay_adapters::{
 use belay_engine::settings::Settings;
 
 use crate::{
-    config::Allow, images::Images, memory::Memory, metrics::Metrics, observe::Namespaces,
+    config::Allow, images::Images, memory::Memory, metrics::Metrics, namespaces::Namespaces,
     queue::Bell, stores::Stores,
 };
 

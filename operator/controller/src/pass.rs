@@ -22,7 +22,7 @@ use belay_engine::{
 };
 
 use crate::{
-    act::Acted,
+    act::Outcome,
     forge,
     images::Question,
     key::Key,
@@ -38,11 +38,6 @@ const LEAST_NAP: Duration = Duration::from_millis(250);
 /// How soon another operator's Lease is looked at again.
 const NEXT_SIGHTING: Duration = Duration::from_secs(15);
 
-/// A pass that had nothing to do.
-pub(crate) const NOTHING: &str = "nothing";
-/// A pass over a workload that is not followed.
-const NOT_FOLLOWED: &str = "not-followed";
-
 /// What was decided, with what it was decided from.
 struct Decided {
     observed: Observed,
@@ -54,25 +49,25 @@ impl Operator {
     pub(crate) async fn pass(self: Arc<Self>, key: Key) {
         let begun = Instant::now();
         let mut outcome = self.look_at(&key).await;
-        if outcome == NOTHING {
+        if outcome == Outcome::Nothing {
             outcome = self.drop_former(&key).await;
         }
-        if outcome == NOTHING || outcome == NOT_FOLLOWED {
+        if outcome == Outcome::Nothing || outcome == Outcome::NotFollowed {
             // A target may be called like a workload that is not its own.
             match self.end_unfollowed(&key).await {
-                NOTHING => {}
+                Outcome::Nothing => {}
                 ended => outcome = ended,
             }
         }
-        self.metrics.reconciled(outcome, begun.elapsed());
+        self.metrics.reconciled(outcome.as_str(), begun.elapsed());
     }
 
-    async fn look_at(self: &Arc<Self>, key: &Key) -> &'static str {
+    async fn look_at(self: &Arc<Self>, key: &Key) -> Outcome {
         let seen = self.stores.look(key);
         self.follow(key, &seen);
         if seen.workload.is_none() && seen.former.is_empty() {
             self.memory.forget(key);
-            return NOT_FOLLOWED;
+            return Outcome::NotFollowed;
         }
         if let Some(workload) = &seen.workload {
             let (secrets, account) = (&workload.pull_secrets, &workload.service_account);
@@ -82,40 +77,27 @@ impl Operator {
         // What was read ahead took time: the stores may know more by now.
         let (seen, decided) = self.decide(key, &ahead);
         let Decided { observed, plan } = decided;
-        if ahead.is_held() {
-            self.bell.ring_in(key, NEXT_SIGHTING);
-        }
-        self.watch_pods(key, &seen, plan.pods);
-        for look in &plan.look {
-            match look {
-                Look::Image(image) => self.ask_for(key, &seen, image),
-                Look::Scaler => self.look_at_scaler(key, &seen),
-            }
-        }
-        if let Some(wake) = plan.wake {
-            let wait = wait_until(self.clock.now(), wake).max(LEAST_NAP);
-            self.bell.ring_in(key, wait);
-        }
+        self.schedule(key, &seen, &ahead, &plan);
         let workload = observed.workload.value().and_then(Option::as_ref);
         self.tell_handicap(key, workload).await;
         let Plan { step, status, notices, look, .. } = plan;
         let place = Place { namespace: key.namespace(), target: target_of(&seen), workload };
         if let Some(step) = step {
             let acted = self.act(key, place, &step).await;
-            if acted == Acted::Written {
+            if acted == Outcome::Written {
                 if matches!(step, Step::Apply(_)) {
                     self.count_proof(key, &seen, &notices);
                 }
                 self.tell(key, workload, notices).await;
             }
-            return acted.as_str();
+            return acted;
         }
         let Some(status) = status else {
             if look.is_empty() {
                 // The record is another's: an event is all that there is to say it with.
                 self.tell(key, workload, notices).await;
             }
-            return NOTHING;
+            return Outcome::Nothing;
         };
         // That nothing is known of GitHub for a moment, after each start, is not worth two writes to
         // each target.
@@ -124,17 +106,35 @@ impl Operator {
             instance == Some(&self.settings.instance)
         });
         if is_ours && self.awaits_forge(key, &seen) {
-            return NOTHING;
+            return Outcome::Nothing;
         }
         self.report(key, place, seen.target.as_deref(), &status, notices).await
     }
 
+    /// Arranges for what the next reconcile needs: watches, reads in the background, and a wake-up.
+    fn schedule(self: &Arc<Self>, key: &Key, seen: &Seen, ahead: &Ahead, plan: &Plan) {
+        if ahead.is_held() {
+            self.bell.ring_in(key, NEXT_SIGHTING);
+        }
+        self.watch_pods(key, seen, plan.pods);
+        for look in &plan.look {
+            match look {
+                Look::Image(image) => self.ask_for(key, seen, image),
+                Look::Scaler => self.look_at_scaler(key, seen),
+            }
+        }
+        if let Some(wake) = plan.wake {
+            let wait = wait_until(self.clock.now(), wake).max(LEAST_NAP);
+            self.bell.ring_in(key, wait);
+        }
+    }
+
     /// Removes the ReleaseTarget that a workload had under another name: for that record it is
     /// followed no more.
-    async fn drop_former(&self, key: &Key) -> &'static str {
+    async fn drop_former(&self, key: &Key) -> Outcome {
         let seen = self.stores.look(key);
         let (Some(workload), Some(former)) = (&seen.workload, seen.former.first()) else {
-            return NOTHING;
+            return Outcome::Nothing;
         };
         let now = self.clock.now();
         let mut facts = workload.facts.clone();
@@ -146,10 +146,10 @@ impl Operator {
             claims: Vec::new(),
             ..self.observe(key, &seen, &Ahead::default())
         };
-        let Some(step) = plan(&observed, &self.settings, now).step else { return NOTHING };
+        let Some(step) = plan(&observed, &self.settings, now).step else { return Outcome::Nothing };
         let target = former.metadata.name.as_deref().unwrap_or_default();
         let place = Place { namespace: key.namespace(), target, workload: Some(&workload.facts) };
-        self.act(key, place, &step).await.as_str()
+        self.act(key, place, &step).await
     }
 
     /// Facts and decision as one, so that no two targets decide by the same count of rollouts.
@@ -259,7 +259,7 @@ impl Operator {
         record: Option<&ReleaseTarget>,
         status: &TargetStatus,
         mut notices: Vec<Notice>,
-    ) -> &'static str {
+    ) -> Outcome {
         let old = record.and_then(|record| record.status.as_ref());
         let is_anothers = || {
             let owner = old.and_then(|old| old.workload.as_ref());
@@ -270,16 +270,16 @@ impl Operator {
                 of.succeeded();
                 of.told = notices;
             });
-            return NOTHING;
+            return Outcome::Nothing;
         }
         if self.memory.of(key, |of| of.is_settled(status)) {
             // The API server keeps something else than what is sent: once is enough.
-            return NOTHING;
+            return Outcome::Nothing;
         }
         if place.target.is_empty() {
             // Its annotation is no name, and the name that it would have is somebody else's.
             self.tell(key, place.workload, report::transitions(None, status)).await;
-            return NOTHING;
+            return Outcome::Nothing;
         }
         match self.writer.write_target(place, record, status).await {
             Ok(written) => {
@@ -297,9 +297,9 @@ impl Operator {
                 }
                 notices.extend(changes);
                 self.tell(key, place.workload, notices).await;
-                "reported"
+                Outcome::Reported
             }
-            Err(error) => self.failed(key, "target", &error, Duration::ZERO).as_str(),
+            Err(error) => self.failed(key, "target", &error, Duration::ZERO),
         }
     }
 

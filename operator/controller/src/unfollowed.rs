@@ -9,7 +9,7 @@ use belay_engine::plan::{end_unfollowed, end_unfollowed_claim};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{Api, api::ListParams};
 
-use crate::{key::Key, operator::Operator, pass::NOTHING, stores::Workload};
+use crate::{act::Outcome, key::Key, operator::Operator, stores::Workload};
 
 /// How soon is looked again after what could not be read, or what the stores do not show yet.
 const AGAIN: Duration = Duration::from_secs(15);
@@ -19,7 +19,7 @@ const PAGE: u32 = 100;
 impl Operator {
     /// Ends one Rollback, or drops one pause, of the target that is named like `key`, if there is no
     /// such target.
-    pub(crate) async fn end_unfollowed(&self, key: &Key) -> &'static str {
+    pub(crate) async fn end_unfollowed(&self, key: &Key) -> Outcome {
         let id = (key.namespace().to_owned(), key.name().to_owned());
         let now = self.clock.now();
         let rollback = self.stores.unfollowed(&id).into_iter().next();
@@ -28,23 +28,23 @@ impl Operator {
             let claims = self.stores.unfollowed_claims(&id);
             claims.iter().find_map(|claim| end_unfollowed_claim(claim, &self.settings, now))
         });
-        let Some(step) = step else { return NOTHING };
+        let Some(step) = step else { return Outcome::Nothing };
         // The stores may lag behind, and a rejection is for good: the API server has the last word.
         match self.is_target(key).await {
             Ok(false) => {}
             Ok(true) => {
                 self.bell.ring_in(key, AGAIN);
-                return NOTHING;
+                return Outcome::Nothing;
             }
             Err(error) => {
                 let error = error_chain(&error);
                 tracing::warn!(target = %key, error, "look for the workload of a target");
                 self.bell.ring_in(key, AGAIN);
-                return "failed";
+                return Outcome::Failed;
             }
         }
         let place = Place { namespace: key.namespace(), target: key.name(), workload: None };
-        self.act(key, place, &step).await.as_str()
+        self.act(key, place, &step).await
     }
 
     /// Whether a Deployment of the namespace is followed under this target now.

@@ -10,6 +10,7 @@ pub mod annotations;
 pub mod block;
 pub mod image;
 pub mod judge;
+pub mod neighbours;
 pub mod observed;
 pub mod pause;
 pub mod plan;

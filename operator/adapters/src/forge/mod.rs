@@ -19,18 +19,20 @@ mod reading;
 mod repository;
 mod schedule;
 mod session;
+mod settings;
 mod slug;
 mod wire;
 
 pub use self::{
     answer::{Answer, Page},
     budget::{Budget, Quota, Wait},
-    client::{Client, Settings, http_client},
+    client::Client,
     credential::{AppKey, Credential},
     error::ForgeError,
     poller::{Followed, Poller, PollerSettings, Totals, View},
     reading::{Identity, Listing, Reading, Release, Requests, Unknown, Wants},
     repository::Forge,
     schedule::{Outcome, Pace, next_poll},
+    settings::{Settings, http_client},
     slug::{InvalidSlug, RepoSlug},
 };

@@ -12,7 +12,7 @@ use octocrab::{
 use tokio::sync::Mutex;
 
 use super::{
-    client::Settings,
+    Settings,
     credential::{Loaded, Secret},
     wire::Wire,
 };

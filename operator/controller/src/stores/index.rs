@@ -6,6 +6,7 @@ use std::{
 };
 
 use belay_api::{AnnotationPrefix, Release, ReleaseTarget, Rollback, TargetName};
+use belay_engine::neighbours;
 use belay_engine::observed::ClaimFacts;
 
 use super::{
@@ -14,7 +15,7 @@ use super::{
     records::{Record, TargetId},
     workloads::Workload,
 };
-use crate::{key::Key, surroundings};
+use crate::key::Key;
 
 /// All that was seen of one workload.
 #[derive(Default)]
@@ -96,13 +97,13 @@ pub(super) fn look(inner: &Inner, key: &Key, prefix: &AnnotationPrefix) -> Seen 
     }
     let elsewhere = || inner.releases.all().filter(|(of, _)| **of != id);
     seen.rolling_elsewhere = elsewhere()
-        .filter(|(of, release)| surroundings::is_rolling(release) && is_followed(inner, of))
+        .filter(|(of, release)| neighbours::is_rolling(release) && is_followed(inner, of))
         .map(|(of, _)| of.clone())
         .collect();
     if let Some(repo) = &workload.repo {
         let of_namespace =
             elsewhere().filter(|(of, _)| of.0 == id.0).map(|(_, release)| &**release);
-        seen.failed_elsewhere = surroundings::failed(of_namespace, repo, prefix);
+        seen.failed_elsewhere = neighbours::failed(of_namespace, repo, prefix);
     }
     // What a Rollback names may be another target's, which is another answer than "unknown".
     let named = seen.rollbacks.iter().map(|rollback| &*rollback.spec.to_release_ref.name);

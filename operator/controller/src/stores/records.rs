@@ -6,10 +6,10 @@ use std::{
 };
 
 use belay_api::{Release, ReleaseTarget, Rollback};
+use belay_engine::neighbours;
 use kube::ResourceExt as _;
 
 use super::version::replaces;
-use crate::surroundings;
 
 /// A namespace and a target's name.
 pub(crate) type TargetId = (String, String);
@@ -41,8 +41,8 @@ impl Record for Release {
 
     fn frees(&self, before: Option<&Self>) -> bool {
         before.is_some_and(|before| {
-            let ended = surroundings::is_rolling(before) && !surroundings::is_rolling(self);
-            let succeeded = surroundings::is_healthy(self) && !surroundings::is_healthy(before);
+            let ended = neighbours::is_rolling(before) && !neighbours::is_rolling(self);
+            let succeeded = neighbours::is_healthy(self) && !neighbours::is_healthy(before);
             ended || succeeded
         })
     }

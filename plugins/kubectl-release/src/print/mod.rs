@@ -1,6 +1,7 @@
 //! How things are said: cleaned, aligned, coloured, or as JSON and YAML for programs.
 
 pub mod clean;
+mod json;
 pub mod jsonpath;
 pub mod object;
 pub mod style;

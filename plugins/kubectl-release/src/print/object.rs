@@ -2,7 +2,10 @@
 
 use serde_json::Value;
 
-use super::jsonpath::Template;
+use super::{
+    json::{escaped, go, sorted},
+    jsonpath::Template,
+};
 use crate::{cli::output::Format, error::Error, out::Out};
 
 /// Prints a value in a format for programs; `names` are the lines of `-o name`.
@@ -41,37 +44,6 @@ pub fn json(value: &Value) -> String {
 /// JSON in one line.
 pub fn compact(value: &Value) -> String {
     format!("{}\n", go(value))
-}
-
-/// JSON in one line, as Go writes it.
-pub fn go(value: &Value) -> String {
-    escaped(&sorted(value).to_string())
-}
-
-fn sorted(value: &Value) -> Value {
-    let mut sorted = value.clone();
-    sorted.sort_all_objects();
-    sorted
-}
-
-/// Go escapes what would be markup in HTML; in JSON, these stand in strings alone.
-fn escaped(json: &str) -> String {
-    let escape = |char| match char {
-        '<' => Some("\\u003c"),
-        '>' => Some("\\u003e"),
-        '&' => Some("\\u0026"),
-        '\u{2028}' => Some("\\u2028"),
-        '\u{2029}' => Some("\\u2029"),
-        _ => None,
-    };
-    let mut text = String::with_capacity(json.len());
-    for char in json.chars() {
-        match escape(char) {
-            Some(escape) => text.push_str(escape),
-            None => text.push(char),
-        }
-    }
-    text
 }
 
 /// YAML with sorted keys, as kubectl prints it.

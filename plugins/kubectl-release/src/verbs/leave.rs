@@ -10,6 +10,7 @@ use belay_api::{
     annotations::{OwnAnnotation, TargetAnnotation},
 };
 use belay_ownership::{FieldPath, Identity, Ownership};
+use json_patch::{PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf};
 use kube::{
     ResourceExt as _,
     api::{DynamicObject, ListParams, Patch},
@@ -210,10 +211,12 @@ fn patch(
     live: &Live,
     prefix: &AnnotationPrefix,
 ) -> Result<Patch<Value>, Error> {
-    let mut steps = vec![json!({
-        "op": "test", "path": "/metadata/resourceVersion",
-        "value": workload.metadata.resource_version,
-    })];
+    let path =
+        |tokens: &[&str]| PointerBuf::from_tokens(["metadata"].iter().chain(tokens).copied());
+    let test = |path, value| PatchOperation::Test(TestOperation { path, value });
+    let remove = |path| PatchOperation::Remove(RemoveOperation { path });
+    let mut steps =
+        vec![test(path(&["resourceVersion"]), json!(workload.metadata.resource_version))];
     let is_ours = |entry: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry| {
         entry.manager.as_deref() == Some(&live.operator)
             && entry.subresource.as_deref().unwrap_or_default().is_empty()
@@ -230,20 +233,12 @@ fn patch(
         .cause("to remove its entry would reset the ownership of the whole object")
         .hint("let Helm or kubectl apply the workload once, then leave"));
     }
-    for index in ours.iter().rev() {
-        steps.push(json!({
-            "op": "test", "path": format!("/metadata/managedFields/{index}/manager"),
-            "value": live.operator,
-        }));
-        steps.push(json!({ "op": "remove", "path": format!("/metadata/managedFields/{index}") }));
+    for index in ours.iter().rev().map(ToString::to_string) {
+        steps.push(test(path(&["managedFields", &index, "manager"]), json!(live.operator)));
+        steps.push(remove(path(&["managedFields", &index])));
     }
-    for key in keys(live, prefix) {
-        let escaped = key.replace('~', "~0").replace('/', "~1");
-        steps.push(json!({ "op": "remove", "path": format!("/metadata/annotations/{escaped}") }));
-    }
-    let steps = serde_json::from_value(Value::Array(steps))
-        .map_err(|error| Error::other(format!("make the patch: {error}")))?;
-    Ok(Patch::Json(steps))
+    steps.extend(keys(live, prefix).iter().map(|key| remove(path(&["annotations", key]))));
+    Ok(Patch::Json(json_patch::Patch(steps)))
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use std::{borrow::Cow, cmp::Ordering};
 use serde_json::Value;
 
 use super::{End, Node, Part};
-use crate::print::object;
+use crate::print::json;
 
 type Found<'v> = Vec<Cow<'v, Value>>;
 
@@ -203,6 +203,6 @@ fn compare(left: &Value, right: &Value, is_equality: bool) -> Option<Ordering> {
 fn shown(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
-        other => object::go(other),
+        other => json::go(other),
     }
 }

@@ -9,7 +9,6 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::tree;
 use crate::{
     facts::{
         age, history,
@@ -101,25 +100,6 @@ impl<'s> Seen<'s> {
         }
     }
 
-    /// All lines.
-    pub fn lines(&self, options: &Options) -> Vec<Line> {
-        let mut lines = vec![self.header(options), self.target(options)];
-        lines.extend(self.images(options));
-        lines.extend(self.pause(options));
-        lines.extend(self.source(options));
-        lines.extend(self.helm(options));
-        lines.extend(self.advice(options));
-        lines.extend(self.notes(options));
-        let tree = tree::lines(self, options);
-        if tree.is_empty() {
-            lines.extend(self.last_change(options));
-        } else {
-            lines.push(Line::new());
-            lines.extend(tree);
-        }
-        lines
-    }
-
     pub(super) fn followed(&self) -> Vec<&LiveContainer> {
         let live = self.live.as_ref();
         live.map(|live| live.followed(&self.status.containers, &self.prefix)).unwrap_or_default()
@@ -131,7 +111,7 @@ impl<'s> Seen<'s> {
     }
 
     /// What Belay holds still meanwhile.
-    fn pause(&self, options: &Options) -> Option<Line> {
+    pub(super) fn pause(&self, options: &Options) -> Option<Line> {
         let claim = self.status.pause.as_ref()?;
         let (end, is_over) = pause::end(claim, options.now);
         let paint = if is_over { Paint::Bad } else { Paint::Plain };
@@ -142,7 +122,7 @@ impl<'s> Seen<'s> {
         Some(options.line("Pause", Line::from(pause::held(claim)), Line::new().with(paint, end)))
     }
 
-    fn header(&self, options: &Options) -> Line {
+    pub(super) fn header(&self, options: &Options) -> Line {
         let standing = &self.standing;
         let icon = standing.icon();
         let word = Line::new().with(icon.paint(), format!("{} {}", standing.word, icon.as_str()));
@@ -256,7 +236,7 @@ impl<'s> Seen<'s> {
         SignedDuration::from_secs(annotated.or(own).unwrap_or(600))
     }
 
-    fn target(&self, options: &Options) -> Line {
+    pub(super) fn target(&self, options: &Options) -> Line {
         let told = self.status.workload.as_ref();
         let name =
             told.map(|told| crate::print::object::name(&told.api_version, &told.kind, &told.name));
@@ -281,7 +261,7 @@ impl<'s> Seen<'s> {
         }
     }
 
-    fn images(&self, options: &Options) -> Vec<Line> {
+    pub(super) fn images(&self, options: &Options) -> Vec<Line> {
         let Some(live) = &self.live else { return self.told_image(options).into_iter().collect() };
         let followed = self.followed();
         if followed.is_empty() {
@@ -377,7 +357,7 @@ impl<'s> Seen<'s> {
             .filter(|before| *before != container.tag())
     }
 
-    fn source(&self, options: &Options) -> Option<Line> {
+    pub(super) fn source(&self, options: &Options) -> Option<Line> {
         if self.standing.is_bad() || self.standing.progressing.is_some() {
             return None;
         }
@@ -406,7 +386,7 @@ impl<'s> Seen<'s> {
         &self.prefix
     }
 
-    fn last_change(&self, options: &Options) -> Vec<Line> {
+    pub(super) fn last_change(&self, options: &Options) -> Vec<Line> {
         let Some(active) = self.active() else { return Vec::new() };
         let Some(last) = history::last(active) else { return Vec::new() };
         let name = active.metadata.name.clone().unwrap_or_default();

@@ -9,11 +9,12 @@ use belay_api::{
     reasons::{BlockedReason, ReleaseReadyReason},
     release::Activation,
 };
-use belay_engine::{Timestamp, annotations::RepoSlug, block::Block};
+
+use crate::{Timestamp, annotations::RepoSlug, block::Block};
 
 /// Whether a Release is being rolled out: active, not judged and not yet complete. One that bakes
 /// takes no place from others.
-pub(crate) fn is_rolling(release: &Release) -> bool {
+pub fn is_rolling(release: &Release) -> bool {
     let Some(status) = &release.status else { return false };
     let is_open = status
         .activations
@@ -27,7 +28,7 @@ pub(crate) fn is_rolling(release: &Release) -> bool {
 }
 
 /// Whether the last activation of a Release was judged healthy.
-pub(crate) fn is_healthy(release: &Release) -> bool {
+pub fn is_healthy(release: &Release) -> bool {
     last(release).and_then(|last| last.verdict.as_ref()?.known()) == Some(Verdict::Healthy)
 }
 
@@ -40,7 +41,7 @@ struct Failure<'r> {
 
 /// The tags of `repo` that failed for their own fault on these Releases, and succeeded on none of
 /// them since.
-pub(crate) fn failed<'r>(
+pub fn failed<'r>(
     releases: impl IntoIterator<Item = &'r Release>,
     repo: &RepoSlug,
     prefix: &AnnotationPrefix,

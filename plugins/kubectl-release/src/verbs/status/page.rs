@@ -1,0 +1,28 @@
+//! The order of the lines of one Target.
+
+use super::{
+    tree,
+    view::{Options, Seen},
+};
+use crate::print::Line;
+
+impl Seen<'_> {
+    /// All lines.
+    pub fn lines(&self, options: &Options) -> Vec<Line> {
+        let mut lines = vec![self.header(options), self.target(options)];
+        lines.extend(self.images(options));
+        lines.extend(self.pause(options));
+        lines.extend(self.source(options));
+        lines.extend(self.helm(options));
+        lines.extend(self.advice(options));
+        lines.extend(self.notes(options));
+        let tree = tree::lines(self, options);
+        if tree.is_empty() {
+            lines.extend(self.last_change(options));
+        } else {
+            lines.push(Line::new());
+            lines.extend(tree);
+        }
+        lines
+    }
+}
