@@ -95,7 +95,7 @@ impl Operator {
                     let message = belay_api::limits::clip(&surprise, 1_000);
                     let notice = Notice::of(EventReason::UnexpectedOwnership, message);
                     tracing::error!(workload = %key, surprise, "fields that belay owns");
-                    self.tell(key, place.workload, vec![notice]).await;
+                    self.record_events(key, place.workload, vec![notice]).await;
                 }
                 if self.stores.look(key).workload.is_some() {
                     self.stores.put(*workload);
@@ -107,7 +107,7 @@ impl Operator {
                 if let Some(message) = why {
                     let message = message.to_owned();
                     if !self.is_refused(key, place, step, Refusal::Denied { message }) {
-                        self.bell.ring_in(key, UNFOLLOWED);
+                        self.queue.enqueue_after(key, UNFOLLOWED);
                     }
                     return Outcome::Refused;
                 }
@@ -115,18 +115,18 @@ impl Operator {
             }
             Done::Refused(cause) => {
                 if !self.is_refused(key, place, step, cause) {
-                    self.bell.ring_in(key, UNFOLLOWED);
+                    self.queue.enqueue_after(key, UNFOLLOWED);
                 }
                 return Outcome::Refused;
             }
             Done::Deleted => self.deleted(key, place, step),
             // The watch has not shown it yet.
             Done::Exists => {
-                self.bell.ring_in(key, AGAIN);
+                self.queue.enqueue_after(key, AGAIN);
                 return Outcome::Written;
             }
         }
-        self.bell.ring(key);
+        self.queue.enqueue(key);
         Outcome::Written
     }
 
@@ -170,7 +170,7 @@ impl Operator {
         let refused =
             PauseRefused { scaled_object, is_drop, times: 0, at: self.clock.now(), cause };
         self.memory.of(key, |of| of.refuse_pause(refused));
-        self.bell.ring(key);
+        self.queue.enqueue(key);
         true
     }
 
@@ -185,7 +185,7 @@ impl Operator {
             cause,
         };
         self.memory.of(key, |of| of.refuse(refused));
-        self.bell.ring(key);
+        self.queue.enqueue(key);
     }
 
     /// Decides by the class of an error alone when to look again; not before `least` where nothing
@@ -210,7 +210,7 @@ impl Operator {
                 self.memory.of(key, crate::memory::OfWorkload::failed).max(least)
             }
         };
-        self.bell.ring_in(key, wait);
+        self.queue.enqueue_after(key, wait);
         Outcome::Failed
     }
 }

@@ -15,7 +15,7 @@ use crate::{
     key::Key,
     metrics::{PauseProof, RollbackEnded},
     operator::Operator,
-    stores::Seen,
+    stores::CachedTarget,
 };
 
 impl Operator {
@@ -65,7 +65,7 @@ impl Operator {
     }
 
     /// Counts a pause under which an image was written, once for each claim.
-    pub(crate) fn count_proof(&self, key: &Key, seen: &Seen, notices: &[Notice]) {
+    pub(crate) fn count_proof(&self, key: &Key, seen: &CachedTarget, notices: &[Notice]) {
         let instance = &self.settings.instance;
         let ours = |held: &ClaimFacts| {
             let claim = held.claim.as_ref().filter(|claim| claim.instance == *instance)?;
@@ -99,8 +99,8 @@ impl Operator {
     }
 
     /// Counts proofs that did not come, of which users are told.
-    pub(crate) fn count_told(&self, news: &[Notice]) {
-        for notice in news {
+    pub(crate) fn count_told(&self, new_events: &[Notice]) {
+        for notice in new_events {
             if notice.reason == Note::RolledUnpaused.as_str() {
                 self.metrics.pause_proof(PauseProof::Unproven);
             } else if notice.reason == Note::ResumeUnproven.as_str() {

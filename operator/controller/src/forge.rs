@@ -14,7 +14,7 @@ pub(crate) fn wants(ask: &ForgeAsk) -> Wants {
 
 /// Who may see what.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Sight {
+pub(crate) struct RepoAccess {
     /// Whether the configuration permits this repository, if it is public.
     pub(crate) public: bool,
     /// Whether it does, if it is private.
@@ -27,7 +27,7 @@ pub(crate) struct Sight {
 pub(crate) fn fact(
     view: Option<&View>,
     ask: &ForgeAsk,
-    sight: Sight,
+    sight: RepoAccess,
     now: Timestamp,
 ) -> Fact<Forge> {
     if !sight.public && !sight.private {
@@ -55,7 +55,7 @@ pub(crate) fn fact(
 }
 
 /// Whether the answer to this is still under way: GitHub was not asked yet, or not for all of it.
-pub(crate) fn is_under_way(view: Option<&View>, ask: &ForgeAsk, sight: Sight) -> bool {
+pub(crate) fn is_under_way(view: Option<&View>, ask: &ForgeAsk, sight: RepoAccess) -> bool {
     if !sight.public && !sight.private {
         return false;
     }
@@ -64,7 +64,11 @@ pub(crate) fn is_under_way(view: Option<&View>, ask: &ForgeAsk, sight: Sight) ->
     matches!(answer, Err(Unknown::Failed { category: UNDER_WAY, .. }))
 }
 
-fn read_of<'r>(reading: &'r Reading, ask: &ForgeAsk, sight: Sight) -> Result<Forge, &'r Unknown> {
+fn read_of<'r>(
+    reading: &'r Reading,
+    ask: &ForgeAsk,
+    sight: RepoAccess,
+) -> Result<Forge, &'r Unknown> {
     let identity = reading.identity.as_ref()?;
     let is_allowed = if identity.private { sight.private } else { sight.public };
     if !is_allowed {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use belay_adapters::{
     cluster::{ServerClock, keyring},
-    registry::{Access, Head, Image, Platform, Registry, Trouble},
+    registry::{Access, Head, Image, Platform, Registry, RegistryError},
 };
 use belay_connect::error_chain;
 use belay_engine::observed::{Fact, ImageAnswer};
@@ -75,9 +75,9 @@ impl Images {
                 Ok(ImageAnswer::Present { digest: Some(digest), missing_platforms: missing })
             }
             Ok(Head::Missing) => Ok(ImageAnswer::Missing),
-            Err(Trouble::Denied { .. }) => Ok(ImageAnswer::Denied { secret: checked.secret }),
-            Err(Trouble::NotAllowed { .. }) => Ok(ImageAnswer::NotAllowed),
-            Err(Trouble::Throttled { until, .. }) => Ok(ImageAnswer::Throttled { until }),
+            Err(RegistryError::Denied { .. }) => Ok(ImageAnswer::Denied { secret: checked.secret }),
+            Err(RegistryError::NotAllowed { .. }) => Ok(ImageAnswer::NotAllowed),
+            Err(RegistryError::Throttled { until, .. }) => Ok(ImageAnswer::Throttled { until }),
             Err(trouble) => Err(error_chain(&trouble)),
         }
     }

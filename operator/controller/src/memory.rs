@@ -66,7 +66,7 @@ pub(crate) struct OfWorkload {
     /// Since when the pause was claimed that was proven last, so that it counts once.
     pub(crate) proven: Option<Timestamp>,
     /// What the last pass wanted to tell, so that it is told once.
-    pub(crate) told: Vec<Notice>,
+    pub(crate) recorded: Vec<Notice>,
     /// Writes that failed in a row.
     failures: u32,
     /// The last status that the API server did not keep as it was sent.
@@ -221,10 +221,11 @@ impl OfWorkload {
     }
 
     /// Which notices of a pass are new.
-    pub(crate) fn news(&mut self, notices: Vec<Notice>) -> Vec<Notice> {
-        let news = notices.iter().filter(|one| !self.told.contains(one)).cloned().collect();
-        self.told = notices;
-        news
+    pub(crate) fn new_events(&mut self, notices: Vec<Notice>) -> Vec<Notice> {
+        let new_events =
+            notices.iter().filter(|one| !self.recorded.contains(one)).cloned().collect();
+        self.recorded = notices;
+        new_events
     }
 }
 

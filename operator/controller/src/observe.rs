@@ -6,7 +6,7 @@ use belay_api::{Release, ReleaseTarget, Rollback, annotations::NamespaceAnnotati
 use belay_connect::error_chain;
 use belay_engine::{
     observed::{
-        Fact, Forge, Handicaps, Observed, Registries, Surroundings, TargetRecord, WorkloadFacts,
+        Fact, Forge, Limitations, Neighbours, Observed, Registries, TargetRecord, WorkloadFacts,
     },
     selection::ForgeAsk,
 };
@@ -15,15 +15,15 @@ use kube::Api;
 use tokio::time::Instant;
 
 use crate::{
-    forge::{self, Sight},
+    forge::{self, RepoAccess},
     key::Key,
     operator::Operator,
-    stores::{Seen, TargetId, Workload},
+    stores::{CachedTarget, TargetId, Workload},
 };
 
 /// What a pass reads beyond the stores, before it plans.
 #[derive(Default)]
-pub(crate) struct Ahead {
+pub(crate) struct Prefetched {
     /// A workload that the stores do not keep, since it is not followed.
     workload: Option<Fact<Option<WorkloadFacts>>>,
     /// The namespace's annotation `release-limit`.
@@ -32,7 +32,7 @@ pub(crate) struct Ahead {
     held_leases: Vec<String>,
 }
 
-impl Ahead {
+impl Prefetched {
     /// Whether another operator's Lease is in the way.
     pub(crate) fn is_held(&self) -> bool {
         !self.held_leases.is_empty()
@@ -49,15 +49,15 @@ pub(crate) fn record_of(target: &ReleaseTarget) -> TargetRecord {
 
 impl Operator {
     /// Reads what only some passes need, and the stores do not have.
-    pub(crate) async fn read_ahead(&self, key: &Key, seen: &Seen) -> Ahead {
-        let mut ahead = Ahead::default();
+    pub(crate) async fn prefetch(&self, key: &Key, seen: &CachedTarget) -> Prefetched {
+        let mut prefetched = Prefetched::default();
         if seen.workload.is_none() {
-            ahead.workload = Some(self.read_workload(key).await);
-            return ahead;
+            prefetched.workload = Some(self.read_workload(key).await);
+            return prefetched;
         }
         // Nothing is removed while there is only one.
         if seen.releases.len() > 1 {
-            ahead.release_limit = self
+            prefetched.release_limit = self
                 .namespaces
                 .release_limit(&self.client, &self.settings.prefix, key.namespace())
                 .await;
@@ -67,9 +67,9 @@ impl Operator {
         if let Some(other) = instance.filter(|other| *other != self.settings.instance)
             && self.sightings.look(&other).await.is_held()
         {
-            ahead.held_leases.push(other);
+            prefetched.held_leases.push(other);
         }
-        ahead
+        prefetched
     }
 
     async fn read_workload(&self, key: &Key) -> Fact<Option<WorkloadFacts>> {
@@ -89,9 +89,14 @@ impl Operator {
     }
 
     /// All facts, at one moment.
-    pub(crate) fn observe(&self, key: &Key, seen: &Seen, ahead: &Ahead) -> Observed {
+    pub(crate) fn observe(
+        &self,
+        key: &Key,
+        seen: &CachedTarget,
+        prefetched: &Prefetched,
+    ) -> Observed {
         let now = self.clock.now();
-        let workload = match (&seen.workload, &ahead.workload) {
+        let workload = match (&seen.workload, &prefetched.workload) {
             (Some(workload), _) => Fact::known(Some(workload.facts.clone()), now),
             (None, Some(read)) => read.clone(),
             (None, None) => {
@@ -112,7 +117,7 @@ impl Operator {
         });
         let not_watched =
             || Fact::Unknown { why: "the pods are not watched".to_owned(), read: now };
-        let handicaps = Handicaps {
+        let handicaps = Limitations {
             pods_listed: self
                 .memory
                 .peek(key, |of| of.pods.as_ref().and_then(|(_, watch)| watch.handicap()))
@@ -139,31 +144,31 @@ impl Operator {
             pods: pods.flatten().unwrap_or_else(not_watched),
             scaler,
             claims: seen.claims.iter().map(|claim| (**claim).clone()).collect(),
-            surroundings: Fact::known(self.surroundings(seen, ahead), now),
+            surroundings: Fact::known(self.surroundings(seen, prefetched), now),
             refused,
             pause_refused,
             handicaps,
         }
     }
 
-    fn surroundings(&self, seen: &Seen, ahead: &Ahead) -> Surroundings {
+    fn surroundings(&self, seen: &CachedTarget, prefetched: &Prefetched) -> Neighbours {
         let mut rolling = seen.rolling_elsewhere.clone();
         let is_elsewhere =
             |one: &TargetId| Some(one) != seen.id.as_ref() && self.stores.is_followed(one);
         rolling.extend(self.memory.starting().into_iter().filter(is_elsewhere));
-        Surroundings {
+        Neighbours {
             duplicate_of: seen.duplicate_of.clone(),
             scaled_object_of: seen.scaled_object_of.clone(),
-            held_leases: ahead.held_leases.clone(),
+            held_leases: prefetched.held_leases.clone(),
             rollouts_elsewhere: u32::try_from(rolling.len()).unwrap_or(u32::MAX),
             failed_elsewhere: seen.failed_elsewhere.clone(),
-            release_limit: ahead.release_limit.clone(),
+            release_limit: prefetched.release_limit.clone(),
             registries: self.registries(seen),
         }
     }
 
     /// Which registries the target's Releases may be run from.
-    fn registries(&self, seen: &Seen) -> Registries {
+    fn registries(&self, seen: &CachedTarget) -> Registries {
         if !self.allow.lists_registries() {
             return Registries::OfLiveImages;
         }
@@ -177,15 +182,15 @@ impl Operator {
     }
 
     /// What this target must know of GitHub; `None` where it follows nothing.
-    pub(crate) fn ask(&self, seen: &Seen) -> Option<ForgeAsk> {
+    pub(crate) fn ask(&self, seen: &CachedTarget) -> Option<ForgeAsk> {
         let workload = seen.workload.as_ref()?;
         ForgeAsk::of(&workload.facts, seen.releases.iter().map(|one| &**one), &self.settings)
     }
 
-    pub(crate) fn sight(&self, key: &Key, ask: &ForgeAsk) -> Sight {
+    pub(crate) fn sight(&self, key: &Key, ask: &ForgeAsk) -> RepoAccess {
         let repo = ask.repo.as_str();
         let may = |is_private| self.allow.may_follow(key.namespace(), repo, is_private);
-        Sight {
+        RepoAccess {
             public: may(false),
             private: may(true),
             is_anonymous: self.poller.forge().client().is_anonymous(),
@@ -194,14 +199,14 @@ impl Operator {
 
     /// Whether GitHub's answer to what this target must know is still under way, so that the poller
     /// will ask for another pass.
-    pub(crate) fn awaits_forge(&self, key: &Key, seen: &Seen) -> bool {
+    pub(crate) fn awaits_forge(&self, key: &Key, seen: &CachedTarget) -> bool {
         let Some(ask) = self.ask(seen) else { return false };
         let Ok(repo) = ask.repo.as_str().parse() else { return false };
         let view = self.poller.view(&repo);
         forge::is_under_way(view.as_deref(), &ask, self.sight(key, &ask))
     }
 
-    fn forge_fact(&self, key: &Key, seen: &Seen) -> Fact<Forge> {
+    fn forge_fact(&self, key: &Key, seen: &CachedTarget) -> Fact<Forge> {
         let now = self.clock.now();
         let Some(ask) = self.ask(seen) else {
             return Fact::Unknown { why: "no repository is followed".to_owned(), read: now };

@@ -3,14 +3,14 @@
 use std::sync::{Arc, Mutex};
 
 use belay_adapters::{
-    cluster::{Events, PauseKeys, Scalers, ServerClock, Sightings, Writer},
+    cluster::{Events, LeaseObserver, PauseKeys, Scalers, ServerClock, Writer},
     forge::Poller,
 };
 use belay_engine::settings::Settings;
 
 use crate::{
     config::Allow, images::Images, memory::Memory, metrics::Metrics, namespaces::Namespaces,
-    queue::Bell, stores::Stores,
+    queue::Queue, stores::Stores,
 };
 
 /// What all passes share.
@@ -20,7 +20,7 @@ pub(crate) struct Operator {
     pub(crate) clock: ServerClock,
     pub(crate) stores: Arc<Stores>,
     pub(crate) memory: Memory,
-    pub(crate) bell: Bell,
+    pub(crate) queue: Queue,
     pub(crate) poller: Arc<Poller>,
     pub(crate) images: Images,
     pub(crate) writer: Writer,
@@ -30,11 +30,11 @@ pub(crate) struct Operator {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) allow: Allow,
     pub(crate) namespaces: Namespaces,
-    pub(crate) sightings: Sightings,
+    pub(crate) sightings: LeaseObserver,
     /// Held from the facts to the decision, so that two targets never take the same place among the
     /// rollouts that may be under way.
     pub(crate) deciding: Mutex<()>,
     /// Work beside passes that ends with the operator: questions to registries, and looks at
     /// ScaledObjects.
-    pub(crate) beside: Mutex<tokio::task::JoinSet<()>>,
+    pub(crate) background: Mutex<tokio::task::JoinSet<()>>,
 }

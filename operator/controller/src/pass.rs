@@ -27,10 +27,10 @@ use crate::{
     images::Question,
     key::Key,
     memory::wait_until,
-    observe::{Ahead, record_of},
+    observe::{Prefetched, record_of},
     operator::Operator,
     report,
-    stores::{Seen, Workload},
+    stores::{CachedTarget, Workload},
 };
 
 /// The least time between two passes over a workload that nothing asks for.
@@ -73,11 +73,11 @@ impl Operator {
             let (secrets, account) = (&workload.pull_secrets, &workload.service_account);
             self.memory.of(key, |of| of.ask_with(secrets, account));
         }
-        let ahead = self.read_ahead(key, &seen).await;
+        let prefetched = self.prefetch(key, &seen).await;
         // What was read ahead took time: the stores may know more by now.
-        let (seen, decided) = self.decide(key, &ahead);
+        let (seen, decided) = self.decide(key, &prefetched);
         let Decided { observed, plan } = decided;
-        self.schedule(key, &seen, &ahead, &plan);
+        self.schedule(key, &seen, &prefetched, &plan);
         let workload = observed.workload.value().and_then(Option::as_ref);
         self.tell_handicap(key, workload).await;
         let Plan { step, status, notices, look, .. } = plan;
@@ -88,14 +88,14 @@ impl Operator {
                 if matches!(step, Step::Apply(_)) {
                     self.count_proof(key, &seen, &notices);
                 }
-                self.tell(key, workload, notices).await;
+                self.record_events(key, workload, notices).await;
             }
             return acted;
         }
         let Some(status) = status else {
             if look.is_empty() {
                 // The record is another's: an event is all that there is to say it with.
-                self.tell(key, workload, notices).await;
+                self.record_events(key, workload, notices).await;
             }
             return Outcome::Nothing;
         };
@@ -112,9 +112,15 @@ impl Operator {
     }
 
     /// Arranges for what the next reconcile needs: watches, reads in the background, and a wake-up.
-    fn schedule(self: &Arc<Self>, key: &Key, seen: &Seen, ahead: &Ahead, plan: &Plan) {
-        if ahead.is_held() {
-            self.bell.ring_in(key, NEXT_SIGHTING);
+    fn schedule(
+        self: &Arc<Self>,
+        key: &Key,
+        seen: &CachedTarget,
+        prefetched: &Prefetched,
+        plan: &Plan,
+    ) {
+        if prefetched.is_held() {
+            self.queue.enqueue_after(key, NEXT_SIGHTING);
         }
         self.watch_pods(key, seen, plan.pods);
         for look in &plan.look {
@@ -125,7 +131,7 @@ impl Operator {
         }
         if let Some(wake) = plan.wake {
             let wait = wait_until(self.clock.now(), wake).max(LEAST_NAP);
-            self.bell.ring_in(key, wait);
+            self.queue.enqueue_after(key, wait);
         }
     }
 
@@ -144,7 +150,7 @@ impl Operator {
             target: Fact::known(Some(record_of(former)), now),
             // These are claimed for the target that it has now.
             claims: Vec::new(),
-            ..self.observe(key, &seen, &Ahead::default())
+            ..self.observe(key, &seen, &Prefetched::default())
         };
         let Some(step) = plan(&observed, &self.settings, now).step else { return Outcome::Nothing };
         let target = former.metadata.name.as_deref().unwrap_or_default();
@@ -153,10 +159,10 @@ impl Operator {
     }
 
     /// Facts and decision as one, so that no two targets decide by the same count of rollouts.
-    fn decide(&self, key: &Key, ahead: &Ahead) -> (Seen, Decided) {
+    fn decide(&self, key: &Key, prefetched: &Prefetched) -> (CachedTarget, Decided) {
         let _deciding = self.deciding.lock().unwrap_or_else(PoisonError::into_inner);
         let seen = self.stores.look(key);
-        let observed = self.observe(key, &seen, ahead);
+        let observed = self.observe(key, &seen, prefetched);
         let plan = plan(&observed, &self.settings, self.clock.now());
         // From the first step of a move to the pass that has none, its rollout counts.
         let is_moving = match &plan.step {
@@ -174,7 +180,7 @@ impl Operator {
     }
 
     /// Has GitHub asked for what this target must know.
-    fn follow(&self, key: &Key, seen: &Seen) {
+    fn follow(&self, key: &Key, seen: &CachedTarget) {
         let asked = self.ask(seen).filter(|ask| {
             let sight = self.sight(key, ask);
             sight.public || sight.private
@@ -195,7 +201,7 @@ impl Operator {
     }
 
     /// Opens or closes the watch of a workload's pods.
-    fn watch_pods(&self, key: &Key, seen: &Seen, wanted: bool) {
+    fn watch_pods(&self, key: &Key, seen: &CachedTarget, wanted: bool) {
         let pods = seen.workload.as_ref().and_then(|workload| workload.pods.as_ref());
         let Some(pods) = pods.filter(|_| wanted) else {
             self.memory.of(key, |of| of.pods = None);
@@ -203,9 +209,9 @@ impl Operator {
         };
         self.memory.of(key, |of| {
             if of.pods.as_ref().is_none_or(|(watched, _)| watched != pods) {
-                let (bell, ringing) = (self.bell.clone(), key.clone());
-                let ring = move || bell.ring(&ringing);
-                let watch = PodWatch::open(&self.client, self.clock.clock(), pods, ring);
+                let (queue, ringing) = (self.queue.clone(), key.clone());
+                let enqueue = move || queue.enqueue(&ringing);
+                let watch = PodWatch::open(&self.client, self.clock.clock(), pods, enqueue);
                 of.pods = Some((pods.clone(), watch));
             }
         });
@@ -226,7 +232,7 @@ impl Operator {
     }
 
     /// Asks the registry beside the passes, unless it is being asked.
-    fn ask_for(self: &Arc<Self>, key: &Key, seen: &Seen, image: &str) {
+    fn ask_for(self: &Arc<Self>, key: &Key, seen: &CachedTarget, image: &str) {
         let Some(workload) = &seen.workload else { return };
         if !self.memory.of(key, |of| of.asking.insert(image.to_owned())) {
             return;
@@ -239,15 +245,15 @@ impl Operator {
             platforms: self.stores.platforms(),
         };
         let (this, key) = (Arc::downgrade(self), key.clone());
-        let mut beside = self.beside.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut background = self.background.lock().unwrap_or_else(PoisonError::into_inner);
         // What has ended is let go of.
-        while beside.try_join_next().is_some() {}
-        beside.spawn(async move {
+        while background.try_join_next().is_some() {}
+        background.spawn(async move {
             let Some(this) = this.upgrade() else { return };
             let answer = this.images.ask(&question, &this.clock).await;
             this.metrics.registry_asked(crate::images::category(&answer));
             this.memory.of(&key, |of| of.answer(&question.image, answer));
-            this.bell.ring(&key);
+            this.queue.enqueue(&key);
         });
     }
 
@@ -261,14 +267,14 @@ impl Operator {
         mut notices: Vec<Notice>,
     ) -> Outcome {
         let old = record.and_then(|record| record.status.as_ref());
-        let is_anothers = || {
+        let is_foreign = || {
             let owner = old.and_then(|old| old.workload.as_ref());
             owner.is_some_and(|owner| Some(&owner.uid) != place.workload.map(|one| &one.uid))
         };
-        if old == Some(status) && !is_anothers() {
+        if old == Some(status) && !is_foreign() {
             self.memory.of(key, |of| {
                 of.succeeded();
-                of.told = notices;
+                of.recorded = notices;
             });
             return Outcome::Nothing;
         }
@@ -278,7 +284,7 @@ impl Operator {
         }
         if place.target.is_empty() {
             // Its annotation is no name, and the name that it would have is somebody else's.
-            self.tell(key, place.workload, report::transitions(None, status)).await;
+            self.record_events(key, place.workload, report::transitions(None, status)).await;
             return Outcome::Nothing;
         }
         match self.writer.write_target(place, record, status).await {
@@ -296,7 +302,7 @@ impl Operator {
                     self.metrics.tug_of_war();
                 }
                 notices.extend(changes);
-                self.tell(key, place.workload, notices).await;
+                self.record_events(key, place.workload, notices).await;
                 Outcome::Reported
             }
             Err(error) => self.failed(key, "target", &error, Duration::ZERO),
@@ -304,21 +310,21 @@ impl Operator {
     }
 
     /// Sends the events that the last pass has not sent.
-    pub(crate) async fn tell(
+    pub(crate) async fn record_events(
         &self,
         key: &Key,
         workload: Option<&WorkloadFacts>,
         notices: Vec<Notice>,
     ) {
-        let news = self.memory.of(key, |of| of.news(notices));
-        self.count_told(&news);
+        let new_events = self.memory.of(key, |of| of.new_events(notices));
+        self.count_told(&new_events);
         let Some(workload) = workload else { return };
-        self.events.send(key.namespace(), workload, &news).await;
+        self.events.send(key.namespace(), workload, &new_events).await;
     }
 }
 
 /// The name of the ReleaseTarget: of a workload that is followed no more, that of the one it had.
-fn target_of(seen: &Seen) -> &str {
+fn target_of(seen: &CachedTarget) -> &str {
     let followed = seen.record_name.as_ref().map(belay_api::TargetName::as_str);
     let former = || seen.former.first()?.metadata.name.as_deref();
     followed.or_else(former).unwrap_or_default()
@@ -326,7 +332,7 @@ fn target_of(seen: &Seen) -> &str {
 
 /// What was asked for where the API server stored what is live: admission may have put another
 /// registry in its place.
-fn asked_before(workload: &Workload, seen: &Seen) -> Vec<String> {
+fn asked_before(workload: &Workload, seen: &CachedTarget) -> Vec<String> {
     let is_live = |stored: &String| {
         workload.facts.containers.iter().any(|container| container.live.image == *stored)
     };

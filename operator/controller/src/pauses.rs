@@ -13,7 +13,7 @@ use kube::{
 use tokio::{sync::watch, time::Instant};
 
 use crate::{
-    queue::Bell,
+    queue::Queue,
     stores::{Kept, Stores},
     watch::PAGE,
 };
@@ -57,10 +57,10 @@ pub(crate) async fn follow(
     stores: Arc<Stores>,
     listed: watch::Sender<bool>,
 ) {
-    let mut told: Option<Blind> = None;
+    let mut recorded: Option<Blind> = None;
     loop {
-        let blind = until_blind(api.clone(), &stores, &listed, &mut told).await;
-        if told != Some(blind) {
+        let blind = until_blind(api.clone(), &stores, &listed, &mut recorded).await;
+        if recorded != Some(blind) {
             match blind {
                 Blind::NoKeda => tracing::info!(
                     "the cluster has no ScaledObjects of keda.sh/v1alpha1: nothing is paused"
@@ -71,7 +71,7 @@ pub(crate) async fn follow(
                      scaledobjects.keda.sh, as the chart does"
                 ),
             }
-            told = Some(blind);
+            recorded = Some(blind);
         }
         if blind == Blind::NoKeda {
             // With the kind all of its objects have gone.
@@ -86,7 +86,7 @@ async fn until_blind(
     api: Api<ScaledObject>,
     stores: &Stores,
     listed: &watch::Sender<bool>,
-    told: &mut Option<Blind>,
+    recorded: &mut Option<Blind>,
 ) -> Blind {
     let config = watcher::Config::default().page_size(PAGE);
     let events = watcher(api, config).default_backoff();
@@ -106,7 +106,7 @@ async fn until_blind(
                 forget_all_but(stores, &named);
                 named = HashSet::new();
                 failures = 0;
-                if told.take().is_some() {
+                if recorded.take().is_some() {
                     tracing::info!("ScaledObjects are followed");
                 }
                 listed.send_replace(true);
@@ -140,12 +140,12 @@ fn forget_all_but(stores: &Stores, named: &HashSet<(String, String)>) {
 }
 
 /// Looks at all claims once in a while: those of an operator that lives no more end by time alone.
-pub(crate) async fn sweep(stores: Arc<Stores>, bell: Bell) {
+pub(crate) async fn sweep(stores: Arc<Stores>, queue: Queue) {
     let mut sweeps = tokio::time::interval(SWEEP);
     loop {
         sweeps.tick().await;
         for key in stores.claimed() {
-            bell.ring(&key);
+            queue.enqueue(&key);
         }
     }
 }

@@ -18,25 +18,25 @@ const LONGEST_NAP: Duration = Duration::from_mins(15);
 
 /// Asks for passes.
 #[derive(Debug, Clone)]
-pub(crate) struct Bell(mpsc::UnboundedSender<ScheduleRequest<Key>>);
+pub(crate) struct Queue(mpsc::UnboundedSender<ScheduleRequest<Key>>);
 
 /// Where the bell rings.
 pub(crate) type Requests = mpsc::UnboundedReceiver<ScheduleRequest<Key>>;
 
 /// A bell and its other end.
-pub(crate) fn bell() -> (Bell, Requests) {
+pub(crate) fn queue() -> (Queue, Requests) {
     let (sender, receiver) = mpsc::unbounded_channel();
-    (Bell(sender), receiver)
+    (Queue(sender), receiver)
 }
 
-impl Bell {
+impl Queue {
     /// Asks for a pass as soon as possible.
-    pub(crate) fn ring(&self, key: &Key) {
-        self.ring_in(key, Duration::ZERO);
+    pub(crate) fn enqueue(&self, key: &Key) {
+        self.enqueue_after(key, Duration::ZERO);
     }
 
     /// Asks for a pass after `wait`. Of several requests for one workload the earliest counts.
-    pub(crate) fn ring_in(&self, key: &Key, wait: Duration) {
+    pub(crate) fn enqueue_after(&self, key: &Key, wait: Duration) {
         let run_at = Instant::now() + wait.min(LONGEST_NAP);
         // Nobody listens any more while the operator ends.
         let _ = self.0.send(ScheduleRequest { message: key.clone(), run_at });
@@ -122,11 +122,11 @@ mod tests {
         at_once: Arc<AtomicUsize>,
         stop: oneshot::Sender<()>,
         run: tokio::task::JoinHandle<()>,
-        bell: Bell,
+        queue: Queue,
     }
 
     fn watched(at_once: usize) -> Watched {
-        let (bell, requests) = bell();
+        let (queue, requests) = queue();
         let (begin, begun) = mpsc::unbounded_channel();
         let (stop, stopped) = oneshot::channel::<()>();
         let (go, running) = (Arc::new(Semaphore::new(0)), Arc::new(AtomicUsize::new(0)));
@@ -145,18 +145,18 @@ mod tests {
             })
             .await;
         });
-        Watched { begun, go, at_once: running, stop, run, bell }
+        Watched { begun, go, at_once: running, stop, run, queue }
     }
 
     #[tokio::test]
     async fn one_workload_has_one_pass_at_a_time() {
         let mut queue = watched(8);
-        queue.bell.ring(&key("web"));
+        queue.queue.enqueue(&key("web"));
         assert_eq!(queue.begun.recv().await, Some(key("web")));
         // These two are one, and wait for the first.
-        queue.bell.ring(&key("web"));
-        queue.bell.ring(&key("web"));
-        queue.bell.ring(&key("api"));
+        queue.queue.enqueue(&key("web"));
+        queue.queue.enqueue(&key("web"));
+        queue.queue.enqueue(&key("api"));
         assert_eq!(queue.begun.recv().await, Some(key("api")), "others do not wait");
         queue.go.add_permits(1);
         assert_eq!(queue.begun.recv().await, Some(key("web")));
@@ -170,7 +170,7 @@ mod tests {
     async fn no_more_passes_run_at_once_than_permitted() {
         let mut queue = watched(2);
         for name in ["a", "b", "c", "d"] {
-            queue.bell.ring(&key(name));
+            queue.queue.enqueue(&key(name));
         }
         for _ in 0..4 {
             queue.begun.recv().await.unwrap();
@@ -182,10 +182,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn who_asks_again_waits_behind_those_that_have_waited_longer() {
         let mut queue = watched(1);
-        queue.bell.ring(&key("busy"));
+        queue.queue.enqueue(&key("busy"));
         queue.begun.recv().await.unwrap();
         for number in 0..20 {
-            queue.bell.ring(&key(&format!("w{number}")));
+            queue.queue.enqueue(&key(&format!("w{number}")));
         }
         let mut seen = HashSet::new();
         for _ in 0..20 {
@@ -194,7 +194,7 @@ mod tests {
             tokio::time::advance(Duration::from_millis(5)).await;
             queue.go.add_permits(1);
             let begun = queue.begun.recv().await.unwrap();
-            queue.bell.ring(&begun);
+            queue.queue.enqueue(&begun);
             assert!(seen.insert(begun.clone()), "{begun} had a pass before others");
         }
     }
@@ -202,9 +202,9 @@ mod tests {
     #[tokio::test]
     async fn a_pass_that_panics_stops_no_other() {
         let mut queue = watched(1);
-        queue.bell.ring(&key("bad"));
+        queue.queue.enqueue(&key("bad"));
         queue.begun.recv().await.unwrap();
-        queue.bell.ring(&key("good"));
+        queue.queue.enqueue(&key("good"));
         queue.go.add_permits(2);
         assert_eq!(queue.begun.recv().await, Some(key("good")));
     }
@@ -212,7 +212,7 @@ mod tests {
     #[tokio::test]
     async fn a_pass_that_has_begun_ends_before_the_queue_does() {
         let mut queue = watched(1);
-        queue.bell.ring(&key("web"));
+        queue.queue.enqueue(&key("web"));
         queue.begun.recv().await.unwrap();
         queue.stop.send(()).unwrap();
         queue.go.add_permits(1);
@@ -224,12 +224,12 @@ mod tests {
     async fn of_two_times_the_earlier_counts() {
         let mut queue = watched(1);
         let begun = Instant::now();
-        queue.bell.ring_in(&key("web"), Duration::from_mins(1));
-        queue.bell.ring_in(&key("web"), Duration::from_secs(5));
+        queue.queue.enqueue_after(&key("web"), Duration::from_mins(1));
+        queue.queue.enqueue_after(&key("web"), Duration::from_secs(5));
         queue.begun.recv().await.unwrap();
         assert!(begun.elapsed() < Duration::from_secs(6));
         // A far one comes after the longest nap at the latest.
-        queue.bell.ring_in(&key("api"), Duration::from_hours(24));
+        queue.queue.enqueue_after(&key("api"), Duration::from_hours(24));
         queue.go.add_permits(1);
         queue.begun.recv().await.unwrap();
         assert!(begun.elapsed() < LONGEST_NAP + Duration::from_mins(1));

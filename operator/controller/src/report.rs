@@ -60,7 +60,7 @@ mod tests {
         #[case] expected: Option<(bool, &str)>,
     ) {
         let notices = transitions(Some(&status(old)), &status(new));
-        let told = notices.first().map(|one| (one.is_warning, one.reason.as_str()));
-        assert_eq!(told, expected);
+        let recorded = notices.first().map(|one| (one.is_warning, one.reason.as_str()));
+        assert_eq!(recorded, expected);
     }
 }

@@ -8,8 +8,8 @@ use std::{
 
 use belay_adapters::{
     cluster::{
-        Events, Marker, MarkerTerms, PauseKeys, ScaledObject, Scalers, ServerClock, Sightings,
-        Writer, WriterSettings, check_crds,
+        Events, Heartbeat, LeaseObserver, MarkerTerms, PauseKeys, ScaledObject, Scalers,
+        ServerClock, Writer, WriterSettings, check_crds,
     },
     forge::{Forge, Poller, PollerSettings},
     registry::Registry,
@@ -30,10 +30,10 @@ use crate::{
     memory::Memory,
     metrics::Metrics,
     namespaces::Namespaces,
-    observe::Ahead,
+    observe::Prefetched,
     operator::Operator,
     pauses,
-    queue::{self, bell},
+    queue::{self, queue},
     replay::DebugFile,
     stores::{Kept, Stores},
     watch::follow,
@@ -128,7 +128,7 @@ impl Inspect for Handle {
         let key = Key::new(namespace, name);
         let seen = operator.stores.look(&key);
         seen.workload.as_ref()?;
-        let observed = operator.observe(&key, &seen, &Ahead::default());
+        let observed = operator.observe(&key, &seen, &Prefetched::default());
         let now = operator.clock.now();
         let plan = plan(&observed, &operator.settings, now);
         let settings = operator.settings.clone();
@@ -160,14 +160,14 @@ pub async fn operate(
         holder: options.holder,
         duration: options.lease,
     };
-    let marker = Marker::start(client.clone(), clock.clock(), terms);
-    let (bell, requests) = bell();
-    let stores = stores(&settings, &bell);
+    let marker = Heartbeat::start(client.clone(), clock.clock(), terms);
+    let (queue, requests) = queue();
+    let stores = stores(&settings, &queue);
     let poller = {
-        let bell = bell.clone();
+        let queue = queue.clone();
         Arc::new(Poller::new(forge, poll, move |_, followers| {
             for key in followers.iter().filter_map(|one| one.parse().ok()) {
-                bell.ring(&key);
+                queue.enqueue(&key);
             }
         }))
     };
@@ -190,7 +190,7 @@ pub async fn operate(
     };
     let operator = Arc::new(Operator {
         events: Events::new(client.clone(), &settings.field_manager, &settings.instance),
-        sightings: Sightings::new(client.clone()),
+        sightings: LeaseObserver::new(client.clone()),
         scalers: Scalers::new(client.clone(), clock.clock(), PauseKeys::of(&settings)),
         pause: PauseKeys::of(&settings),
         settings,
@@ -203,15 +203,15 @@ pub async fn operate(
         allow: options.allow,
         namespaces: Namespaces::default(),
         deciding: Mutex::default(),
-        beside: Mutex::default(),
-        bell: bell.clone(),
+        background: Mutex::default(),
+        queue: queue.clone(),
         stores: stores.clone(),
         client: client.clone(),
     });
-    let (waiting, ringing) = (Arc::downgrade(&operator), bell.clone());
+    let (waiting, ringing) = (Arc::downgrade(&operator), queue.clone());
     stores.when_freed(move || {
         for key in waiting.upgrade().iter().flat_map(|operator| operator.memory.waiting()) {
-            ringing.ring(&key);
+            ringing.enqueue(&key);
         }
     });
     *handle.0.operator.lock().unwrap_or_else(PoisonError::into_inner) = Some(operator.clone());
@@ -225,7 +225,7 @@ pub async fn operate(
         watches.follow_all::<Node>();
     }
     let Watches { mut tasks, listed, .. } = watches;
-    tasks.spawn(pauses::sweep(stores, bell));
+    tasks.spawn(pauses::sweep(stores, queue));
     tasks.spawn(async move { poller.run(std::future::pending()).await });
     handle.unready(Some("reading the cluster".to_owned()));
     tokio::select! {
@@ -252,25 +252,25 @@ pub async fn operate(
     Ok(())
 }
 
-fn stores(settings: &Settings, bell: &queue::Bell) -> Arc<Stores> {
-    let bell = bell.clone();
-    let change = Box::new(move |key: &Key| bell.ring(key));
+fn stores(settings: &Settings, queue: &queue::Queue) -> Arc<Stores> {
+    let queue = queue.clone();
+    let change = Box::new(move |key: &Key| queue.enqueue(key));
     Arc::new(Stores::new(settings.prefix.clone(), PauseKeys::of(settings), change))
 }
 
 /// Nothing is written while the CRDs in the cluster are older than this operator.
 async fn until_the_schema_fits(client: &kube::Client, settings: &Settings, handle: &Handle) {
-    let mut told: Option<String> = None;
+    let mut recorded: Option<String> = None;
     let mut looks = tokio::time::interval(SCHEMA_AGAIN);
     loop {
         looks.tick().await;
         let Err(problem) = check_crds(client, &settings.prefix).await else { return };
         let why = error_chain(&problem);
-        if told.as_ref() != Some(&why) {
+        if recorded.as_ref() != Some(&why) {
             tracing::error!(problem = why, "the CRDs do not fit; nothing is written");
         }
         handle.unready(Some(why.clone()));
-        told = Some(why);
+        recorded = Some(why);
     }
 }
 

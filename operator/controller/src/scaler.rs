@@ -18,7 +18,7 @@ use crate::{
     key::Key,
     memory::{Reading, Scaling, wait_until},
     operator::Operator,
-    stores::Seen,
+    stores::CachedTarget,
 };
 
 /// The wait after the first look; each is longer by as much again.
@@ -34,7 +34,7 @@ const FRESH: SignedDuration = SignedDuration::from_secs(5);
 
 impl Operator {
     /// Reads the target's ScaledObject beside the passes, unless that is being done.
-    pub(crate) fn look_at_scaler(self: &Arc<Self>, key: &Key, seen: &Seen) {
+    pub(crate) fn look_at_scaler(self: &Arc<Self>, key: &Key, seen: &CachedTarget) {
         let Some(name) = seen.workload.as_ref().and_then(|one| one.scaled_object.clone()) else {
             return;
         };
@@ -44,10 +44,10 @@ impl Operator {
         let known = self.memory.peek(key, |of| of.scaling.fresh(&name, changed, now));
         let known = known.flatten();
         let (this, key) = (Arc::downgrade(self), key.clone());
-        let mut beside = self.beside.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut background = self.background.lock().unwrap_or_else(PoisonError::into_inner);
         // What has ended is let go of.
-        while beside.try_join_next().is_some() {}
-        beside.spawn(async move {
+        while background.try_join_next().is_some() {}
+        background.spawn(async move {
             let begun = Instant::now();
             let mut wait = Duration::ZERO;
             loop {
@@ -59,7 +59,7 @@ impl Operator {
                     let is_kept =
                         this.memory.with(&key, |of| of.scaling.answer(look, found, asked));
                     if is_kept == Some(true) {
-                        this.bell.ring(&key);
+                        this.queue.enqueue(&key);
                     }
                     return;
                 }

@@ -33,13 +33,13 @@ impl Operator {
         match self.is_target(key).await {
             Ok(false) => {}
             Ok(true) => {
-                self.bell.ring_in(key, AGAIN);
+                self.queue.enqueue_after(key, AGAIN);
                 return Outcome::Nothing;
             }
             Err(error) => {
                 let error = error_chain(&error);
                 tracing::warn!(target = %key, error, "look for the workload of a target");
-                self.bell.ring_in(key, AGAIN);
+                self.queue.enqueue_after(key, AGAIN);
                 return Outcome::Failed;
             }
         }

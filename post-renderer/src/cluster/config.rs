@@ -6,7 +6,7 @@ use kube::{Config, config::AuthInfo};
 
 use crate::{
     cluster::ConfigError,
-    locate::{Access, Place, Source, Told},
+    locate::{Access, Place, Source, Sourced},
 };
 
 /// A cluster that is about to be asked.
@@ -15,11 +15,11 @@ pub struct Destination {
     /// kube's configuration.
     pub config: Config,
     /// The API server's URL, without credentials.
-    pub server: Told<String>,
+    pub server: Sourced<String>,
     /// The context, or `in-cluster`; `None` where only a URL was given.
-    pub context: Option<Told<String>>,
+    pub context: Option<Sourced<String>>,
     /// The namespace for documents that name none.
-    pub namespace: Told<String>,
+    pub namespace: Sourced<String>,
 }
 
 impl Destination {
@@ -83,7 +83,7 @@ fn normal(url: &str) -> String {
 }
 
 fn load(access: &Access) -> Result<Destination, ConfigError> {
-    fn value<T>(told: Option<Told<T>>) -> Option<T> {
+    fn value<T>(told: Option<Sourced<T>>) -> Option<T> {
         told.map(|told| told.value)
     }
     let access = access.clone();
@@ -108,13 +108,13 @@ fn load(access: &Access) -> Result<Destination, ConfigError> {
     };
     let endpoint = belay_connect::resolve(&overrides, &belay_connect::environment())
         .map_err(ConfigError::Resolve)?;
-    let server = Told::new(endpoint.server(), server_from);
+    let server = Sourced::new(endpoint.server(), server_from);
     let context =
         if endpoint.in_cluster { Some("in-cluster".to_owned()) } else { endpoint.context };
     Ok(Destination {
         server,
-        context: context.map(|name| Told::new(name, context_from)),
-        namespace: Told::new(endpoint.config.default_namespace.clone(), Source::HelmDefault),
+        context: context.map(|name| Sourced::new(name, context_from)),
+        namespace: Sourced::new(endpoint.config.default_namespace.clone(), Source::HelmDefault),
         config: endpoint.config,
     })
 }

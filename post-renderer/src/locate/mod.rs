@@ -6,14 +6,14 @@
 //! error, and where nothing tells the place, it is one too. Pure: what the options, the environment
 //! and the parent process say comes in as values.
 
-mod given;
-mod settle;
+mod options;
+mod resolve;
 
 use std::{fmt, path::PathBuf};
 
-pub use self::given::Given;
+pub use self::options::Options;
 use crate::helm::{Environment, Invocation, Parent, Secret};
-use settle::{Helms, Settle};
+use resolve::{Helms, Sources};
 
 /// Where a value comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -43,14 +43,14 @@ impl fmt::Display for Source {
 
 /// A value, and where it comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Told<T> {
+pub struct Sourced<T> {
     /// The value.
     pub value: T,
     /// Where it comes from.
     pub from: Source,
 }
 
-impl<T> Told<T> {
+impl<T> Sourced<T> {
     /// A value of that source.
     pub fn new(value: T, from: Source) -> Self {
         Self { value, from }
@@ -61,21 +61,21 @@ impl<T> Told<T> {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Access {
     /// The one kubeconfig file; `None`: those of `KUBECONFIG`, else the one in the home folder.
-    pub kubeconfig: Option<Told<PathBuf>>,
+    pub kubeconfig: Option<Sourced<PathBuf>>,
     /// The context; `None`: the current one.
-    pub context: Option<Told<String>>,
+    pub context: Option<Sourced<String>>,
     /// The API server's URL.
-    pub server: Option<Told<String>>,
+    pub server: Option<Sourced<String>>,
     /// A bearer token.
-    pub token: Option<Told<Secret>>,
+    pub token: Option<Sourced<Secret>>,
     /// The file with the server's certificate authority.
-    pub ca_file: Option<Told<PathBuf>>,
+    pub ca_file: Option<Sourced<PathBuf>>,
     /// The user to act as.
-    pub as_user: Option<Told<String>>,
+    pub as_user: Option<Sourced<String>>,
     /// The groups to act as.
-    pub as_groups: Option<Told<Vec<String>>>,
+    pub as_groups: Option<Sourced<Vec<String>>>,
     /// The name that the server's certificate must carry.
-    pub tls_server_name: Option<Told<String>>,
+    pub tls_server_name: Option<Sourced<String>>,
     /// Whether the server's certificate is not looked at.
     pub insecure_skip_tls_verify: bool,
 }
@@ -89,12 +89,12 @@ pub struct Place {
     /// lead to one server.
     pub helm_access: Option<Access>,
     /// The namespace for documents that name none; `None`: that of the context.
-    pub namespace: Option<Told<String>>,
+    pub namespace: Option<Sourced<String>>,
     /// Whether a Helm that says nothing of the namespace is our parent: then an option that names
     /// another one than the context's is a contradiction.
     pub namespace_must_be_default: bool,
     /// The release; `None`: the live objects must agree on one.
-    pub release: Option<Told<String>>,
+    pub release: Option<Sourced<String>>,
 }
 
 /// Why the place is not known.
@@ -135,7 +135,7 @@ pub enum LocateError {
 /// # Errors
 /// Sources contradict each other, or none tells.
 pub fn locate(
-    given: &Given,
+    given: &Options,
     environment: &Environment,
     parent: &Parent,
     named_by_documents: bool,
@@ -171,11 +171,11 @@ pub fn locate(
 
 /// The namespace that an option, a variable or Helm's command line names.
 pub(crate) fn namespace(
-    given: &Given,
+    given: &Options,
     environment: &Environment,
     parent: &Parent,
-) -> Result<Option<Told<String>>, LocateError> {
-    Settle {
+) -> Result<Option<Sourced<String>>, LocateError> {
+    Sources {
         what: "the namespace",
         belay: given.namespace.clone(),
         variable: environment.namespace.clone().map(|value| (value, "HELM_NAMESPACE")),
@@ -185,8 +185,11 @@ pub(crate) fn namespace(
 }
 
 /// The release that an option or Helm's command line names.
-pub(crate) fn release(given: &Given, parent: &Parent) -> Result<Option<Told<String>>, LocateError> {
-    Settle {
+pub(crate) fn release(
+    given: &Options,
+    parent: &Parent,
+) -> Result<Option<Sourced<String>>, LocateError> {
+    Sources {
         what: "the release",
         belay: given.release.clone(),
         variable: None,
@@ -211,25 +214,25 @@ fn silence(parent: &Parent) -> String {
 
 /// Access for us; that of Helm where it must be compared; whether anything told the cluster.
 fn access(
-    given: &Given,
+    given: &Options,
     environment: &Environment,
     invocation: Option<&Invocation>,
 ) -> Result<(Access, Option<Access>, bool), LocateError> {
-    let kubeconfig = Settle {
+    let kubeconfig = Sources {
         what: "the kubeconfig",
         belay: given.kubeconfig.clone(),
         variable: None,
         helm: Helms::of(invocation, "kubeconfig", |helm| helm.kubeconfig.clone()),
     }
     .path()?;
-    let context = Settle {
+    let context = Sources {
         what: "the context",
         belay: given.kube_context.clone(),
         variable: environment.kube_context.clone().map(|value| (value, "HELM_KUBECONTEXT")),
         helm: Helms::of(invocation, "kube-context", |helm| helm.kube_context.clone()),
     }
     .text()?;
-    let server = Settle {
+    let server = Sources {
         what: "the API server",
         belay: given.kube_apiserver.clone(),
         variable: environment.kube_apiserver.clone().map(|value| (value, "HELM_KUBEAPISERVER")),
@@ -242,35 +245,35 @@ fn access(
         // `--kube-context ''` says that the current one is meant.
         context: context.filter(|told| !told.value.is_empty()),
         server,
-        token: Settle {
+        token: Sources {
             what: "the token",
             belay: given.kube_token.clone(),
             variable: environment.kube_token.clone().map(|value| (value, "HELM_KUBETOKEN")),
             helm: Helms::of(invocation, "kube-token", |helm| helm.kube_token.clone()),
         }
         .secret()?,
-        ca_file: Settle {
+        ca_file: Sources {
             what: "the certificate authority",
             belay: given.kube_ca_file.clone(),
             variable: environment.kube_ca_file.clone().map(|value| (value, "HELM_KUBECAFILE")),
             helm: Helms::of(invocation, "kube-ca-file", |helm| helm.kube_ca_file.clone()),
         }
         .path()?,
-        as_user: Settle {
+        as_user: Sources {
             what: "the user to act as",
             belay: given.kube_as_user.clone(),
             variable: environment.kube_as_user.clone().map(|value| (value, "HELM_KUBEASUSER")),
             helm: Helms::of(invocation, "kube-as-user", |helm| helm.kube_as_user.clone()),
         }
         .text()?,
-        as_groups: Settle {
+        as_groups: Sources {
             what: "the groups to act as",
             belay: given.kube_as_groups.clone(),
             variable: some(&environment.kube_as_groups).map(|value| (value, "HELM_KUBEASGROUPS")),
             helm: Helms::of(invocation, "kube-as-group", |helm| some(&helm.kube_as_groups)),
         }
         .list()?,
-        tls_server_name: Settle {
+        tls_server_name: Sources {
             what: "the TLS server name",
             belay: given.kube_tls_server_name.clone(),
             variable: (environment.kube_tls_server_name.clone())
@@ -300,7 +303,7 @@ fn skips_tls_verification(environment: &Environment, invocation: Option<&Invocat
 
 /// What Helm uses, where options of belay's replace a default of Helm's and may lead elsewhere.
 fn others_access(access: &Access) -> Option<Access> {
-    fn is_ours<T>(told: Option<&Told<T>>) -> bool {
+    fn is_ours<T>(told: Option<&Sourced<T>>) -> bool {
         told.is_some_and(|told| matches!(told.from, Source::Belay(_)))
     }
     let mut other = access.clone();

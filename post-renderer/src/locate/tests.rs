@@ -19,12 +19,12 @@ fn hidden() -> Parent {
     Parent::Hidden { why: "this platform does not show it".to_owned() }
 }
 
-fn namespace(value: &str) -> Given {
-    Given { namespace: Some(Told::new(value.to_owned(), OPTION)), ..Given::default() }
+fn namespace(value: &str) -> Options {
+    Options { namespace: Some(Sourced::new(value.to_owned(), OPTION)), ..Options::default() }
 }
 
-fn with_context(mut given: Given, value: &str) -> Given {
-    given.kube_context = Some(Told::new(value.to_owned(), Source::Belay("--kube-context")));
+fn with_context(mut given: Options, value: &str) -> Options {
+    given.kube_context = Some(Sourced::new(value.to_owned(), Source::Belay("--kube-context")));
     given
 }
 
@@ -38,15 +38,15 @@ fn variable(namespace: &str) -> Environment {
 
 #[test]
 fn a_plain_helm_upgrade_tells_everything_by_its_defaults() {
-    let place = locate(&Given::default(), &nothing(), &helm(|_| {}), false).unwrap();
+    let place = locate(&Options::default(), &nothing(), &helm(|_| {}), false).unwrap();
     assert_eq!(place.access, Access::default());
     assert_eq!(place.helm_access, None);
     assert_eq!(place.namespace, None);
-    assert_eq!(place.release, Some(Told::new("web".to_owned(), Source::HelmCommandLine)));
+    assert_eq!(place.release, Some(Sourced::new("web".to_owned(), Source::HelmCommandLine)));
 }
 
 #[rstest]
-#[case::helms_flag(Given::default(), nothing(), Some("shop"), "shop", Source::HelmCommandLine)]
+#[case::helms_flag(Options::default(), nothing(), Some("shop"), "shop", Source::HelmCommandLine)]
 #[case::the_option_agrees(
     namespace("shop"),
     nothing(),
@@ -55,14 +55,14 @@ fn a_plain_helm_upgrade_tells_everything_by_its_defaults() {
     Source::HelmCommandLine
 )]
 #[case::helms_variable(
-    Given::default(),
+    Options::default(),
     variable("shop"),
     None,
     "shop",
     Source::HelmVariable("HELM_NAMESPACE")
 )]
 #[case::flag_over_variable(
-    Given::default(),
+    Options::default(),
     variable("a"),
     Some("b"),
     "b",
@@ -70,7 +70,7 @@ fn a_plain_helm_upgrade_tells_everything_by_its_defaults() {
 )]
 #[case::the_option_alone(namespace("shop"), nothing(), None, "shop", OPTION)]
 fn the_namespace_is_told_by(
-    #[case] given: Given,
+    #[case] given: Options,
     #[case] environment: Environment,
     #[case] flag: Option<&str>,
     #[case] value: &str,
@@ -78,7 +78,7 @@ fn the_namespace_is_told_by(
 ) {
     let parent = helm(|helm| helm.namespace = flag.map(str::to_owned));
     let place = locate(&given, &environment, &parent, false).unwrap();
-    assert_eq!(place.namespace, Some(Told::new(value.to_owned(), from)));
+    assert_eq!(place.namespace, Some(Sourced::new(value.to_owned(), from)));
     // Helm said nothing of it: then it must be what Helm takes by default, which only the
     // kubeconfig tells.
     assert_eq!(place.namespace_must_be_default, from == OPTION);
@@ -98,7 +98,7 @@ fn the_namespace_is_told_by(
     "--namespace says \"a\", but HELM_NAMESPACE says \"b\""
 )]
 fn a_contradiction_fails_and_says_which(
-    #[case] given: Given,
+    #[case] given: Options,
     #[case] environment: Environment,
     #[case] flag: Option<&str>,
     #[case] words: &str,
@@ -111,9 +111,9 @@ fn a_contradiction_fails_and_says_which(
 #[test]
 fn a_token_is_compared_but_never_shown() {
     let token = |text: &str| text.parse::<Secret>().unwrap();
-    let given = Given {
-        kube_token: Some(Told::new(token("hunter2"), Source::Belay("--kube-token"))),
-        ..Given::default()
+    let given = Options {
+        kube_token: Some(Sourced::new(token("hunter2"), Source::Belay("--kube-token"))),
+        ..Options::default()
     };
     let parent = helm(|helm| helm.kube_token = Some(token("hunter3")));
     let error = locate(&given, &nothing(), &parent, false).unwrap_err();
@@ -122,17 +122,17 @@ fn a_token_is_compared_but_never_shown() {
 }
 
 #[rstest]
-#[case::a_shell(shell(), Given::default(), "the cluster is unknown: the parent process is bash")]
+#[case::a_shell(shell(), Options::default(), "the cluster is unknown: the parent process is bash")]
 #[case::a_hidden_parent(
     hidden(),
-    Given::default(),
+    Options::default(),
     "cannot be read: this platform does not show it; add `--kube-context NAME`"
 )]
-#[case::no_namespace(shell(), with_context(Given::default(), "prod"), "the namespace is unknown")]
-#[case::an_uncertain_helm(helm(|helm| helm.certain = false), Given::default(), "could not be understood in full")]
+#[case::no_namespace(shell(), with_context(Options::default(), "prod"), "the namespace is unknown")]
+#[case::an_uncertain_helm(helm(|helm| helm.certain = false), Options::default(), "could not be understood in full")]
 fn where_nothing_tells_the_run_fails(
     #[case] parent: Parent,
-    #[case] given: Given,
+    #[case] given: Options,
     #[case] words: &str,
 ) {
     let error = locate(&given, &nothing(), &parent, false).unwrap_err().to_string();
@@ -142,12 +142,15 @@ fn where_nothing_tells_the_run_fails(
 #[test]
 fn an_empty_flag_hides_helms_variable() {
     let parent = helm(|helm| helm.given = vec!["namespace"]);
-    assert_eq!(locate(&Given::default(), &variable("a"), &parent, false).unwrap().namespace, None);
+    assert_eq!(
+        locate(&Options::default(), &variable("a"), &parent, false).unwrap().namespace,
+        None
+    );
 }
 
 #[test]
 fn documents_that_all_name_their_namespace_need_no_other() {
-    let given = with_context(Given::default(), "prod");
+    let given = with_context(Options::default(), "prod");
     let place = locate(&given, &nothing(), &shell(), true).unwrap();
     assert_eq!(place.namespace, None);
 }
@@ -163,13 +166,13 @@ fn an_empty_context_says_that_the_current_one_is_meant() {
 fn without_a_visible_helm_an_option_wins_over_helms_variable() {
     let given = with_context(namespace("a"), "prod");
     let place = locate(&given, &variable("b"), &hidden(), false).unwrap();
-    assert_eq!(place.namespace, Some(Told::new("a".to_owned(), OPTION)));
+    assert_eq!(place.namespace, Some(Sourced::new("a".to_owned(), OPTION)));
     assert!(!place.namespace_must_be_default);
 }
 
 #[test]
 fn an_option_that_replaces_a_default_of_helms_must_lead_to_the_same_server() {
-    let given = with_context(Given::default(), "copy");
+    let given = with_context(Options::default(), "copy");
     let place = locate(&given, &nothing(), &helm(|_| {}), false).unwrap();
     assert_eq!(place.access.context.map(|told| told.value).as_deref(), Some("copy"));
     assert_eq!(place.helm_access, Some(Access::default()));
@@ -177,8 +180,8 @@ fn an_option_that_replaces_a_default_of_helms_must_lead_to_the_same_server() {
 
 #[test]
 fn a_release_that_contradicts_helm_fails() {
-    let release = Some(Told::new("api".to_owned(), Source::Belay("--release")));
-    let given = Given { release, ..Given::default() };
+    let release = Some(Sourced::new("api".to_owned(), Source::Belay("--release")));
+    let given = Options { release, ..Options::default() };
     let error = locate(&given, &nothing(), &helm(|_| {}), false).unwrap_err();
     assert!(error.to_string().contains("the release: --release says \"api\""), "{error}");
 }
@@ -198,6 +201,6 @@ fn certificates_are_checked_unless_helm_does_not(
         helm.kube_insecure_skip_tls_verify = flag.unwrap_or_default();
     });
     let environment = Environment { kube_insecure_skip_tls_verify: variable, ..nothing() };
-    let place = locate(&Given::default(), &environment, &parent, false).unwrap();
+    let place = locate(&Options::default(), &environment, &parent, false).unwrap();
     assert_eq!(place.access.insecure_skip_tls_verify, expected);
 }

@@ -17,7 +17,7 @@ use clap::{
 
 use crate::{
     helm::Secret,
-    locate::{Given, Source, Told},
+    locate::{Options, Source, Sourced},
 };
 
 /// Keeps Helm's hands off the image that an operator owns. Reads manifests on standard input, writes
@@ -134,7 +134,7 @@ pub struct Cli {
 
     /// What clap knew of the sources.
     #[arg(skip)]
-    given: Given,
+    given: Options,
 }
 
 /// `--mode`
@@ -200,12 +200,12 @@ impl Cli {
     }
 
     /// What the options say about the place, and which of them say it.
-    pub fn place(&self) -> &Given {
+    pub fn place(&self) -> &Options {
         &self.given
     }
 
     /// `variables`: the options that a variable stands in for.
-    fn given(&self, variables: &[Id]) -> Given {
+    fn given(&self, variables: &[Id]) -> Options {
         let from = |id: &str, option: &'static str, variable: &'static str| {
             let is_variable = variables.iter().any(|known| known.as_str() == id);
             Source::Belay(if is_variable { variable } else { option })
@@ -213,19 +213,19 @@ impl Cli {
         // An empty variable is one that is not set, but for the context, where it has a meaning.
         let text = |value: &Option<String>, source: Source| {
             let value = value.clone().filter(|value| !value.is_empty())?;
-            Some(Told::new(value, source))
+            Some(Sourced::new(value, source))
         };
         let path = |value: &Option<PathBuf>, source: Source| {
             let value = value.clone().filter(|value| !value.as_os_str().is_empty())?;
-            Some(Told::new(std::path::absolute(&value).unwrap_or(value), source))
+            Some(Sourced::new(std::path::absolute(&value).unwrap_or(value), source))
         };
         let context = from("kube_context", "--kube-context", "BELAY_KUBE_CONTEXT");
         let groups = from("kube_as_group", "--kube-as-group", "BELAY_KUBE_AS_GROUP");
         let token = from("kube_token", "--kube-token", "BELAY_KUBE_TOKEN");
-        Given {
+        Options {
             namespace: text(&self.namespace, from("namespace", "--namespace", "BELAY_NAMESPACE")),
             release: text(&self.release, from("release", "--release", "BELAY_RELEASE")),
-            kube_context: self.kube_context.clone().map(|value| Told::new(value, context)),
+            kube_context: self.kube_context.clone().map(|value| Sourced::new(value, context)),
             kubeconfig: path(
                 &self.kubeconfig,
                 from("kubeconfig", "--kubeconfig", "BELAY_KUBECONFIG"),
@@ -234,7 +234,7 @@ impl Cli {
                 &self.kube_apiserver,
                 from("kube_apiserver", "--kube-apiserver", "BELAY_KUBE_APISERVER"),
             ),
-            kube_token: self.kube_token.clone().map(|value| Told::new(value, token)),
+            kube_token: self.kube_token.clone().map(|value| Sourced::new(value, token)),
             kube_ca_file: path(
                 &self.kube_ca_file,
                 from("kube_ca_file", "--kube-ca-file", "BELAY_KUBE_CA_FILE"),
@@ -244,7 +244,7 @@ impl Cli {
                 from("kube_as_user", "--kube-as-user", "BELAY_KUBE_AS_USER"),
             ),
             kube_as_groups: (!self.kube_as_group.is_empty())
-                .then(|| Told::new(self.kube_as_group.clone(), groups)),
+                .then(|| Sourced::new(self.kube_as_group.clone(), groups)),
             kube_tls_server_name: text(
                 &self.kube_tls_server_name,
                 from(

@@ -11,7 +11,7 @@ use tokio::runtime::Runtime;
 
 use crate::{
     cluster::{self, Cluster, Fetched, LiveReader, ObjectKey},
-    locate::{self, Source, Told},
+    locate::{self, Source, Sourced},
     program::Setting,
     report::{Fact, Report},
     scan::{Container, Target},
@@ -120,14 +120,14 @@ fn from_file(
     let namespaces: BTreeSet<_> = saved.keys().map(|key| key.namespace.clone()).collect();
     let namespace = match (told, &Vec::from_iter(namespaces)[..]) {
         (Some(told), _) => told,
-        (None, [only]) => Told::new(only.clone(), Source::LiveObjects),
+        (None, [only]) => Sourced::new(only.clone(), Source::LiveObjects),
         (None, several @ [_, _, ..]) if !all_name_their_namespace(targets) => {
             return Err(format!(
                 "the namespace is unknown: {file} has workloads of {}; add `--namespace NAME` to belay's arguments",
                 several.join(" and ")
             ));
         }
-        (None, _) => Told::new("default".to_owned(), Source::HelmDefault),
+        (None, _) => Sourced::new("default".to_owned(), Source::HelmDefault),
     };
     report.namespace = Some(Fact::from(&namespace));
     report.notes.push(format!(
@@ -141,9 +141,9 @@ fn from_file(
 
 /// The release: told, or the one that all live objects name.
 fn release(
-    told: Option<Told<String>>,
+    told: Option<Sourced<String>>,
     observed: &Observed,
-) -> Result<Option<Told<String>>, String> {
+) -> Result<Option<Sourced<String>>, String> {
     if told.is_some() {
         return Ok(told);
     }
@@ -153,7 +153,7 @@ fn release(
     names.dedup();
     match names.as_slice() {
         [] => Ok(None),
-        [one] => Ok(Some(Told::new((*one).to_owned(), Source::LiveObjects))),
+        [one] => Ok(Some(Sourced::new((*one).to_owned(), Source::LiveObjects))),
         several => Err(format!(
             "the release is unknown: the live objects belong to {}; add `--release NAME` to \
              belay's arguments",

@@ -7,7 +7,7 @@ use belay_engine::post_render::{Decision, Verdict};
 use schemars::JsonSchema;
 use serde::Serialize;
 
-use crate::{locate::Told, splice::Outcome};
+use crate::{locate::Sourced, splice::Outcome};
 
 /// The report of one run: what `--report json` prints.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
@@ -71,8 +71,8 @@ impl Fact {
     }
 }
 
-impl From<&Told<String>> for Fact {
-    fn from(told: &Told<String>) -> Self {
+impl From<&Sourced<String>> for Fact {
+    fn from(told: &Sourced<String>) -> Self {
         Self::new(&told.value, told.from.to_string())
     }
 }

@@ -5,19 +5,19 @@
 //! containers are never edited.
 
 pub(crate) mod dialect;
+mod event;
 mod extract;
 mod layout;
 mod precheck;
-mod said;
 mod tree;
 
 use std::{borrow::Cow, collections::BTreeMap, fmt};
 
 use memchr::memmem::Finder;
 
+pub(crate) use self::event::{OwnTag, ParseEvent, Scalar};
 pub(crate) use self::layout::{Entry, Layout};
 pub use self::layout::{Form, Hindrance};
-pub(crate) use self::said::{OwnTag, Said, Scalar};
 use crate::{
     MAX_INPUT,
     scan::{
@@ -47,7 +47,7 @@ pub struct Manifest<'a> {
     pub(crate) prefix: Cow<'a, str>,
     /// What the parser said of documents with targets, so that [`crate::verify`] need not ask again;
     /// of the first ones only, since it takes more room than the text.
-    pub(crate) readings: BTreeMap<usize, Vec<Said<'a>>>,
+    pub(crate) readings: BTreeMap<usize, Vec<ParseEvent<'a>>>,
 }
 
 /// How many events each core keeps: those of some ten workloads.
@@ -250,7 +250,7 @@ pub fn read<'a>(
             // Charts have a node for each 16 bytes or so.
             let nodes = documents[index].body(input).len() / 16;
             let mut events = Vec::with_capacity(nodes.min(room));
-            let mut take = |said: Said<'a>| {
+            let mut take = |said: ParseEvent<'a>| {
                 if events.len() <= room {
                     events.push(said);
                 }

@@ -9,7 +9,7 @@ use std::{borrow::Cow, collections::HashMap, ops::Range};
 
 use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, Span, StructureStyle, Tag};
 
-use crate::{MAX_NESTING, scan::said::Said};
+use crate::{MAX_NESTING, scan::event::ParseEvent};
 
 pub(crate) type NodeId = usize;
 pub(crate) type AnchorId = usize;
@@ -166,7 +166,7 @@ pub(super) fn parser(
 }
 
 /// Is told what the parser says of each node, in the order of the text.
-pub(crate) type Observer<'o, 'a> = &'o mut dyn FnMut(Said<'a>);
+pub(crate) type Observer<'o, 'a> = &'o mut dyn FnMut(ParseEvent<'a>);
 
 /// Reads the first document of `text`, which starts at `base` in the input. The tree holds what
 /// was read before an error.
@@ -184,7 +184,7 @@ pub(crate) fn build<'a>(
         let done = match event {
             Ok((Event::DocumentEnd | Event::StreamEnd, _)) => return (builder.tree, Ok(())),
             Ok((event, span)) => {
-                if let Some(said) = Said::of(&event, span) {
+                if let Some(said) = ParseEvent::of(&event, span) {
                     observer(said);
                 }
                 builder.take(event, span)

@@ -6,7 +6,7 @@ use granit_parser::{Event, Parser};
 
 use crate::{
     MAX_NESTING,
-    scan::{OwnTag, Said, Scalar},
+    scan::{OwnTag, ParseEvent, Scalar},
     verify::fingerprint::{Fingerprint, Paths, Place, Seen, Token},
 };
 
@@ -39,10 +39,10 @@ impl<'r> Recorder<'r> {
         self.print
     }
 
-    pub(super) fn take(&mut self, said: &Said<'_>) {
+    pub(super) fn take(&mut self, said: &ParseEvent<'_>) {
         match said {
-            Said::Scalar(scalar) => self.scalar(scalar),
-            Said::Alias(place) => {
+            ParseEvent::Scalar(scalar) => self.scalar(scalar),
+            ParseEvent::Alias(place) => {
                 // What is no text is an error of the reader before it tells of an alias.
                 let name = self.text.get(place.clone()).unwrap_or_default();
                 let name = str::from_utf8(name).unwrap_or_default();
@@ -52,9 +52,9 @@ impl<'r> Recorder<'r> {
                     None => self.print.token(Token::Alias(name)),
                 }
             }
-            Said::Mapping(tag) => self.open(true, tag),
-            Said::Sequence(tag) => self.open(false, tag),
-            Said::End => {
+            ParseEvent::Mapping(tag) => self.open(true, tag),
+            ParseEvent::Sequence(tag) => self.open(false, tag),
+            ParseEvent::End => {
                 self.frames.pop();
                 self.print.token(Token::End);
             }
@@ -125,7 +125,7 @@ pub(super) fn read(text: &str, paths: &Paths) -> Result<Fingerprint, String> {
         if matches!(event, Event::DocumentEnd | Event::StreamEnd) {
             break;
         }
-        if let Some(said) = Said::of(&event, span) {
+        if let Some(said) = ParseEvent::of(&event, span) {
             recorder.take(&said);
         }
     }

@@ -14,7 +14,7 @@ mod values;
 use std::{collections::BTreeMap, str};
 
 use crate::{
-    scan::{self, Manifest, Said, ScanError, Target, dialect::respelled},
+    scan::{self, Manifest, ParseEvent, ScanError, Target, dialect::respelled},
     shares::in_shares,
     splice::{Edit, Outcome, Spliced, Subject},
     split::{self, Document},
@@ -296,7 +296,7 @@ impl Reader {
 
 impl Pair<'_> {
     /// What the first reader makes of the document before its edits, from what the scan kept.
-    fn replay(&self, nodes: &[Said<'_>], paths: &Paths) -> Fingerprint {
+    fn replay(&self, nodes: &[ParseEvent<'_>], paths: &Paths) -> Fingerprint {
         let mut recorder = Recorder::new(self.before, paths);
         for said in nodes {
             recorder.take(said);

@@ -7,7 +7,7 @@
 //! * [`Scalers`] reads a ScaledObject and its HPA, [`PauseKeys`] tells whose pause it has.
 //! * [`PodWatch`] watches the pods of one workload while that is needed.
 //! * [`keyring`] reads pull secrets, [`check_crds`] the version of the CRDs.
-//! * [`Marker`] marks this operator's instance by a Lease, [`Sightings`] looks at those of others.
+//! * [`Heartbeat`] marks this operator's instance by a Lease, [`LeaseObserver`] looks at those of others.
 //! * [`Stopper`] stops another operator.
 //! * [`Events`] tells users what was done.
 //!
@@ -33,7 +33,7 @@ pub use self::{
     clock::ServerClock,
     error::{Class, WriteError},
     events::Events,
-    lease::{Marker, MarkerTerms, Sighting, Sightings},
+    lease::{Heartbeat, LeaseObserver, MarkerTerms, Sighting},
     pods::{NoSelector, PodWatch, PodsOf},
     scaler::{Found, PauseKeys, ScaledObject, Scalers},
     schema::{SchemaProblem, check_crds},

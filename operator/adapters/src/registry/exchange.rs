@@ -14,7 +14,7 @@ use oci_client::secrets::RegistryAuth;
 use reqwest::Url;
 
 use super::{
-    HostPolicy, Lookup, Refusal, Stage, Trouble, hosts::place, patience::Patience,
+    HostPolicy, Lookup, Refusal, RegistryError, Stage, hosts::place, patience::Patience,
     resolver::CheckedResolver,
 };
 use crate::{
@@ -123,12 +123,13 @@ impl Registry {
     }
 
     /// The address of a registry, `HOST[:PORT]`.
-    pub(crate) fn base(&self, registry: &str, stage: Stage) -> Result<Url, Trouble> {
+    pub(crate) fn base(&self, registry: &str, stage: Stage) -> Result<Url, RegistryError> {
         let host = registry.to_owned();
-        let url: Url = format!("{}://{registry}", self.hosts.scheme(registry))
-            .parse()
-            .map_err(|_| Trouble::NotAllowed { host: host.clone(), stage, why: Refusal::Form })?;
-        self.hosts.check(&url).map_err(|why| Trouble::NotAllowed { host, stage, why })?;
+        let url: Url =
+            format!("{}://{registry}", self.hosts.scheme(registry)).parse().map_err(|_| {
+                RegistryError::NotAllowed { host: host.clone(), stage, why: Refusal::Form }
+            })?;
+        self.hosts.check(&url).map_err(|why| RegistryError::NotAllowed { host, stage, why })?;
         Ok(url)
     }
 
@@ -136,26 +137,26 @@ impl Registry {
     pub(crate) async fn timed<T>(
         &self,
         host: &str,
-        work: impl Future<Output = Result<T, Trouble>>,
-    ) -> Result<T, Trouble> {
+        work: impl Future<Output = Result<T, RegistryError>>,
+    ) -> Result<T, RegistryError> {
         tokio::time::timeout(self.within, work).await.unwrap_or_else(|_| {
-            Err(Trouble::Deadline { host: host.to_owned(), seconds: self.within.as_secs() })
+            Err(RegistryError::Deadline { host: host.to_owned(), seconds: self.within.as_secs() })
         })
     }
 
     /// Sends a request and reads the answer, of which 429, and 503 with a time, are trouble.
-    pub(crate) async fn ask(&self, ask: Ask<'_>) -> Result<Reply, Trouble> {
+    pub(crate) async fn ask(&self, ask: Ask<'_>) -> Result<Reply, RegistryError> {
         let Ask { stage, method, mut url, accept, auth, who, follow } = ask;
         for hop in 0..=REDIRECTS {
             let host = name(&url);
-            self.hosts.check(&url).map_err(|why| Trouble::NotAllowed {
+            self.hosts.check(&url).map_err(|why| RegistryError::NotAllowed {
                 host: host.clone(),
                 stage,
                 why,
             })?;
             let now = self.clock.now();
             if let Some(until) = self.patience().closed(&host, who, now) {
-                return Err(Trouble::Throttled { host, stage, until, asked: false });
+                return Err(RegistryError::Throttled { host, stage, until, asked: false });
             }
             let mut request = self.http.request(method.clone(), url.clone());
             if !accept.is_empty() {
@@ -184,7 +185,7 @@ impl Registry {
         }
         // The last hop always returns.
         let (host, status) = (name(&url), StatusCode::LOOP_DETECTED.as_u16());
-        Err(Trouble::Upstream { host, stage, status })
+        Err(RegistryError::Upstream { host, stage, status })
     }
 
     async fn read(
@@ -193,14 +194,14 @@ impl Registry {
         stage: Stage,
         who: Option<[u8; 32]>,
         answer: reqwest::Response,
-    ) -> Result<Reply, Trouble> {
+    ) -> Result<Reply, RegistryError> {
         let answer: http::Response<reqwest::Body> = answer.into();
         let (head, body) = answer.into_parts();
         let body = match body::read(body, self.limit).await {
             Ok(body) => body,
             Err(BodyError::TooLarge) if head.status.is_success() => {
                 let problem = "the answer is too large";
-                return Err(Trouble::Unreadable { host, stage, problem });
+                return Err(RegistryError::Unreadable { host, stage, problem });
             }
             // What else a refusal says does not matter.
             Err(BodyError::TooLarge) => Bytes::new(),
@@ -211,7 +212,7 @@ impl Registry {
             Some(until) => {
                 let now = self.clock.now();
                 self.patience().note(&reply.host, who, until, now);
-                Err(Trouble::Throttled { host: reply.host, stage, until, asked: true })
+                Err(RegistryError::Throttled { host: reply.host, stage, until, asked: true })
             }
             None => Ok(reply),
         }
@@ -244,16 +245,16 @@ impl fmt::Debug for Registry {
 
 impl Reply {
     /// What any other status than the wanted one comes to.
-    pub(crate) fn trouble(self, stage: Stage) -> Trouble {
+    pub(crate) fn trouble(self, stage: Stage) -> RegistryError {
         let (host, status) = (self.host, self.status.as_u16());
         match status {
-            401 | 403 => Trouble::Denied { host, stage, status },
-            _ => Trouble::Upstream { host, stage, status },
+            401 | 403 => RegistryError::Denied { host, stage, status },
+            _ => RegistryError::Upstream { host, stage, status },
         }
     }
 
-    pub(crate) fn unreadable(self, stage: Stage, problem: &'static str) -> Trouble {
-        Trouble::Unreadable { host: self.host, stage, problem }
+    pub(crate) fn unreadable(self, stage: Stage, problem: &'static str) -> RegistryError {
+        RegistryError::Unreadable { host: self.host, stage, problem }
     }
 }
 
@@ -271,14 +272,14 @@ fn is_redirect(status: StatusCode) -> bool {
 }
 
 /// A refusal of the resolver's comes back inside of the transport's error.
-fn transport(host: &str, stage: Stage, error: reqwest::Error) -> Trouble {
+fn transport(host: &str, stage: Stage, error: reqwest::Error) -> RegistryError {
     let host = host.to_owned();
     let mut cause = std::error::Error::source(&error);
     while let Some(inner) = cause {
         if let Some(why) = inner.downcast_ref::<Refusal>() {
-            return Trouble::NotAllowed { host, stage, why: why.clone() };
+            return RegistryError::NotAllowed { host, stage, why: why.clone() };
         }
         cause = inner.source();
     }
-    Trouble::Transport { host, stage, source: error.without_url() }
+    RegistryError::Transport { host, stage, source: error.without_url() }
 }

@@ -9,7 +9,7 @@ use reqwest::Url;
 use sha2::{Digest as _, Sha256};
 
 use super::{
-    Image, PullCredential, Registry, Stage, Trouble,
+    Image, PullCredential, Registry, RegistryError, Stage,
     challenge::{self, Challenge},
     exchange::{Ask, Reply},
 };
@@ -53,7 +53,7 @@ impl fmt::Debug for Access {
 #[derive(Debug)]
 pub struct Checked {
     /// What came out of it.
-    pub head: Result<Head, Trouble>,
+    pub head: Result<Head, RegistryError>,
     /// The Secret whose credential was used last; none for an anonymous check.
     pub secret: Option<String>,
 }
@@ -69,7 +69,7 @@ impl Registry {
         let mut last = None;
         for credential in credentials {
             let head = self.head(image, Some(credential)).await;
-            let refused = matches!(head, Err(Trouble::Denied { .. }));
+            let refused = matches!(head, Err(RegistryError::Denied { .. }));
             let secret = Some(credential.secret().to_owned());
             last = Some(Checked { head, secret });
             if !refused {
@@ -91,7 +91,7 @@ impl Registry {
         &self,
         image: &Image,
         credential: Option<&PullCredential>,
-    ) -> Result<Head, Trouble> {
+    ) -> Result<Head, RegistryError> {
         self.timed(image.host(), self.exchange(image, credential)).await
     }
 
@@ -99,7 +99,7 @@ impl Registry {
         &self,
         image: &Image,
         credential: Option<&PullCredential>,
-    ) -> Result<Head, Trouble> {
+    ) -> Result<Head, RegistryError> {
         let stage = Stage::Manifest;
         let base = self.base(image.host(), stage)?;
         let who = credential.map(PullCredential::fingerprint);
@@ -143,7 +143,7 @@ impl Registry {
         base: &Url,
         image: &Image,
         access: &Access,
-    ) -> Result<(String, Option<String>), Trouble> {
+    ) -> Result<(String, Option<String>), RegistryError> {
         let stage = Stage::Manifest;
         let reply = self.manifest(Method::GET, base, image, image.version(), access).await?;
         if reply.status != StatusCode::OK {
@@ -164,7 +164,7 @@ impl Registry {
         image: &Image,
         version: &str,
         access: &Access,
-    ) -> Result<Reply, Trouble> {
+    ) -> Result<Reply, RegistryError> {
         let mut url = base.clone();
         url.set_path(&format!("/v2/{}/manifests/{version}", image.repository()));
         let (stage, auth, who) = (Stage::Manifest, &access.auth, access.who);

@@ -12,6 +12,7 @@
 
 mod challenge;
 mod credential;
+mod error;
 mod exchange;
 mod head;
 mod hosts;
@@ -23,10 +24,10 @@ mod pull_secret;
 mod realm;
 mod resolver;
 mod token;
-mod trouble;
 
 pub use self::{
     credential::PullCredential,
+    error::{RegistryError, Stage},
     exchange::{Registry, Settings},
     head::{Access, Checked, Head},
     hosts::{AllowedHost, HostPolicy, InvalidHost, Refusal},
@@ -35,5 +36,4 @@ pub use self::{
     platforms::Platform,
     pull_secret::{PullSecret, UnreadableSecret},
     resolver::Lookup,
-    trouble::{Stage, Trouble},
 };

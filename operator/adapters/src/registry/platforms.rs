@@ -7,7 +7,7 @@ use oci_client::manifest::OciManifest;
 use serde::Deserialize;
 
 use super::{
-    Image, Registry, Stage, Trouble,
+    Image, Registry, RegistryError, Stage,
     exchange::Ask,
     head::{Access, sha256},
 };
@@ -46,7 +46,7 @@ impl Registry {
         image: &Image,
         digest: &str,
         access: &Access,
-    ) -> Result<Vec<Platform>, Trouble> {
+    ) -> Result<Vec<Platform>, RegistryError> {
         self.timed(image.host(), self.read_platforms(image, digest, access)).await
     }
 
@@ -55,7 +55,7 @@ impl Registry {
         image: &Image,
         digest: &str,
         access: &Access,
-    ) -> Result<Vec<Platform>, Trouble> {
+    ) -> Result<Vec<Platform>, RegistryError> {
         let stage = Stage::Manifest;
         let base = self.base(image.host(), stage)?;
         let reply = self.manifest(Method::GET, &base, image, digest, access).await?;

@@ -6,7 +6,7 @@ use reqwest::Url;
 use serde::Deserialize;
 
 use super::{
-    Image, PullCredential, Registry, Stage, Trouble,
+    Image, PullCredential, Registry, RegistryError, Stage,
     exchange::{Ask, name},
     realm,
 };
@@ -24,16 +24,16 @@ impl Registry {
         challenge: (&str, Option<&str>),
         image: &Image,
         credential: Option<&PullCredential>,
-    ) -> Result<RegistryAuth, Trouble> {
+    ) -> Result<RegistryAuth, RegistryError> {
         let (stage, host) = (Stage::Token, name(registry));
         let (realm, service) = challenge;
         let Ok(mut url) = realm.parse::<Url>() else {
             let problem = "its challenge names no place for tokens";
-            return Err(Trouble::Unreadable { host, stage, problem });
+            return Err(RegistryError::Unreadable { host, stage, problem });
         };
         realm::check(self.hosts(), registry, &url).map_err(|why| match why {
-            Some(why) => Trouble::NotAllowed { host: name(&url), stage, why },
-            None => Trouble::RealmRefused { host, realm: name(&url) },
+            Some(why) => RegistryError::NotAllowed { host: name(&url), stage, why },
+            None => RegistryError::RealmRefused { host, realm: name(&url) },
         })?;
         {
             let mut query = url.query_pairs_mut();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use belay_adapters::{
     Clock,
-    cluster::{Marker, MarkerTerms, Sighting, Sightings},
+    cluster::{Heartbeat, LeaseObserver, MarkerTerms, Sighting},
 };
 use belay_testkit::wait;
 use k8s_openapi::api::coordination::v1::Lease;
@@ -21,8 +21,8 @@ fn terms(bed: &Bed, holder: &str, duration: Duration) -> MarkerTerms {
     }
 }
 
-fn start(bed: &Bed, holder: &str, duration: Duration) -> Marker {
-    Marker::start(bed.client.clone(), Clock::machine(), terms(bed, holder, duration))
+fn start(bed: &Bed, holder: &str, duration: Duration) -> Heartbeat {
+    Heartbeat::start(bed.client.clone(), Clock::machine(), terms(bed, holder, duration))
 }
 
 async fn held_by(bed: &Bed, holder: Option<&str>) -> Result<Lease> {
@@ -41,7 +41,7 @@ const MINUTE: Duration = Duration::from_mins(1);
 async fn an_instance_is_seen_from_its_start_to_its_release() -> Result<()> {
     let bed = Bed::new().await?;
     let instance = format!("{}/op", bed.namespace);
-    let sightings = Sightings::new(bed.client.clone());
+    let sightings = LeaseObserver::new(bed.client.clone());
     assert_eq!(sightings.look(&instance).await, Sighting::NotHeld);
     let marker = start(&bed, "pod-1", MINUTE);
     held_by(&bed, Some("pod-1")).await?;
@@ -84,7 +84,7 @@ async fn an_instance_that_ends_without_a_word_is_held_until_its_lease_has_not_ch
     };
     wait::until("a renewal", wait::SOON, look).await?;
     drop(marker);
-    let sightings = Sightings::new(bed.client.clone());
+    let sightings = LeaseObserver::new(bed.client.clone());
     assert!(sightings.look(&instance).await.is_held());
     let look = || async {
         match sightings.look(&instance).await {
@@ -102,7 +102,7 @@ async fn a_lease_that_may_not_be_read_counts_as_held() -> Result<()> {
     let bed = Bed::new().await?;
     let access = bed.with_rights(&[]).await?;
     let instance = format!("{}/op", bed.namespace);
-    let sighting = Sightings::new(client(&access)?).look(&instance).await;
+    let sighting = LeaseObserver::new(client(&access)?).look(&instance).await;
     let Sighting::Unknown { why } = &sighting else { anyhow::bail!("{sighting:?}") };
     assert!(why.contains("cannot get resource \"leases\""), "{why}");
     assert!(sighting.is_held());

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use belay_adapters::{
     Clock,
-    registry::{Registry, Settings, Trouble},
+    registry::{Registry, RegistryError, Settings},
 };
 use bytes::Bytes;
 use http::Response;
@@ -64,9 +64,9 @@ fn timed(fake: &Fake) -> (Registry, Timestamp, std::sync::Arc<std::sync::Mutex<T
     (Registry::new(Settings { clock, ..fake.settings() }).unwrap(), start, now)
 }
 
-fn until(trouble: &Trouble, start: Timestamp) -> i64 {
+fn until(trouble: &RegistryError, start: Timestamp) -> i64 {
     match trouble {
-        Trouble::Throttled { until, .. } => until.duration_since(start).as_secs(),
+        RegistryError::Throttled { until, .. } => until.duration_since(start).as_secs(),
         other => panic!("{other:?}"),
     }
 }

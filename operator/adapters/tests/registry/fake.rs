@@ -8,7 +8,7 @@ use std::{
 };
 
 use belay_adapters::registry::{
-    Access, Head, HostPolicy, Image, Lookup, PullCredential, Registry, Settings, Trouble,
+    Access, Head, HostPolicy, Image, Lookup, PullCredential, Registry, RegistryError, Settings,
 };
 use bytes::Bytes;
 use http::{Request, Response};
@@ -92,7 +92,10 @@ impl Fake {
         settings(&[&format!("http://{}", self.address)])
     }
 
-    pub(crate) async fn head(&self, credential: Option<&PullCredential>) -> Result<Head, Trouble> {
+    pub(crate) async fn head(
+        &self,
+        credential: Option<&PullCredential>,
+    ) -> Result<Head, RegistryError> {
         self.client().head(&self.image(), credential).await
     }
 }
@@ -197,7 +200,7 @@ pub(crate) fn demands(challenge: &str) -> Response<Body> {
 }
 
 /// What came out, in one or two words.
-pub(crate) fn word(head: &Result<Head, Trouble>) -> String {
+pub(crate) fn word(head: &Result<Head, RegistryError>) -> String {
     match head {
         Ok(Head::Found { digest, .. }) => format!("found {digest}"),
         Ok(Head::Missing) => "missing".to_owned(),
@@ -205,19 +208,19 @@ pub(crate) fn word(head: &Result<Head, Trouble>) -> String {
     }
 }
 
-pub(crate) fn trouble_word(trouble: &Trouble) -> String {
+pub(crate) fn trouble_word(trouble: &RegistryError) -> String {
     match trouble {
-        Trouble::Denied { stage, status, .. } => format!("denied {stage:?} {status}"),
-        Trouble::Upstream { stage, status, .. } => format!("upstream {stage:?} {status}"),
-        Trouble::Throttled { stage, asked, .. } => format!("throttled {stage:?} {asked}"),
-        Trouble::NotAllowed { stage, .. } => format!("not-allowed {stage:?}"),
-        Trouble::Unreadable { stage, .. } => format!("unreadable {stage:?}"),
+        RegistryError::Denied { stage, status, .. } => format!("denied {stage:?} {status}"),
+        RegistryError::Upstream { stage, status, .. } => format!("upstream {stage:?} {status}"),
+        RegistryError::Throttled { stage, asked, .. } => format!("throttled {stage:?} {asked}"),
+        RegistryError::NotAllowed { stage, .. } => format!("not-allowed {stage:?}"),
+        RegistryError::Unreadable { stage, .. } => format!("unreadable {stage:?}"),
         other => other.category().to_owned(),
     }
 }
 
 /// The access of an image that was found.
-pub(crate) fn access(head: Result<Head, Trouble>) -> (String, Access) {
+pub(crate) fn access(head: Result<Head, RegistryError>) -> (String, Access) {
     match head {
         Ok(Head::Found { digest, access, .. }) => (digest, access),
         other => panic!("{other:?}"),

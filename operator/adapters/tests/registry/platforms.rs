@@ -1,6 +1,6 @@
 //! Platforms, and that nothing is believed without its digest.
 
-use belay_adapters::registry::{Access, Platform, Trouble};
+use belay_adapters::registry::{Access, Platform, RegistryError};
 use data_encoding::HEXLOWER;
 use rstest::rstest;
 use sha2::{Digest as _, Sha256};
@@ -43,7 +43,7 @@ fn with(
     }
 }
 
-async fn platforms(fake: &Fake) -> Result<Vec<String>, Trouble> {
+async fn platforms(fake: &Fake) -> Result<Vec<String>, RegistryError> {
     let client = fake.client();
     let (digest, access): (String, Access) = access(client.head(&fake.image(), Some(&bob())).await);
     let found = client.platforms(&fake.image(), &digest, &access).await?;

@@ -94,10 +94,10 @@ pub(super) fn annotation_key(text: &str) -> Value<String> {
     if !is_name || !is_dns1123_subdomain(prefix) {
         return Err(rule());
     }
-    let is_anothers = ["keda.sh", "kubernetes.io", "k8s.io"]
+    let is_foreign = ["keda.sh", "kubernetes.io", "k8s.io"]
         .iter()
         .any(|domain| prefix == *domain || prefix.ends_with(&format!(".{domain}")));
-    if is_anothers {
+    if is_foreign {
         let why = "this is no operator's mark: an annotation of KEDA's or Kubernetes' own stands on \
                    objects that nobody's operator has paused";
         return Err(InvalidValue::new(why));

@@ -25,7 +25,7 @@ pub use self::print::Explanation;
 use crate::{
     cli,
     config::{ConfigError, ForgeConfig},
-    forge::{Sight, fact, wants},
+    forge::{RepoAccess, fact, wants},
 };
 
 /// Why there is nothing to explain.
@@ -98,7 +98,7 @@ fn releases(
     is_anonymous: bool,
 ) -> Result<GithubReleases, ExplainError> {
     let repo = || ask.repo.to_string();
-    let sight = Sight { public: true, private: true, is_anonymous };
+    let sight = RepoAccess { public: true, private: true, is_anonymous };
     let view = View { reading: answered.clone(), next: answered.at, is_low: false };
     match fact(Some(&view), ask, sight, answered.at) {
         Fact::Known { value: Forge::Found { releases, .. }, .. } => Ok(releases),

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_engine::{
-    observed::{Fact, Forge, Handicaps, Surroundings, TargetRecord, WorkloadFacts},
+    observed::{Fact, Forge, Limitations, Neighbours, TargetRecord, WorkloadFacts},
     selection::GithubReleases,
 };
 use k8s_openapi::api::apps::v1::Deployment;
@@ -53,9 +53,9 @@ fn file() -> DebugFile {
         claims: Vec::new(),
         pause_refused: None,
         pods: Fact::known(Vec::new(), now),
-        surroundings: Fact::known(Surroundings::default(), now),
+        surroundings: Fact::known(Neighbours::default(), now),
         refused: None,
-        handicaps: Handicaps::default(),
+        handicaps: Limitations::default(),
     };
     // Its first plan only writes down that it is followed.
     let settings = Settings::default();

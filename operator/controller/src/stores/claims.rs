@@ -37,7 +37,7 @@ pub(super) struct Changed {
     pub(super) matters: bool,
 }
 
-struct Seen {
+struct CachedTarget {
     uid: Option<String>,
     version: Option<String>,
     print: u64,
@@ -48,7 +48,7 @@ struct Seen {
 /// All claims.
 #[derive(Default)]
 pub(super) struct Claims {
-    seen: HashMap<ObjectId, Seen>,
+    seen: HashMap<ObjectId, CachedTarget>,
     all: HashMap<ObjectId, Arc<ClaimFacts>>,
     by_target: HashMap<TargetId, BTreeSet<String>>,
 }
@@ -62,14 +62,14 @@ impl Claims {
         if is_same && !replaces(known, metadata.resource_version.as_deref()) {
             return Changed::default();
         }
-        let print = print_of(object, keys);
+        let print = fingerprint(object, keys);
         let matters = before.is_none_or(|before| before.print != print);
         let (uid, version) = (metadata.uid.clone(), metadata.resource_version.clone());
         let since = match before {
             Some(before) if !matters => before.since,
             _ => Instant::now(),
         };
-        self.seen.insert(id.clone(), Seen { uid, version, print, since });
+        self.seen.insert(id.clone(), CachedTarget { uid, version, print, since });
         let mut claims: Vec<Whose> = self.take(&id).into_iter().collect();
         if let Some(claim) = keys.claim(metadata) {
             let whose = whose(&id, &claim);
@@ -137,7 +137,7 @@ fn whose(id: &ObjectId, claim: &ClaimFacts) -> Whose {
 
 /// A number for what a rollout depends on: which object it is, its spec, and its pauses. Its status
 /// changes with each look that KEDA takes.
-fn print_of(object: &ScaledObject, keys: &PauseKeys) -> u64 {
+fn fingerprint(object: &ScaledObject, keys: &PauseKeys) -> u64 {
     let metadata = &object.metadata;
     let mut hasher = DefaultHasher::new();
     metadata.uid.hash(&mut hasher);

@@ -19,7 +19,7 @@ use crate::key::Key;
 
 /// All that was seen of one workload.
 #[derive(Default)]
-pub(crate) struct Seen {
+pub(crate) struct CachedTarget {
     /// `None` if it is not followed.
     pub(crate) workload: Option<Arc<Workload>>,
     /// The name of its ReleaseTarget: of its target, or, where its annotation is no name, the one
@@ -66,8 +66,9 @@ pub(super) fn concerned<T: Record>(inner: &Inner, changed: Option<(TargetId, Arc
     keys
 }
 
-pub(super) fn look(inner: &Inner, key: &Key, prefix: &AnnotationPrefix) -> Seen {
-    let mut seen = Seen { workload: inner.workloads.get(key).cloned(), ..Seen::default() };
+pub(super) fn look(inner: &Inner, key: &Key, prefix: &AnnotationPrefix) -> CachedTarget {
+    let mut seen =
+        CachedTarget { workload: inner.workloads.get(key).cloned(), ..CachedTarget::default() };
     let target = seen.workload.as_ref().and_then(|workload| workload.target.clone());
     seen.record_name = target.clone().or_else(|| default_name(inner, key, &seen));
     seen.former = former(inner, key, seen.record_name.as_ref().map(TargetName::as_str), prefix);
@@ -210,7 +211,7 @@ pub(super) fn is_followed(inner: &Inner, (namespace, target): &TargetId) -> bool
     target.parse().is_ok_and(|name| inner.workloads.of(namespace, &name).next().is_some())
 }
 
-fn default_name(inner: &Inner, key: &Key, seen: &Seen) -> Option<TargetName> {
+fn default_name(inner: &Inner, key: &Key, seen: &CachedTarget) -> Option<TargetName> {
     let facts = &seen.workload.as_ref()?.facts;
     let name = TargetName::default_for(&facts.kind, &facts.name).ok()?;
     let is_free = inner.workloads.of(key.namespace(), &name).next().is_none();

@@ -25,7 +25,7 @@ use self::{
     records::{Record as _, Records},
     workloads::Workloads,
 };
-pub(crate) use self::{index::Seen, records::TargetId, workloads::Workload};
+pub(crate) use self::{index::CachedTarget, records::TargetId, workloads::Workload};
 use crate::key::Key;
 
 /// What the stores ask for when something changed.
@@ -129,7 +129,7 @@ impl Stores {
     }
 
     /// What is known of one workload and all that belongs to it, at one moment.
-    pub(crate) fn look(&self, key: &Key) -> Seen {
+    pub(crate) fn look(&self, key: &Key) -> CachedTarget {
         index::look(&self.inner(), key, &self.prefix)
     }
 

@@ -13,8 +13,8 @@ pub(super) struct Bench {
 
 pub(super) fn bench() -> Bench {
     let rung: Arc<Mutex<Vec<String>>> = Arc::default();
-    let ring = rung.clone();
-    let change: Change = Box::new(move |key: &Key| ring.lock().unwrap().push(key.to_string()));
+    let enqueue = rung.clone();
+    let change: Change = Box::new(move |key: &Key| enqueue.lock().unwrap().push(key.to_string()));
     Bench { stores: stores(change), rung }
 }
 
@@ -31,7 +31,7 @@ impl Bench {
         std::mem::take(&mut *self.rung.lock().unwrap())
     }
 
-    fn seen(&self, name: &str) -> Seen {
+    fn seen(&self, name: &str) -> CachedTarget {
         self.stores.look(&Key::new("shop", name))
     }
 }

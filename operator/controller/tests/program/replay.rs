@@ -6,7 +6,7 @@ use std::{
 };
 
 use belay_engine::{
-    observed::{Fact, Handicaps, Observed},
+    observed::{Fact, Limitations, Observed},
     settings::Settings,
 };
 use belay_operator::replay::DebugFile;
@@ -31,7 +31,7 @@ fn file() -> Value {
         pods: Fact::known(Vec::new(), now),
         surroundings: Fact::Unknown { why: unknown(), read: now },
         refused: None,
-        handicaps: Handicaps::default(),
+        handicaps: Limitations::default(),
     };
     serde_json::to_value(DebugFile::of(observed, Settings::default(), now)).unwrap()
 }

@@ -51,7 +51,7 @@ pub struct Observed {
     #[serde(default)]
     pub claims: Vec<ClaimFacts>,
     /// What other objects say about this one.
-    pub surroundings: Fact<Surroundings>,
+    pub surroundings: Fact<Neighbours>,
     /// The answer to the last apply of this operator process, if it was refused. Lost with the
     /// process; then the apply is tried again.
     #[serde(default)]
@@ -62,7 +62,7 @@ pub struct Observed {
     pub pause_refused: Option<PauseRefused>,
     /// What is done without a right that is missing.
     #[serde(default)]
-    pub handicaps: Handicaps,
+    pub handicaps: Limitations,
 }
 
 /// A ReleaseTarget.
@@ -136,7 +136,7 @@ pub enum ImageAnswer {
 /// What other objects say about a target.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Surroundings {
+pub struct Neighbours {
     /// The older workload that has this targetName, `Kind/name`.
     pub duplicate_of: Option<String>,
     /// The older workload whose target has this ScaledObject, `Kind/name`.
@@ -171,7 +171,7 @@ pub enum Registries {
 /// What the operator has no right to see, and does without.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
-pub struct Handicaps {
+pub struct Limitations {
     /// Why pods are listed from time to time instead of watched.
     pub pods_listed: Option<String>,
     /// Whether nodes are not read, so that platforms of images are not checked.

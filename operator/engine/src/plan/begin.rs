@@ -15,7 +15,7 @@ use super::{
 };
 use crate::{
     annotations::{Adopt, Reading, TargetSettings, nearest},
-    observed::{Observed, Surroundings, TargetRecord, WorkloadFacts},
+    observed::{Neighbours, Observed, TargetRecord, WorkloadFacts},
     settings::Settings,
 };
 
@@ -91,7 +91,7 @@ impl<'a> Inputs<'a> {
     }
 
     fn invalid(&self, problems: String) -> Plan {
-        let is_anothers = match self.observed.surroundings.value() {
+        let is_foreign = match self.observed.surroundings.value() {
             Some(surroundings) => {
                 surroundings.duplicate_of.is_some()
                     || other_operator(self.record, surroundings, self.settings).is_some()
@@ -101,7 +101,7 @@ impl<'a> Inputs<'a> {
                 !is_ours || !is_about(record, self.workload)
             }),
         };
-        if is_anothers {
+        if is_foreign {
             // There is no record of its own to say it in.
             let mut draft = Draft::default();
             let _ = draft.refuse(StalledReason::InvalidConfig, problems);
@@ -147,8 +147,8 @@ impl<'a> Inputs<'a> {
         pass.end_pause();
         let status = pass.target_status();
         let pods = pass.needs_pods();
-        let Draft { step, wake, look, notices, is_undecided, is_anothers, .. } = pass.draft;
-        let has_status = !is_undecided && !is_anothers;
+        let Draft { step, wake, look, notices, is_undecided, is_foreign, .. } = pass.draft;
+        let has_status = !is_undecided && !is_foreign;
         let status: Option<Box<TargetStatus>> = has_status.then(|| Box::new(status));
         Plan { step, status, wake, look, notices, pods }
     }
@@ -158,7 +158,7 @@ impl<'a> Inputs<'a> {
         wants: &'b TargetSettings,
         releases: &'b [Release],
         rollbacks: &'b [Rollback],
-        surroundings: &'b Surroundings,
+        surroundings: &'b Neighbours,
     ) -> Pass<'b>
     where
         'a: 'b,
@@ -226,7 +226,7 @@ impl Pass<'_> {
         // would never come to rest.
         let other = other_operator(self.record, self.surroundings, self.settings);
         if let Some(other) = other.filter(|other| !is_adopted(other)) {
-            self.draft.is_anothers = true;
+            self.draft.is_foreign = true;
             let target = &self.wants.target;
             let key = self.settings.prefix.key(TargetAnnotation::Adopt);
             let message = format!(
@@ -236,7 +236,7 @@ impl Pass<'_> {
             return self.draft.refuse(StalledReason::AnotherOperator, message);
         }
         if let Some(older) = &self.surroundings.duplicate_of {
-            self.draft.is_anothers = true;
+            self.draft.is_foreign = true;
             let key = self.settings.prefix.key(TargetAnnotation::Target);
             let message = format!(
                 "{older} has the target {} and is older; to follow this one too: another {key}",
@@ -276,7 +276,7 @@ impl Pass<'_> {
 /// The other operator that follows this target and is alive.
 fn other_operator<'a>(
     record: Option<&'a TargetRecord>,
-    surroundings: &Surroundings,
+    surroundings: &Neighbours,
     settings: &Settings,
 ) -> Option<&'a str> {
     let other = record?.status.instance.as_deref()?;

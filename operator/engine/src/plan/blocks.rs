@@ -10,7 +10,7 @@ use belay_api::{
 
 use super::{
     Flow, Step,
-    make::{put, write_release},
+    objects::{put, write_release},
     view::{Pass, activations, name, open_activation, precondition, tag},
 };
 use crate::{

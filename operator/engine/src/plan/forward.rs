@@ -12,7 +12,7 @@ use belay_api::{
 
 use super::{
     Flow,
-    make::{Origin, put, write_release},
+    objects::{Origin, put, write_release},
     pause::Move,
     registry::Checked,
     view::{Pass, images, is_same, last_activation, name, tag},

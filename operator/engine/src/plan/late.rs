@@ -6,7 +6,7 @@ use belay_api::release::ContainerImage;
 
 use super::{
     Flow, IntendedImage,
-    make::{Origin, write_release},
+    objects::{Origin, write_release},
     view::{Pass, images},
 };
 use crate::{image::ImageRef, observed::ImageAnswer, selection::Candidate};

@@ -7,17 +7,17 @@
 //! therefore leaves a state from which the same plan follows.
 
 mod apply;
+mod baseline;
 mod begin;
 mod blocks;
 mod cull;
 mod failure;
-mod first;
-mod foreign;
+mod foreign_image;
+mod foreign_rollout;
 mod foresee;
 mod forward;
 mod late;
-mod make;
-mod others;
+mod objects;
 mod pause;
 mod pods;
 mod record;

@@ -19,7 +19,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
     Flow,
-    make::{Health, put, put_health, write_release},
+    objects::{Health, put, put_health, write_release},
     view::{
         Pass, activations, image_for, images, is_same, last_activation, name, open_activation, tag,
     },

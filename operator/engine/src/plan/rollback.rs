@@ -17,7 +17,7 @@ use super::{
     Flow, IntendedImage, Look, Step,
     apply::NotNow,
     failure::is_system,
-    make::put,
+    objects::put,
     pause::Move,
     resolve::{Recheck, Resolved},
     view::{Pass, image_for, is_same, last_activation, name, precondition, rollback_name, tag},

@@ -13,7 +13,7 @@ use belay_api::{
 
 use super::{
     Flow,
-    make::{Health, put, put_health, write_release},
+    objects::{Health, put, put_health, write_release},
     view::{Pass, open_activation, tag},
 };
 use crate::judge::{Facts, Failure, RolloutState, Terms, judge};

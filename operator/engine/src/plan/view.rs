@@ -16,7 +16,7 @@ use crate::{
     annotations::{ContainerName, TargetSettings},
     block::{Block, Mark},
     judge::RolloutState,
-    observed::{Forge, HeldBy, Observed, Surroundings, TargetRecord, WorkloadFacts},
+    observed::{Forge, HeldBy, Neighbours, Observed, TargetRecord, WorkloadFacts},
     selection::{Candidate, GithubRelease},
     settings::Settings,
     time,
@@ -35,7 +35,7 @@ pub(super) struct Pass<'a> {
     pub(super) workload: &'a WorkloadFacts,
     pub(super) wants: &'a TargetSettings,
     pub(super) record: Option<&'a TargetRecord>,
-    pub(super) surroundings: &'a Surroundings,
+    pub(super) surroundings: &'a Neighbours,
     /// Releases of this target, by name.
     pub(super) releases: Vec<&'a Release>,
     /// Rollbacks of this target, oldest first.
@@ -72,7 +72,7 @@ pub(super) struct Draft {
     /// Whether this pass only writes down who follows the target.
     pub(super) claims: bool,
     /// Whether the record is another's to write.
-    pub(super) is_anothers: bool,
+    pub(super) is_foreign: bool,
     /// A rollout that Belay did not begin, and that is waited for.
     pub(super) others_rollout: Option<String>,
     /// Whether something is waited for that pods show.

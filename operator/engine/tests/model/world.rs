@@ -7,7 +7,7 @@ use belay_api::{AnnotationPrefix, Release, Rollback};
 use belay_engine::{
     Timestamp,
     annotations::{ContainerName, LiveContainer},
-    observed::{Fact, Forge, Handicaps, HeldBy, Observed, Refusal, Surroundings, TargetRecord},
+    observed::{Fact, Forge, HeldBy, Limitations, Neighbours, Observed, Refusal, TargetRecord},
     selection::{GithubRelease, GithubReleases},
     settings::Settings,
 };
@@ -116,12 +116,12 @@ impl World {
             forge: known(forge),
             images: BTreeMap::new(),
             pods: known(Vec::new()),
-            surroundings: known(Surroundings::default()),
+            surroundings: known(Neighbours::default()),
             refused: None,
             pause_refused: None,
             scaler: None,
             claims: Vec::new(),
-            handicaps: Handicaps::default(),
+            handicaps: Limitations::default(),
         };
         let mut world = Self {
             dice,

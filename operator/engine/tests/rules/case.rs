@@ -20,7 +20,7 @@ use belay_engine::{
     annotations::LiveContainer,
     judge::{Facts, ProgressingFacts},
     observed::{
-        ContainerState, Fact, Forge, Handicaps, HeldBy, ImageAnswer, Observed, Surroundings,
+        ContainerState, Fact, Forge, HeldBy, ImageAnswer, Limitations, Neighbours, Observed,
         WorkloadFacts,
     },
     selection::{GithubRelease, GithubReleases},
@@ -155,12 +155,12 @@ impl Case {
             forge: Fact::known(forge, read),
             images: BTreeMap::new(),
             pods: Fact::known(Vec::new(), read),
-            surroundings: Fact::known(Surroundings::default(), read),
+            surroundings: Fact::known(Neighbours::default(), read),
             refused: None,
             pause_refused: None,
             scaler: None,
             claims: Vec::new(),
-            handicaps: Handicaps::default(),
+            handicaps: Limitations::default(),
         };
         let mut case = Self {
             settings: Settings::default(),
@@ -190,7 +190,7 @@ impl Case {
         workload
     }
 
-    pub(crate) fn surroundings(&mut self) -> &mut Surroundings {
+    pub(crate) fn surroundings(&mut self) -> &mut Neighbours {
         let Fact::Known { value, .. } = &mut self.observed.surroundings else { panic!() };
         value
     }

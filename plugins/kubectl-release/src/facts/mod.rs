@@ -3,12 +3,12 @@
 pub mod age;
 pub mod chain;
 pub mod doctor;
+pub mod explanations;
 pub mod helm;
 pub mod history;
 pub mod live;
 pub mod pause;
 pub mod plan;
 pub mod pods;
-pub mod standing;
+pub mod summary;
 pub mod version;
-pub mod words;

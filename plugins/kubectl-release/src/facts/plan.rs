@@ -8,7 +8,7 @@ use belay_api::{
 };
 use belay_engine::{
     annotations::is_gitops,
-    observed::{Fact as Told, Handicaps, Observed, Surroundings, TargetRecord, WorkloadFacts},
+    observed::{Fact as Told, Limitations, Neighbours, Observed, TargetRecord, WorkloadFacts},
     plan::foresee_rollback,
     settings::Settings,
     version::{Rank, parse_version},
@@ -245,9 +245,9 @@ fn observe(
         scaler: None,
         claims: Vec::new(),
         pause_refused: None,
-        surroundings: Told::known(Surroundings::default(), now),
+        surroundings: Told::known(Neighbours::default(), now),
         refused: None,
-        handicaps: Handicaps::default(),
+        handicaps: Limitations::default(),
     })
 }
 

@@ -24,7 +24,7 @@ use crate::{
     Error, Exit, Session,
     cli::{change::DryRun, hold::ResumeArgs},
     error::Class,
-    facts::standing::Standing,
+    facts::summary::Summary,
     print::{Line, Paint},
     read::Parts,
 };
@@ -37,7 +37,7 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
     let parts = Parts { releases: true, ..Parts::default() };
     let target = Target::read(&args.name, None, parts, session).await?;
     let status = target.snapshot.target().and_then(|one| one.status.as_ref());
-    let standing = Standing::of(status);
+    let standing = Summary::of(status);
     let stalled = standing.stalled.as_ref().and_then(|cause| cause.reason);
     let taken = match stalled {
         Some(StalledReason::ChangedByPerson) => adoption(&target)?,

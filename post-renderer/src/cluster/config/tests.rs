@@ -30,7 +30,7 @@ fn bed() -> Bed {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("kubeconfig");
     fs::write(&path, KUBECONFIG).unwrap();
-    let kubeconfig = Some(Told::new(path, Source::HelmCommandLine));
+    let kubeconfig = Some(Sourced::new(path, Source::HelmCommandLine));
     Bed { _folder: folder, access: Access { kubeconfig, ..Access::default() } }
 }
 
@@ -44,8 +44,8 @@ fn place(access: Access) -> Place {
     }
 }
 
-fn ours(value: &str) -> Told<String> {
-    Told::new(value.to_owned(), Source::Belay("--kube-context"))
+fn ours(value: &str) -> Sourced<String> {
+    Sourced::new(value.to_owned(), Source::Belay("--kube-context"))
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn an_unknown_context_is_an_error_with_those_there_are() {
 
 #[test]
 fn a_kubeconfig_that_is_told_must_be_there() {
-    let kubeconfig = Some(Told::new(PathBuf::from("/nowhere/at/all"), Source::HelmCommandLine));
+    let kubeconfig = Some(Sourced::new(PathBuf::from("/nowhere/at/all"), Source::HelmCommandLine));
     let error = resolve(&place(Access { kubeconfig, ..Access::default() }), None).unwrap_err();
     assert!(error.to_string().contains("/nowhere/at/all"), "{error}");
 }
@@ -122,7 +122,7 @@ fn a_namespace_in_place_of_helms_default_must_be_that_default(
     #[case] fits: bool,
 ) {
     let bed = bed();
-    let namespace = Some(Told::new(namespace.to_owned(), Source::Belay("--namespace")));
+    let namespace = Some(Sourced::new(namespace.to_owned(), Source::Belay("--namespace")));
     let place = Place { namespace, namespace_must_be_default: true, ..place(bed.access) };
     assert_eq!(resolve(&place, None).is_ok(), fits);
 }
@@ -130,12 +130,12 @@ fn a_namespace_in_place_of_helms_default_must_be_that_default(
 #[test]
 fn an_option_overrides_what_the_kubeconfig_says() {
     let bed = bed();
-    let text = |value: &str| Some(Told::new(value.to_owned(), Source::HelmCommandLine));
+    let text = |value: &str| Some(Sourced::new(value.to_owned(), Source::HelmCommandLine));
     let access = Access {
         server: text("10.0.0.1:6443"),
-        token: Some(Told::new("xyz".parse().unwrap(), Source::HelmCommandLine)),
+        token: Some(Sourced::new("xyz".parse().unwrap(), Source::HelmCommandLine)),
         as_user: text("alice"),
-        as_groups: Some(Told::new(vec!["dev".to_owned()], Source::HelmCommandLine)),
+        as_groups: Some(Sourced::new(vec!["dev".to_owned()], Source::HelmCommandLine)),
         tls_server_name: text("kubernetes"),
         insecure_skip_tls_verify: true,
         ..bed.access
@@ -143,7 +143,7 @@ fn an_option_overrides_what_the_kubeconfig_says() {
     let found = resolve(&place(access), None).unwrap();
     assert_eq!(
         found.server,
-        Told::new("https://10.0.0.1:6443".to_owned(), Source::HelmCommandLine)
+        Sourced::new("https://10.0.0.1:6443".to_owned(), Source::HelmCommandLine)
     );
     assert_eq!(found.config.auth_info.impersonate.as_deref(), Some("alice"));
     assert_eq!(found.config.auth_info.impersonate_groups, Some(vec!["dev".to_owned()]));
@@ -155,7 +155,7 @@ fn an_option_overrides_what_the_kubeconfig_says() {
 fn an_authority_without_a_certificate_is_an_error() {
     let bed = bed();
     let path = bed.access.kubeconfig.as_ref().unwrap().value.clone();
-    let ca_file = Some(Told::new(path, Source::HelmCommandLine));
+    let ca_file = Some(Sourced::new(path, Source::HelmCommandLine));
     let error = resolve(&place(Access { ca_file, ..bed.access }), None).unwrap_err();
     assert!(error.to_string().ends_with("it holds no certificate"), "{error}");
 }

@@ -19,7 +19,7 @@ const MAY_SLEEP: [(&str, &str); 7] = [
     ("operator/controller/src/pauses.rs", "the wait for a kind that the cluster does not have"),
     ("operator/controller/src/release_pauses.rs", "the wait between two rounds over all claims"),
     ("operator/controller/src/scaler.rs", "the wait between two readings of a ScaledObject"),
-    ("plugins/kubectl-release/src/verbs/status/pulse.rs", "the pace of what a terminal shows"),
+    ("plugins/kubectl-release/src/verbs/status/refresh.rs", "the pace of what a terminal shows"),
     ("tests/testkit/src/wait.rs", "the pause between two looks at a condition with a deadline"),
 ];
 

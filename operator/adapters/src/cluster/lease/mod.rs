@@ -1,12 +1,12 @@
 //! Leases: this operator's own, which marks its instance and decides nothing, and those of others,
 //! which tell whether they live.
 
-mod marker;
-mod sightings;
+mod heartbeat;
+mod observer;
 
 pub use self::{
-    marker::{Marker, MarkerTerms},
-    sightings::{Sighting, Sightings},
+    heartbeat::{Heartbeat, MarkerTerms},
+    observer::{LeaseObserver, Sighting},
 };
 
 use k8s_openapi::api::coordination::v1::Lease;

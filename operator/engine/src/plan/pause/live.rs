@@ -50,7 +50,7 @@ impl<'a> Pass<'a> {
         let draft = &self.draft;
         let is_over = draft.step.is_some()
             || draft.is_undecided
-            || draft.is_anothers
+            || draft.is_foreign
             || draft.claims
             || draft.keeps_pause;
         if is_over {

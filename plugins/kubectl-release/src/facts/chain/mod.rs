@@ -13,9 +13,9 @@ use jiff::Timestamp;
 
 use self::links::{of_gate, of_progressing, of_stalled};
 use super::{
+    explanations::{Explain, Words, explain},
     live::{Live, LiveContainer},
-    standing::Standing,
-    words::{Explain, Words, explain},
+    summary::Summary,
 };
 use crate::print::Icon;
 
@@ -135,7 +135,7 @@ impl<'a> Selected<'a> {
 /// Makes the chain; `target` is how commands name it.
 pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
     let (status, now) = (ground.status, ground.now);
-    let standing = Standing::of(Some(status));
+    let standing = Summary::of(Some(status));
     let selected = Selected::of(status);
     let broken = first_break(ground, &standing, &selected);
     let at = broken.as_ref().map(|broken| broken.step);
@@ -171,7 +171,7 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
     }
 }
 
-fn first_break(ground: &Ground<'_>, standing: &Standing, selected: &Selected<'_>) -> Option<Break> {
+fn first_break(ground: &Ground<'_>, standing: &Summary, selected: &Selected<'_>) -> Option<Break> {
     let status = ground.status;
     if let Some(cause) = &standing.stalled {
         let step = cause.reason.map_or(Step::Apply, of_stalled);
@@ -280,7 +280,7 @@ fn cause(broken: &Break, status: &TargetStatus, now: Timestamp) -> String {
 
 fn title(
     ground: &Ground<'_>,
-    standing: &Standing,
+    standing: &Summary,
     selected: &Selected<'_>,
     broken: Option<&Break>,
     now: Timestamp,

@@ -79,7 +79,7 @@ checks! {
     /// You may do what the plugin's verbs do.
     Rights = "RL005",
     /// The operator says that the target is as it should be.
-    Standing = "RL101",
+    Summary = "RL101",
     /// The target's workload is there and can be read.
     Workload = "RL102",
     /// The workload says who wrote its fields.

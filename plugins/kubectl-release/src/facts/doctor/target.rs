@@ -15,11 +15,11 @@ use kube::{ResourceExt as _, api::DynamicObject};
 use super::{Check, Finding, Level};
 use crate::{
     facts::{
+        explanations::Explain as _,
         helm::{Forecast, MANAGER, Outcome, Source},
         live::{Live, LiveContainer, owner},
         plan::followed,
-        standing::Standing,
-        words::Explain as _,
+        summary::Summary,
     },
     read::{Fact, Snapshot},
 };
@@ -88,7 +88,7 @@ pub fn examine(target: &Examined<'_>, now: Timestamp) -> Vec<Finding> {
 }
 
 fn standing(target: &Examined<'_>, status: &TargetStatus) -> Finding {
-    let standing = Standing::of(Some(status));
+    let standing = Summary::of(Some(status));
     let level = match standing.reason {
         Some(
             TargetReadyReason::Ready | TargetReadyReason::Progressing | TargetReadyReason::Held,
@@ -101,7 +101,7 @@ fn standing(target: &Examined<'_>, status: &TargetStatus) -> Finding {
         None => (standing.word.clone(), standing.message.as_str()),
     };
     let message = if message.is_empty() { word } else { format!("{word}: {message}") };
-    let finding = target.finding(Check::Standing, level, message);
+    let finding = target.finding(Check::Summary, level, message);
     if level == Level::Ok { finding } else { finding.fix(target.command("why", "")) }
 }
 
@@ -378,7 +378,7 @@ mod tests {
             conditions.push(stalled);
         }
         let status = TargetStatus { conditions, ..TargetStatus::default() };
-        assert_eq!(of(&snapshot(&[], status), Check::Standing), Some(level));
+        assert_eq!(of(&snapshot(&[], status), Check::Summary), Some(level));
     }
 
     #[rstest]

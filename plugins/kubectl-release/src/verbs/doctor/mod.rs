@@ -45,7 +45,7 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
         Err(error) if args.name.is_some() => return Err(error),
         Err(error) => {
             let message = format!("targets: unknown: {}", error.message);
-            findings.push(Finding::new(Check::Standing, Level::Error, "", message));
+            findings.push(Finding::new(Check::Summary, Level::Error, "", message));
         }
     }
     let errors = findings.iter().filter(|one| one.level == Level::Error).count();

@@ -16,7 +16,7 @@ use kube::{
 };
 
 use super::super::change::Target;
-use crate::{Error, Exit, Session, error::Class, facts::words::explain};
+use crate::{Error, Exit, Session, error::Class, facts::explanations::explain};
 
 /// Watches until the Rollback has ended, at most `within`.
 pub(super) async fn follow(

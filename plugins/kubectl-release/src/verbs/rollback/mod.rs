@@ -17,8 +17,8 @@ use crate::{
     Error, Exit, Session,
     cli::{change::DryRun, rollback::RollbackArgs},
     facts::{
+        explanations::Explain as _,
         plan::{NoPlan, Plan, To, Wish, plan},
-        words::Explain as _,
     },
     print::{Line, Paint, object},
     read::{Parts, Reader, api::kind_of},

@@ -7,7 +7,7 @@ use belay_api::{
 
 use super::view::{Options, Seen, unknown};
 use crate::{
-    facts::words::{Explain, explain},
+    facts::explanations::{Explain, explain},
     print::{Line, Paint},
 };
 

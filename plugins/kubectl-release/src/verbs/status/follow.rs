@@ -11,10 +11,10 @@ use tokio::time::Instant;
 
 use super::{
     list::{self, StatusSelector},
+    liveness::OperatorLiveness,
     notes, nothing, options,
-    pulse::{Beat, Pulse, Rate, changes},
+    refresh::{Rate, Refresh, Tick, changes},
     screen::Screen,
-    vigil::Vigil,
 };
 use crate::{
     Error, Exit, Session,
@@ -49,13 +49,13 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
         config = config.labels(labels);
     }
     let target = reader.api(&kind_of::<belay_api::ReleaseTarget>(), scope);
-    let mut pulse = Pulse::new(changes(target, config), RATE, args.timeout);
+    let mut pulse = Refresh::new(changes(target, config), RATE, args.timeout);
     let refreshes = args.refresh && session.out.terminal.stdout && !is_json;
     let mut show = Rows { seen: BTreeMap::new(), widths: None, is_json, screen: Screen::default() };
     let depth = if is_json { Depth::Target } else { Depth::Workload };
     let prefix = session.global.annotation_prefix.clone();
     let mut is_first = true;
-    let mut vigil = Vigil::default();
+    let mut vigil = OperatorLiveness::default();
     let mut instances = BTreeSet::new();
     loop {
         let read = Instant::now();
@@ -92,9 +92,9 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
             }
             news.into_iter().try_for_each(|line| session.out.note(line))?;
             match pulse.next().await {
-                Beat::Over => return Ok(Exit::Timeout),
-                Beat::Tick => {}
-                Beat::Read => break,
+                Tick::Over => return Ok(Exit::Timeout),
+                Tick::Interval => {}
+                Tick::Read => break,
             }
         }
         pulse.keep_pace(read).await;
@@ -177,7 +177,7 @@ impl Rows {
     fn refresh(
         &mut self,
         fleet: &Fleet,
-        vigil: &Vigil,
+        vigil: &OperatorLiveness,
         args: &StatusArgs,
         session: &mut Session<'_>,
     ) -> Result<(), Error> {

@@ -9,7 +9,7 @@ use crate::{
     Error,
     facts::{
         live::{Live, LiveContainer, short},
-        standing::Standing,
+        summary::Summary,
     },
     print::{Column, Line, Paint, Table},
     read::{
@@ -78,8 +78,8 @@ impl StatusSelector {
 }
 
 /// Where a Target stands.
-pub(super) fn standing(target: &ReleaseTarget) -> Standing {
-    Standing::of(target.status.as_ref())
+pub(super) fn standing(target: &ReleaseTarget) -> Summary {
+    Summary::of(target.status.as_ref())
 }
 
 /// The table of a list; `with_namespace` for `-A`.
@@ -159,7 +159,7 @@ fn owner(live: &Live, container: &LiveContainer) -> Line {
     }
 }
 
-fn message(standing: &Standing) -> String {
+fn message(standing: &Summary) -> String {
     let stalled = standing.stalled.as_ref().map(|cause| (&cause.word, &cause.message));
     let progressing = standing.progressing.as_ref().map(|cause| (&cause.word, &cause.message));
     match stalled.or(progressing) {

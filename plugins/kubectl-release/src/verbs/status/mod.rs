@@ -5,12 +5,12 @@ mod follow;
 mod helm;
 mod line;
 mod list;
+mod liveness;
 mod page;
-mod pulse;
+mod refresh;
 mod screen;
 mod tree;
 mod view;
-mod vigil;
 mod watch;
 
 pub use self::view::{Options, Seen, seconds};

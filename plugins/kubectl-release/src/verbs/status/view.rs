@@ -14,7 +14,7 @@ use crate::{
         age, history,
         live::{self, Live, LiveContainer, short_digest},
         pause,
-        standing::Standing,
+        summary::Summary,
     },
     print::{Line, Paint, Style, width},
     read::{Fact, Snapshot},
@@ -80,7 +80,7 @@ pub fn seconds(time: Timestamp) -> String {
 /// What is derived of a snapshot once, for all lines of it.
 pub struct Seen<'s> {
     pub(super) snapshot: &'s Snapshot,
-    pub(super) standing: Standing,
+    pub(super) standing: Summary,
     pub(super) live: Option<Live>,
     pub(super) status: TargetStatus,
     prefix: AnnotationPrefix,
@@ -92,7 +92,7 @@ impl<'s> Seen<'s> {
         let status = snapshot.target().and_then(|target| target.status.clone());
         let prefix = snapshot.prefix(prefix);
         Self {
-            standing: Standing::of(status.as_ref()),
+            standing: Summary::of(status.as_ref()),
             live: snapshot.workload().map(|workload| Live::of(workload, &prefix)),
             status: status.unwrap_or_default(),
             snapshot,

@@ -10,12 +10,12 @@ use kube::{Api, runtime::watcher};
 use tokio::time::Instant;
 
 use super::{
-    PARTS, line, options,
-    pulse::{Beat, Pulse, Rate, Signal, changes},
-    raw_target,
+    PARTS, line,
+    liveness::OperatorLiveness,
+    options, raw_target,
+    refresh::{Rate, Refresh, Signal, Tick, changes},
     screen::Screen,
     view::Seen,
-    vigil::Vigil,
 };
 use crate::{
     Error, Exit, Session,
@@ -24,7 +24,7 @@ use crate::{
         status::{StatusArgs, Until},
     },
     error::Class,
-    facts::standing::Standing,
+    facts::summary::Summary,
     print::object,
     read::{Fact, Parts, Reader, Snapshot, api::kind_of, collect::selector_of},
 };
@@ -56,10 +56,10 @@ pub(super) async fn run(
         None => Show::Lines(line::Lines::default()),
     };
     let signals = signals(&reader, &namespace, name, &snapshot);
-    let mut pulse = Pulse::new(signals, RATE, args.timeout);
+    let mut pulse = Refresh::new(signals, RATE, args.timeout);
     pulse.poll_if(snapshot.workload().is_none());
     let mut read = Instant::now();
-    let mut vigil = Vigil::default();
+    let mut vigil = OperatorLiveness::default();
     loop {
         let instance =
             snapshot.target().and_then(|target| target.status.as_ref()?.instance.clone());
@@ -82,9 +82,9 @@ pub(super) async fn run(
             return Ok(exit);
         }
         match pulse.next().await {
-            Beat::Over => return Err(timed_out(args, &snapshot)),
-            Beat::Tick => continue,
-            Beat::Read => {}
+            Tick::Over => return Err(timed_out(args, &snapshot)),
+            Tick::Interval => continue,
+            Tick::Read => {}
         }
         pulse.keep_pace(read).await;
         read = Instant::now();
@@ -106,7 +106,7 @@ pub(super) async fn run(
 fn display(
     show: &mut Show,
     snapshot: &Snapshot,
-    vigil: &Vigil,
+    vigil: &OperatorLiveness,
     is_last: bool,
     args: &StatusArgs,
     session: &mut Session<'_>,
@@ -146,7 +146,7 @@ fn display(
 }
 
 /// Whether the watch ends, and how.
-pub(super) fn verdict(standing: &Standing, until: Option<Until>) -> Option<Exit> {
+pub(super) fn verdict(standing: &Summary, until: Option<Until>) -> Option<Exit> {
     let bad = (standing.is_final() && standing.is_bad()).then_some(Exit::Bad);
     let is_held = standing.word == "Held" && standing.progressing.is_none();
     match until {
@@ -173,7 +173,7 @@ pub(super) fn verdict(standing: &Standing, until: Option<Until>) -> Option<Exit>
 
 fn timed_out(args: &StatusArgs, snapshot: &Snapshot) -> Error {
     let limit = args.timeout.unwrap_or_default();
-    let standing = Standing::of_snapshot(snapshot);
+    let standing = Summary::of_snapshot(snapshot);
     let (namespace, name) = (&snapshot.namespace, &snapshot.name);
     Error::new(
         Class::Timeout,
@@ -206,7 +206,7 @@ fn signals(
     futures::stream::select_all(all).boxed()
 }
 
-impl Standing {
+impl Summary {
     /// Where the Target of a snapshot stands.
     pub(super) fn of_snapshot(snapshot: &Snapshot) -> Self {
         Self::of(snapshot.target().and_then(|target| target.status.as_ref()))
@@ -220,7 +220,7 @@ mod tests {
 
     use super::*;
 
-    fn standing(word: &str, progressing: Option<&str>) -> Standing {
+    fn standing(word: &str, progressing: Option<&str>) -> Summary {
         let condition = |kind: &str, status: &str, reason: &str| -> Value {
             json!({
                 "type": kind, "status": status, "reason": reason, "message": "",
@@ -229,7 +229,7 @@ mod tests {
         };
         let mut conditions = vec![condition("Ready", "Unknown", word)];
         conditions.extend(progressing.map(|reason| condition("Progressing", "True", reason)));
-        Standing::of(Some(&serde_json::from_value(json!({"conditions": conditions})).unwrap()))
+        Summary::of(Some(&serde_json::from_value(json!({"conditions": conditions})).unwrap()))
     }
 
     #[rstest]

@@ -29,7 +29,7 @@ impl fmt::Display for Stage {
 
 /// What stood in the way. None of these says that the image is not there, and none quotes an answer.
 #[derive(Debug, thiserror::Error)]
-pub enum Trouble {
+pub enum RegistryError {
     /// The host asks not to be called before then.
     #[error("ask {host} for {stage}: it asks for patience until {until}")]
     Throttled {
@@ -112,7 +112,7 @@ pub enum Trouble {
     },
 }
 
-impl Trouble {
+impl RegistryError {
     /// What kind of trouble it is, for metrics.
     pub fn category(&self) -> &'static str {
         match self {

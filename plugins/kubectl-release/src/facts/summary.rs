@@ -14,7 +14,7 @@ use crate::print::Icon;
 
 /// Where a Target stands.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Standing {
+pub struct Summary {
     /// The word, as the operator wrote it; `Unknown` where it has written none.
     pub word: String,
     /// The word, if this version knows it.
@@ -40,7 +40,7 @@ pub struct Cause<T> {
     pub message: String,
 }
 
-impl Standing {
+impl Summary {
     /// What a status says; one that is absent says nothing.
     pub fn of(status: Option<&TargetStatus>) -> Self {
         let conditions = status.map(|status| status.conditions.as_slice()).unwrap_or_default();
@@ -179,7 +179,7 @@ mod tests {
 
     use super::*;
 
-    fn standing(conditions: &Value) -> Standing {
+    fn standing(conditions: &Value) -> Summary {
         let conditions = conditions.as_array().unwrap().iter().map(|one| {
             json!({
                 "type": one[0], "status": one[1], "reason": one[2], "message": "",
@@ -187,7 +187,7 @@ mod tests {
             })
         });
         let status = json!({"conditions": conditions.collect::<Vec<_>>()});
-        Standing::of(Some(&serde_json::from_value(status).unwrap()))
+        Summary::of(Some(&serde_json::from_value(status).unwrap()))
     }
 
     #[rstest]

@@ -29,7 +29,7 @@ const MARGIN: Duration = Duration::from_mins(1);
 
 /// The operators that are waited for, by their Leases.
 #[derive(Debug, Default)]
-pub(super) struct Vigil {
+pub(super) struct OperatorLiveness {
     leases: BTreeMap<String, Watched>,
 }
 
@@ -58,7 +58,7 @@ struct Silence {
     command: Option<String>,
 }
 
-impl Vigil {
+impl OperatorLiveness {
     /// Looks at those Leases, `NAMESPACE/NAME`, for which it is time. Returns what is new, for people:
     /// each silence is told once.
     pub(super) async fn look(

@@ -42,19 +42,19 @@ pub struct MarkerTerms {
 /// not decide who may act: whoever starts under the name takes it over. Dropping it stops the
 /// renewal and leaves the Lease to expire.
 #[derive(Debug)]
-pub struct Marker {
+pub struct Heartbeat {
     keeper: Keeper,
     stop: Option<oneshot::Sender<()>>,
     task: JoinHandle<()>,
 }
 
-impl Drop for Marker {
+impl Drop for Heartbeat {
     fn drop(&mut self) {
         self.task.abort();
     }
 }
 
-impl Marker {
+impl Heartbeat {
     /// Begins to keep the Lease, from a task of the current runtime. What fails is logged and tried
     /// again.
     pub fn start(client: Client, clock: Clock, terms: MarkerTerms) -> Self {
@@ -274,7 +274,7 @@ mod tests {
             Answer::ok(&own),
             Answer::ok(&own),
         ]);
-        let marker = Marker::start(server.client(), Clock::of(now), terms());
+        let marker = Heartbeat::start(server.client(), Clock::of(now), terms());
         let path = "/apis/coordination.k8s.io/v1/namespaces/belay/leases";
         let (get, put) = (format!("GET {path}/op"), format!("PUT {path}/op"));
         assert_eq!(asked(&server, 2).await, [get.clone(), format!("POST {path}")]);

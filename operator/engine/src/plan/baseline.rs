@@ -14,7 +14,7 @@ use jiff::Timestamp;
 
 use super::{
     Flow,
-    make::{Origin, write_release},
+    objects::{Origin, write_release},
     pause::Move,
     view::{Pass, activations, images, is_same, name, open_activation, tag},
 };

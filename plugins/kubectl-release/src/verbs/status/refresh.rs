@@ -22,13 +22,13 @@ pub(super) enum Signal {
 
 /// What it is time for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Beat {
+pub(super) enum Tick {
     /// To end.
     Over,
     /// To read anew.
     Read,
     /// To count ages on.
-    Tick,
+    Interval,
 }
 
 /// How often a watch reads at most, and where watches are refused.
@@ -40,7 +40,7 @@ pub(super) struct Rate {
     pub(super) poll: u32,
 }
 
-pub(super) struct Pulse {
+pub(super) struct Refresh {
     signals: BoxStream<'static, Signal>,
     rate: Rate,
     /// Whether changes may go unsaid.
@@ -50,7 +50,7 @@ pub(super) struct Pulse {
     deadline: Option<Instant>,
 }
 
-impl Pulse {
+impl Refresh {
     /// Of these signals, until `timeout` has passed.
     pub(super) fn new(
         signals: BoxStream<'static, Signal>,
@@ -70,7 +70,7 @@ impl Pulse {
     }
 
     /// Waits for the next.
-    pub(super) async fn next(&mut self) -> Beat {
+    pub(super) async fn next(&mut self) -> Tick {
         let deadline = self.deadline;
         let over = async {
             match deadline {
@@ -80,15 +80,15 @@ impl Pulse {
         };
         tokio::select! {
             biased;
-            () = over => Beat::Over,
+            () = over => Tick::Over,
             signal = self.signals.next() => {
                 self.polls |= signal != Some(Signal::Changed);
-                Beat::Read
+                Tick::Read
             }
             _ = self.tick.tick() => {
                 self.ticks = self.ticks.wrapping_add(1);
                 let is_due = self.polls && self.ticks.is_multiple_of(self.rate.poll);
-                if is_due { Beat::Read } else { Beat::Tick }
+                if is_due { Tick::Read } else { Tick::Interval }
             }
         }
     }

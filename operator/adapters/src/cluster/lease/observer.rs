@@ -46,7 +46,7 @@ impl Sighting {
 /// Looks at the Leases of other instances. The times in them are never compared with a clock of
 /// ours: one that has not changed for its whole duration by our monotonic clock is held no more.
 #[derive(Debug, Clone)]
-pub struct Sightings {
+pub struct LeaseObserver {
     sender: Sender,
     seen: Arc<Mutex<BTreeMap<String, Seen>>>,
 }
@@ -67,7 +67,7 @@ struct Seen {
     since: Instant,
 }
 
-impl Sightings {
+impl LeaseObserver {
     /// No sightings yet.
     pub fn new(client: Client) -> Self {
         let sender = Sender::new(client, Clock::machine(), PATIENCE);
@@ -153,7 +153,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_lease_is_held_until_it_has_not_changed_for_its_duration_while_we_looked() {
-        let sightings = Sightings::new(Server::default().client());
+        let sightings = LeaseObserver::new(Server::default().client());
         let start = Instant::now();
         let see = |lease: Option<&Lease>, seconds| {
             sightings.see("a/b", lease, start + Duration::from_secs(seconds))
@@ -180,13 +180,13 @@ mod tests {
     #[case::nothing(Value::Null, Sighting::NotHeld)]
     #[tokio::test]
     async fn a_lease_says_whether_it_is_held(#[case] spec: Value, #[case] expected: Sighting) {
-        let sightings = Sightings::new(Server::default().client());
+        let sightings = LeaseObserver::new(Server::default().client());
         assert_eq!(sightings.see("a/b", Some(&lease(&spec)), Instant::now()), expected);
     }
 
     #[tokio::test]
     async fn any_change_of_the_object_is_a_sign_of_life() {
-        let sightings = Sightings::new(Server::default().client());
+        let sightings = LeaseObserver::new(Server::default().client());
         let start = Instant::now();
         let mut lease = held("00:00:00");
         sightings.see("a/b", Some(&lease), start);
@@ -199,7 +199,7 @@ mod tests {
     async fn what_cannot_be_read_counts_as_held() {
         let no = Answer::refusal(403, "Forbidden", "you may not", json!({ "name": "op" }));
         let server = Server::answering([no]);
-        let sighting = Sightings::new(server.client()).look("belay/op").await;
+        let sighting = LeaseObserver::new(server.client()).look("belay/op").await;
         let why = "read Lease belay/op: the API server answered 403: you may not".to_owned();
         assert_eq!(sighting, Sighting::Unknown { why });
         assert!(sighting.is_held());
@@ -215,7 +215,7 @@ mod tests {
     async fn without_a_lease_nobody_holds_it(#[case] instance: &str, #[case] asked: usize) {
         let missing = Answer::refusal(404, "NotFound", "", json!({ "name": "op" }));
         let server = Server::answering([missing]);
-        let sighting = Sightings::new(server.client()).look(instance).await;
+        let sighting = LeaseObserver::new(server.client()).look(instance).await;
         assert_eq!((sighting.is_held(), server.lines().len()), (false, asked));
     }
 }

@@ -4,15 +4,15 @@ use std::path::PathBuf;
 
 use crate::{
     helm::{Invocation, Secret},
-    locate::{LocateError, Source, Told},
+    locate::{LocateError, Source, Sourced},
 };
 
 /// What the sources say of one setting.
-pub(super) struct Settle<T> {
+pub(super) struct Sources<T> {
     /// The setting, in words.
     pub(super) what: &'static str,
     /// belay's own option.
-    pub(super) belay: Option<Told<T>>,
+    pub(super) belay: Option<Sourced<T>>,
     /// The variable that Helm reads, with its name.
     pub(super) variable: Option<(T, &'static str)>,
     /// Helm's own flag.
@@ -47,40 +47,40 @@ impl<T> Helms<T> {
     }
 }
 
-impl Settle<String> {
-    pub(super) fn text(self) -> Result<Option<Told<String>>, LocateError> {
-        self.settle(|value| format!("{value:?}"))
+impl Sources<String> {
+    pub(super) fn text(self) -> Result<Option<Sourced<String>>, LocateError> {
+        self.resolve(|value| format!("{value:?}"))
     }
 }
 
-impl Settle<PathBuf> {
-    pub(super) fn path(self) -> Result<Option<Told<PathBuf>>, LocateError> {
-        self.settle(|value| format!("{}", value.display()))
+impl Sources<PathBuf> {
+    pub(super) fn path(self) -> Result<Option<Sourced<PathBuf>>, LocateError> {
+        self.resolve(|value| format!("{}", value.display()))
     }
 }
 
-impl Settle<Secret> {
-    pub(super) fn secret(self) -> Result<Option<Told<Secret>>, LocateError> {
-        self.settle(|_| "[redacted]".to_owned())
+impl Sources<Secret> {
+    pub(super) fn secret(self) -> Result<Option<Sourced<Secret>>, LocateError> {
+        self.resolve(|_| "[redacted]".to_owned())
     }
 }
 
-impl Settle<Vec<String>> {
-    pub(super) fn list(self) -> Result<Option<Told<Vec<String>>>, LocateError> {
-        self.settle(|value| value.join(","))
+impl Sources<Vec<String>> {
+    pub(super) fn list(self) -> Result<Option<Sourced<Vec<String>>>, LocateError> {
+        self.resolve(|value| value.join(","))
     }
 }
 
-impl<T: Clone + PartialEq> Settle<T> {
-    fn settle(self, show: impl Fn(&T) -> String) -> Result<Option<Told<T>>, LocateError> {
+impl<T: Clone + PartialEq> Sources<T> {
+    fn resolve(self, show: impl Fn(&T) -> String) -> Result<Option<Sourced<T>>, LocateError> {
         let variable =
-            self.variable.map(|(value, name)| Told::new(value, Source::HelmVariable(name)));
+            self.variable.map(|(value, name)| Sourced::new(value, Source::HelmVariable(name)));
         let helms = match self.helm {
             // Helm itself is not seen: an option of belay's is the last word.
             Helms::Unseen => return Ok(self.belay.or(variable)),
             Helms::Silent => variable,
             Helms::Empty => None,
-            Helms::Says(value) => Some(Told::new(value, Source::HelmCommandLine)),
+            Helms::Says(value) => Some(Sourced::new(value, Source::HelmCommandLine)),
         };
         match (self.belay, helms) {
             (Some(ours), Some(helms)) if ours.value != helms.value => {

@@ -7,7 +7,7 @@ use granit_parser::{Event, ScalarStyle, Span, Tag};
 
 /// The start of a node, or the end of a collection.
 #[derive(Debug, Clone)]
-pub(crate) enum Said<'a> {
+pub(crate) enum ParseEvent<'a> {
     Scalar(Scalar<'a>),
     /// Where it stands, as offsets into the text that is read.
     Alias(Range<usize>),
@@ -29,7 +29,7 @@ pub(crate) struct Scalar<'a> {
     pub(crate) tag: OwnTag,
 }
 
-impl<'a> Said<'a> {
+impl<'a> ParseEvent<'a> {
     pub(crate) fn of(event: &Event<'a>, span: Span) -> Option<Self> {
         let own = |tag: &Option<Cow<'a, Tag>>| tag.as_deref().cloned().map(Box::new);
         Some(match event {
