@@ -44,8 +44,8 @@ pub mod splice;
 pub mod split;
 pub mod verify;
 
-/// The largest input that is read, in bytes (rule 5.10).
+/// The largest input that is read, in bytes.
 pub const MAX_INPUT: usize = 256 << 20;
 
-/// The deepest nesting of a document that is read (rule 5.10).
+/// The deepest nesting of a document that is read.
 pub const MAX_NESTING: usize = 512;

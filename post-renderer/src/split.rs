@@ -1,5 +1,5 @@
 //! Cuts a stream into documents exactly as Helm and the Kubernetes decoders do: at each line that
-//! starts with `---` at column 0 (rule 5.2).
+//! starts with `---` at column 0.
 //!
 //! No YAML is parsed here. A block scalar cannot hold such a line: its text is indented, and at
 //! the top level YAML itself ends the scalar there.
@@ -23,7 +23,7 @@ pub struct Document {
     /// that `--- {a: b}` and Helm's glued `---apiVersion: v1` are read as Helm reads them.
     pub body: usize,
     /// Whether it holds more than blanks, comments, directives and document ends. Output without a
-    /// document where the input had one deletes the release (rule 5.9).
+    /// document where the input had one deletes the release.
     pub has_content: bool,
 }
 

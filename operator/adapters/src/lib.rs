@@ -6,6 +6,8 @@
 //! never told as one that has nothing.
 //!
 //! Credentials are in no `Debug`, no `Display` and no error.
+//!
+//! This crate is the inside of a program. Its items may change in any version.
 
 mod body;
 mod clock;

@@ -1,5 +1,5 @@
-//! Annotation keys under any prefix (operator specification, section 2, and those that other
-//! sections name), and the closed sets of values among them. Reading values is the engine's.
+//! Annotation keys under any prefix, and the closed sets of values among them. Reading values is
+//! the engine's.
 
 use std::{fmt, str::FromStr};
 

@@ -14,8 +14,8 @@ use crate::{
 };
 
 /// The version of the CRDs' schemas, written as annotation `<prefix>/schema` on each of them. The
-/// operator does not write while a CRD in the cluster has none or a lower one (operator
-/// specification, section 11); a number rather than a hash, because it must tell older from newer.
+/// operator does not write while a CRD in the cluster has none or a lower one; a number rather than
+/// a hash, because it must tell older from newer.
 ///
 /// It rises with every release that changes what a CRD accepts, stores or prints.
 pub const SCHEMA_VERSION: u32 = 1;

@@ -4,8 +4,7 @@ use crate::values::named_values;
 
 named_values! {
     "gate";
-    /// What keeps a candidate from becoming the next Release (operator specification, sections 3.2
-    /// and 3.5). A candidate without a gate is free.
+    /// What keeps a candidate from becoming the next Release. A candidate without a gate is free.
     pub enum Gate {
         /// The release is a draft.
         Draft = "Draft",

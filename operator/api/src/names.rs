@@ -1,5 +1,5 @@
-//! Names that follow from what they name, so that a create is idempotent and a second one meets
-//! the first (operator specification, sections 1.1, 2 and 7).
+//! Names that follow from what they name, so that a create is idempotent and a second one meets the
+//! first.
 
 use std::{fmt, str::FromStr};
 
@@ -238,10 +238,7 @@ mod tests {
     #[case(&[("application", "abc123")], "c4c1645e7f")]
     #[case(&[("database", "def456"), ("application", "abc123")], "3fe6a64d52")]
     #[case(&[("application", "abc123"), ("database", "def456")], "3fe6a64d52")]
-    fn the_signature_is_that_of_the_specification(
-        #[case] revisions: &[(&str, &str)],
-        #[case] expected: &str,
-    ) {
+    fn the_signature_is_stable(#[case] revisions: &[(&str, &str)], #[case] expected: &str) {
         let signature = Signature::of("test-target", revisions.iter().copied());
         assert_eq!(signature.as_str(), expected);
     }

@@ -1,5 +1,4 @@
-//! AutomatedRollbackPolicy: when a target goes back by itself (operator specification, section
-//! 1.3).
+//! AutomatedRollbackPolicy: when a target goes back by itself.
 
 use std::collections::BTreeMap;
 

@@ -1,7 +1,4 @@
-//! Every reason, one enum for each condition. The operator specification names most of them in
-//! sections 1 and 3 to 8; those it leaves open ("the condition is False because …") are named here.
-//!
-//! A doc comment is the sentence that the reference prints.
+//! Every reason, one enum for each condition.
 
 use crate::values::named_values;
 

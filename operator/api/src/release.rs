@@ -1,4 +1,4 @@
-//! Release: one thing that was, or is being, deployed (operator specification, section 1.1).
+//! Release: one thing that was, or is being, deployed.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
@@ -413,7 +413,7 @@ pub struct ReleaseRef {
 }
 
 /// The marks by which progress is told from standstill, kept so that flapping cannot extend a
-/// deadline and a restarted operator goes on where it was (operator specification, section 4.2).
+/// deadline and a restarted operator goes on where it was.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Progress {

@@ -1,4 +1,4 @@
-//! Rollback: a move of a target to an earlier Release (operator specification, section 1.2).
+//! Rollback: a move of a target to an earlier Release.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,5 @@
-//! ReleaseTarget: the status of one workload that Belay follows (operator specification, section
-//! 1.4). It is owned by the workload and written by the operator alone.
+//! ReleaseTarget: the status of one workload that Belay follows. It is owned by the workload and
+//! written by the operator alone.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;

@@ -20,7 +20,7 @@ fn words<T: NamedValue>() -> BTreeSet<&'static str> {
 
 /// Scripts and alerts match these words: they are promises.
 #[test]
-fn every_word_that_the_specification_names_is_there() {
+fn every_released_word_is_there() {
     let tables: [(&str, BTreeSet<&str>, &[&str]); 13] = [
         (
             "Ready of a Release",

@@ -2,6 +2,8 @@
 //!
 //! A pass over one target is observe → plan → act → report, one module each. The plan is the
 //! engine's and does no I/O; what is read and written goes through the adapters.
+//!
+//! This crate is the inside of a program. Its items may change in any version.
 
 mod act;
 pub mod admin;

@@ -20,11 +20,11 @@ const LONGEST_NAP: Duration = Duration::from_mins(15);
 #[derive(Debug, Clone)]
 pub(crate) struct Queue(mpsc::UnboundedSender<ScheduleRequest<Key>>);
 
-/// Where the bell rings.
+/// What was enqueued.
 pub(crate) type Requests = mpsc::UnboundedReceiver<ScheduleRequest<Key>>;
 
-/// A bell and its other end.
-pub(crate) fn queue() -> (Queue, Requests) {
+/// A queue and its other end.
+pub(crate) fn channel() -> (Queue, Requests) {
     let (sender, receiver) = mpsc::unbounded_channel();
     (Queue(sender), receiver)
 }
@@ -126,7 +126,7 @@ mod tests {
     }
 
     fn watched(at_once: usize) -> Watched {
-        let (queue, requests) = queue();
+        let (queue, requests) = channel();
         let (begin, begun) = mpsc::unbounded_channel();
         let (stop, stopped) = oneshot::channel::<()>();
         let (go, running) = (Arc::new(Semaphore::new(0)), Arc::new(AtomicUsize::new(0)));
@@ -150,88 +150,88 @@ mod tests {
 
     #[tokio::test]
     async fn one_workload_has_one_pass_at_a_time() {
-        let mut queue = watched(8);
-        queue.queue.enqueue(&key("web"));
-        assert_eq!(queue.begun.recv().await, Some(key("web")));
+        let mut watched = watched(8);
+        watched.queue.enqueue(&key("web"));
+        assert_eq!(watched.begun.recv().await, Some(key("web")));
         // These two are one, and wait for the first.
-        queue.queue.enqueue(&key("web"));
-        queue.queue.enqueue(&key("web"));
-        queue.queue.enqueue(&key("api"));
-        assert_eq!(queue.begun.recv().await, Some(key("api")), "others do not wait");
-        queue.go.add_permits(1);
-        assert_eq!(queue.begun.recv().await, Some(key("web")));
-        queue.go.add_permits(2);
-        queue.stop.send(()).unwrap();
-        queue.run.await.unwrap();
-        assert_eq!(queue.begun.recv().await, None, "it was looked at twice and no more");
+        watched.queue.enqueue(&key("web"));
+        watched.queue.enqueue(&key("web"));
+        watched.queue.enqueue(&key("api"));
+        assert_eq!(watched.begun.recv().await, Some(key("api")), "others do not wait");
+        watched.go.add_permits(1);
+        assert_eq!(watched.begun.recv().await, Some(key("web")));
+        watched.go.add_permits(2);
+        watched.stop.send(()).unwrap();
+        watched.run.await.unwrap();
+        assert_eq!(watched.begun.recv().await, None, "it was looked at twice and no more");
     }
 
     #[tokio::test]
     async fn no_more_passes_run_at_once_than_permitted() {
-        let mut queue = watched(2);
+        let mut watched = watched(2);
         for name in ["a", "b", "c", "d"] {
-            queue.queue.enqueue(&key(name));
+            watched.queue.enqueue(&key(name));
         }
         for _ in 0..4 {
-            queue.begun.recv().await.unwrap();
-            assert!(queue.at_once.load(Ordering::SeqCst) <= 2);
-            queue.go.add_permits(1);
+            watched.begun.recv().await.unwrap();
+            assert!(watched.at_once.load(Ordering::SeqCst) <= 2);
+            watched.go.add_permits(1);
         }
     }
 
     #[tokio::test(start_paused = true)]
     async fn who_asks_again_waits_behind_those_that_have_waited_longer() {
-        let mut queue = watched(1);
-        queue.queue.enqueue(&key("busy"));
-        queue.begun.recv().await.unwrap();
+        let mut watched = watched(1);
+        watched.queue.enqueue(&key("busy"));
+        watched.begun.recv().await.unwrap();
         for number in 0..20 {
-            queue.queue.enqueue(&key(&format!("w{number}")));
+            watched.queue.enqueue(&key(&format!("w{number}")));
         }
         let mut seen = HashSet::new();
         for _ in 0..20 {
             // All that have asked are in the line.
             tokio::time::advance(Duration::from_millis(5)).await;
             tokio::time::advance(Duration::from_millis(5)).await;
-            queue.go.add_permits(1);
-            let begun = queue.begun.recv().await.unwrap();
-            queue.queue.enqueue(&begun);
+            watched.go.add_permits(1);
+            let begun = watched.begun.recv().await.unwrap();
+            watched.queue.enqueue(&begun);
             assert!(seen.insert(begun.clone()), "{begun} had a pass before others");
         }
     }
 
     #[tokio::test]
     async fn a_pass_that_panics_stops_no_other() {
-        let mut queue = watched(1);
-        queue.queue.enqueue(&key("bad"));
-        queue.begun.recv().await.unwrap();
-        queue.queue.enqueue(&key("good"));
-        queue.go.add_permits(2);
-        assert_eq!(queue.begun.recv().await, Some(key("good")));
+        let mut watched = watched(1);
+        watched.queue.enqueue(&key("bad"));
+        watched.begun.recv().await.unwrap();
+        watched.queue.enqueue(&key("good"));
+        watched.go.add_permits(2);
+        assert_eq!(watched.begun.recv().await, Some(key("good")));
     }
 
     #[tokio::test]
     async fn a_pass_that_has_begun_ends_before_the_queue_does() {
-        let mut queue = watched(1);
-        queue.queue.enqueue(&key("web"));
-        queue.begun.recv().await.unwrap();
-        queue.stop.send(()).unwrap();
-        queue.go.add_permits(1);
-        queue.run.await.unwrap();
-        assert_eq!(queue.at_once.load(Ordering::SeqCst), 0);
+        let mut watched = watched(1);
+        watched.queue.enqueue(&key("web"));
+        watched.begun.recv().await.unwrap();
+        watched.stop.send(()).unwrap();
+        watched.go.add_permits(1);
+        watched.run.await.unwrap();
+        assert_eq!(watched.at_once.load(Ordering::SeqCst), 0);
     }
 
     #[tokio::test(start_paused = true)]
     async fn of_two_times_the_earlier_counts() {
-        let mut queue = watched(1);
+        let mut watched = watched(1);
         let begun = Instant::now();
-        queue.queue.enqueue_after(&key("web"), Duration::from_mins(1));
-        queue.queue.enqueue_after(&key("web"), Duration::from_secs(5));
-        queue.begun.recv().await.unwrap();
+        watched.queue.enqueue_after(&key("web"), Duration::from_mins(1));
+        watched.queue.enqueue_after(&key("web"), Duration::from_secs(5));
+        watched.begun.recv().await.unwrap();
         assert!(begun.elapsed() < Duration::from_secs(6));
         // A far one comes after the longest nap at the latest.
-        queue.queue.enqueue_after(&key("api"), Duration::from_hours(24));
-        queue.go.add_permits(1);
-        queue.begun.recv().await.unwrap();
+        watched.queue.enqueue_after(&key("api"), Duration::from_hours(24));
+        watched.go.add_permits(1);
+        watched.begun.recv().await.unwrap();
         assert!(begun.elapsed() < LONGEST_NAP + Duration::from_mins(1));
     }
 }

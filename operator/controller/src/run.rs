@@ -32,8 +32,7 @@ use crate::{
     namespaces::Namespaces,
     observe::Prefetched,
     operator::Operator,
-    pauses,
-    queue::{self, queue},
+    pauses, queue,
     replay::DebugFile,
     stores::{Kept, Stores},
     watch::follow,
@@ -161,7 +160,7 @@ pub async fn operate(
         duration: options.lease,
     };
     let marker = Heartbeat::start(client.clone(), clock.clock(), terms);
-    let (queue, requests) = queue();
+    let (queue, requests) = queue::channel();
     let stores = stores(&settings, &queue);
     let poller = {
         let queue = queue.clone();

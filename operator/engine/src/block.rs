@@ -1,5 +1,4 @@
-//! Blocks: versions that Belay refuses because it left them (the operator specification, section 3,
-//! "Blocks").
+//! Blocks: versions that Belay refuses because it left them.
 //!
 //! A block is kept as JSON in the annotation `blocked` of the Release that was left, F, and so
 //! lives as long as F, which is never culled while the block counts.

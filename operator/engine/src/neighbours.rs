@@ -1,5 +1,4 @@
-//! What other Releases say about a target: rollouts under way, and releases that failed elsewhere
-//! (the operator specification, section 3.9).
+//! What other Releases say about a target: rollouts under way, and releases that failed elsewhere.
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Release,

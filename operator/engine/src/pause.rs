@@ -1,5 +1,4 @@
-//! The claim of a pause: what the annotation `pause-owner` on a ScaledObject says (the operator
-//! specification, sections 2 and 5).
+//! The claim of a pause: what the annotation `pause-owner` on a ScaledObject says.
 //!
 //! A claim names whose it is and for which Release, so that it can be found, renewed and dropped from
 //! the ScaledObject alone, whatever has become of the workload's annotations since.

@@ -1,5 +1,5 @@
 //! Errors in kubectl's shape: `Error from server (Reason): …` or `error: …`, then `cause:` and
-//! `hint:` lines. The class alone gives the exit code (specification of the plugin, section C.5).
+//! `hint:` lines. The class alone gives the exit code.
 
 use std::{
     fmt, io,

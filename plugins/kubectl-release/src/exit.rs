@@ -1,5 +1,4 @@
-//! Exit codes (specification of the plugin, section C.5): the one table, from which help and reference
-//! are made too.
+//! Exit codes: the one table, from which help and reference are made too.
 
 use std::process::ExitCode;
 

@@ -4,6 +4,8 @@
 //! [`read`] asks the API server and decides nothing; [`facts`] decides what follows from it and asks
 //! nothing; [`verbs`] put both together and [`print`](mod@print) says it. Everything that a person or a
 //! program sees goes through one [`Out`], so that a test runs a verb with a fixed clock and terminal.
+//!
+//! This crate is the inside of a program. Its items may change in any version.
 
 pub mod cli;
 pub mod connect;

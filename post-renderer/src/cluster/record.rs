@@ -1,5 +1,5 @@
-//! How Helm 4 applied the release last: `apply_method` of its newest record (the lab report,
-//! section H). That is what `--server-side=auto` goes by.
+//! How Helm 4 applied the release last: `apply_method` of its newest record. That is what
+//! `--server-side=auto` goes by.
 
 use std::{borrow::Cow, io::Read as _};
 

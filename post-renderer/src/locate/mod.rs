@@ -1,5 +1,5 @@
 //! Where Helm is about to apply the manifests: which cluster, as whom, which namespace, which
-//! release (the post-renderer specification, section 4).
+//! release.
 //!
 //! Looking in the wrong place is the worst that can happen: the object is not found, that looks like
 //! a first install, and Helm resets the image. So whatever contradicts Helm's own command line is an

@@ -19,7 +19,7 @@ use crate::{
     split, verify,
 };
 
-/// The one line that stands for no document where Helm 4 wants output (rule 5.9).
+/// The one line that stands for no document where Helm 4 wants output.
 const NO_DOCUMENT: &[u8] = b"# belay: the chart renders no document\n";
 
 /// Renders; every refusal is an error, in words.
@@ -76,8 +76,8 @@ fn failures(verdicts: &[(At, Verdict)]) -> Option<String> {
     (!told.is_empty()).then_some(told)
 }
 
-/// Output without a document where the input had one deletes the release (rule 5.9). `verify` has
-/// looked already; nothing else in this program is as dangerous, so it is counted once more.
+/// Output without a document where the input had one deletes the release. `verify` has looked
+/// already; nothing else in this program is as dangerous, so it is counted once more.
 fn counted(manifest: &Manifest<'_>, output: &[u8]) -> Result<(), String> {
     let (before, after) = (split::count(&manifest.documents), split::count(&split::split(output)));
     if before == after && before > 0 {
@@ -245,7 +245,7 @@ fn line(target: &Target, container: &Container, observed: &Observed, verdict: &V
 }
 
 /// Helm's automatic rollback does not call a post-renderer: the revision it falls back to may still
-/// have the chart's image (the lab report, rows R6, R9 and R11).
+/// have the chart's image.
 fn first_upgrade_note(
     helm: &Invocation,
     settings: &Settings,

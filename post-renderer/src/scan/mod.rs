@@ -1,8 +1,8 @@
 //! Finds the workloads of a stream, and where the images of their containers stand.
 //!
 //! A document that is no target never fails the run, whatever is in it; a target that cannot be
-//! read does (rule 5.7). Nothing is decided here, and what makes an edit hard is only noted: most
-//! containers are never edited.
+//! read does. Nothing is decided here, and what makes an edit hard is only noted: most containers
+//! are never edited.
 
 pub(crate) mod dialect;
 mod event;
@@ -32,7 +32,7 @@ use crate::{
 /// Helm 4's name of the template that a document came from.
 pub const FILENAME_ANNOTATION: &str = "postrenderer.helm.sh/postrender-filename";
 
-/// What makes a document a hook of Helm's, if its own metadata says so (rule 5.6).
+/// What makes a document a hook of Helm's, if its own metadata says so.
 pub const HOOK_ANNOTATION: &str = "helm.sh/hook";
 
 /// A stream of documents with its targets.
@@ -147,7 +147,7 @@ pub struct Container {
     /// empty or null.
     pub image: Option<String>,
     /// Whether `image` is written, be it empty or null, or comes from a merge key. An absent image
-    /// is never added (rule 5.6).
+    /// is never added.
     pub has_image: bool,
     /// Where it starts, as an offset into the input.
     pub at: usize,

@@ -3,7 +3,7 @@
 
 use memchr::{memchr_iter, memmem::Finder};
 
-/// Kinds of workload that Belay knows, all of `apps/v1` (rule 5.6).
+/// Kinds of workload that Belay knows, all of `apps/v1`.
 pub(crate) const KINDS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
 
 /// The searches, prepared once for a stream.

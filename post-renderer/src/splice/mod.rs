@@ -1,4 +1,4 @@
-//! Edits the bytes of images and no others (rules 5.1, 5.4 to 5.6).
+//! Edits the bytes of images and no others.
 //!
 //! Nothing is serialised: each edit is a few replaced byte ranges. What comes out is to be checked
 //! with [`crate::verify`] before it is written anywhere.

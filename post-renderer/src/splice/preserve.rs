@@ -1,4 +1,4 @@
-//! Puts a value where the image stands (rules 5.5 and 5.6).
+//! Puts a value where the image stands.
 
 use crate::{
     scan::{Entry, Form, Layout},

@@ -1,4 +1,4 @@
-//! Takes the image's entry out of its mapping (rule 5.4).
+//! Takes the image's entry out of its mapping.
 
 use std::ops::Range;
 

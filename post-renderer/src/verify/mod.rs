@@ -1,4 +1,4 @@
-//! Checks edited bytes before anybody writes them (rules 5.8 and 5.9).
+//! Checks edited bytes before anybody writes them.
 //!
 //! The edited documents are read again by two parsers that share no code, and compared with the
 //! input: exactly the intended images may differ. The first parser's reading is compared with its

@@ -1,5 +1,5 @@
 //! Which hosts may be asked: the guard against requests that a tenant makes Belay send into the
-//! cluster (operator specification, section 10).
+//! cluster.
 
 use std::{
     fmt,

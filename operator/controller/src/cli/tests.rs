@@ -61,7 +61,7 @@ fn every_option_has_a_variable() {
 }
 
 #[test]
-fn the_defaults_are_those_of_the_specification() {
+fn the_defaults_are_the_released_ones() {
     let run = run("").unwrap();
     assert_eq!(run.scope, ScopeKind::Cluster);
     assert_eq!(run.annotation_prefix.as_str(), "belay.dev");

@@ -1,4 +1,4 @@
-//! What the operator does for tenants, who write annotations (operator specification, section 10).
+//! What the operator does for tenants, who write annotations.
 
 use std::{fmt, str::FromStr};
 

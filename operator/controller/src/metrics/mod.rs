@@ -1,4 +1,4 @@
-//! Metrics of the operator (operator specification, section 12).
+//! Metrics of the operator.
 //!
 //! Counters and histograms are kept here as things happen; what merely is, such as the number of
 //! targets, is asked for when the metrics are read. No label has values without a bound: words are

@@ -1,4 +1,4 @@
-//! Field managers by name: whose images may be replaced (the operator specification, section 6).
+//! Field managers by name: whose images may be replaced.
 
 use belay_api::limits;
 use serde::{Deserialize, Serialize};

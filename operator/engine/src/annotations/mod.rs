@@ -1,4 +1,4 @@
-//! Reading of a target's annotations (the operator specification, section 2).
+//! Reading of a target's annotations.
 //!
 //! What users write is read here once, into types; whatever cannot be read gives a [`Problem`] that
 //! names key and value, and the target is not moved.

@@ -1,5 +1,4 @@
-//! Judging a rollout: is it under way, has it succeeded, has it failed (the operator specification,
-//! sections 4.1 to 4.3, for Deployments)?
+//! Judging a rollout: is it under way, has it succeeded, has it failed?
 //!
 //! A Deployment's conditions are no evidence by themselves: `Available`, `NewReplicaSetAvailable`
 //! and even `ProgressDeadlineExceeded` are true of other rollouts than the one that is judged, some

@@ -1,5 +1,4 @@
-//! Applying images: whom it may be forced against, and what a refusal means (the operator
-//! specification, section 6).
+//! Applying images: whom it may be forced against, and what a refusal means.
 
 use belay_api::{
     Duration,

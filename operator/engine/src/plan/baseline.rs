@@ -1,5 +1,4 @@
-//! The first sight of a workload, and of one that took the place of another (the operator
-//! specification, section 3.3).
+//! The first sight of a workload, and of one that took the place of another.
 
 use belay_api::release::Progress;
 use belay_api::{

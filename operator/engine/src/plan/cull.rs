@@ -1,4 +1,4 @@
-//! Removing what is no longer kept (the operator specification, sections 7 and 9).
+//! Removing what is no longer kept.
 
 use belay_api::{Release, reasons::Note};
 

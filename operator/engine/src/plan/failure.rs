@@ -1,4 +1,4 @@
-//! What follows a failed rollout (the operator specification, sections 3.8 and 3.9).
+//! What follows a failed rollout.
 
 use belay_api::{
     Release, Rollback,

@@ -1,4 +1,4 @@
-//! When somebody else changed the image (the operator specification, section 6).
+//! When somebody else changed the image.
 
 use belay_api::{
     Release,

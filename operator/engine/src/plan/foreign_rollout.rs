@@ -1,5 +1,4 @@
-//! Rollouts that others began, of a change of anything but the image (the operator specification,
-//! section 3.4: one at a time, whatever its origin).
+//! Rollouts that others began, of a change of anything but the image.
 
 use belay_api::{
     conditions::{ConditionStatus, find},

@@ -10,8 +10,8 @@ use super::{
 };
 use crate::{observed::Observed, settings::Settings};
 
-/// Where a Rollback would go, by the rules that the operator itself goes by (the operator
-/// specification, section 7). It is decided anew when the Rollback starts.
+/// Where a Rollback would go, by the rules that the operator itself goes by. It is decided anew
+/// when the Rollback starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Foreseen {
     /// The name of the Release that would be left.

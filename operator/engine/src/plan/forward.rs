@@ -1,4 +1,4 @@
-//! Forward moves (the operator specification, sections 3.2 to 3.6 and 3.9).
+//! Forward moves.
 
 use belay_api::{
     Release,

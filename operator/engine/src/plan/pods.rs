@@ -1,4 +1,4 @@
-//! Whether pods must be watched (the operator specification, section 3.7).
+//! Whether pods must be watched.
 
 use belay_api::{
     conditions::{ConditionStatus, TargetCondition, status},

@@ -1,4 +1,4 @@
-//! Which Release is active, and writing down that it is (the operator specification, section 1.1).
+//! Which Release is active, and writing down that it is.
 //!
 //! "Active" is read off the workload in every pass, never remembered: the live image and the
 //! `release` annotation say it, so that a crash between an apply and its record is mended by the

@@ -1,4 +1,4 @@
-//! What the registry says about a candidate's image (the operator specification, section 3.5).
+//! What the registry says about a candidate's image.
 
 use std::{collections::BTreeMap, ops::ControlFlow};
 

@@ -1,4 +1,4 @@
-//! Where a Rollback goes (the operator specification, section 7).
+//! Where a Rollback goes.
 
 use belay_api::{Duration, Release, Rollback, gates::Verdict, reasons::Rejection};
 use jiff::Timestamp;

@@ -1,4 +1,4 @@
-//! Carrying out Rollbacks with the native driver (the operator specification, section 7).
+//! Carrying out Rollbacks with the native driver.
 
 use belay_api::{
     Duration, Release, Rollback,

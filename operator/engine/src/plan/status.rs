@@ -1,4 +1,4 @@
-//! The whole status of the ReleaseTarget (the operator specification, section 1.4).
+//! The whole status of the ReleaseTarget.
 
 use belay_api::{
     annotations::ImageCheck,

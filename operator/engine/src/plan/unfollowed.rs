@@ -1,5 +1,5 @@
-//! Rollbacks of targets that no workload has (the operator specification, section 7): they end, in
-//! words that say why, instead of waiting for ever.
+//! Rollbacks of targets that no workload has: they end, in words that say why, instead of waiting
+//! for ever.
 
 use belay_api::{Rollback, reasons::Rejection, rollback::Driver, rollback::RollbackStatus};
 use jiff::Timestamp;

@@ -1,5 +1,4 @@
-//! Which GitHub release should be the next Release, and what keeps every other one back (the
-//! operator specification, section 3.2).
+//! Which GitHub release should be the next Release, and what keeps every other one back.
 
 mod ask;
 mod running;

@@ -1,5 +1,5 @@
 //! Versions: which release tags count, what their version is, which image tag belongs to them, and
-//! which of two is higher (the operator specification, sections 2 and 3.2).
+//! which of two is higher.
 
 mod order;
 mod pattern;

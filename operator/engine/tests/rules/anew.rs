@@ -1,5 +1,5 @@
 //! Another workload under the same target: made anew, as by `helm uninstall` and `helm install`, or
-//! a twin whose turn comes when the older one goes (sections 2 and 3.3).
+//! a twin whose turn comes when the older one goes.
 
 use belay_api::{annotations::TargetAnnotation, gates::Verdict, release::ActivationWorkload};
 use belay_engine::observed::Fact;

@@ -1,4 +1,4 @@
-//! What is no longer kept (sections 7 and 9).
+//! What is no longer kept.
 
 use belay_api::{
     gates::Verdict,

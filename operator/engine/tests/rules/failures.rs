@@ -1,5 +1,4 @@
-//! What follows a failed rollout: Blocks, Rollbacks, breakers, fixing forward, zero replicas
-//! (sections 3.4, 3.8, 3.9).
+//! What follows a failed rollout: Blocks, Rollbacks, breakers, fixing forward, zero replicas.
 
 use belay_api::{
     annotations::TargetAnnotation,

@@ -1,4 +1,4 @@
-//! Forward moves (sections 3.2, 3.4, 3.6).
+//! Forward moves.
 
 use belay_api::{
     annotations::TargetAnnotation,

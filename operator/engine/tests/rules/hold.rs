@@ -1,4 +1,4 @@
-//! Hold and allow (section 3, "Hold" and "Blocks").
+//! Hold and allow.
 
 use belay_api::{
     annotations::TargetAnnotation, gates::Gate, gates::Verdict, rollback::InitiatorType,

@@ -1,4 +1,4 @@
-//! The rules of the operator's specification, one by one: who may act, forward moves, what others
+//! The operator's rules, one by one: who may act, forward moves, what others
 //! write, Rollbacks, what is kept. Each test builds the facts of one moment, lets passes decide as
 //! long as they find something to do, and looks at what was done.
 

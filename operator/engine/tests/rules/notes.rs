@@ -1,4 +1,4 @@
-//! What is said of how the operator does without something (sections 1.4, 3.7 and 10).
+//! What is said of how the operator does without something.
 
 use belay_api::{
     annotations::TargetAnnotation,

@@ -1,4 +1,4 @@
-//! When someone else changes the image (section 6).
+//! When someone else changes the image.
 
 use belay_api::{annotations::TargetAnnotation, gates::Gate, reasons::BlockedReason};
 use belay_engine::observed::Refusal;

@@ -1,4 +1,4 @@
-//! A rollout that others began, of anything but the image: one at a time (section 3.4).
+//! A rollout that others began, of anything but the image: one at a time.
 
 use belay_api::gates::Gate;
 use belay_engine::judge::ProgressingFacts;

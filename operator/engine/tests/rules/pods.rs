@@ -1,4 +1,4 @@
-//! When pods are watched: while a rollout or a Rollback is under way (section 3.7).
+//! When pods are watched: while a rollout or a Rollback is under way.
 
 use belay_api::rollback::InitiatorType::User;
 use belay_engine::observed::Fact;

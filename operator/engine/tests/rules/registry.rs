@@ -1,4 +1,4 @@
-//! What the registry says about a candidate's image (sections 3.2 and 3.5).
+//! What the registry says about a candidate's image.
 
 use belay_api::{
     annotations::TargetAnnotation,

@@ -1,4 +1,4 @@
-//! Rollbacks: where they go, which goes first, attempts (section 7).
+//! Rollbacks: where they go, which goes first, attempts.
 
 use belay_api::{
     annotations::TargetAnnotation,

@@ -1,4 +1,4 @@
-//! How Rollbacks end (section 7).
+//! How Rollbacks end.
 
 use belay_api::{
     gates::{Gate, Verdict},

@@ -1,4 +1,4 @@
-//! Rollbacks of a target that no workload has (section 7).
+//! Rollbacks of a target that no workload has.
 
 use belay_api::{
     Rollback,

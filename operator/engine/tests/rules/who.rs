@@ -1,4 +1,4 @@
-//! Who may act, first sight and restore, leaving (sections 3.1, 3.3, 11).
+//! Who may act, first sight and restore, leaving.
 
 use belay_api::annotations::TargetAnnotation;
 use belay_engine::{

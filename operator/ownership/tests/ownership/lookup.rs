@@ -1,4 +1,4 @@
-//! The look-up cases of the specification of `kubectl release`, section E.5, with their numbers.
+//! Who owns a path, case by case.
 
 use belay_ownership::{Expectation, ExpectedOwner, Hint, Problem, State};
 use rstest::rstest;

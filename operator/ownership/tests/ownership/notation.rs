@@ -3,7 +3,7 @@
 use belay_ownership::{Answer, Entry, Lookup, Ownership, Via};
 use serde_json::{Map, Value, json};
 
-/// The container `app` of a pod template, the P of the specification's cases.
+/// The container `app` of a pod template.
 pub(crate) const APP: &str = "spec.template.spec.containers[name=app]";
 
 /// Its image.

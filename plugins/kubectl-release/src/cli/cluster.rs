@@ -1,5 +1,5 @@
-//! kubectl's flags about the cluster, under their exact names (specification of the plugin, section
-//! C.2): kubectl passes everything after the plugin's name as it is.
+//! kubectl's flags about the cluster, under their exact names: kubectl passes everything after the
+//! plugin's name as it is.
 
 use std::{path::PathBuf, time::Duration};
 

@@ -1,4 +1,4 @@
-//! The command line (specification of the plugin, sections "Verbs" and C).
+//! The command line.
 
 pub mod adopt;
 pub mod change;

@@ -1,5 +1,5 @@
 //! Text of others, made harmless for a terminal: it could otherwise move the cursor, colour the
-//! screen, hide or reorder what stands beside it (specification of the plugin, section C.3).
+//! screen, hide or reorder what stands beside it.
 
 use std::borrow::Cow;
 

@@ -1,4 +1,4 @@
-//! Colour and characters (specification of the plugin, section C.4).
+//! Colour and characters.
 
 use std::borrow::Cow;
 

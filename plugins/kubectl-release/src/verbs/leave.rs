@@ -1,4 +1,4 @@
-//! `leave`: hands the image back to Helm without a rollout (the operator specification, section 11).
+//! `leave`: hands the image back to Helm without a rollout.
 //!
 //! One JSON patch, guarded by the resourceVersion and the manager's name, removes the operator's
 //! entry of managedFields and Belay's annotations. The image stays, nobody owns it, and the next

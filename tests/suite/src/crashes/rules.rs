@@ -1,4 +1,4 @@
-//! What must hold at every moment of a run, whatever was cut (design.md section 7).
+//! What must hold at every moment of a run, whatever was cut.
 
 use std::collections::{BTreeMap, BTreeSet};
 

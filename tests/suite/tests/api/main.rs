@@ -1,4 +1,4 @@
-//! Belay's kinds on the real API server: every rule of section 1 of the operator specification that
+//! Belay's kinds on the real API server: every rule that
 //! a CRD can carry, once accepted and once refused.
 
 mod bed;

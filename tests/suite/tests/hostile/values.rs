@@ -1,5 +1,4 @@
-//! Values of each annotation, good and bad, as the operator specification, section 2, and
-//! docs/reference/annotations.md tell them apart.
+//! Values of each annotation, good and bad, as docs/reference/annotations.md tells them apart.
 //!
 //! Where these leave a choice, neither kind is here: for the length of a rule, for example, that
 //! nobody would write and somebody must refuse, there are values that are surely short enough and

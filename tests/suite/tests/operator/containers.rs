@@ -1,4 +1,4 @@
-//! Which containers and which workloads make a target (operator specification, section 2).
+//! Which containers and which workloads make a target.
 
 use anyhow::{Context as _, Result};
 use belay_api::reasons::{Note, StalledReason};

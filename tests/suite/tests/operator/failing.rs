@@ -1,5 +1,5 @@
 //! Releases that fail: fixing forward, the breaker, the other targets of a namespace, and rollouts
-//! that wait for each other (operator specification, sections 3.4, 3.8 and 3.9).
+//! that wait for each other.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 

@@ -1,5 +1,4 @@
-//! What GitHub says, and what follows when it says nothing (operator specification, sections 3.2 and
-//! 10).
+//! What GitHub says, and what follows when it says nothing.
 
 use anyhow::Result;
 use belay_api::{

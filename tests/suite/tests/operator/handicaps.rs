@@ -1,5 +1,4 @@
-//! What the operator does without a right that is missing, and says so (operator specification, section
-//! 3.7).
+//! What the operator does without a right that is missing, and says so.
 
 use anyhow::Result;
 use belay_api::{NamedValue as _, reasons::Note};

@@ -1,5 +1,4 @@
-//! What a person may ask of a target: to be held, or only to be looked at (operator specification,
-//! sections 2 and 3).
+//! What a person may ask of a target: to be held, or only to be looked at.
 
 use anyhow::Result;
 use belay_api::{gates::Gate, reasons::HeldReason};

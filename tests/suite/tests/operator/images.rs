@@ -1,5 +1,4 @@
-//! What registries say about an image, and what is never asked of them (operator specification,
-//! sections 3.5 and 10).
+//! What registries say about an image, and what is never asked of them.
 
 use std::sync::{
     Arc,

@@ -1,5 +1,4 @@
-//! Two operators: who follows a target, and how it changes hands (operator specification, section
-//! 3.1).
+//! Two operators: who follows a target, and how it changes hands.
 
 use anyhow::{Result, ensure};
 use belay_suite::operator::{Bed, Running, Wiring};

@@ -1,4 +1,4 @@
-//! Workloads that come, go, are renamed and come back (operator specification, sections 3.3 and 11).
+//! Workloads that come, go, are renamed and come back.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_suite::operator::{Bed, Wiring, condition, reason};

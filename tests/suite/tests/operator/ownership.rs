@@ -1,5 +1,4 @@
-//! When Helm, a GitOps controller or nobody in particular owns the image (operator specification,
-//! section 6).
+//! When Helm, a GitOps controller or nobody in particular owns the image.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::reasons::StalledReason;

@@ -1,4 +1,4 @@
-//! When a person changes the image with kubectl (operator specification, section 6).
+//! When a person changes the image with kubectl.
 
 use anyhow::Result;
 use belay_api::{gates::Gate, reasons::StalledReason};

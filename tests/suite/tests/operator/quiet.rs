@@ -1,4 +1,4 @@
-//! At rest nothing is written: neither after what happened, nor after a restart (design section 3.5).
+//! At rest nothing is written: neither after what happened, nor after a restart.
 
 use anyhow::{Result, ensure};
 use belay_api::{

@@ -1,5 +1,4 @@
-//! Rollbacks that a person asks for: where they go, and what they are refused for (operator
-//! specification, section 7).
+//! Rollbacks that a person asks for: where they go, and what they are refused for.
 
 use anyhow::{Context as _, Result};
 use belay_api::{

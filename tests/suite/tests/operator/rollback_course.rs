@@ -1,5 +1,4 @@
-//! What becomes of a Rollback on its way: waiting, pre-empting, being tried again, coming too late
-//! (operator specification, sections 4.2 and 7).
+//! What becomes of a Rollback on its way: waiting, pre-empting, being tried again, coming too late.
 
 use anyhow::{Context as _, Result};
 use belay_api::{Duration, reasons::StalledReason};

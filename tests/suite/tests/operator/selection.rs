@@ -1,4 +1,4 @@
-//! Which release is followed (operator specification, sections 2 and 3.2).
+//! Which release is followed.
 
 use anyhow::Result;
 use belay_api::{

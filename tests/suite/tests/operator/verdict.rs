@@ -1,5 +1,4 @@
-//! How a rollout is judged on the real controllers, whatever their conditions still say (operator
-//! specification, sections 3.9 and 4).
+//! How a rollout is judged on the real controllers, whatever their conditions still say.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::reasons::StalledReason;

@@ -1,5 +1,5 @@
-//! Field ownership as the real API server keeps it: the transition cases of the specification of
-//! `kubectl release`, section E.6, with their names. Every apply on the way is predicted first and
+//! Field ownership as the real API server keeps it: each way in which a field changes hands.
+//! Every apply on the way is predicted first and
 //! compared with the server's own answer.
 
 #![expect(clippy::needless_pass_by_value, reason = "json! literals read better without a &")]

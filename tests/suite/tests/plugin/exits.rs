@@ -1,4 +1,4 @@
-//! How runs end: the table of exit codes (specification of the plugin, section C.5).
+//! How runs end: the table of exit codes.
 
 use anyhow::Result;
 use kubectl_release::Exit;

@@ -1,4 +1,4 @@
-//! The mock-ups B.7 to B.9 of the specification, of real objects.
+//! Snapshots of what the verbs print for real objects.
 
 use anyhow::{Result, ensure};
 use belay_api::Release;

@@ -1,4 +1,4 @@
-//! `status NAME`: the mock-ups B.1 to B.3 of the specification, of real objects.
+//! `status NAME`: what it prints for real objects.
 
 use anyhow::Result;
 use kubectl_release::Exit;

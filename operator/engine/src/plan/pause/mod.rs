@@ -1,4 +1,4 @@
-//! The pause of a ScaledObject around a rollout (the operator specification, section 5).
+//! The pause of a ScaledObject around a rollout.
 //!
 //! A pause is a claim that stands on the ScaledObject itself: whose it is, for which target and
 //! Release, since when and until when. Whether a claim is live follows in every pass from the

@@ -1,5 +1,5 @@
-//! The pause of a ScaledObject around a rollout: whom it is for, its proof, how long it is kept, and
-//! that autoscaling resumes (sections 3.6 to 3.8 and 5).
+//! The pause of a ScaledObject around a rollout: whom it is for, its proof, how long it is kept,
+//! and that autoscaling resumes.
 
 mod freeze;
 mod live;

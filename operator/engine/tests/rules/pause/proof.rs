@@ -1,4 +1,4 @@
-//! What proves that scale-in is held (components, section 3).
+//! What proves that scale-in is held.
 
 use belay_api::annotations::TargetAnnotation;
 use belay_engine::observed::{HpaFacts, PauseKind, ScalerFacts};

@@ -1,5 +1,4 @@
-//! Helm's release Secrets: base64 of gzip of JSON, within the Secret's own base64 (lab report,
-//! section H).
+//! Helm's release Secrets: base64 of gzip of JSON, within the Secret's own base64.
 
 use std::io::Read as _;
 

@@ -1,6 +1,6 @@
-//! `completion`, and the answers that the shim gives to kubectl (specification of the plugin, section
-//! C.7): one candidate a line, a tab and a description where there is one, `:4` at the end, which
-//! keeps shells from offering files. Whatever goes wrong, the answer is in time and says nothing.
+//! `completion`, and the answers that the shim gives to kubectl: one candidate a line, a tab and a
+//! description where there is one, `:4` at the end, which keeps shells from offering files.
+//! Whatever goes wrong, the answer is in time and says nothing.
 
 mod names;
 
