@@ -7,13 +7,11 @@ permissions:
   contents: read
 jobs:
   ci:
-    runs-on: ubuntu-latest
-    timeout-minutes: 90
+    # It has conda and Go, and allows the user namespaces that the group `pod` needs.
+    runs-on: ubuntu-22.04
+    timeout-minutes: 60
     steps:
     - uses: actions/checkout@v5
       with:
         persist-credentials: false
-    - name: Components
-      run: cargo xtask components
-    - name: Static checks and all tests
-      run: cargo xtask ci
+    - run: cargo xtask ci

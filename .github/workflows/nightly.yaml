@@ -1,0 +1,28 @@
+name: Nightly
+on:
+  schedule:
+  - cron: 17 2 * * *
+  workflow_dispatch:
+permissions:
+  contents: read
+jobs:
+  all:
+    strategy:
+      fail-fast: false
+      matrix:
+        kubernetes: ["1.31", "1.37"]
+    runs-on: ubuntu-22.04
+    timeout-minutes: 150
+    steps:
+    - uses: actions/checkout@v5
+      with:
+        persist-credentials: false
+    - run: cargo xtask test --all --kubernetes ${{ matrix.kubernetes }}
+  model:
+    runs-on: ubuntu-22.04
+    timeout-minutes: 60
+    steps:
+    - uses: actions/checkout@v5
+      with:
+        persist-credentials: false
+    - run: cargo xtask model
