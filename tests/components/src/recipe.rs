@@ -135,8 +135,8 @@ impl Component {
     /// Roughly how many minutes two cores take to build it.
     pub(crate) fn build_minutes(self) -> u32 {
         match self {
-            Self::Kubernetes => 10,
-            Self::Keda => 8,
+            Self::Kubernetes => 15,
+            Self::Keda => 12,
             Self::Helm3 | Self::Helm4 => 2,
             Self::Etcd | Self::Registry | Self::Yq | Self::Krew => 1,
         }

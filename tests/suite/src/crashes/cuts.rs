@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use belay_testkit::fault::{Call, Calls, Fault, FaultPlan, Nth};
+use belay_testkit::fault::{Call, Calls, FaultPlan};
 use serde_json::Value;
 
 /// A crash point.
@@ -23,7 +23,7 @@ pub(super) struct Cut {
 impl Cut {
     /// Makes the operator crash there, counting from now.
     pub(super) fn arm(&self, plan: &FaultPlan) {
-        plan.inject(self.step.clone(), Nth::Taken(self.nth), Fault::CrashAfter);
+        plan.crash_after_taken(self.step.clone(), self.nth);
     }
 }
 

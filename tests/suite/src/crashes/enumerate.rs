@@ -17,7 +17,7 @@ use super::{
 };
 
 /// Namespaces at once, over all scenarios of this process. A run waits most of its time.
-static ROOM: Semaphore = Semaphore::const_new(12);
+static ROOM: Semaphore = Semaphore::const_new(8);
 /// With fewer writes than this a trace is not what it is taken for.
 const FEWEST_WRITES: usize = 4;
 /// How long an operator may rest on objects that are not the expected ones before that counts. Longer

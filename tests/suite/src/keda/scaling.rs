@@ -283,10 +283,12 @@ pub fn scale_down(hpa: &HorizontalPodAutoscaler) -> Option<&str> {
     behavior.scale_down.as_ref()?.select_policy.as_deref()
 }
 
-/// Whether the HPA controller has seen an HPA as it is.
+/// Whether the HPA controller has seen an HPA as it is. Before Kubernetes 1.37 an HPA has no
+/// generation, and this only says that the controller has seen it at all.
 pub fn is_observed(hpa: &HorizontalPodAutoscaler) -> bool {
-    let observed = hpa.status.as_ref().and_then(|status| status.observed_generation);
-    observed.is_some() && observed >= hpa.metadata.generation
+    hpa.status.as_ref().is_some_and(|status| {
+        status.conditions.is_some() && status.observed_generation >= hpa.metadata.generation
+    })
 }
 
 /// Whether an HPA holds scale-in still.

@@ -63,6 +63,7 @@ impl Guarded {
         let values = json!({
             "crds": { "install": false }, "scope": "namespace",
             "serviceAccount": { "create": false, "name": OPERATOR },
+            "admissionPolicy": { "install": true },
             "migrateFrom": { "pauseMarks": ["old.example/paused-by"] },
         });
         let tool = cluster.tool(Binary::Helm4)?.args(["install", RELEASE]).arg(chart());
@@ -387,13 +388,12 @@ async fn nobody_else_is_concerned() -> Result<()> {
     Ok(())
 }
 
-/// Earlier servers refuse the function `transformMap` in new expressions.
 #[rstest]
-#[case::refused("1.32", json!({}), 0)]
-#[case::taken("1.33", json!({}), 2)]
+#[case::older("1.32", json!({}), 0)]
+#[case::newer("1.33", json!({}), 2)]
 #[case::insisted_on("1.32", json!({ "admissionPolicy": { "install": true } }), 2)]
 #[tokio::test]
-async fn the_policies_are_there_where_the_server_takes_them(
+async fn the_policies_are_the_default_from_1_33_on(
     #[case] version: &str,
     #[case] values: Value,
     #[case] count: usize,

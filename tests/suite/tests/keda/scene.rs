@@ -96,8 +96,8 @@ pub(crate) fn policy(change: &Change) -> &str {
 
 /// Whether the HPA controller has seen an HPA in the log as it is.
 pub(crate) fn is_observed(change: &Change) -> bool {
-    let observed = change.object["status"]["observedGeneration"].as_i64();
-    observed.is_some() && observed >= change.object["metadata"]["generation"].as_i64()
+    serde_json::from_value(change.object.clone())
+        .is_ok_and(|hpa| belay_suite::keda::is_observed(&hpa))
 }
 
 /// What KEDA says of a ScaledObject in the log.

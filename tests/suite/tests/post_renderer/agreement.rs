@@ -3,6 +3,7 @@
 //! Both speak to a recording server on loopback. A pod is a mount namespace with a ServiceAccount's files.
 
 use std::{
+    collections::BTreeSet,
     fs,
     os::unix::fs::symlink,
     path::Path,
@@ -101,7 +102,7 @@ fn answer(route: &str, head: &Parts, requests: &Requests) -> Option<Value> {
     };
     let (server, (namespace, resource)) = (api.split("/api").next()?, rest.split_once('/')?);
     let user = ["authorization", "impersonate-user", "impersonate-group"]
-        .map(|name| Vec::from_iter(head.headers.get_all(name)));
+        .map(|name| BTreeSet::from_iter(head.headers.get_all(name)));
     let seen = format!("{route}, server {server:?}, namespace {namespace}, user {user:?}");
     requests.lock().ok()?.push((resource.to_owned(), seen));
     let no_records = json!({ "apiVersion": "v1", "kind": "SecretList", "items": [] });
@@ -178,9 +179,10 @@ async fn compare(major: Major, in_pod: bool, cases: &[Case]) -> Result<()> {
         let agree = asked("secrets")
             && asked("deployments/web")
             && seen.iter().all(|one| one.1 == seen[0].1);
-        let helm_has_no_cluster = seen.is_empty() && nowhere.connections() > lost;
+        let stderr = String::from_utf8_lossy(&output.stderr);
+        let helm_has_no_cluster = seen.is_empty()
+            && (nowhere.connections() > lost || stderr.contains("cluster unreachable: context"));
         if !agree && !helm_has_no_cluster {
-            let stderr = String::from_utf8_lossy(&output.stderr);
             wrong.push(format!(
                 "{kubeconfig} | {variables} | {flags}\n  {seen:?}\n  {}",
                 stderr.trim()

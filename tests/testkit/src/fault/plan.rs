@@ -34,6 +34,8 @@ struct Shared {
 
 struct State {
     rules: Vec<(Rule, u32)>,
+    /// Calls, and how many more of them the server may take before the process ends.
+    countdown: Option<(Calls, u32)>,
     aliases: Vec<(String, String)>,
     body_limit: Option<usize>,
     seen: HashMap<CallId, u32>,
@@ -52,6 +54,7 @@ impl FaultPlan {
     pub fn new() -> Self {
         let state = State {
             rules: Vec::new(),
+            countdown: None,
             aliases: Vec::new(),
             body_limit: None,
             seen: HashMap::new(),
@@ -64,6 +67,12 @@ impl FaultPlan {
     /// Adds a rule behind those there are.
     pub fn inject(&self, calls: Calls, nth: Nth, fault: Fault) {
         self.lock().rules.push((Rule { calls, nth, fault }, 0));
+    }
+
+    /// Ends the process once the server has taken `count` more of these calls. Unlike a rule, this
+    /// does not count the calls that the server refuses.
+    pub fn crash_after_taken(&self, calls: Calls, count: u32) {
+        self.lock().countdown = Some((calls, count));
     }
 
     /// Removes all rules: from now on every call goes through.
@@ -165,11 +174,8 @@ impl State {
         let mut fault = None;
         for (rule, count) in &mut self.rules {
             if rule.calls.contains(id) {
-                let number = count.saturating_add(1);
-                if !matches!(rule.nth, Nth::Taken(_)) {
-                    *count = number;
-                }
-                if fault.is_none() && rule.nth.includes(number) {
+                *count = count.saturating_add(1);
+                if fault.is_none() && rule.nth.includes(*count) {
                     fault = Some(rule.fault.clone());
                 }
             }
@@ -270,12 +276,14 @@ impl Record {
             && call.outcome == Outcome::InFlight
         {
             call.outcome = outcome;
-            for (rule, count) in &mut state.rules {
-                if matches!(rule.nth, Nth::Taken(_))
-                    && call.is_taken()
-                    && rule.calls.contains(&call.id)
-                {
-                    *count = count.saturating_add(1);
+            if let Some((calls, left @ 1..)) = &mut state.countdown
+                && call.is_taken()
+                && calls.contains(&call.id)
+            {
+                *left -= 1;
+                if *left == 0 {
+                    call.fault = Some(Fault::CrashAfter);
+                    self.plan.shared.end(call.process);
                 }
             }
         }

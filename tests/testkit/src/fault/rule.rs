@@ -121,8 +121,6 @@ impl Calls {
 pub enum Nth {
     /// This one alone.
     Only(u32),
-    /// The same, where calls that the server did not take do not count: each attempt at this one.
-    Taken(u32),
     /// This one and all that follow.
     From(u32),
     /// So many, then no more.
@@ -135,7 +133,7 @@ impl Nth {
     /// Whether it includes the call with this count.
     pub fn includes(self, count: u32) -> bool {
         match self {
-            Self::Only(nth) | Self::Taken(nth) => count == nth,
+            Self::Only(nth) => count == nth,
             Self::From(nth) => count >= nth,
             Self::First(many) => count <= many,
             Self::Every => true,
@@ -166,7 +164,6 @@ impl fmt::Display for Nth {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Only(nth) => write!(f, "number {nth}"),
-            Self::Taken(nth) => write!(f, "number {nth} of those taken"),
             Self::From(nth) => write!(f, "number {nth} and later"),
             Self::First(many) => write!(f, "the first {many}"),
             Self::Every => f.write_str("every"),
