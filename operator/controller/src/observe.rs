@@ -1,8 +1,6 @@
 //! Observe: all facts about one target, from the stores, the shared readings and what is remembered.
 
-use std::{collections::HashMap, sync::Mutex, time::Duration};
-
-use belay_api::{Release, ReleaseTarget, Rollback, annotations::NamespaceAnnotation};
+use belay_api::{Release, ReleaseTarget, Rollback};
 use belay_connect::error_chain;
 use belay_engine::{
     observed::{
@@ -10,9 +8,8 @@ use belay_engine::{
     },
     selection::ForgeAsk,
 };
-use k8s_openapi::api::{apps::v1::Deployment, core::v1::Namespace};
+use k8s_openapi::api::apps::v1::Deployment;
 use kube::Api;
-use tokio::time::Instant;
 
 use crate::{
     forge::{self, RepoAccess},

@@ -68,7 +68,10 @@ pub(super) fn rest_is_trivia(input: &[u8], at: usize) -> Option<usize> {
     let end = skip_blanks(input, at);
     match input.get(end) {
         None | Some(b'\n' | b'\r') => Some(end),
-        Some(b'#') if end > at => Some(line_end(input, end)),
+        // Helm needs no blank between a closing quote and a comment.
+        Some(b'#') if end > at || matches!(input[..at], [.., b'"' | b'\'']) => {
+            Some(line_end(input, end))
+        }
         Some(_) => None,
     }
 }

@@ -3,7 +3,6 @@
 use std::{
     fmt,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
-    time::Duration,
 };
 
 use http::{HeaderMap, HeaderValue, StatusCode, header};
@@ -13,13 +12,12 @@ use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 
 use super::{
-    Answer, Budget, Credential, ForgeError, Page, Settings,
+    Answer, Budget, ForgeError, Page, Settings,
     answer::{has_next, moved_to},
     etags::Etags,
     session::Session,
     wire::{WireError, says_limit},
 };
-use crate::clock::Clock;
 
 /// Asks GitHub with one credential.
 pub struct Client {

@@ -356,6 +356,7 @@ fn a_mirror_is_no_other_repository(
     #[case] expected: &str,
 ) {
     let mut object = live(Followed::Yes, &["belay-operator"]);
+    object.image_annotation = None;
     image.clone_into(&mut object.container.as_mut().unwrap().image);
     let question = ask(chart, Live::Found(object));
     assert_eq!(short(&decide(&question, &settings(CSA))), expected);

@@ -218,7 +218,9 @@ pub(crate) fn expect_refusal(answer: Answer, code: u16, field: &str, says: &str)
         return Ok(());
     }
     let causes = status.details.map(|details| details.causes).unwrap_or_default();
-    let found = causes.iter().any(|cause| cause.field == field && cause.message.contains(says));
+    // Kubernetes 1.31 words a limit differently.
+    let fits = |message: &str| message.replace("be longer than", "be more than").contains(says);
+    let found = causes.iter().any(|cause| cause.field == field && fits(&cause.message));
     ensure!(found, "causes: {causes:#?}");
     Ok(())
 }

@@ -146,7 +146,7 @@ fn every_annotation_that_a_page_names_exists() -> Result<()> {
     let mut pages = vec![top("README.md"), top("docs/support.md"), top("docs/security.md")];
     for folder in ["docs/guide", "docs/examples"] {
         for entry in fs::read_dir(top(folder))? {
-            pages.push(entry?.path());
+            pages.extend(Some(entry?.path()).filter(|path| path.is_file()));
         }
     }
     for page in pages {

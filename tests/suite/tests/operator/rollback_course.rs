@@ -2,15 +2,15 @@
 
 use anyhow::{Context as _, Result};
 use belay_api::{Duration, reasons::StalledReason};
-use belay_suite::operator::{Bed, condition};
+use belay_suite::operator::Bed;
 use belay_testkit::fault::{Answer, Calls, Fault, FaultPlan, Nth, PatchKind, Verb};
 use http::StatusCode;
 use rstest::rstest;
 use serde_json::{Value, json};
 
 use crate::support::{
-    ask_for, ended, following_to, going_on, live, polls, release, retag, roll, rollback, stalled,
-    traced, wait_for_activation, wait_for_release, wait_for_rollback, wired,
+    ask_for, ended, following_to, going_on, polls, release, retag, roll, rollback, stalled, traced,
+    wait_for_activation, wait_for_release, wired,
 };
 
 fn paused(on: bool) -> Value {

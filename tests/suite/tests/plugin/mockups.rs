@@ -95,6 +95,11 @@ async fn owners_are_told_of_a_field_of_all_and_of_each_line() -> Result<()> {
     let all = all.collect::<Vec<_>>().join("\n");
     insta::assert_snapshot!("summary", masked(&undated(&all), &scene.namespace));
     let blame = shell.run("owners web --blame").await?.answer()?;
+    // Servers before 1.34 write this into every pod template.
+    let blame: String = blame
+        .split_inclusive('\n')
+        .filter(|line| !line.contains("creationTimestamp: null"))
+        .collect();
     insta::assert_snapshot!("blame", undated(&blame).replace(&scene.namespace, "shop"));
     Ok(())
 }

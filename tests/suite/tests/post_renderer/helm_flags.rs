@@ -116,6 +116,10 @@ fn the_table_holds_exactly_the_flags_that_helm_prints() -> Result<()> {
     Ok(())
 }
 
+/// Flags that came with a version of klog that not every tested Helm has.
+const ONLY_IN_NEWER_HELMS: [&str; 2] =
+    ["alsologtostderrthreshold", "legacy-stderr-threshold-behavior"];
+
 #[test]
 fn a_hidden_flag_is_one_that_helm_takes_all_the_same() -> Result<()> {
     let home = tempfile::tempdir()?;
@@ -136,7 +140,10 @@ fn a_hidden_flag_is_one_that_helm_takes_all_the_same() -> Result<()> {
                 for name in flag.short.map(|short| format!("-{short}")).into_iter().chain([long]) {
                     let errors = errors(&name)?;
                     let place = format!("helm {major} {command} {name}: {errors}");
-                    assert!(!errors.contains("unknown"), "{place}");
+                    if errors.contains("unknown") {
+                        assert!(ONLY_IN_NEWER_HELMS.contains(&flag.name), "{place}");
+                        continue;
+                    }
                     let needs_value = errors.contains("flag needs an argument");
                     assert_eq!(needs_value, flag.arity == Arity::Value, "{place}");
                 }

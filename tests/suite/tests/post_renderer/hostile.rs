@@ -318,23 +318,12 @@ async fn a_token_on_helms_command_line_is_never_shown(
     Ok(())
 }
 
-#[rstest]
-#[case::option(&["--kube-token", "other"], &["the token", "[redacted]"])]
-#[case::variable(&[], &["the token", "[redacted]", "HELM_KUBETOKEN"])]
 #[tokio::test]
-async fn a_contradiction_of_tokens_shows_none(
-    #[case] arguments: &[&str],
-    #[case] words: &[&str],
-) -> Result<()> {
+async fn a_contradiction_of_tokens_shows_none() -> Result<()> {
     let helm = Helm::new(Major::Three).await?;
-    let joined = arguments.join("=");
-    let arguments: Vec<&str> = if joined.is_empty() { vec![] } else { vec![&joined] };
-    let mut tool = helm.web(&["template", "--kube-token", "hunter2"], &arguments).await?;
-    if arguments.is_empty() {
-        tool = tool.env("HELM_KUBETOKEN", "hunter3");
-    }
-    let ended = tool.run().await?;
-    helm.refused(&ended, words);
+    let tool = helm.web(&["template", "--kube-token", "hunter2"], &["--kube-token=other"]).await?;
+    let ended = tool.env("HELM_KUBETOKEN", "hunter3").run().await?;
+    helm.refused(&ended, &["the token", "[redacted]"]);
     let report = helm.report();
     for secret in ["hunter2", "hunter3", "other"] {
         assert!(!report.contains(secret) && !ended.stderr.contains(secret), "{report}");

@@ -129,8 +129,8 @@ fn with(field: &str) -> String {
 
 #[rstest]
 #[case::flow_depth(with(&format!("deep: {}", nested(600))), "nested deeper than 512 levels")]
-#[case::block_depth(with(&deep_blocks(600)), "recursion limit exceeded")]
-#[case::open_brackets(with(&format!("a: {}", "[".repeat(1_000_000))), "recursion limit exceeded")]
+#[case::block_depth(with(&deep_blocks(600)), "nested deeper than 512 levels")]
+#[case::open_brackets(with(&format!("a: {}", "[".repeat(1_000_000))), "nested deeper than 512 levels")]
 #[case::not_utf8([WEB_MANIFEST.as_bytes(), b"        command: [\"\xff\xfe\"]\n"].concat(), "UTF-8")]
 #[case::nul([WEB_MANIFEST.as_bytes(), b"        command: [\"\0\"]\n"].concat(), "line")]
 #[case::unfinished(WEB_MANIFEST.replace("image: ", "image: {"), "line")]

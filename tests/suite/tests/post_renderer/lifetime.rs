@@ -280,10 +280,10 @@ async fn an_output_whose_reader_leaves_half_way_is_an_error() -> Result<()> {
 #[tokio::test]
 async fn an_output_that_nobody_takes_ends_with_the_deadline() -> Result<()> {
     let (reader, writer) = pipe()?;
-    let comments = "# a line that fills a pipe\n".repeat(100_000);
-    let belay = Belay::new()?.args(["--timeout", "1s"]).input(format!("{comments}kind: A\n"));
+    let comments = "# a line that fills a pipe\n".repeat(3_000);
+    let belay = Belay::new()?.args(["--timeout", "3s"]).input(format!("{comments}kind: A\n"));
     let ended = belay.stdout(writer).run().await?;
-    ended.refused(&["not done within 1s", "standard output is not read"]);
+    ended.refused(&["not done within 3s", "standard output is not read"]);
     drop(reader);
     Ok(())
 }

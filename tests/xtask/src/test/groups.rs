@@ -25,23 +25,38 @@ pub(crate) enum Group {
     Krew,
     /// The scripted GitHub against GitHub's OpenAPI description. Needs npm.
     Openapi,
-    /// Every crash scenario, the whole Helm matrix, kills and fuzzing. Needs Go.
+    /// All cases of the long tables, such as crashes and the Helm matrix; kills and fuzzing. Needs Go.
     Exhaustive,
 }
 
+/// Tables of which only some cases are in their usual group, with parts of those cases' names. The
+/// other cases are exhaustive.
+const SAMPLED: &[(&str, &[&str])] = &[
+    ("operator/engine:model cuts::without_keda", &["Story__Roll"]),
+    ("tests/suite:chart upgrade::", &["_1"]),
+    ("tests/suite:crashes", &["the_main_paths"]),
+    ("tests/suite:hostile forge::a_wait_without_an_end", &["case_1"]),
+    ("tests/suite:image_chart an_upgrade_keeps", &["Major__Four", "case_1"]),
+    ("tests/suite:operator containers::a_bad_annotation", &["_1"]),
+    ("tests/suite:operator debug::a_debug_page_replays", &["_1", "_2"]),
+    ("tests/suite:operator quiet::at_rest", &["Rolled", "Failed", "NoImage", "GithubFails"]),
+    ("tests/suite:pause failing::a_rollout_that_ends", &["deleted", "unfollowed", "unreadable"]),
+    ("tests/suite:pause foreign::a_pause_from_before", &["case_1", "case_4"]),
+    ("tests/suite:pause objects::what_is_no_scaled_object", &["true"]),
+    ("tests/suite:plugin doctor::the_doctor_knows_what_helm", &["state_01", "state_02"]),
+    ("tests/suite:post_renderer hostile_input::an_image_of_any", &["_1", "_2"]),
+];
+
 /// Beginnings of `EXECUTABLE TEST`. The first row that fits decides.
 const MEMBERS: &[(&str, Group)] = &[
-    ("tests/suite:crashes the_main_paths", Group::Keda),
-    ("tests/suite:plugin doctor::the_doctor_knows_what_helm_will_do::state_01", Group::Operator),
-    ("tests/suite:plugin doctor::the_doctor_knows_what_helm_will_do::state_02", Group::Operator),
-    ("tests/suite:plugin doctor::the_doctor_knows_what_helm_will_do", Group::Exhaustive),
+    ("tests/suite:hostile forge::answers_of_github", Group::Exhaustive),
+    ("tests/suite:hostile registry::answers_of_registries", Group::Exhaustive),
     ("tests/suite:hostile sets::", Group::Exhaustive),
     ("tests/suite:keda", Group::Exhaustive),
-    ("tests/suite:post_renderer matrix::the_other", Group::Exhaustive),
-    ("tests/suite:crashes", Group::Exhaustive),
-    ("tests/suite:post_renderer agreement::in_a_pod", Group::Pod),
-    ("tests/suite:post_renderer agreement::in_every", Group::Exhaustive),
     ("tests/suite:kills", Group::Exhaustive),
+    ("tests/suite:post_renderer agreement::in_every", Group::Exhaustive),
+    ("tests/suite:post_renderer matrix::the_other", Group::Exhaustive),
+    ("tests/suite:post_renderer agreement::in_a_pod", Group::Pod),
     ("tests/suite:demo with_nothing_but_rust", Group::Units),
     ("tests/suite:demo", Group::Demo),
     ("tests/suite:plugin krew::", Group::Krew),
@@ -51,6 +66,7 @@ const MEMBERS: &[(&str, Group)] = &[
     ("tests/suite:chart uninstall::", Group::Keda),
     ("tests/suite:guide examples::", Group::Keda),
     ("tests/suite:guide pages::from_the_installation", Group::Keda),
+    ("tests/suite:crashes", Group::Keda),
     ("tests/suite:pause", Group::Keda),
     ("operator/adapters:cluster", Group::Operator),
     ("operator/adapters:registry", Group::Operator),
@@ -88,6 +104,10 @@ impl Group {
     /// The group of a test. One that is in none would never run, hence an error.
     pub(super) fn of(executable: &str, test: &str) -> Result<Self> {
         let name = format!("{executable} {test}");
+        let sample = SAMPLED.iter().find(|(start, _)| name.starts_with(start));
+        if sample.is_some_and(|(_, cases)| !cases.iter().any(|case| test.contains(case))) {
+            return Ok(Self::Exhaustive);
+        }
         let row = MEMBERS.iter().find(|(start, _)| name.starts_with(start));
         row.map(|(_, group)| *group)
             .with_context(|| format!("{name} belongs to no group: add it to {}", file!()))
@@ -114,6 +134,8 @@ mod tests {
         assert_eq!(Group::of("operator/api:lib", "a").unwrap(), Group::Units);
         assert_eq!(Group::of("tests/suite:plugin", "why::a").unwrap(), Group::Operator);
         assert_eq!(Group::of("tests/suite:plugin", "krew::a").unwrap(), Group::Krew);
+        assert_eq!(Group::of("tests/suite:crashes", "the_main_paths::a").unwrap(), Group::Keda);
+        assert_eq!(Group::of("tests/suite:crashes", "another").unwrap(), Group::Exhaustive);
         Group::of("tests/suite:forgotten", "a").unwrap_err();
     }
 

@@ -63,7 +63,6 @@ impl Job {
         let mut command = cargo.child(&binary.executable);
         // Tests that wait for servers may outnumber the cores.
         command.args((group != Group::Units).then_some("--test-threads=6"));
-        command.env("RUSTC_BOOTSTRAP", "1").args(["-Zunstable-options", "--report-time"]); // TEMP
         // No test speaks to a public host, and a debug build is slow to read the system's authorities.
         command
             .env("SSL_CERT_FILE", cargo.root().join("tests/xtask/no-authority.pem"))

@@ -371,7 +371,7 @@ impl<'s> Seen<'s> {
         Some(options.line("Source", text.into(), Line::new()))
     }
 
-    fn helm(&self, options: &Options) -> Option<Line> {
+    pub(super) fn helm(&self, options: &Options) -> Option<Line> {
         if self.standing.is_bad() || self.standing.progressing.is_some() {
             return None;
         }

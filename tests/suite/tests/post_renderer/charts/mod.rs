@@ -218,7 +218,10 @@ impl Run {
         let mut tool = self.cluster.tool(Binary::Kubectl)?;
         tool = tool.args(["patch", "--local", "--type=merge", "-p", "{}", "-o", "json"]);
         for stream in streams {
-            tool = tool.arg("-f").arg(stream).arg("-f").arg(&mark);
+            // An older kubectl takes a file that begins with `{` for JSON, also if it is flow YAML.
+            let yaml = stream.with_added_extension("yaml");
+            fs::write(&yaml, [b"---\n".as_slice(), &fs::read(stream)?].concat())?;
+            tool = tool.arg("-f").arg(yaml).arg("-f").arg(&mark);
         }
         let text = tool.ok().await.context("kubectl cannot read it")?;
         let mut read = vec![Vec::new()];
