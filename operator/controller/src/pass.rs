@@ -209,8 +209,8 @@ impl Operator {
         };
         self.memory.of(key, |of| {
             if of.pods.as_ref().is_none_or(|(watched, _)| watched != pods) {
-                let (queue, ringing) = (self.queue.clone(), key.clone());
-                let enqueue = move || queue.enqueue(&ringing);
+                let (queue, workload_key) = (self.queue.clone(), key.clone());
+                let enqueue = move || queue.enqueue(&workload_key);
                 let watch = PodWatch::open(&self.client, self.clock.clock(), pods, enqueue);
                 of.pods = Some((pods.clone(), watch));
             }

@@ -207,10 +207,10 @@ pub async fn operate(
         stores: stores.clone(),
         client: client.clone(),
     });
-    let (waiting, ringing) = (Arc::downgrade(&operator), queue.clone());
+    let (waiting, due) = (Arc::downgrade(&operator), queue.clone());
     stores.when_freed(move || {
         for key in waiting.upgrade().iter().flat_map(|operator| operator.memory.waiting()) {
-            ringing.enqueue(&key);
+            due.enqueue(&key);
         }
     });
     *handle.0.operator.lock().unwrap_or_else(PoisonError::into_inner) = Some(operator.clone());

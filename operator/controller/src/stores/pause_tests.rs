@@ -77,47 +77,47 @@ fn claimed(name: &str, version: u32, target: &str) -> ScaledObject {
 fn a_claim_belongs_to_its_target_wherever_the_workload_points_now() {
     let bench = bench();
     bench.follow("web", 1, 1, &[("scaledobject", "other")]);
-    bench.rung();
+    bench.enqueued();
     claimed("web-scaler", 1, "web").put(&bench.stores);
-    assert_eq!(bench.rung(), ["shop/web"]);
+    assert_eq!(bench.enqueued(), ["shop/web"]);
     assert_eq!(bench.claims("web"), ["web-scaler"]);
     // KEDA writes its status.
     claimed("web-scaler", 2, "web").put(&bench.stores);
-    assert_eq!(bench.rung(), ["shop/web"], "a drop needs the newest version");
+    assert_eq!(bench.enqueued(), ["shop/web"], "a drop needs the newest version");
     claimed("web-scaler", 1, "web").put(&bench.stores);
-    assert_eq!(bench.rung(), [""; 0], "an older version changes nothing");
+    assert_eq!(bench.enqueued(), [""; 0], "an older version changes nothing");
     scaled_object("web-scaler", 3, &json!({})).put(&bench.stores);
-    assert_eq!(bench.rung(), ["shop/web"]);
+    assert_eq!(bench.enqueued(), ["shop/web"]);
     assert_eq!(bench.claims("web"), [""; 0]);
     scaled_object("web-scaler", 4, &json!({})).put(&bench.stores);
-    assert_eq!(bench.rung(), [""; 0], "it is nobody's business any more");
+    assert_eq!(bench.enqueued(), [""; 0], "it is nobody's business any more");
 }
 
 #[test]
 fn of_a_scaled_object_without_a_claim_only_what_matters_rings() {
     let bench = bench();
     bench.follow("web", 1, 1, &[("scaledobject", "web-scaler")]);
-    bench.rung();
+    bench.enqueued();
     let object = |version, annotations: &Value| {
         let mut object = scaled_object("web-scaler", version, annotations);
         object.metadata.managed_fields = None;
         object
     };
     object(1, &json!({})).put(&bench.stores);
-    assert_eq!(bench.rung(), ["shop/web"], "it is new");
+    assert_eq!(bench.enqueued(), ["shop/web"], "it is new");
     object(2, &json!({ "team": "a" })).put(&bench.stores);
-    assert_eq!(bench.rung(), [""; 0]);
+    assert_eq!(bench.enqueued(), [""; 0]);
     object(3, &json!({ SCALE_IN: "true" })).put(&bench.stores);
-    assert_eq!(bench.rung(), ["shop/web"], "a person pauses it");
+    assert_eq!(bench.enqueued(), ["shop/web"], "a person pauses it");
     assert_eq!(bench.claims("web"), [""; 0]);
     let mut changed = object(4, &json!({ SCALE_IN: "true" }));
     changed.metadata.generation = Some(2);
     changed.put(&bench.stores);
-    assert_eq!(bench.rung(), ["shop/web"], "its spec is another");
+    assert_eq!(bench.enqueued(), ["shop/web"], "its spec is another");
     ScaledObject::remove(&bench.stores, "shop", "web-scaler");
-    assert_eq!(bench.rung(), ["shop/web"], "it goes");
+    assert_eq!(bench.enqueued(), ["shop/web"], "it goes");
     ScaledObject::remove(&bench.stores, "shop", "web-scaler");
-    assert_eq!(bench.rung(), [""; 0]);
+    assert_eq!(bench.enqueued(), [""; 0]);
 }
 
 #[test]
@@ -126,16 +126,16 @@ fn a_claim_outlives_its_target_under_a_key_of_its_own() {
     bench.follow("web", 1, 1, &[("target", "shop-web")]);
     claimed("web-scaler", 1, "shop-web").put(&bench.stores);
     assert_eq!(bench.unfollowed_claims("shop-web"), [""; 0]);
-    bench.rung();
+    bench.enqueued();
     // The target is renamed: nobody has the old one any more.
     bench.follow("web", 2, 1, &[("target", "renamed")]);
-    assert_eq!(bench.rung(), ["shop/web", "shop/shop-web"]);
+    assert_eq!(bench.enqueued(), ["shop/web", "shop/shop-web"]);
     assert_eq!(bench.claims("web"), [""; 0]);
     assert_eq!(bench.unfollowed_claims("shop-web"), ["web-scaler"]);
     assert_eq!(bench.stores.claimed(), [Key::new("shop", "shop-web")]);
     Deployment::remove(&bench.stores, "shop", "web");
     claimed("web-scaler", 2, "shop-web").put(&bench.stores);
-    assert_eq!(bench.rung(), ["shop/web", "shop/shop-web"]);
+    assert_eq!(bench.enqueued(), ["shop/web", "shop/shop-web"]);
 }
 
 #[rstest]
@@ -145,14 +145,14 @@ fn a_claim_outlives_its_target_under_a_key_of_its_own() {
 fn what_names_no_target_is_the_business_of_whoever_has_the_object(#[case] annotations: Value) {
     let bench = bench();
     scaled_object("web-scaler", 1, &annotations).put(&bench.stores);
-    assert_eq!(bench.rung(), ["shop/web-scaler"]);
+    assert_eq!(bench.enqueued(), ["shop/web-scaler"]);
     assert_eq!(bench.unfollowed_claims("web-scaler"), ["web-scaler"]);
     bench.follow("web", 1, 1, &[("scaledobject", "web-scaler")]);
     assert_eq!(bench.claims("web"), ["web-scaler"]);
     assert_eq!(bench.unfollowed_claims("web-scaler"), [""; 0]);
-    bench.rung();
+    bench.enqueued();
     bench.follow("web", 2, 1, &[]);
-    assert_eq!(bench.rung(), ["shop/web", "shop/web-scaler"]);
+    assert_eq!(bench.enqueued(), ["shop/web", "shop/web-scaler"]);
     assert_eq!(bench.unfollowed_claims("web-scaler"), ["web-scaler"]);
 }
 
@@ -160,13 +160,13 @@ fn what_names_no_target_is_the_business_of_whoever_has_the_object(#[case] annota
 fn of_two_targets_with_one_scaled_object_the_older_has_it() {
     let bench = bench();
     bench.follow("new", 1, 9, &[("scaledobject", "shared")]);
-    bench.rung();
+    bench.enqueued();
     bench.follow("old", 1, 1, &[("scaledobject", "shared")]);
-    assert_eq!(bench.rung(), ["shop/new", "shop/old"]);
+    assert_eq!(bench.enqueued(), ["shop/new", "shop/old"]);
     let of = |name: &str| bench.stores.look(&Key::new("shop", name)).scaled_object_of;
     assert_eq!((of("new"), of("old")), (Some("Deployment/old".to_owned()), None));
     Deployment::remove(&bench.stores, "shop", "old");
-    assert_eq!(bench.rung(), ["shop/old", "shop/new"]);
+    assert_eq!(bench.enqueued(), ["shop/old", "shop/new"]);
     assert_eq!(of("new"), None);
 }
 

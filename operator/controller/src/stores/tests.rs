@@ -8,14 +8,14 @@ use super::*;
 
 pub(super) struct Bench {
     pub(super) stores: Stores,
-    rung: Arc<Mutex<Vec<String>>>,
+    enqueued: Arc<Mutex<Vec<String>>>,
 }
 
 pub(super) fn bench() -> Bench {
-    let rung: Arc<Mutex<Vec<String>>> = Arc::default();
-    let enqueue = rung.clone();
+    let enqueued: Arc<Mutex<Vec<String>>> = Arc::default();
+    let enqueue = enqueued.clone();
     let change: Change = Box::new(move |key: &Key| enqueue.lock().unwrap().push(key.to_string()));
-    Bench { stores: stores(change), rung }
+    Bench { stores: stores(change), enqueued }
 }
 
 fn stores(change: Change) -> Stores {
@@ -27,8 +27,8 @@ fn stores(change: Change) -> Stores {
 }
 
 impl Bench {
-    pub(super) fn rung(&self) -> Vec<String> {
-        std::mem::take(&mut *self.rung.lock().unwrap())
+    pub(super) fn enqueued(&self) -> Vec<String> {
+        std::mem::take(&mut *self.enqueued.lock().unwrap())
     }
 
     fn seen(&self, name: &str) -> CachedTarget {
@@ -108,10 +108,10 @@ fn only_followed_workloads_are_kept() {
     let bench = bench();
     deployment("web", 1, "01", FOLLOWED).put(&bench.stores);
     deployment("other", 1, "01", &[]).put(&bench.stores);
-    assert_eq!(bench.rung(), ["shop/web"]);
+    assert_eq!(bench.enqueued(), ["shop/web"]);
     assert!(bench.seen("web").workload.is_some() && bench.seen("other").workload.is_none());
     deployment("web", 2, "01", &[]).put(&bench.stores);
-    assert_eq!(bench.rung(), ["shop/web"], "what is followed no more is looked at once more");
+    assert_eq!(bench.enqueued(), ["shop/web"], "what is followed no more is looked at once more");
     assert!(bench.seen("web").workload.is_none());
 }
 
@@ -119,10 +119,10 @@ fn only_followed_workloads_are_kept() {
 fn an_older_version_never_replaces_a_newer_one() {
     let bench = bench();
     deployment("web", 7, "01", FOLLOWED).put(&bench.stores);
-    bench.rung();
+    bench.enqueued();
     deployment("web", 6, "01", &[("repo", "acme/old")]).put(&bench.stores);
     deployment("web", 7, "01", FOLLOWED).put(&bench.stores);
-    assert!(bench.rung().is_empty(), "nothing is new");
+    assert!(bench.enqueued().is_empty(), "nothing is new");
     let repo = bench.seen("web").workload.unwrap().repo.clone().unwrap();
     assert_eq!(repo.as_str(), "acme/web");
 }
@@ -131,13 +131,13 @@ fn an_older_version_never_replaces_a_newer_one() {
 fn of_two_workloads_with_one_target_the_younger_names_the_older() {
     let bench = bench();
     deployment("young", 1, "02", AS_WEB).put(&bench.stores);
-    bench.rung();
+    bench.enqueued();
     deployment("web", 2, "01", FOLLOWED).put(&bench.stores);
-    assert_eq!(bench.rung(), ["shop/web", "shop/young"], "both are looked at");
+    assert_eq!(bench.enqueued(), ["shop/web", "shop/young"], "both are looked at");
     assert_eq!(bench.seen("young").duplicate_of.as_deref(), Some("Deployment/web"));
     assert_eq!(bench.seen("web").duplicate_of, None);
     Deployment::remove(&bench.stores, "shop", "web");
-    assert!(bench.rung().contains(&"shop/young".to_owned()));
+    assert!(bench.enqueued().contains(&"shop/young".to_owned()));
     assert_eq!(bench.seen("young").duplicate_of, None);
 }
 
@@ -145,12 +145,12 @@ fn of_two_workloads_with_one_target_the_younger_names_the_older() {
 fn the_objects_of_a_target_ring_for_its_workload() {
     let bench = bench();
     deployment("web", 1, "01", FOLLOWED).put(&bench.stores);
-    bench.rung();
+    bench.enqueued();
     release("web", "v1", 1, &json!({})).put(&bench.stores);
-    assert_eq!(bench.rung(), ["shop/web"]);
+    assert_eq!(bench.enqueued(), ["shop/web"]);
     assert_eq!(bench.seen("web").releases.len(), 1);
     Release::remove(&bench.stores, "shop", "web-v1");
-    assert_eq!(bench.rung(), ["shop/web"]);
+    assert_eq!(bench.enqueued(), ["shop/web"]);
     assert!(bench.seen("web").releases.is_empty());
 }
 
@@ -159,7 +159,7 @@ fn a_record_under_another_name_is_a_former_one() {
     let bench = bench();
     target("web", "web").put(&bench.stores);
     target("old", "web").put(&bench.stores);
-    assert!(bench.rung().iter().all(|key| key == "shop/web"));
+    assert!(bench.enqueued().iter().all(|key| key == "shop/web"));
     deployment("web", 1, "01", FOLLOWED).put(&bench.stores);
     let seen = bench.seen("web");
     assert_eq!(seen.target.unwrap().metadata.name.as_deref(), Some("web"));
@@ -259,13 +259,13 @@ impl Bench {
 fn a_rollback_of_a_target_that_nobody_has_is_looked_at_by_its_own_name() {
     let bench = bench();
     release("web", "v1", 1, &json!({})).put(&bench.stores);
-    assert!(bench.rung().is_empty(), "Releases of such a target are others' business");
+    assert!(bench.enqueued().is_empty(), "Releases of such a target are others' business");
     rollback("web", "back", 2, &json!({})).put(&bench.stores);
-    assert_eq!(bench.rung(), ["shop/web"]);
+    assert_eq!(bench.enqueued(), ["shop/web"]);
     assert_eq!(bench.unfollowed("web"), ["back"]);
     deployment("shop", 3, "01", AS_WEB).put(&bench.stores);
     assert!(bench.unfollowed("web").is_empty(), "somebody has it now");
-    bench.rung();
+    bench.enqueued();
     Deployment::remove(&bench.stores, "shop", "shop");
     assert_eq!(bench.unfollowed("web"), ["back"]);
     let ended = json!({"conditions": [{
@@ -296,8 +296,8 @@ fn while_there_is_a_record_rollbacks_wait_and_are_looked_at_when_it_goes() {
     target("web", "other").put(&bench.stores);
     rollback("web", "back", 2, &json!({})).put(&bench.stores);
     assert!(bench.unfollowed("web").is_empty());
-    bench.rung();
+    bench.enqueued();
     ReleaseTarget::remove(&bench.stores, "shop", "web");
-    assert_eq!(bench.rung(), ["shop/web"]);
+    assert_eq!(bench.enqueued(), ["shop/web"]);
     assert_eq!(bench.unfollowed("web"), ["back"]);
 }
