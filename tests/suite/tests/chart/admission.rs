@@ -284,8 +284,6 @@ async fn what_the_operator_does_is_permitted(#[case] write: Write) -> Result<()>
 #[case::host_pid(Merge(pod(json!({ "hostPID": true }))))]
 #[case::node(Merge(pod(json!({ "nodeName": "node" }))))]
 #[case::host_path(Merge(pod(json!({ "volumes": [{ "name": "v", "hostPath": { "path": "/" } }] }))))]
-#[case::host_users(Merge(pod(json!({ "hostUsers": false }))))]
-#[case::pod_resources(Merge(pod(json!({ "resources": { "limits": { "cpu": "2" } } }))))]
 #[case::image_and_env(Json(json!([
     { "op": "replace", "path": "/spec/template/spec/containers/0/image", "value": "registry.example/web:9" },
     { "op": "replace", "path": "/spec/template/spec/containers/0/env/0/value", "value": "z" },
@@ -298,6 +296,24 @@ async fn what_the_operator_does_is_permitted(#[case] write: Write) -> Result<()>
 #[tokio::test]
 async fn every_other_change_of_a_workload_is_refused(#[case] write: Write) -> Result<()> {
     refused(&deployment(), &write).await
+}
+
+/// A server on which the feature is off drops the field before any policy sees it.
+#[rstest]
+#[case("hostUsers", json!(false))]
+#[case("resources", json!({ "limits": { "cpu": "2" } }))]
+#[tokio::test]
+async fn a_field_behind_a_feature_gate_is_never_stored(
+    #[case] field: &str,
+    #[case] value: Value,
+) -> Result<()> {
+    let guarded = Guarded::shared().await?;
+    if let Err(error) = guarded.write(&deployment(), &Merge(pod(json!({ field: value })))).await {
+        ensure!(is_denied(&error), "it was refused, but not by a policy: {error:#}");
+    }
+    let stored = guarded.api(&guarded.cluster.admin()?, &deployment())?.get(WEB).await?;
+    assert_eq!(stored.data["spec"]["template"]["spec"].get(field), None);
+    Ok(())
 }
 
 /// On uninstall, where the chart makes no account for that.

@@ -300,7 +300,7 @@ impl Cluster {
         Ok(name)
     }
 
-    /// Applies CRDs and waits until each is established and served.
+    /// Applies CRDs and waits until each is served, and listed in the discovery that kubectl and Helm read.
     ///
     /// # Errors
     /// [`TestbedError::Api`] when the server refuses one, with its own words.
@@ -323,7 +323,8 @@ impl Cluster {
                     *request.uri_mut() = path.parse().unwrap_or_default();
                     let client = client.clone();
                     async move {
-                        client.request_text(request).await.map(drop).map_err(|error| chain(&error))
+                        client.request_text(request).await.map_err(|error| chain(&error))?;
+                        is_discovered(&client, crd).await
                     }
                 })
                 .await?;
@@ -436,4 +437,18 @@ fn program_name() -> String {
         Some((name, hash)) if hash.len() == 16 => name.to_owned(),
         _ => stem,
     }
+}
+
+/// Discovery learns of a CRD some time after the API server begins to serve it.
+async fn is_discovered(client: &Client, crd: &CustomResourceDefinition) -> Result<(), String> {
+    let groups = client.list_api_groups_aggregated().await.map_err(|error| chain(&error))?.items;
+    let is_listed = groups
+        .iter()
+        .filter(|group| {
+            group.metadata.iter().any(|meta| meta.name.as_ref() == Some(&crd.spec.group))
+        })
+        .flat_map(|group| &group.versions)
+        .flat_map(|version| &version.resources)
+        .any(|listed| listed.resource.as_ref() == Some(&crd.spec.names.plural));
+    is_listed.then_some(()).ok_or_else(|| "discovery does not list it".to_owned())
 }
