@@ -38,7 +38,7 @@ impl fmt::Display for Cut {
 pub(super) struct Writes {
     /// One after each write that the API server took.
     pub(super) cuts: Vec<Cut>,
-    /// By object: its writes, of its status only those that repeat the one before.
+    /// By object: its writes, but of [reports](reported) only those that repeat the one before.
     counts: BTreeMap<String, usize>,
 }
 
@@ -46,7 +46,7 @@ impl Writes {
     pub(super) fn of(calls: &[Call]) -> Self {
         let mut writes = Self::default();
         let mut steps: BTreeMap<String, u32> = BTreeMap::new();
-        let mut statuses = BTreeMap::new();
+        let mut reports = BTreeMap::new();
         for call in calls.iter().filter(|call| call.id.is_write() && call.is_taken()) {
             let Some(target) = call.id.resource().filter(|one| one.resource != "events") else {
                 continue;
@@ -55,12 +55,11 @@ impl Writes {
             let resource = format!("{}{}", target.resource, if is_status { "/status" } else { "" });
             let step = Calls::any().writes().verb(call.id.verb.clone()).resource(&resource);
             let nth = *steps.entry(step.to_string()).and_modify(|nth| *nth += 1).or_insert(1);
-            writes.cuts.push(Cut { step, nth, is_certain: !is_status || nth == 1 });
+            let reported = reported(call, &resource);
+            writes.cuts.push(Cut { step, nth, is_certain: reported.is_none() || nth == 1 });
             let object = format!("{}/{}", target.resource, call.object_name().unwrap_or_default());
-            let body =
-                call.body.as_ref().and_then(|body| serde_json::from_slice::<Value>(body).ok());
-            let status = body.unwrap_or_default()["status"].take();
-            if !is_status || statuses.insert(object.clone(), status.clone()) == Some(status) {
+            let place = (object.clone(), resource);
+            if reported.is_none_or(|value| reports.insert(place, value.clone()) == Some(value)) {
                 *writes.counts.entry(object).or_default() += 1;
             }
         }
@@ -78,6 +77,18 @@ impl Writes {
     }
 }
 
+/// What a write reports, if it is a status or the block of a Release. How many of these there are depends
+/// on when facts arrive: a block gets its times once GitHub has answered.
+fn reported(call: &Call, resource: &str) -> Option<Value> {
+    let mut body: Value = serde_json::from_slice(call.body.as_ref()?).ok()?;
+    let pointer = match resource {
+        "releases" if body.get("spec").is_none() => "/metadata/annotations",
+        _ if resource.ends_with("/status") => "/status",
+        _ => return None,
+    };
+    body.pointer_mut(pointer).map(Value::take)
+}
+
 #[cfg(test)]
 mod tests {
     use belay_testkit::fault::{CallId, Outcome};
@@ -86,16 +97,20 @@ mod tests {
 
     use super::*;
 
-    /// Method, path, the answer's code, and the status that is written.
+    /// Method, path, the answer's code, and the status or the block that is written.
     fn writes(calls: &[(&str, &str, u16, &str)]) -> Writes {
         let call = |&(method, path, code, status): &(&str, &str, u16, &str)| {
             let request =
                 Request::builder().method(method).uri(format!("/apis/a/v1/namespaces/ns/{path}"));
+            let body = match method {
+                "PATCH" => json!({ "metadata": { "annotations": { "blocked": status } } }),
+                _ => json!({ "status": status }),
+            };
             Call {
                 id: CallId::kubernetes(&request.body(()).unwrap(), ""),
                 process: 1,
                 query: Vec::new(),
-                body: Some(json!({ "status": status }).to_string().into()),
+                body: Some(body.to_string().into()),
                 fault: None,
                 outcome: Outcome::Status(StatusCode::from_u16(code).unwrap()),
             }
@@ -119,12 +134,15 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_may_cost_one_more_write_and_any_number_of_new_statuses() {
+    fn a_crash_may_cost_one_more_write_and_any_number_of_new_reports() {
         let step = ("PUT", "releases/a", 200, "");
         let status = |says| ("PUT", "releases/a/status", 200, says);
         let excess = |calls: &[_]| writes(calls).excess(&writes(&[step]));
         assert!(excess(&[step, step, status("a"), status("b"), status("c")]).is_empty());
         assert_eq!(excess(&[step; 3]), ["releases/a: 3 writes, 1 without a crash"]);
         assert_eq!(excess(&[step, status("a"), status("a"), status("a")]).len(), 1);
+        let block = |says| ("PATCH", "releases/a", 200, says);
+        assert!(excess(&[step, step, block("a"), block("b")]).is_empty());
+        assert_eq!(excess(&[step, step, block("a"), status("b"), block("a")]).len(), 1);
     }
 }
