@@ -82,7 +82,7 @@ fn plain(kind: Kind, object: &Value, names: &Names) -> Value {
     }
     let owners = metadata["ownerReferences"].as_array().into_iter().flatten();
     plain.insert("owners".to_owned(), owners.map(|one| names.value(one)).collect());
-    plain.insert("managers".to_owned(), managers(metadata));
+    plain.insert("managers".to_owned(), managers(kind, metadata));
     for field in ["config", "spec", "status"] {
         // How the controllers of others word a status is not ours.
         if field != "status" || !matches!(kind, Kind::Deployment | Kind::ScaledObject) {
@@ -97,7 +97,7 @@ fn plain(kind: Kind, object: &Value, names: &Names) -> Value {
 }
 
 /// Who owns fields; of an apply also which.
-fn managers(metadata: &Value) -> Value {
+fn managers(kind: Kind, metadata: &Value) -> Value {
     let entries = metadata["managedFields"].as_array().into_iter().flatten();
     let entries = entries.map(|entry| {
         let text = |key: &str| entry[key].as_str().unwrap_or_default();
@@ -106,6 +106,11 @@ fn managers(metadata: &Value) -> Value {
             if text("operation") == "Apply" { entry["fieldsV1"].clone() } else { json!({}) };
         (who, fields)
     });
-    let entries: BTreeMap<String, Value> = entries.collect();
+    let mut entries: BTreeMap<String, Value> = entries.collect();
+    if matches!(kind, Kind::Release) {
+        // Kubernetes 1.34 has this entry only if the block was written after the last status, and that
+        // depends on when GitHub answers.
+        entries.remove("belay-operator-status/Update/");
+    }
     json!(entries)
 }

@@ -149,21 +149,15 @@ pub struct Summary {
     pub slowest: Duration,
 }
 
-/// Runs a target: all it has on file, then mutations until the time is over. Tells what it does.
+/// Runs a target on all it has on file, then on mutations until the time is over and there were
+/// [`MIN_EXECUTIONS`]. Prints what it does.
 ///
 /// # Errors
-/// A finding, with the file it was kept in; fewer than [`MIN_EXECUTIONS`]; files that cannot be
-/// read or written.
-pub fn run(target: Target, options: &Options, out: &mut impl Write) -> Result<Summary> {
-    let start = Instant::now();
-    run_until(target, options, out, |_| start.elapsed() >= options.time)
-}
-
-fn run_until(
+/// A finding, with the file it was kept in; files that cannot be read or written.
+pub fn run(
     (name, run): Target,
-    Options { time: _, seed, files }: &Options,
+    Options { time, seed, files }: &Options,
     out: &mut impl Write,
-    mut is_over: impl FnMut(u64) -> bool,
 ) -> Result<Summary> {
     writeln!(out, "fuzz {name}: seed {seed}")?;
     let corpus = files.corpus()?;
@@ -176,7 +170,7 @@ fn run_until(
     }
     let first = corpus.len();
     let mut pool: Vec<Vec<u8>> = corpus.into_iter().map(|input| input.bytes).collect();
-    while !is_over(execute.executions) {
+    while start.elapsed() < *time || execute.executions < MIN_EXECUTIONS {
         let input = mutator.mutate(&pool);
         execute.once(&input, None)?;
         if mutator.random.below(KEEP_ONE_OF) == 0 {
@@ -198,10 +192,6 @@ fn run_until(
         time.as_secs_f64(),
         slowest.as_secs_f64() * 1e3,
     )?;
-    ensure!(
-        executions >= MIN_EXECUTIONS,
-        "only {executions} executions, at least {MIN_EXECUTIONS} are needed: give it more seconds"
-    );
     Ok(Summary { executions, time, slowest })
 }
 
@@ -286,13 +276,6 @@ mod tests {
     }
 
     #[test]
-    fn a_run_without_executions_proves_nothing() {
-        let (_folder, files) = files(&[b"hello"]);
-        let error = run(("none", |_| ()), &options(&files, 0), &mut Vec::new()).unwrap_err();
-        assert!(error.to_string().starts_with("only 1 executions, at least 10000"), "{error}");
-    }
-
-    #[test]
     fn a_missing_corpus_is_an_error() {
         let (_folder, files) = files(&[]);
         let error = run(("none", |_| ()), &options(&files, 1), &mut Vec::new()).unwrap_err();
@@ -312,13 +295,11 @@ mod tests {
     }
 
     #[test]
-    fn what_ran_is_told() {
+    fn a_run_without_time_still_makes_the_minimum_and_says_so() {
         let (_folder, files) = files(&[b"hello"]);
         let target: Target = ("sum", |input| SUM.set(SUM.get() + input.len() as u64));
         let mut out = Vec::new();
-        let summary =
-            run_until(target, &options(&files, 0), &mut out, |count| count >= MIN_EXECUTIONS)
-                .unwrap();
+        let summary = run(target, &options(&files, 0), &mut out).unwrap();
         let out = String::from_utf8(out).unwrap();
         assert!(out.contains(&format!("{} executions", summary.executions)), "{out}");
         assert_eq!(summary.executions, MIN_EXECUTIONS);

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_operator::{admin::Inspect as _, metrics::Metrics};
-use belay_suite::operator::{Bed, Running, Wiring};
+use belay_suite::operator::{Bed, Running, Wiring, World};
 use belay_testkit::github::NewRelease;
 use tokio::sync::watch;
 
@@ -41,15 +41,17 @@ struct Field {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_bad_set_of_annotations_is_named_and_no_good_one() -> Result<()> {
     panics::watch();
+    // So many workloads keep the controllers busy for longer than the deadlines of other tests.
+    let world = World::apart().await?;
     for permits_skip in [false, true] {
-        play(permits_skip).await?;
+        play(world, permits_skip).await?;
     }
     panics::none()
 }
 
 /// Shows the batches of one field.
-async fn play(permits_skip: bool) -> Result<()> {
-    let (field, neighbours) = Field::new(permits_skip).await?;
+async fn play(world: &'static World, permits_skip: bool) -> Result<()> {
+    let (field, neighbours) = Field::new(world, permits_skip).await?;
     let field = Arc::new(field);
     let mut wiring = Wiring { at_once: PASSES, interval: INTERVAL, ..Wiring::default() };
     wiring.settings.image_check_skip = permits_skip;
@@ -102,8 +104,8 @@ async fn keep_rolling(mut neighbours: Neighbours, field: Arc<Field>) -> Result<u
 }
 
 impl Field {
-    async fn new(permits_skip: bool) -> Result<(Self, Neighbours)> {
-        let bed = Bed::new("sets").await?;
+    async fn new(world: &'static World, permits_skip: bool) -> Result<(Self, Neighbours)> {
+        let bed = Bed::in_world(world, "sets").await?;
         bed.github.create_repository("acme/sets")?;
         bed.github.create_repository("acme/empty")?;
         bed.github.publish("acme/sets", NewRelease::new("v1.0.0"))?;
