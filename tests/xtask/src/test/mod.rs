@@ -22,7 +22,7 @@ const LANES: usize = 2;
 /// More timeouts than this in one run are not chance, and retrying each alone would take long.
 const MOST_RETRIES: usize = 5;
 
-/// Seconds that each fuzz target gets.
+/// Seconds that each fuzz target gets at least.
 const FUZZ_SECONDS: &str = "20";
 
 /// What to run.
