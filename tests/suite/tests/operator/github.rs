@@ -60,10 +60,10 @@ async fn while_github_asks_for_patience_it_is_not_asked() -> Result<()> {
     let forge = target(&bed, "web").await?.forge;
     let budget = forge.as_ref().and_then(|forge| forge.budget.known());
     assert_eq!(budget, Some(ForgeBudget::Exhausted), "{forge:?}");
-    let asked = bed.github.log().len();
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;
     let log = bed.github.log();
-    let next = log.requests().get(asked).map(|request| request.at);
+    let next =
+        log.requests().iter().skip_while(|one| one.status != Some(403)).nth(1).map(|one| one.at);
     // Its clock has whole seconds.
     let early = jiff::SignedDuration::from_secs(1);
     assert!(next.is_some_and(|next| next + early >= until.0), "{next:?} and {until:?}");

@@ -6,7 +6,7 @@ use belay_suite::operator::{Bed, condition};
 use belay_testkit::fault::{Answer, Calls, Fault, FaultPlan, Nth, Verb};
 use http::StatusCode;
 
-use crate::support::{told, traced, wait_for_target, wired};
+use crate::support::{ask_for, ended, rollback, told, traced, wait_for_target, wired};
 
 #[tokio::test]
 async fn pods_that_may_not_be_watched_are_listed_and_that_is_said_while_it_is_so() -> Result<()> {
@@ -27,11 +27,10 @@ async fn pods_that_may_not_be_watched_are_listed_and_that_is_said_while_it_is_so
     assert!(message.contains("no right to watch pods"), "{message}");
     told(&bed, "PodsNotWatched", &["Warning", "no right to watch pods"]).await?;
     // The rollout is over, and nothing is listed any more.
-    bed.annotate("web", "deadline", serde_json::json!("1s")).await?;
+    ask_for(&bed, rollback("web-back", ""), |_| {}).await?;
+    ended(&bed, "web-back", "DeploymentSucceeded").await?;
     wait_for_target(&bed, "web", "at rest", |status| {
-        let is_noted = condition(&status.conditions, note).is_some();
-        let is_back = condition(&status.conditions, "Ready")?.reason == "RolledBack";
-        (is_back && !is_noted).then_some(())
+        condition(&status.conditions, note).is_none().then_some(())
     })
     .await?;
     operator.stop().await

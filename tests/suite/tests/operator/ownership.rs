@@ -5,7 +5,7 @@ use belay_api::reasons::StalledReason;
 use belay_engine::settings::Settings;
 use belay_ownership::{Identity, Operation, Ownership};
 use belay_suite::operator::Bed;
-use belay_testkit::fault::{Calls, FaultPlan, PatchKind, Verb};
+use belay_testkit::fault::{Call, Calls, FaultPlan, PatchKind, Verb};
 use kube::api::{Patch, PatchParams, PostParams};
 use rstest::rstest;
 use serde_json::json;
@@ -99,7 +99,8 @@ async fn a_controller_that_puts_its_image_back_at_once_is_given_up_on() -> Resul
     bed.annotate("web", "take-over", json!("shipper")).await?;
     let applies = || {
         let apply = Calls::any().verb(Verb::Patch(PatchKind::Apply)).resource("deployments");
-        plan.trace().count(&apply)
+        // How many lose against a write of the Deployment's status depends on the machine.
+        plan.trace().of(&apply).filter(Call::is_taken).calls().len()
     };
     let before = applies();
     let fight = async {
@@ -121,9 +122,8 @@ async fn a_controller_that_puts_its_image_back_at_once_is_given_up_on() -> Resul
         ended = fight => ended.context("the other controller")?,
         stalled = stalled(&bed, "web", StalledReason::TugOfWar) => drop(stalled?),
     }
-    // Each of the three is tried without force first.
-    let tried = applies() - before;
-    assert!(tried <= 8, "{tried} applies\n{}", plan.trace().writes());
+    let taken = applies() - before;
+    assert!((1..=4).contains(&taken), "{taken} applies\n{}", plan.trace().writes());
     operator.stop().await
 }
 

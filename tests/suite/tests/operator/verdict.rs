@@ -148,6 +148,8 @@ async fn a_release_that_a_quota_refused_is_tried_again_after_a_while() -> Result
     .await?;
     let temporarily = ("Blocked", "True", "BlockedTemporarily");
     wait_for_release(&bed, "web", "v1.1.0", temporarily).await?;
+    // The way back needs no hurry.
+    bed.annotate("web", "deadline", json!("5m")).await?;
     wait_for_target(&bed, "web", "it says until when", |status| {
         status.blocked.first()?.until.as_ref().map(|_| ())
     })
@@ -228,6 +230,8 @@ async fn a_bad_image_that_was_scaled_up_from_zero_is_taken_back() -> Result<()> 
     wait_for_release(&bed, "web", tag, ("Ready", "Unknown", "ScaledToZero")).await?;
     scale(&bed, "web", 1).await?;
     wait_for_release(&bed, "web", tag, ("Blocked", "True", "RolloutFailed")).await?;
+    // The way back needs no hurry.
+    bed.annotate("web", "deadline", json!("5m")).await?;
     wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
     bed.wait_for_healthy("web", "v1.0.0").await?;
     operator.stop().await
@@ -238,7 +242,6 @@ async fn a_bad_image_that_was_scaled_up_from_zero_is_taken_back() -> Result<()> 
 async fn a_rollout_that_is_paused_has_no_deadline() -> Result<()> {
     let bed = Bed::new("pausedroll").await?;
     let operator = bed.following(Wiring::default()).await?;
-    bed.annotate("web", "deadline", json!("3s")).await?;
     let web = json!({ "spec": { "template": { "metadata": { "annotations": {
         "testbed/start": "2s",
     }}}}});
@@ -251,6 +254,7 @@ async fn a_rollout_that_is_paused_has_no_deadline() -> Result<()> {
         (doing.reason == "TargetPaused").then_some(())
     })
     .await?;
+    bed.annotate("web", "deadline", json!("3s")).await?;
     // Longer than the deadline.
     polls(&bed, 16).await?;
     let release = release(&bed, "web", "v1.1.0").await?.status.unwrap_or_default();
