@@ -109,6 +109,11 @@ pub trait State: Copy + 'static {
     /// The sentence about the reason.
     fn describe(self) -> &'static str;
 
+    /// The reason's [`NamedValue::next_steps`].
+    fn next_steps(self) -> &'static [&'static str] {
+        &[]
+    }
+
     /// Whether the reason is one of [`NamedValue::RESERVED`].
     fn is_reserved(self) -> bool;
 
@@ -174,6 +179,10 @@ macro_rules! states {
 
             fn describe(self) -> &'static str {
                 match self { $(Self::$variant(reason) => reason.describe(),)+ }
+            }
+
+            fn next_steps(self) -> &'static [&'static str] {
+                match self { $(Self::$variant(reason) => NamedValue::next_steps(reason),)+ }
             }
 
             fn is_reserved(self) -> bool {
@@ -250,6 +259,10 @@ impl State for Note {
 
     fn describe(self) -> &'static str {
         NamedValue::describe(self)
+    }
+
+    fn next_steps(self) -> &'static [&'static str] {
+        NamedValue::next_steps(self)
     }
 
     fn is_reserved(self) -> bool {

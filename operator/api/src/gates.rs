@@ -1,47 +1,51 @@
 //! Why a candidate is not taken, and what a target waits for.
 
-use crate::values::named_values;
+use crate::{
+    commands::{ALLOW, RESUME, ROLLBACK_TO_TAG, WATCH},
+    values::named_values,
+};
 
 named_values! {
     "gate";
     /// What keeps a candidate from becoming the next Release. A candidate without a gate is free.
     pub enum Gate {
         /// The release is a draft.
-        Draft = "Draft",
-        /// The release is a prerelease, and `prereleases` is not set.
-        Prerelease = "Prerelease",
+        Draft = "Draft" => ["publish the release on GitHub"],
+        /// The release is a prerelease.
+        Prerelease = "Prerelease"
+            => ["set `prereleases: \"true\"` with `range` to follow those too"],
         /// The release's tag does not match `tag-pattern`.
-        Pattern = "Pattern",
+        Pattern = "Pattern" => ["correct the `tag-pattern` annotation if it should count"],
         /// `tag-template` makes no valid image tag of it.
-        InvalidTag = "InvalidTag",
+        InvalidTag = "InvalidTag" => ["correct the `tag-template` annotation"],
         /// The version is outside `range`, or is no semantic version.
-        Range = "Range",
+        Range = "Range" => ["widen the `range` annotation if it should count"],
         /// The release is younger than `min-age`.
         Age = "Age",
         /// Belay refuses it: the target left it, or a version above it, for a lower one.
-        Blocked = "Blocked",
+        Blocked = "Blocked" => [ALLOW, "publish a newer release"],
         /// A person holds the target.
-        Hold = "Hold",
+        Hold = "Hold" => [RESUME],
         /// The version is not above the one that runs.
-        Lower = "Lower",
+        Lower = "Lower" => [ROLLBACK_TO_TAG],
         /// A better candidate passes every gate.
         Outranked = "Outranked",
         /// The release failed on another target of the namespace.
-        FailedElsewhere = "FailedElsewhere",
-        /// A rollout or a Rollback is under way; the candidate waits for its verdict.
-        InFlight = "InFlight",
+        FailedElsewhere = "FailedElsewhere" => [ALLOW],
+        /// A rollout or a Rollback is under way, and it waits for the verdict.
+        InFlight = "InFlight" => [WATCH],
         /// As many rollouts as the operator permits are under way.
         ConcurrencyLimit = "ConcurrencyLimit",
         /// The registry does not have the image yet.
-        WaitingForImage = "WaitingForImage",
+        WaitingForImage = "WaitingForImage" => ["check that the build pushed the image"],
         /// The registry refuses the credential that was used.
-        RegistryDenied = "RegistryDenied",
+        RegistryDenied = "RegistryDenied" => ["check the pull secret that the message names"],
         /// The registry cannot be reached, fails, or asked for patience.
         RegistryUnavailable = "RegistryUnavailable",
         /// The image lacks a platform that nodes of the cluster have.
-        PlatformMissing = "PlatformMissing",
+        PlatformMissing = "PlatformMissing" => ["push the image for that platform too"],
         /// A Release of this tag exists, and the tag names another image now.
-        TagMoved = "TagMoved",
+        TagMoved = "TagMoved" => ["publish a new release instead of moving a tag"],
     }
 }
 
@@ -75,7 +79,7 @@ named_values! {
         /// The Rollback must end until then.
         RollbackTimeout = "RollbackTimeout",
         /// The breaker closes then.
-        BreakerOpen = "BreakerOpen",
+        BreakerOpen = "BreakerOpen" => [ALLOW],
         /// As many rollouts as the operator permits are under way.
         ConcurrencyLimit = "ConcurrencyLimit",
         /// The API server is called again then.
@@ -93,7 +97,7 @@ named_values! {
         /// Little: GitHub is asked less often.
         Low = "low",
         /// None: GitHub is not asked before the reset.
-        Exhausted = "exhausted",
+        Exhausted = "exhausted" => ["give the operator a token, or a longer `pollInterval`"],
     }
 }
 

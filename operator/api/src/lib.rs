@@ -10,6 +10,7 @@
 //! Words in a status may come from a newer operator; there they are [`Open`].
 
 pub mod annotations;
+mod commands;
 pub mod conditions;
 pub mod crd;
 pub mod duration;

@@ -1,6 +1,12 @@
 //! Every reason, one enum for each condition.
 
-use crate::values::named_values;
+use crate::{
+    commands::{
+        ALLOW, FORCE, HISTORY, OWNERS, RESUME, ROLLBACK, ROLLBACK_TO_RELEASE, ROLLBACK_TO_TAG,
+        STATUS, WATCH, WHY,
+    },
+    values::named_values,
+};
 
 // === Release ===
 
@@ -26,7 +32,7 @@ named_values! {
         /// False: the target went back from it to an earlier Release.
         RolledBack = "RolledBack",
         /// False: the workload's image was changed to one that no Release names.
-        ImageChanged = "ImageChanged",
+        ImageChanged = "ImageChanged" => [WHY],
     }
 }
 
@@ -37,17 +43,17 @@ named_values! {
         /// Unknown: it was never active.
         [reserved] NotActivated = "NotActivated",
         /// Unknown: its rollout is under way.
-        Rolling = "Rolling",
+        Rolling = "Rolling" => [WATCH],
         /// Unknown: its rollout succeeded and must now hold for the target's `bake`.
-        Baking = "Baking",
+        Baking = "Baking" => [WATCH],
         /// Unknown: the workload has no replicas, so nothing shows whether it works.
         ScaledToZero = "ScaledToZero",
         /// Unknown: its activation ended before there was a verdict.
         Superseded = "Superseded",
         /// Unknown: no analysis selects it, and nothing else judges it.
-        [reserved] AnalysisMissing = "AnalysisMissing",
+        [reserved] AnalysisMissing = "AnalysisMissing" => ["label an AnalysisTemplate for it"],
         /// Unknown: an analysis ended in an error, was inconclusive or was terminated.
-        [reserved] AnalysisError = "AnalysisError",
+        [reserved] AnalysisError = "AnalysisError" => ["kubectl get analysisruns"],
         /// Unknown: an analysis has not ended.
         [reserved] AnalysisInProgress = "AnalysisInProgress",
         /// True: its rollout succeeded and held for the target's `bake`.
@@ -55,30 +61,33 @@ named_values! {
         /// True: every analysis of its health succeeded.
         [reserved] AnalysisSuccessful = "AnalysisSuccessful",
         /// False: its image reference is not valid.
-        InvalidImageName = "InvalidImageName",
+        InvalidImageName = "InvalidImageName"
+            => ["correct the `image`, `tag-pattern` or `tag-template` annotation"],
         /// False: a container cannot be created from its configuration.
-        CreateContainerConfigError = "CreateContainerConfigError",
+        CreateContainerConfigError = "CreateContainerConfigError"
+            => ["check the ConfigMaps and Secrets that the container names", STATUS],
         /// False: there is no such image for its pods: it is not found, denied, or of another
         /// platform.
-        ImagePullFailed = "ImagePullFailed",
+        ImagePullFailed = "ImagePullFailed" => ["check the image and the pull secret", STATUS],
         /// False: its image could not be pulled until the deadline, for a cause that may pass.
-        ImagePullTimedOut = "ImagePullTimedOut",
+        ImagePullTimedOut = "ImagePullTimedOut" => [STATUS],
         /// False: its containers crash again and again.
-        CrashLoopBackOff = "CrashLoopBackOff",
+        CrashLoopBackOff = "CrashLoopBackOff"
+            => ["kubectl logs POD --previous", STATUS],
         /// False: its pods fitted no node until the deadline.
-        Unschedulable = "Unschedulable",
+        Unschedulable = "Unschedulable" => [STATUS],
         /// False: a quota refused its pods until the deadline.
-        QuotaExceeded = "QuotaExceeded",
+        QuotaExceeded = "QuotaExceeded" => ["raise the quota of the namespace"],
         /// False: admission refused its pods until the deadline.
-        AdmissionDenied = "AdmissionDenied",
+        AdmissionDenied = "AdmissionDenied" => [STATUS],
         /// False: its rollout made no progress for the target's `deadline`.
-        DeadlineExceeded = "DeadlineExceeded",
+        DeadlineExceeded = "DeadlineExceeded" => [STATUS],
         /// False: its pods failed while it baked.
-        BakeFailed = "BakeFailed",
+        BakeFailed = "BakeFailed" => [STATUS],
         /// False: success came and went until three bakes and a deadline were over.
-        BakeUnstable = "BakeUnstable",
+        BakeUnstable = "BakeUnstable" => [STATUS],
         /// False: an analysis of its health failed.
-        [reserved] AnalysisFailed = "AnalysisFailed",
+        [reserved] AnalysisFailed = "AnalysisFailed" => ["kubectl get analysisruns"],
     }
 }
 
@@ -91,17 +100,17 @@ named_values! {
         /// False: its rollout succeeded.
         RolloutHealthy = "RolloutHealthy",
         /// True: its rollout or its bake failed.
-        RolloutFailed = "RolloutFailed",
+        RolloutFailed = "RolloutFailed" => [ROLLBACK, STATUS],
         /// Unknown: no analysis labelled `rollback` selects it.
         [reserved] AnalysisMissing = "AnalysisMissing",
         /// Unknown: an analysis ended in an error, was inconclusive or was terminated.
-        [reserved] AnalysisError = "AnalysisError",
+        [reserved] AnalysisError = "AnalysisError" => ["kubectl get analysisruns"],
         /// Unknown: an analysis has not ended.
         [reserved] AnalysisInProgress = "AnalysisInProgress",
         /// False: every analysis labelled `rollback` succeeded.
         [reserved] AnalysisSuccessful = "AnalysisSuccessful",
         /// True: an analysis labelled `rollback` failed.
-        [reserved] AnalysisFailed = "AnalysisFailed",
+        [reserved] AnalysisFailed = "AnalysisFailed" => [ROLLBACK, STATUS],
     }
 }
 
@@ -110,18 +119,18 @@ named_values! {
     /// Reasons of a Release's `Blocked`, and of the blocks that a ReleaseTarget lists.
     pub enum BlockedReason {
         /// True: a Rollback left it for an earlier Release.
-        RolledBack = "RolledBack",
+        RolledBack = "RolledBack" => [ALLOW],
         /// True: its rollout or its bake failed.
-        RolloutFailed = "RolloutFailed",
+        RolloutFailed = "RolloutFailed" => [ALLOW],
         /// True: Helm put an earlier Release back while this one was not healthy for long.
-        RolledBackByHelm = "RolledBackByHelm",
+        RolledBackByHelm = "RolledBackByHelm" => [ALLOW],
         /// True: a person put an earlier image back.
-        RolledBackByPerson = "RolledBackByPerson",
+        RolledBackByPerson = "RolledBackByPerson" => [ALLOW],
         /// True: a person's Rollback pre-empted its rollout.
-        Superseded = "Superseded",
+        Superseded = "Superseded" => [ALLOW],
         /// True, for one hour and at most twice: it failed for a cause outside itself, such as an
         /// unschedulable pod, a quota or a refused admission.
-        BlockedTemporarily = "BlockedTemporarily",
+        BlockedTemporarily = "BlockedTemporarily" => [ALLOW],
         /// False: `allow` named it and it may be tried once more.
         [reserved] Allowed = "Allowed",
         /// False: its block was temporary and is over.
@@ -138,9 +147,9 @@ named_values! {
         /// True: its annotations were read and mirrored.
         [reserved] Valid = "Valid",
         /// False: an annotation cannot be read; the value read before stays.
-        [reserved] Unparsable = "Unparsable",
+        [reserved] Unparsable = "Unparsable" => ["correct the annotation that the message names"],
         /// False: a workload that Belay follows has its target, so the operator alone decides.
-        [reserved] OperatorOwned = "OperatorOwned",
+        [reserved] OperatorOwned = "OperatorOwned" => ["remove the annotations from the Release"],
         /// False: two Releases say that they are active, and the newer activation is another's.
         [reserved] Superseded = "Superseded",
     }
@@ -161,13 +170,13 @@ named_values! {
         /// It was judged healthy.
         Healthy = "Healthy",
         /// Its rollout or its bake failed.
-        Failed = "Failed",
+        Failed = "Failed" => [ROLLBACK, STATUS],
         /// The target went back from it.
         RolledBack = "RolledBack",
         /// Another Release took its place.
         Superseded = "Superseded",
         /// Belay refuses to go to it.
-        Blocked = "Blocked",
+        Blocked = "Blocked" => [ALLOW],
     }
 }
 
@@ -178,19 +187,19 @@ named_values! {
     /// Reasons of a Rollback's `InProgress`.
     pub enum InProgressReason {
         /// False: an older Rollback of the target goes first.
-        Queued = "Queued",
+        Queued = "Queued" => [WATCH],
         /// True: the driver was told to go to the Release.
-        DeploymentTriggered = "DeploymentTriggered",
+        DeploymentTriggered = "DeploymentTriggered" => [WATCH],
         /// True: an attempt failed and another one follows.
-        Retrying = "Retrying",
+        Retrying = "Retrying" => [WATCH],
         /// True: the workload is paused (`spec.paused`), so nothing can roll.
-        TargetPaused = "TargetPaused",
+        TargetPaused = "TargetPaused" => ["kubectl rollout resume deployment {t}"],
         /// False: it ended as asked.
         Completed = "Completed",
         /// False: it ended without reaching the Release.
-        Failed = "Failed",
+        Failed = "Failed" => [HISTORY],
         /// False: another move took its place.
-        Superseded = "Superseded",
+        Superseded = "Superseded" => [HISTORY],
     }
 }
 
@@ -199,17 +208,17 @@ named_values! {
     /// Reasons of a Rollback's `Succeeded`. Once it is True or False nothing in the status changes.
     pub enum SucceededReason {
         /// Unknown: it has not ended.
-        Pending = "Pending",
+        Pending = "Pending" => [WATCH],
         /// True: the Release runs and was judged healthy, or the driver says so.
         DeploymentSucceeded = "DeploymentSucceeded",
         /// False: the Release was tried and failed, or the driver gave up.
-        DeploymentFailed = "DeploymentFailed",
+        DeploymentFailed = "DeploymentFailed" => [STATUS, ROLLBACK_TO_RELEASE],
         /// False: somebody else moved the target meanwhile.
-        DeploymentSuperseded = "DeploymentSuperseded",
+        DeploymentSuperseded = "DeploymentSuperseded" => [HISTORY],
         /// False: `spec.timeout` passed.
-        DeadlineExceeded = "DeadlineExceeded",
+        DeadlineExceeded = "DeadlineExceeded" => [STATUS],
         /// False: it was never begun; `status.rejection` says why.
-        Rejected = "Rejected",
+        Rejected = "Rejected" => [WHY],
     }
 }
 
@@ -218,30 +227,30 @@ named_values! {
     /// Why a Rollback was rejected (`status.rejection`).
     pub enum Rejection {
         /// No earlier Release of the target can be gone to.
-        NoReleaseToGoTo = "NoReleaseToGoTo",
-        /// The named Release does not exist.
-        ReleaseNotFound = "ReleaseNotFound",
-        /// The named Release belongs to another target.
-        OtherTarget = "OtherTarget",
-        /// The named Release is active already.
-        AlreadyActive = "AlreadyActive",
-        /// The named Release was not judged healthy when it last ran; `force` goes there all the
-        /// same.
-        NotHealthy = "NotHealthy",
-        /// The named Release is blocked; `force` goes there all the same.
-        Blocked = "Blocked",
-        /// The named Release is of another repository, which not even `force` permits.
-        OtherRepository = "OtherRepository",
+        NoReleaseToGoTo = "NoReleaseToGoTo" => [HISTORY],
+        /// The Release does not exist.
+        ReleaseNotFound = "ReleaseNotFound" => [HISTORY],
+        /// The Release belongs to another target.
+        OtherTarget = "OtherTarget" => [HISTORY],
+        /// The Release is active already.
+        AlreadyActive = "AlreadyActive" => [HISTORY],
+        /// The Release was not healthy when it last ran.
+        NotHealthy = "NotHealthy" => [FORCE, HISTORY],
+        /// The Release is blocked.
+        Blocked = "Blocked" => [FORCE, HISTORY],
+        /// The Release is of another repository, which not even `force` permits.
+        OtherRepository = "OtherRepository" => [HISTORY],
         /// A GitOps controller owns the image and would put its own back.
-        ManagedByGitOps = "ManagedByGitOps",
+        ManagedByGitOps = "ManagedByGitOps" => ["roll back in the GitOps repository", OWNERS],
         /// The operator's configuration does not permit it, or the thing named does not exist.
-        NotAllowed = "NotAllowed",
+        NotAllowed = "NotAllowed" => ["ask whoever runs the operator"],
         /// The driver is `native` and no workload that Belay follows has this target.
-        NotFollowed = "NotFollowed",
+        NotFollowed = "NotFollowed"
+            => ["kubectl release status", "annotate the workload with `repo`"],
         /// The driver is not `native` and Belay follows the workload of this target.
-        Followed = "Followed",
+        Followed = "Followed" => ["leave out the driver"],
         /// An option of the driver is missing or has a wrong value.
-        [reserved] InvalidOptions = "InvalidOptions",
+        [reserved] InvalidOptions = "InvalidOptions" => ["correct what the message names"],
     }
 }
 
@@ -256,9 +265,10 @@ named_values! {
         /// False: it has fired, and waits until a newer Release reaches the opposite status.
         [reserved] DisabledByController = "DisabledByController",
         /// False: two policies have this target, so neither acts.
-        [reserved] DuplicatePolicy = "DuplicatePolicy",
+        [reserved] DuplicatePolicy = "DuplicatePolicy" => ["delete one of the two policies"],
         /// False: neither an analysis nor anybody else writes the condition it watches.
-        [reserved] NothingToWatch = "NothingToWatch",
+        [reserved] NothingToWatch = "NothingToWatch"
+            => ["label an AnalysisTemplate for the target's Releases"],
     }
 }
 
@@ -267,7 +277,7 @@ named_values! {
     /// Reasons of a policy's `RollbackBlocked`: it should fire, can it?
     pub enum RollbackBlockedReason {
         /// True: no earlier Release can be gone to.
-        [reserved] NoReleaseToGoTo = "NoReleaseToGoTo",
+        [reserved] NoReleaseToGoTo = "NoReleaseToGoTo" => [HISTORY],
         /// False: a Release to go to exists, or nothing asks for one.
         [reserved] NotBlocked = "NotBlocked",
     }
@@ -279,20 +289,20 @@ named_values! {
     "reason of Ready";
     /// Reasons of a ReleaseTarget's `Ready`: the STATUS that `kubectl release status` shows.
     pub enum TargetReadyReason {
-        /// What should run does run and was judged healthy.
+        /// What should run does run and is healthy.
         Ready = "Ready",
         /// Belay is moving the target, or judging a move.
-        Progressing = "Progressing",
-        /// Nothing moves until somebody acts; the condition `Stalled` says why.
-        Stalled = "Stalled",
-        /// A person holds the target; the condition `Held` says more.
-        Held = "Held",
+        Progressing = "Progressing" => [WATCH],
+        /// Nothing moves until somebody acts.
+        Stalled = "Stalled" => [WHY],
+        /// A person holds the target.
+        Held = "Held" => [RESUME],
         /// The last move failed and was left in place.
-        Failed = "Failed",
+        Failed = "Failed" => [ROLLBACK, WHY],
         /// The last move failed, and the target went back.
-        RolledBack = "RolledBack",
+        RolledBack = "RolledBack" => [WHY, HISTORY],
         /// A read failed, so the state is not known.
-        Unknown = "Unknown",
+        Unknown = "Unknown" => [WHY],
     }
 }
 
@@ -302,34 +312,34 @@ named_values! {
     pub enum ProgressingReason {
         /// False: there is nothing to do.
         Idle = "Idle",
-        /// True: a workload without Releases is left alone until its own rollout has ended.
-        FirstSight = "FirstSight",
-        /// True: the ScaledObject is being paused.
-        Pausing = "Pausing",
-        /// True: the pause cannot be proven, and `pause` was asked for, so the rollout waits.
-        CouldNotFreeze = "CouldNotFreeze",
+        /// True: Belay sees the workload for the first time and waits until its own rollout ends.
+        FirstSight = "FirstSight" => [WATCH],
+        /// True: the ScaledObject is being paused before the rollout.
+        Pausing = "Pausing" => [WATCH],
+        /// True: the pause that was asked for cannot be proven, so the rollout waits.
+        CouldNotFreeze = "CouldNotFreeze" => ["look at KEDA and the ScaledObject", WHY],
         /// True: pods of the new image come up.
-        Rolling = "Rolling",
-        /// True: somebody set `spec.paused`; the clock stands still until it is gone.
-        TargetPaused = "TargetPaused",
-        /// True: a container's image cannot be pulled, for a cause that may pass.
-        ImagePullFailed = "ImagePullFailed",
+        Rolling = "Rolling" => [WATCH],
+        /// True: somebody set spec.paused; Belay's clock stands still until it is gone.
+        TargetPaused = "TargetPaused" => ["kubectl rollout resume deployment {t}"],
+        /// True: an image cannot be pulled, for a cause that may pass.
+        ImagePullFailed = "ImagePullFailed" => [WATCH, ROLLBACK],
         /// True: new pods fit no node.
-        Unschedulable = "Unschedulable",
+        Unschedulable = "Unschedulable" => ["make room, or lower the requests", STATUS],
         /// True: a quota refuses new pods.
-        QuotaExceeded = "QuotaExceeded",
+        QuotaExceeded = "QuotaExceeded" => ["raise the quota of the namespace"],
         /// True: admission refuses new pods.
-        AdmissionDenied = "AdmissionDenied",
+        AdmissionDenied = "AdmissionDenied" => [STATUS],
         /// True: the pause of the ScaledObject is being dropped.
-        Resuming = "Resuming",
+        Resuming = "Resuming" => [WATCH],
         /// True: the rollout succeeded and must now hold.
-        Baking = "Baking",
+        Baking = "Baking" => [WATCH],
         /// True: a Rollback is under way.
-        RollingBack = "RollingBack",
+        RollingBack = "RollingBack" => [WATCH],
         /// True: the workload came back with a lower version, and the last good one is restored.
-        Restoring = "Restoring",
-        /// True: another manager put an image back, and Belay's is applied again after a while.
-        ImageReverted = "ImageReverted",
+        Restoring = "Restoring" => [WATCH],
+        /// True: another manager put its image back; Belay applies its own again after a while.
+        ImageReverted = "ImageReverted" => [OWNERS, "run Helm with --post-renderer belay"],
     }
 }
 
@@ -338,45 +348,53 @@ named_values! {
     /// Reasons of a ReleaseTarget's `Stalled`: nothing moves until somebody acts. The condition is
     /// there only while that is so.
     pub enum StalledReason {
-        /// An annotation, or the workload's own configuration, cannot be followed; the message
-        /// names key and value.
-        InvalidConfig = "InvalidConfig",
-        /// An older workload has this targetName, or an older Target has this ScaledObject.
-        DuplicateTarget = "DuplicateTarget",
+        /// An annotation, or the workload's own configuration, cannot be followed.
+        InvalidConfig = "InvalidConfig" => ["correct what the message names"],
+        /// An older workload has this target's name, or an older target its ScaledObject.
+        DuplicateTarget = "DuplicateTarget"
+            => ["give this workload another `target` or `scaledobject` annotation"],
         /// Another instance of the operator follows this target.
-        AnotherOperator = "AnotherOperator",
-        /// The operator's allow-lists do not permit this repository, registry or host for the
-        /// namespace, or it does not exist.
-        NotAllowed = "NotAllowed",
+        AnotherOperator = "AnotherOperator"
+            => ["stop one of the two", "annotate the workload with adopt: instance=NS/NAME"],
+        /// The operator's allow-lists do not permit the repository, registry or host, or it does not exist.
+        NotAllowed = "NotAllowed"
+            => ["ask whoever runs the operator for --allow-repo, --allow-registry or --allow-host"],
         /// The live image is of another repository than the one asked for.
-        RepositoryDiffers = "RepositoryDiffers",
+        RepositoryDiffers = "RepositoryDiffers"
+            => ["set the `image` annotation to the repository that should run"],
         /// Another GitHub repository has taken the name of the one that was followed.
-        RepositoryReplaced = "RepositoryReplaced",
-        /// GitHub shows no repository of this name to the operator's credential.
-        RepositoryNotFound = "RepositoryNotFound",
+        RepositoryReplaced = "RepositoryReplaced"
+            => ["check the `repo` annotation", "kubectl release leave {t}"],
+        /// GitHub shows no repository of this name to the operator.
+        RepositoryNotFound = "RepositoryNotFound"
+            => ["check the `repo` annotation and the operator's GitHub credential"],
         /// The running image has no version that a release can be compared with.
-        CannotCompare = "CannotCompare",
+        CannotCompare = "CannotCompare"
+            => ["set the `range` annotation, or roll out a version by hand once"],
         /// The Release's name belongs to a Release of another repository.
-        ReleaseNameTaken = "ReleaseNameTaken",
-        /// A rollout made no progress for the deadline and was left in place; a newer release may
-        /// start.
-        Broken = "Broken",
-        /// Two moves were taken back within 24 hours.
-        BreakerOpen = "BreakerOpen",
+        ReleaseNameTaken = "ReleaseNameTaken"
+            => [HISTORY, "give the workload another `target` annotation"],
+        /// A rollout made no progress for the deadline and was left in place; a newer release may start.
+        Broken = "Broken" => [ROLLBACK, STATUS],
+        /// Two moves were taken back within 24 hours, so nothing new starts.
+        BreakerOpen = "BreakerOpen" => [ALLOW, HISTORY],
         /// The Rollback failed too.
-        RollbackFailed = "RollbackFailed",
-        /// A GitOps controller owns the image.
-        ManagedByGitOps = "ManagedByGitOps",
+        RollbackFailed = "RollbackFailed" => [STATUS, ROLLBACK_TO_RELEASE],
+        /// A GitOps controller owns the image; Belay does not fight it.
+        ManagedByGitOps = "ManagedByGitOps"
+            => ["let the GitOps controller ignore the image", "kubectl release leave {t}", OWNERS],
         /// Another manager put its image back each time that Belay applied its own.
-        TugOfWar = "TugOfWar",
-        /// A person changed the image.
-        ChangedByPerson = "ChangedByPerson",
+        TugOfWar = "TugOfWar" => ["run Helm with --post-renderer belay", ROLLBACK_TO_TAG, OWNERS],
+        /// A person changed the image, and Belay leaves it alone.
+        ChangedByPerson = "ChangedByPerson"
+            => ["kubectl release resume {t} --dry-run", "kubectl release hold {t}"],
         /// Another manager owns the image, and Belay does not force it.
-        FieldConflict = "FieldConflict",
+        FieldConflict = "FieldConflict" => ["kubectl release adopt {t}", OWNERS],
         /// The API server does not permit the operator to read or write what it must.
-        [reserved] Forbidden = "Forbidden",
+        [reserved] Forbidden = "Forbidden"
+            => ["compare the operator's Role with its chart", "kubectl release doctor {t}"],
         /// The API server or an admission check refuses the change of the workload.
-        ApplyRefused = "ApplyRefused",
+        ApplyRefused = "ApplyRefused" => ["correct what the message names", WHY],
     }
 }
 
@@ -385,9 +403,9 @@ named_values! {
     /// Reasons of a ReleaseTarget's `Held`. The condition is there only while the target is held.
     pub enum HeldReason {
         /// True: forward moves stand still as asked.
-        OnHold = "OnHold",
-        /// True: the tag that is held is not the one that runs; the message has the command.
-        Mismatch = "Mismatch",
+        OnHold = "OnHold" => [RESUME],
+        /// True: the tag that is held is not the one that runs.
+        Mismatch = "Mismatch" => [ROLLBACK_TO_TAG, RESUME],
     }
 }
 
@@ -399,28 +417,29 @@ named_values! {
         /// Admission changed the image that Belay asked for; what was stored is followed.
         ChangedByAdmission = "ChangedByAdmission",
         /// GitHub is asked without a credential, so new releases are seen later.
-        Unauthenticated = "Unauthenticated",
+        Unauthenticated = "Unauthenticated" => ["give the operator a GitHub token or App"],
         /// The repository has more releases than are read; older ones were not looked at.
-        ListTruncated = "ListTruncated",
+        ListTruncated = "ListTruncated" => ["narrow `tag-pattern`, or remove old releases"],
         /// The tag that runs names another image now; nothing is written.
-        TagMoved = "TagMoved",
+        TagMoved = "TagMoved" => ["publish a new release instead of moving a tag"],
         /// A container of the repository is not followed, because `container` leaves it out.
-        ContainerLeftOut = "ContainerLeftOut",
+        ContainerLeftOut = "ContainerLeftOut"
+            => ["add it to the `container` annotation if it should move too"],
         /// The rollout goes on without a pause, because the pause could not be proven.
-        RolledUnpaused = "RolledUnpaused",
+        RolledUnpaused = "RolledUnpaused" => ["look at KEDA and the ScaledObject"],
         /// The pause was dropped, but autoscaling has not been seen to resume.
-        ResumeUnproven = "ResumeUnproven",
-        /// A pause is there after its time, because it cannot be dropped or renewed; the message has
-        /// why.
-        PauseOverdue = "PauseOverdue",
+        ResumeUnproven = "ResumeUnproven" => ["look at KEDA and the ScaledObject"],
+        /// A pause is there after its time, because it cannot be dropped or renewed.
+        PauseOverdue = "PauseOverdue"
+            => ["grant the operator `patch` of ScaledObjects, as the chart does"],
         /// Nodes may not be read, so platforms of the image were not checked.
         PlatformsNotChecked = "PlatformsNotChecked",
-        /// Pods may not be watched; they are listed every 10 seconds while a rollout is under way.
-        PodsListed = "PodsListed",
+        /// Pods may not be watched; they are listed every 10 seconds during a rollout.
+        PodsListed = "PodsListed" => ["grant the operator `watch` of pods"],
         /// The namespace's release limit cannot be read; the default is used.
-        ReleaseLimitInvalid = "ReleaseLimitInvalid",
-        /// Annotations under the prefix mean nothing to this version; the message names the known
-        /// ones that are nearest.
-        UnknownAnnotation = "UnknownAnnotation",
+        ReleaseLimitInvalid = "ReleaseLimitInvalid"
+            => ["correct the namespace's `release-limit` annotation"],
+        /// Annotations under the prefix mean nothing to this version of the operator.
+        UnknownAnnotation = "UnknownAnnotation" => ["correct or remove them"],
     }
 }

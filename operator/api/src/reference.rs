@@ -26,19 +26,19 @@ pub fn conditions_page() -> String {
          for more, and a newer operator may write those.\n"
     );
     object::<ReleaseCondition, ReleaseState>(&mut page, "Release", "rel");
-    words::<Verdict>(&mut page, "Verdicts: `status.activations[].verdict`");
+    values::<Verdict>(&mut page, "Verdicts: `status.activations[].verdict`");
     object::<RollbackCondition, RollbackState>(&mut page, "Rollback", "rb");
-    words::<Rejection>(&mut page, "Rejections: `status.rejection`");
+    values::<Rejection>(&mut page, "Rejections: `status.rejection`");
     object::<PolicyCondition, PolicyState>(&mut page, "AutomatedRollbackPolicy", "arbp");
     object::<TargetCondition, TargetState>(&mut page, "ReleaseTarget", "rt");
-    words::<Note>(&mut page, "Notes");
+    values::<Note>(&mut page, "Notes");
     page.push_str(
         "\nA note is a condition that is there only while it is true, hinders nothing, and has its \
          own name as reason.\n",
     );
-    words::<Gate>(&mut page, "Gates: `status.candidates[].gate`");
-    words::<WaitReason>(&mut page, "Causes of waiting: `status.waiting.reason`");
-    words::<ForgeBudget>(&mut page, "Budgets: `status.forge.budget`");
+    values::<Gate>(&mut page, "Gates: `status.candidates[].gate`");
+    values::<WaitReason>(&mut page, "Causes of waiting: `status.waiting.reason`");
+    values::<ForgeBudget>(&mut page, "Budgets: `status.forge.budget`");
     page
 }
 
@@ -105,9 +105,9 @@ fn object<C: NamedValue, S: State>(page: &mut String, kind: &str, short: &str) {
             continue;
         }
         line(&mut section, format_args!("\n### `{condition}`\n\n{}\n", condition.describe()));
-        line(&mut section, format_args!("| reason | meaning |\n| --- | --- |"));
+        line(&mut section, format_args!("| reason | meaning | what to do |\n| --- | --- | --- |"));
         for state in rows {
-            line(&mut section, format_args!("| `{}` | {} |", state.reason(), state.describe()));
+            row(&mut section, state.reason(), state.describe(), state.next_steps());
         }
     }
     if !section.is_empty() {
@@ -121,11 +121,23 @@ fn in_use<T: NamedValue>() -> impl Iterator<Item = T> {
     T::ALL.iter().copied().filter(|value| !T::RESERVED.contains(value))
 }
 
-fn words<T: NamedValue>(page: &mut String, title: &str) {
-    line(page, format_args!("\n### {title}\n\n| value | meaning |\n| --- | --- |"));
+fn values<T: NamedValue>(page: &mut String, title: &str) {
+    line(
+        page,
+        format_args!("\n### {title}\n\n| value | meaning | what to do |\n| --- | --- | --- |"),
+    );
     for value in in_use::<T>() {
-        line(page, format_args!("| `{value}` | {} |", value.describe()));
+        row(page, value.as_str(), value.describe(), value.next_steps());
     }
+}
+
+fn row(page: &mut String, value: &str, meaning: &str, next_steps: &[&str]) {
+    let step = |step: &&str| match step.replace("{t}", "NAME") {
+        command if command.starts_with("kubectl ") => format!("`{command}`"),
+        instruction => instruction,
+    };
+    let steps = next_steps.iter().map(step).collect::<Vec<_>>().join("; ");
+    line(page, format_args!("| `{value}` | {meaning} | {steps} |"));
 }
 
 fn keys<T: NamedValue>(page: &mut String, title: &str) {

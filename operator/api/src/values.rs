@@ -19,6 +19,12 @@ pub trait NamedValue: Copy + Eq + fmt::Display + FromStr<Err = UnknownValue> + '
 
     /// What the value means, in one or a few sentences.
     fn describe(self) -> &'static str;
+
+    /// What to do about it: commands or short instructions, the likeliest first. `{t}` stands for
+    /// the target.
+    fn next_steps(self) -> &'static [&'static str] {
+        &[]
+    }
 }
 
 /// A word that is not in the set it was looked up in.
@@ -149,7 +155,7 @@ impl<T: schemars::JsonSchema> schemars::JsonSchema for Open<T> {
 }
 
 /// Declares an enum and its [`NamedValue`]: `noun; docs pub enum Name [default Value] { docs
-/// Variant = "spelling", … }`. The doc comment of a variant is its sentence in the reference;
+/// Variant = "spelling" => [next steps], … }`. The doc comment of a variant is its sentence;
 /// `[reserved]` before a variant puts it among [`NamedValue::RESERVED`].
 macro_rules! named_values {
     (@reserved $value:expr) => { $value };
@@ -157,7 +163,10 @@ macro_rules! named_values {
         $noun:literal;
         $(#[doc = $enum_doc:literal])+
         pub enum $name:ident $([default $default:ident])? {
-            $( $(#[doc = $doc:literal])+ $([$mark:ident])? $variant:ident = $value:literal, )+
+            $(
+                $(#[doc = $doc:literal])+ $([$mark:ident])?
+                $variant:ident = $value:literal $(=> [$($next:expr),+])?,
+            )+
         }
     ) => {
         $(#[doc = $enum_doc])+
@@ -178,6 +187,10 @@ macro_rules! named_values {
 
             fn describe(self) -> &'static str {
                 match self { $(Self::$variant => concat!($($doc),+).trim_ascii(),)+ }
+            }
+
+            fn next_steps(self) -> &'static [&'static str] {
+                match self { $(Self::$variant => &[$($($next),+)?],)+ }
             }
         }
 

@@ -3,7 +3,7 @@
 pub mod age;
 pub mod chain;
 pub mod doctor;
-pub mod explanations;
+pub mod explanation;
 pub mod helm;
 pub mod history;
 pub mod live;

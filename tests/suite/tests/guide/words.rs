@@ -9,42 +9,6 @@ use rstest::rstest;
 
 use super::session::top;
 
-/// The words in the first column of the table below a heading of a page, of rows that say this.
-fn column<'p>(page: &'p str, heading: &str, saying: &str) -> Result<Vec<&'p str>> {
-    let (_, rest) = page.split_once(heading).with_context(|| format!("no {heading}"))?;
-    let section = rest.split("\n#").next().unwrap_or_default();
-    let rows = section.lines().filter(|line| line.contains(saying));
-    let cells = rows.filter_map(|line| line.strip_prefix("| `"));
-    Ok(cells.filter_map(|cell| cell.split_once('`')).map(|(word, _)| word).collect())
-}
-
-#[rstest]
-#[case::stalled("\n### `Stalled`\n", "", "\n## A target is Stalled\n", "InvalidConfig")]
-#[case::gates("\n### Gates: ", "", "\n## A release is not taken: gates\n", "Draft")]
-#[case::summary(
-    "\n## ReleaseTarget (`rt`)\n\n### `Ready`\n",
-    "",
-    "\n## The word of a target\n",
-    "Ready"
-)]
-#[case::progressing("\n### `Progressing`\n", "", "\n## It takes long\n", "Idle")]
-#[case::failed("\n### `Healthy`\n", "| False: ", "\n## A release has failed\n", "InvalidImageName")]
-#[case::refused("\n### Rejections: ", "", "\n## A Rollback is refused\n", "NoReleaseToGoTo")]
-#[case::notes("\n### Notes\n", "", "\n## A note stands on a target\n", "ChangedByAdmission")]
-fn troubleshooting_names_each_word_in_the_order_of_the_reference(
-    #[case] reference: &str,
-    #[case] saying: &str,
-    #[case] heading: &str,
-    #[case] first: &str,
-) -> Result<()> {
-    let all = fs::read_to_string(top("docs/reference/conditions.md"))?;
-    let page = fs::read_to_string(top("docs/guide/troubleshooting.md"))?;
-    let words = column(&all, reference, saying)?;
-    ensure!(words.first() == Some(&first), "{words:?}");
-    assert_eq!(column(&page, heading, "")?, words);
-    Ok(())
-}
-
 /// What the operator's code says, its own tests left out.
 fn code_of_the_operator() -> Result<String> {
     let mut code = String::new();

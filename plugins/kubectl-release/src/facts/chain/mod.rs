@@ -13,7 +13,7 @@ use jiff::Timestamp;
 
 use self::links::{of_gate, of_progressing, of_stalled};
 use super::{
-    explanations::{Explain, Words, explain},
+    explanation::{Explanation, explain},
     live::{Live, LiveContainer},
     summary::Summary,
 };
@@ -109,7 +109,7 @@ struct Break {
     icon: Icon,
     word: String,
     message: String,
-    words: Option<Words>,
+    explanation: Option<Explanation>,
 }
 
 /// The candidate that the policy selects, and the one that would be taken.
@@ -145,7 +145,7 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
             Some(broken) if broken.step == step => Link {
                 step,
                 icon: broken.icon,
-                text: said(&broken.word, &broken.message, broken.words),
+                text: said(&broken.word, &broken.message, broken.explanation),
             },
             Some(_) if at.is_some_and(|at| step > at) => {
                 Link { step, icon: Icon::None, text: not_yet(step, ground) }
@@ -154,8 +154,8 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
         })
         .collect();
     let tag = selected.tag().or_else(|| status.wanted.as_ref()?.tag.as_deref()).unwrap_or("TAG");
-    let commands = broken.as_ref().and_then(|broken| broken.words);
-    let commands = commands.map(|words| words.commands(ground.name, namespace));
+    let commands = broken.as_ref().and_then(|broken| broken.explanation);
+    let commands = commands.map(|explanation| explanation.commands(ground.name, namespace));
     Chain {
         title: title(ground, &standing, &selected, broken.as_ref(), now),
         links,
@@ -180,7 +180,7 @@ fn first_break(ground: &Ground<'_>, standing: &Summary, selected: &Selected<'_>)
             icon: Icon::Bad,
             word: cause.word.clone(),
             message: cause.message.clone(),
-            words: explain::<StalledReason>(&cause.word),
+            explanation: explain::<StalledReason>(&cause.word),
         });
     }
     if let Some(cause) = &standing.progressing
@@ -203,7 +203,7 @@ fn first_break(ground: &Ground<'_>, standing: &Summary, selected: &Selected<'_>)
             icon: if is_trouble { Icon::Bad } else { Icon::Busy },
             word: cause.word.clone(),
             message: cause.message.clone(),
-            words: explain::<ProgressingReason>(&cause.word),
+            explanation: explain::<ProgressingReason>(&cause.word),
         });
     }
     if let Some(held) = find(&status.conditions, "Held").filter(|one| one.status == "True") {
@@ -212,7 +212,7 @@ fn first_break(ground: &Ground<'_>, standing: &Summary, selected: &Selected<'_>)
             icon: Icon::Idle,
             word: held.reason.clone(),
             message: held.message.clone(),
-            words: explain::<HeldReason>(&held.reason),
+            explanation: explain::<HeldReason>(&held.reason),
         });
     }
     match standing.reason {
@@ -223,7 +223,7 @@ fn first_break(ground: &Ground<'_>, standing: &Summary, selected: &Selected<'_>)
                 icon: Icon::Bad,
                 word: standing.word.clone(),
                 message: fallen.map_or_else(|| standing.message.clone(), ToOwned::to_owned),
-                words: Some(reason.words()),
+                explanation: Some(Explanation::of(reason)),
             });
         }
         Some(reason @ TargetReadyReason::Unknown) => {
@@ -232,7 +232,7 @@ fn first_break(ground: &Ground<'_>, standing: &Summary, selected: &Selected<'_>)
                 icon: Icon::Warn,
                 word: standing.word.clone(),
                 message: standing.message.clone(),
-                words: Some(reason.words()),
+                explanation: Some(Explanation::of(reason)),
             });
         }
         Some(
@@ -251,24 +251,24 @@ fn first_break(ground: &Ground<'_>, standing: &Summary, selected: &Selected<'_>)
         icon: Icon::Bad,
         word: gate.as_str().to_owned(),
         message: candidate.message.clone().unwrap_or_default(),
-        words: explain::<Gate>(gate.as_str()),
+        explanation: explain::<Gate>(gate.as_str()),
     })
 }
 
 /// The word, what it means, and what the operator says.
-fn said(word: &str, message: &str, words: Option<Words>) -> String {
-    match (message, words) {
-        ("", Some(words)) => format!("{word}: {}", words.why),
+fn said(word: &str, message: &str, explanation: Option<Explanation>) -> String {
+    match (message, explanation) {
+        ("", Some(explanation)) => format!("{word}: {}", explanation.why()),
         ("", None) => word.to_owned(),
         (message, _) => format!("{word}: {message}"),
     }
 }
 
 fn cause(broken: &Break, status: &TargetStatus, now: Timestamp) -> String {
-    let why = broken.words.map_or(broken.word.as_str(), |words| words.why);
+    let why = broken.explanation.map_or_else(|| broken.word.clone(), Explanation::why);
     let Some(waiting) = &status.waiting else { return format!("{why}.") };
     let waits = explain::<WaitReason>(waiting.reason.as_str());
-    let waits = waits.map_or(waiting.reason.as_str(), |words| words.why);
+    let waits = waits.map_or_else(|| waiting.reason.to_string(), Explanation::why);
     match waiting.until.as_ref().filter(|until| until.0 > now) {
         Some(until) => {
             let left = super::age::between(now, until.0);
@@ -400,8 +400,8 @@ fn health(ground: &Ground<'_>, is_told: bool) -> String {
     if !is_told {
         return format!("{name} {}", healthy.reason);
     }
-    let words = explain::<HealthyReason>(&healthy.reason);
-    format!("{name} {}", said(&healthy.reason, &healthy.message, words))
+    let explanation = explain::<HealthyReason>(&healthy.reason);
+    format!("{name} {}", said(&healthy.reason, &healthy.message, explanation))
 }
 
 #[cfg(test)]

@@ -15,7 +15,7 @@ use kube::{ResourceExt as _, api::DynamicObject};
 use super::{Check, Finding, Level};
 use crate::{
     facts::{
-        explanations::Explain as _,
+        explanation::Explanation,
         helm::{Forecast, MANAGER, Outcome, Source},
         live::{Live, LiveContainer, owner},
         plan::followed,
@@ -109,9 +109,9 @@ fn notes(target: &Examined<'_>, status: &TargetStatus) -> Vec<Finding> {
     let about = |note: &Note| {
         let condition =
             find(&status.conditions, note.as_str()).filter(|one| one.status == "True")?;
-        let words = note.words();
+        let explanation = Explanation::of(*note);
         let message = match condition.message.as_str() {
-            "" => words.why,
+            "" => &explanation.why(),
             message => message,
         };
         let level = match note {
@@ -128,7 +128,7 @@ fn notes(target: &Examined<'_>, status: &TargetStatus) -> Vec<Finding> {
             | Note::UnknownAnnotation => Level::Warning,
         };
         let finding = target.finding(Check::Notes, level, format!("{note}: {message}"));
-        Some(match words.commands(&target.snapshot.name, target.namespace).first() {
+        Some(match explanation.commands(&target.snapshot.name, target.namespace).first() {
             Some(next) => finding.fix(next),
             None => finding,
         })
@@ -258,8 +258,8 @@ fn helm(
     } else {
         Level::Warning
     };
-    let words = forecast.lines().join("; ");
-    let message = format!("{}.image: {words}", container.name);
+    let explanation = forecast.lines().join("; ");
+    let message = format!("{}.image: {explanation}", container.name);
     let mut finding = target.finding(Check::Helm, level, message);
     if level == Level::Warning && rendered.iter().all(|one| one.is_good()) {
         finding = finding.fix("run Helm with --post-renderer belay");

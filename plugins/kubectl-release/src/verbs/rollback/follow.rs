@@ -16,7 +16,7 @@ use kube::{
 };
 
 use super::super::change::Target;
-use crate::{Error, Exit, Session, error::Class, facts::explanations::explain};
+use crate::{Error, Exit, Session, error::Class, facts::explanation::explain};
 
 /// Watches until the Rollback has ended, at most `within`.
 pub(super) async fn follow(
@@ -100,8 +100,11 @@ fn end(target: &Target, status: &RollbackStatus, session: &mut Session<'_>) -> R
     if succeeded.is_some_and(|one| one.status == "True") {
         return Ok(Exit::Done);
     }
-    let words = succeeded.and_then(|one| explain::<SucceededReason>(&one.reason));
-    for command in words.map(|words| words.commands(&target.said(), None)).unwrap_or_default() {
+    let explanation = succeeded.and_then(|one| explain::<SucceededReason>(&one.reason));
+    for command in explanation
+        .map(|explanation| explanation.commands(&target.said(), None))
+        .unwrap_or_default()
+    {
         session.out.note(format!("hint: {command}"))?;
     }
     Ok(Exit::Bad)

@@ -17,7 +17,7 @@ use crate::{
     Error, Exit, Session,
     cli::{change::DryRun, rollback::RollbackArgs},
     facts::{
-        explanations::Explain as _,
+        explanation::Explanation,
         plan::{NoPlan, Plan, To, Wish, plan},
     },
     print::{Line, Paint, object},
@@ -152,8 +152,8 @@ fn refused(target: &Target, why: NoPlan) -> Error {
         NoPlan::Unchanged(tag) => Error::other(format!("{name} already runs {tag}")),
         NoPlan::Unknown(why) => Error::other(format!("roll back {name}: {why}")),
         NoPlan::Rejected(rejection, words) => {
-            let own = rejection.words();
-            let error = Error::other(format!("roll back {name}: {}", own.why));
+            let own = Explanation::of(rejection);
+            let error = Error::other(format!("roll back {name}: {}", own.why()));
             let error = if words == rejection.describe() { error } else { error.cause(words) };
             own.commands(&target.said(), None).into_iter().fold(error, Error::hint)
         }

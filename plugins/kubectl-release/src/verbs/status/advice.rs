@@ -7,7 +7,7 @@ use belay_api::{
 
 use super::view::{Options, Seen, unknown};
 use crate::{
-    facts::explanations::{Explain, explain},
+    facts::explanation::{Explanation, explain},
     print::{Line, Paint},
 };
 
@@ -23,12 +23,18 @@ impl Seen<'_> {
                 lines.push(options.line(label, text.into(), Line::new()));
             }
         };
-        let words = match (&standing.stalled, standing.reason) {
+        let explanation = match (&standing.stalled, standing.reason) {
             (Some(cause), _) => {
                 say("Cause", &cause.message);
-                let words = cause.reason.map(Explain::words);
-                say("", words.map(|words| sentence(words.why)).unwrap_or_default().as_str());
-                words
+                let explanation = cause.reason.map(Explanation::of);
+                say(
+                    "",
+                    explanation
+                        .map(|explanation| sentence(&explanation.why()))
+                        .unwrap_or_default()
+                        .as_str(),
+                );
+                explanation
             }
             (
                 None,
@@ -42,7 +48,7 @@ impl Seen<'_> {
                 let is_back = reason == TargetReadyReason::RolledBack;
                 let fallen = self.fallen().filter(|_| is_back);
                 say("Cause", fallen.as_ref().unwrap_or(&standing.message));
-                Some(reason.words())
+                Some(Explanation::of(reason))
             }
             (None, Some(TargetReadyReason::Progressing)) => {
                 let cause = standing.progressing.as_ref();
@@ -51,7 +57,7 @@ impl Seen<'_> {
                 if trouble.is_some() {
                     say("Cause", cause.map(|cause| cause.message.as_str()).unwrap_or_default());
                 }
-                trouble.map(Explain::words)
+                trouble.map(Explanation::of)
             }
             (None, Some(TargetReadyReason::Ready | TargetReadyReason::Stalled) | None) => None,
         };
@@ -59,7 +65,9 @@ impl Seen<'_> {
             Some(namespace) => format!("{name} -n {namespace}"),
             None => name.clone(),
         };
-        let mut commands = words.map(|words| words.commands(name, namespace)).unwrap_or_default();
+        let mut commands = explanation
+            .map(|explanation| explanation.commands(name, namespace))
+            .unwrap_or_default();
         // Whoever reads this has run it.
         let own = format!("kubectl release status {target}");
         commands.retain(|command| *command != own);
@@ -85,9 +93,9 @@ impl Seen<'_> {
             if !is_note {
                 continue;
             }
-            let words = explain::<Note>(&condition.type_).map(|words| words.why);
-            let message = match (condition.message.as_str(), words) {
-                ("", words) => words.unwrap_or_default(),
+            let explanation = explain::<Note>(&condition.type_).map(Explanation::why);
+            let message = match (condition.message.as_str(), explanation) {
+                ("", explanation) => &explanation.unwrap_or_default(),
                 (message, _) => message,
             };
             let text = format!("{}: {message}", condition.type_);
@@ -124,8 +132,8 @@ impl Seen<'_> {
     }
 }
 
-fn sentence(words: &str) -> String {
-    let mut chars = words.chars();
+fn sentence(explanation: &str) -> String {
+    let mut chars = explanation.chars();
     match chars.next() {
         Some(first) => format!("{}{}.", first.to_uppercase(), chars.as_str()),
         None => String::new(),

@@ -1,0 +1,13 @@
+//! Commands that several reasons name as their next step. `{t}` stands for the target.
+
+pub(crate) const WHY: &str = "kubectl release why {t}";
+pub(crate) const STATUS: &str = "kubectl release status {t}";
+pub(crate) const WATCH: &str = "kubectl release status {t} -w";
+pub(crate) const HISTORY: &str = "kubectl release history {t}";
+pub(crate) const OWNERS: &str = "kubectl release owners {t} --path image";
+pub(crate) const RESUME: &str = "kubectl release resume {t}";
+pub(crate) const ALLOW: &str = "kubectl release resume {t} --allow TAG";
+pub(crate) const ROLLBACK: &str = "kubectl release rollback {t}";
+pub(crate) const ROLLBACK_TO_TAG: &str = "kubectl release rollback {t} --to TAG";
+pub(crate) const ROLLBACK_TO_RELEASE: &str = "kubectl release rollback {t} --to RELEASE";
+pub(crate) const FORCE: &str = "kubectl release rollback {t} --to RELEASE --force";

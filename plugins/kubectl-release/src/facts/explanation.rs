@@ -1,0 +1,73 @@
+//! A reason's sentence and next steps, both from `belay-api`, in the form in which the verbs print them.
+
+use belay_api::{NamedValue, values::parse};
+
+/// What a reason means, and what to do about it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Explanation {
+    sentence: &'static str,
+    next_steps: &'static [&'static str],
+}
+
+/// `None` for a reason that only a newer operator knows.
+pub fn explain<T: NamedValue>(reason: &str) -> Option<Explanation> {
+    parse::<T>(reason).ok().map(Explanation::of)
+}
+
+impl Explanation {
+    /// That of a known reason.
+    pub fn of(reason: impl NamedValue) -> Self {
+        Self { sentence: reason.describe(), next_steps: reason.next_steps() }
+    }
+
+    /// The sentence as part of another one, without the status of its condition.
+    pub fn why(self) -> String {
+        let mut clause = match self.sentence.split_once(": ") {
+            Some(("True" | "False" | "Unknown", clause)) => clause,
+            _ => self.sentence,
+        }
+        .trim_end_matches('.')
+        .to_owned();
+        let is_name = ["Belay", "GitHub", "Helm"].iter().any(|name| clause.starts_with(name));
+        if let Some(first) = clause.get_mut(..1).filter(|_| !is_name) {
+            first.make_ascii_lowercase();
+        }
+        clause
+    }
+
+    /// The next steps for the target `name`; `namespace` where commands must name it.
+    pub fn commands(self, name: &str, namespace: Option<&str>) -> Vec<String> {
+        let target = namespace.map_or_else(|| name.to_owned(), |ns| format!("{name} -n {ns}"));
+        self.next_steps.iter().map(|step| step.replace("{t}", &target)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_api::reasons::{HeldReason, Rejection, StalledReason};
+    use clap::Parser as _;
+
+    use super::*;
+
+    #[test]
+    fn every_command_of_a_reason_can_be_typed() {
+        let page = belay_api::reference::conditions_page();
+        let commands: Vec<_> =
+            page.split('`').filter(|code| code.starts_with("kubectl release ")).collect();
+        assert!(commands.len() > 50);
+        for command in commands {
+            crate::cli::Cli::try_parse_from(command.split(' ').skip(1)).unwrap();
+        }
+        assert!(StalledReason::ALL.iter().all(|reason| !reason.next_steps().is_empty()));
+        assert!(Rejection::ALL.iter().all(|reason| !reason.next_steps().is_empty()));
+    }
+
+    #[test]
+    fn an_explanation_fits_into_a_sentence_about_one_target() {
+        let hold = Explanation::of(HeldReason::OnHold);
+        assert_eq!(hold.why(), "forward moves stand still as asked");
+        assert_eq!(hold.commands("web", Some("pay")), ["kubectl release resume web -n pay"]);
+        assert!(Explanation::of(StalledReason::RepositoryNotFound).why().starts_with("GitHub"));
+        assert_eq!(explain::<HeldReason>("OfANewerOperator"), None);
+    }
+}
