@@ -8,7 +8,7 @@
 //!
 //! [`split`] cuts the input into documents as Helm does, [`scan`] finds the workloads in it and
 //! where their images stand, the engine's `post_render` is the decision table, [`splice`] edits nothing but the
-//! bytes of an image, and [`verify`] reads the result again with two independent parsers before
+//! bytes of an image, and [`verify`] reads the result again with an independent parser before
 //! anybody may write it. Around it, [`helm`] reads the command line of the Helm that runs us,
 //! [`locate`] settles where Helm applies, [`cluster`] asks there, [`report`] tells what happened, and
 //! [`program`] puts them together as the binary `belay`.

@@ -5,7 +5,6 @@
 //! are never edited.
 
 pub(crate) mod dialect;
-mod event;
 mod extract;
 mod layout;
 mod precheck;
@@ -15,7 +14,6 @@ use std::{borrow::Cow, collections::BTreeMap, fmt};
 
 use memchr::memmem::Finder;
 
-pub(crate) use self::event::{OwnTag, ParseEvent, Scalar};
 pub(crate) use self::layout::{Entry, Layout};
 pub use self::layout::{Form, Hindrance};
 use crate::{
@@ -23,7 +21,7 @@ use crate::{
     scan::{
         extract::Extractor,
         precheck::{Precheck, looks_like_target},
-        tree::{Broken, Observer},
+        tree::Broken,
     },
     shares::in_shares,
     split::{Document, split},
@@ -45,13 +43,7 @@ pub struct Manifest<'a> {
     /// The workloads among them, in order.
     pub targets: Vec<Target>,
     pub(crate) prefix: Cow<'a, str>,
-    /// What the parser said of documents with targets, so that [`crate::verify`] need not ask again;
-    /// of the first ones only, since it takes more room than the text.
-    pub(crate) readings: BTreeMap<usize, Vec<ParseEvent<'a>>>,
 }
-
-/// How many events each core keeps: those of some ten workloads.
-const MOST_EVENTS: usize = 2_000;
 
 /// The kinds of `apps/v1` whose images Belay knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -245,50 +237,20 @@ pub fn read<'a>(
         .filter(|&index| precheck.can_hold_target(documents[index].body(input)))
         .collect();
     let shares = in_shares(&wanted, |share| {
-        let (mut found, mut room) = (Vec::new(), MOST_EVENTS);
-        for &index in share {
-            // Charts have a node for each 16 bytes or so.
-            let nodes = documents[index].body(input).len() / 16;
-            let mut events = Vec::with_capacity(nodes.min(room));
-            let mut take = |said: ParseEvent<'a>| {
-                if events.len() <= room {
-                    events.push(said);
-                }
-            };
-            let Scanned { targets, is_observed } =
-                read_document(input, &documents[index], index, &prefix, &mut take)?;
-            if !targets.is_empty() {
-                let reading = (is_observed && events.len() <= room).then_some(events);
-                room -= reading.as_ref().map_or(0, Vec::len);
-                found.push((index, targets, reading));
-            }
-        }
-        Ok(found)
+        let read = |&index: &usize| read_document(input, &documents[index], index, &prefix);
+        share.iter().map(read).collect::<Result<Vec<_>, _>>()
     })?;
-    let (mut targets, mut readings) = (Vec::new(), BTreeMap::new());
-    for (index, mut found, reading) in shares.into_iter().flatten() {
-        readings.extend(reading.map(|reading| (index, reading)));
-        targets.append(&mut found);
-    }
-    Ok(Manifest { input, documents, targets, prefix, readings })
-}
-
-/// The targets of one document.
-#[derive(Default)]
-pub(crate) struct Scanned {
-    pub(crate) targets: Vec<Target>,
-    /// Whether the observer was told of the whole document.
-    pub(crate) is_observed: bool,
+    let targets = shares.into_iter().flatten().flatten().collect();
+    Ok(Manifest { input, documents, targets, prefix })
 }
 
 /// Finds the targets of one document; `index` is only for errors and for [`Target::document`].
-pub(crate) fn read_document<'a>(
-    input: &'a [u8],
+pub(crate) fn read_document(
+    input: &[u8],
     document: &Document,
     index: usize,
     prefix: &str,
-    observer: Observer<'_, 'a>,
-) -> Result<Scanned, ScanError> {
+) -> Result<Vec<Target>, ScanError> {
     let body = document.body(input);
     let unreadable = |broken: Broken| ScanError::Unreadable {
         document: index + 1,
@@ -301,32 +263,31 @@ pub(crate) fn read_document<'a>(
             let at = document.body + error.valid_up_to();
             return Err(unreadable(Broken { at, what: "not UTF-8".to_owned() }));
         }
-        Err(_) => return Ok(Scanned::default()),
+        Err(_) => return Ok(Vec::new()),
     };
-    let first = match targets_in(text, document.body, index, prefix, observer) {
-        Ok(Some(targets)) => return Ok(Scanned { targets, is_observed: true }),
+    let first = match targets_in(text, document.body, index, prefix) {
+        Ok(Some(targets)) => return Ok(targets),
         Err(broken) if broken.is_too_deep() => return Err(unreadable(broken)),
         other => other,
     };
     let text = dialect::respelled(text);
     let second = match &text {
         Cow::Borrowed(_) => first,
-        Cow::Owned(text) => targets_in(text, document.body, index, prefix, &mut |_| ()),
+        Cow::Owned(text) => targets_in(text, document.body, index, prefix),
     };
     let targets = second
         .or_else(|broken| without_spans(&text, broken.at, index, prefix).map(Some).ok_or(broken));
-    Ok(Scanned { targets: targets.map_err(unreadable)?.unwrap_or_default(), is_observed: false })
+    Ok(targets.map_err(unreadable)?.unwrap_or_default())
 }
 
 /// `None` for a broken document that is no workload.
-fn targets_in<'a>(
-    text: &'a str,
+fn targets_in(
+    text: &str,
     base: usize,
     index: usize,
     prefix: &str,
-    observer: Observer<'_, 'a>,
 ) -> Result<Option<Vec<Target>>, Broken> {
-    let (tree, result) = tree::build(text, base, observer);
+    let (tree, result) = tree::build(text, base);
     let extractor = Extractor::new(&tree, index, prefix);
     if let Err(broken) = result {
         let ours =
@@ -350,7 +311,7 @@ fn targets_in<'a>(
 /// The targets of a document that only Helm's kind of reader takes. They can be decided about, not edited.
 fn without_spans(text: &str, at: usize, index: usize, prefix: &str) -> Option<Vec<Target>> {
     let json = dialect::as_json(text)?.replace(['\u{85}', '\u{2028}', '\u{2029}'], " ");
-    let mut targets = targets_in(&json, 0, index, prefix, &mut |_| ()).ok()??;
+    let mut targets = targets_in(&json, 0, index, prefix).ok()??;
     hinder(&mut targets, at, "what stands there is not standard YAML, and readers differ about it");
     Some(targets)
 }

@@ -9,13 +9,10 @@ use std::{borrow::Cow, collections::HashMap, ops::Range};
 
 use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, Span, StructureStyle, Tag};
 
-use crate::{MAX_NESTING, scan::event::ParseEvent};
+use crate::MAX_NESTING;
 
 pub(crate) type NodeId = usize;
 pub(crate) type AnchorId = usize;
-
-/// For so many nodes there is room from the start.
-const MOST_NODES: usize = 256;
 
 /// What a place in an object is, as far as a rule cares.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,6 +142,7 @@ struct Frame {
     key: Option<(Option<NodeId>, Place)>,
 }
 
+#[derive(Default)]
 struct Builder<'a> {
     tree: Tree<'a>,
     frames: Vec<Frame>,
@@ -165,30 +163,14 @@ pub(super) fn parser(
     Parser::new_from_str_with_options(text, options)
 }
 
-/// Is told what the parser says of each node, in the order of the text.
-pub(crate) type Observer<'o, 'a> = &'o mut dyn FnMut(ParseEvent<'a>);
-
 /// Reads the first document of `text`, which starts at `base` in the input. The tree holds what
 /// was read before an error.
-pub(crate) fn build<'a>(
-    text: &'a str,
-    base: usize,
-    observer: Observer<'_, 'a>,
-) -> (Tree<'a>, Result<(), Broken>) {
-    // Of a workload as many nodes are kept; grown step by step, they would take twice the room.
-    let nodes = Vec::with_capacity((text.len() / 32).min(MOST_NODES));
-    let tree = Tree { nodes, ..Tree::default() };
-    let mut builder =
-        Builder { tree, frames: Vec::with_capacity(16), base, expanded: 0, sizes: HashMap::new() };
+pub(crate) fn build(text: &str, base: usize) -> (Tree<'_>, Result<(), Broken>) {
+    let mut builder = Builder { base, ..Builder::default() };
     for event in parser(text) {
         let done = match event {
             Ok((Event::DocumentEnd | Event::StreamEnd, _)) => return (builder.tree, Ok(())),
-            Ok((event, span)) => {
-                if let Some(said) = ParseEvent::of(&event, span) {
-                    observer(said);
-                }
-                builder.take(event, span)
-            }
+            Ok((event, span)) => builder.take(event, span),
             Err(error) => Err(Broken {
                 at: base + error.marker().byte_offset().unwrap_or(0).min(text.len()),
                 what: if *error.kind() == ErrorKind::RecursionLimitExceeded {

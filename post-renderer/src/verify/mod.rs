@@ -1,28 +1,19 @@
 //! Checks edited bytes before anybody writes them.
 //!
-//! The edited documents are read again by two parsers that share no code, and compared with the
-//! input: exactly the intended images may differ. The first parser's reading is compared with its
-//! reading of the input, and that of the second with the first one's; where the two tell the same
-//! thing in different words, as with aliases, tags and some numbers, with its own reading of the
-//! input. All other documents must be the same bytes, and as many as before.
+//! Each edited document is scanned again, and read before and after by a second parser that shares no
+//! code with the scanner: only the intended images may differ. All other documents must be the same
+//! bytes, and as many as before.
 
-mod agreement;
-mod events;
-mod fingerprint;
-mod values;
+mod node;
 
-use std::{collections::BTreeMap, str};
+use std::collections::BTreeMap;
 
+use self::node::Node;
 use crate::{
-    scan::{self, Manifest, ParseEvent, ScanError, Target, dialect::respelled},
+    scan::{self, Manifest, ScanError, Target},
     shares::in_shares,
     splice::{Edit, Outcome, Spliced, Subject},
     split::{self, Document},
-    verify::{
-        agreement::agree,
-        events::Recorder,
-        fingerprint::{Fingerprint, Paths, Seen},
-    },
 };
 
 /// Output that must not be written.
@@ -49,18 +40,16 @@ pub enum VerifyError {
         #[source]
         cause: ScanError,
     },
-    /// An edited document, or the one it was made from, cannot be read by one of the two parsers.
-    #[error("read document {document} of the manifest with the {reader} reader, {when} its edit")]
+    /// An edited document, or the one it was made from, cannot be read by the second parser.
+    #[error("read document {document} of the manifest with the second reader, {when} its edit")]
     Unreadable {
         /// The document, counted from 1.
         document: usize,
-        /// `first` or `second`.
-        reader: &'static str,
         /// `before` or `after`.
         when: &'static str,
         /// Why not.
         #[source]
-        cause: Box<dyn std::error::Error + Send + Sync>,
+        cause: serde_yaml::Error,
     },
     /// The image of a container is not the intended one.
     #[error("read the image of {subject} again: it is not what it was meant to be ({reader})")]
@@ -80,12 +69,8 @@ pub enum VerifyError {
     },
 }
 
-/// The bytes of a document before and after its edits.
-struct Pair<'b> {
-    document: usize,
-    before: &'b [u8],
-    after: &'b [u8],
-}
+/// The images that the edited containers of one document must have, by target and container.
+type Images<'e> = BTreeMap<(usize, usize), Option<&'e str>>;
 
 /// Checks what [`crate::splice::apply`] made of `edits`.
 ///
@@ -97,17 +82,17 @@ pub fn check(
     spliced: &Spliced<'_>,
 ) -> Result<(), VerifyError> {
     let output = spliced.bytes.as_ref();
-    let mut edited: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
     if spliced.outcomes.len() != edits.len() {
         return Err(VerifyError::OtherBytes);
     }
-    for (index, (edit, outcome)) in edits.iter().zip(&spliced.outcomes).enumerate() {
-        let target = manifest.targets.get(edit.target).ok_or(VerifyError::OtherBytes)?;
-        if edit.container >= target.containers.len() {
-            return Err(VerifyError::OtherBytes);
-        }
+    let mut edited = BTreeMap::<usize, Images<'_>>::new();
+    for (edit, outcome) in edits.iter().zip(&spliced.outcomes) {
+        let target =
+            manifest.targets.get(edit.target).filter(|one| edit.container < one.containers.len());
+        let document = target.ok_or(VerifyError::OtherBytes)?.document;
         if *outcome != Outcome::Unchanged {
-            edited.entry(target.document).or_default().push(index);
+            let image = (*outcome != Outcome::Stripped).then_some(edit.action.image());
+            edited.entry(document).or_default().insert((edit.target, edit.container), image);
         }
     }
     if edited.is_empty() {
@@ -115,90 +100,21 @@ pub fn check(
     }
     let after = split::split(output);
     check_documents(manifest, &after, output, &edited)?;
-    let work = Work {
-        manifest,
-        edits,
-        spliced,
-        after: &after,
-        expected: expected_images(edits, &spliced.outcomes),
+    let check = |&(&index, images): &(&usize, &Images<'_>)| {
+        let targets = scan::read_document(output, &after[index], index, &manifest.prefix)
+            .map_err(|cause| VerifyError::Scan { document: index + 1, cause })?;
+        check_targets(manifest, index, images, &targets)?;
+        check_values(manifest, index, images, after[index].body(output))
     };
-    let edited: Vec<(usize, Vec<usize>)> = edited.into_iter().collect();
-    in_shares(&edited, |share| work.check(share)).map(drop)
-}
-
-/// What is the same for all edited documents.
-struct Work<'w> {
-    manifest: &'w Manifest<'w>,
-    edits: &'w [Edit<'w>],
-    spliced: &'w Spliced<'w>,
-    after: &'w [Document],
-    expected: Expected<'w>,
-}
-
-impl Work<'_> {
-    /// Checks documents, each with the edits in it.
-    fn check(&self, edited: &[(usize, Vec<usize>)]) -> Result<(), VerifyError> {
-        edited.iter().try_for_each(|(document, indices)| self.check_document(*document, indices))
-    }
-
-    fn check_document(&self, document: usize, indices: &[usize]) -> Result<(), VerifyError> {
-        let Self { manifest, edits, spliced, expected, .. } = self;
-        let after = &self.after[document];
-        let pair = Pair {
-            document,
-            before: manifest.documents[document].body(manifest.input),
-            after: after.body(spliced.bytes.as_ref()),
-        };
-        let mut paths = Paths::new();
-        for &index in indices {
-            let edit = edits[index];
-            let target = &manifest.targets[edit.target];
-            paths.add(target, &target.containers[edit.container], index);
-        }
-        let scanned = check_scan(manifest, expected, spliced, after, &pair, &paths)?;
-        let before = match manifest.readings.get(&document) {
-            Some(nodes) => pair.replay(nodes, &paths),
-            None => pair.read(Reader::First, pair.before, &paths, "before")?,
-        };
-        self.compare(Reader::First, document, indices, &before, &scanned)?;
-        let after = pair.read(Reader::Second, pair.after, &paths, "after");
-        if let Ok(after) = &after
-            && indices.iter().all(|&index| after.images(index) == scanned.images(index))
-            && agree(&scanned, after)
-        {
-            return Ok(());
-        }
-        let before = pair.read(Reader::Second, pair.before, &paths, "before")?;
-        self.compare(Reader::Second, document, indices, &before, &after?)
-    }
-
-    /// Compares what one reader sees before and after the edits.
-    fn compare(
-        &self,
-        reader: Reader,
-        document: usize,
-        indices: &[usize],
-        before: &Fingerprint,
-        after: &Fingerprint,
-    ) -> Result<(), VerifyError> {
-        let Self { manifest, edits, spliced, .. } = self;
-        for &index in indices {
-            check_images(manifest, edits[index], spliced.outcomes[index], reader, || {
-                (before.images(index), after.images(index))
-            })?;
-        }
-        if before.is_like(after) {
-            return Ok(());
-        }
-        Err(VerifyError::More { document: document + 1, reader: reader.name() })
-    }
+    in_shares(&edited.iter().collect::<Vec<_>>(), |share| share.iter().try_for_each(check))
+        .map(drop)
 }
 
 fn check_documents(
     manifest: &Manifest<'_>,
     after: &[Document],
     output: &[u8],
-    edited: &BTreeMap<usize, Vec<usize>>,
+    edited: &BTreeMap<usize, Images<'_>>,
 ) -> Result<(), VerifyError> {
     let counts = (split::count(&manifest.documents), split::count(after));
     if counts.0 != counts.1 || manifest.documents.len() != after.len() {
@@ -213,46 +129,18 @@ fn check_documents(
     Ok(())
 }
 
-/// The images that edited containers must have, by target and container.
-type Expected<'e> = BTreeMap<(usize, usize), Option<&'e str>>;
-
-fn expected_images<'e>(edits: &[Edit<'e>], outcomes: &[Outcome]) -> Expected<'e> {
-    let image = |(edit, outcome): (&Edit<'e>, &Outcome)| {
-        let image = match outcome {
-            Outcome::Stripped => None,
-            Outcome::Preserved | Outcome::PreservedInstead(_) => Some(edit.action.image()),
-            Outcome::Unchanged => return None,
-        };
-        Some(((edit.target, edit.container), image))
-    };
-    edits.iter().zip(outcomes).filter_map(image).collect()
-}
-
-/// Scans an edited document again: the same containers, and the images that a Go reader sees.
-/// What the first reader makes of it falls out on the way.
-fn check_scan(
+/// The scanner finds the same containers again, with the intended images.
+fn check_targets(
     manifest: &Manifest<'_>,
-    expected: &Expected<'_>,
-    spliced: &Spliced<'_>,
-    after: &Document,
-    pair: &Pair<'_>,
-    paths: &Paths,
-) -> Result<Fingerprint, VerifyError> {
-    let number = pair.document + 1;
-    let mut recorder = Recorder::new(pair.after, paths);
-    let scanned = scan::read_document(
-        spliced.bytes.as_ref(),
-        after,
-        pair.document,
-        &manifest.prefix,
-        &mut |said| recorder.take(&said),
-    )
-    .map_err(|cause| VerifyError::Scan { document: number, cause })?;
-    let more = || VerifyError::More { document: number, reader: "scan" };
+    document: usize,
+    expected: &Images<'_>,
+    scanned: &[Target],
+) -> Result<(), VerifyError> {
+    let more = || VerifyError::More { document: document + 1, reader: "scan" };
     // Targets are in the order of their documents.
-    let first = manifest.targets.partition_point(|target| target.document < pair.document);
-    let old = manifest.targets[first..].iter().take_while(|old| old.document == pair.document);
-    let mut new = scanned.targets.iter();
+    let first = manifest.targets.partition_point(|target| target.document < document);
+    let old = manifest.targets[first..].iter().take_while(|old| old.document == document);
+    let mut new = scanned.iter();
     for (index, target) in (first..).zip(old) {
         let again = new.next().filter(|again| same_target(target, again)).ok_or_else(more)?;
         for (place, (old, new)) in target.containers.iter().zip(&again.containers).enumerate() {
@@ -266,11 +154,7 @@ fn check_scan(
             }
         }
     }
-    match new.next() {
-        Some(_) => Err(more()),
-        None if scanned.is_observed => Ok(recorder.finish()),
-        None => pair.read(Reader::First, pair.after, paths, "after"),
-    }
+    new.next().map_or(Ok(()), |_| Err(more()))
 }
 
 fn same_target(old: &Target, new: &Target) -> bool {
@@ -279,80 +163,36 @@ fn same_target(old: &Target, new: &Target) -> bool {
         && old.annotations == new.annotations
 }
 
-#[derive(Debug, Clone, Copy)]
-enum Reader {
-    First,
-    Second,
-}
-
-impl Reader {
-    fn name(self) -> &'static str {
-        match self {
-            Self::First => "first",
-            Self::Second => "second",
-        }
-    }
-}
-
-impl Pair<'_> {
-    /// What the first reader makes of the document before its edits, from what the scan kept.
-    fn replay(&self, nodes: &[ParseEvent<'_>], paths: &Paths) -> Fingerprint {
-        let mut recorder = Recorder::new(self.before, paths);
-        for said in nodes {
-            recorder.take(said);
-        }
-        recorder.finish()
-    }
-
-    fn read(
-        &self,
-        reader: Reader,
-        body: &[u8],
-        paths: &Paths,
-        when: &'static str,
-    ) -> Result<Fingerprint, VerifyError> {
-        let read =
-            || -> Result<Fingerprint, Box<dyn std::error::Error + Send + Sync>> {
-                let text = str::from_utf8(body)?;
-                Ok(match reader {
-                    Reader::First => events::read(text, paths)
-                        .or_else(|_| events::read(&respelled(text), paths))?,
-                    Reader::Second => values::read(text, paths)
-                        .or_else(|_| values::read(&respelled(text), paths))?,
-                })
-            };
-        read().map_err(|cause| VerifyError::Unreadable {
-            document: self.document + 1,
-            reader: reader.name(),
+/// The second parser sees the intended images, and everything else as it was.
+fn check_values(
+    manifest: &Manifest<'_>,
+    index: usize,
+    images: &Images<'_>,
+    after: &[u8],
+) -> Result<(), VerifyError> {
+    let (document, reader) = (index + 1, "second");
+    let read = |body, when| {
+        Node::read(&String::from_utf8_lossy(body)).map_err(|cause| VerifyError::Unreadable {
+            document,
             when,
             cause,
         })
-    }
-}
-
-fn check_images<'f>(
-    manifest: &Manifest<'_>,
-    edit: Edit<'_>,
-    outcome: Outcome,
-    reader: Reader,
-    images: impl FnOnce() -> (&'f [Vec<Seen>], &'f [Vec<Seen>]),
-) -> Result<(), VerifyError> {
-    let (before, after) = images();
-    let mut expected = before.to_vec();
-    if let Some(last) = expected.last_mut() {
-        if outcome == Outcome::Stripped {
-            last.clear();
-        } else {
-            last.pop();
-            last.push(Seen::Text(edit.action.image().to_owned()));
+    };
+    let mut before = read(manifest.documents[index].body(manifest.input), "before")?;
+    let mut after = read(after, "after")?;
+    for (&(target, container), image) in images {
+        let target = &manifest.targets[target];
+        let container = &target.containers[container];
+        let wrong = || VerifyError::Image { subject: Subject::of(target, container), reader };
+        let mut expected = before.take_images(target, container).ok_or_else(wrong)?;
+        // Of repeated keys a preserve replaces the last, and a strip removes all.
+        expected.truncate(image.map_or(0, |_| expected.len().saturating_sub(1)));
+        expected.extend(image.map(Node::scalar));
+        if after.take_images(target, container) != Some(expected) {
+            return Err(wrong());
         }
     }
-    if before.is_empty() || expected != after {
-        let target = &manifest.targets[edit.target];
-        let subject = Subject::of(target, &target.containers[edit.container]);
-        return Err(VerifyError::Image { subject, reader: reader.name() });
-    }
-    Ok(())
+    if before == after { Ok(()) } else { Err(VerifyError::More { document, reader }) }
 }
 
 #[cfg(test)]

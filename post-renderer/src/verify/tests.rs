@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use rstest::rstest;
 
-use super::{fingerprint::Token, *};
+use super::*;
 use crate::splice::{self, Action};
 
 const INPUT: &str = "---
@@ -40,31 +40,6 @@ fn preserved(from: &str, to: &str) -> Result<(), VerifyError> {
     let output = INPUT.replace("web:1", "web:2");
     assert!(output.contains(from), "{from:?} is not in the output");
     verdict(Action::Preserve { image: "web:2" }, Outcome::Preserved, &output.replacen(from, to, 1))
-}
-
-#[test]
-fn what_the_scan_kept_is_what_the_first_reader_reads() {
-    let manifest = scan::read(INPUT.as_bytes(), "belay.dev").unwrap();
-    let body = manifest.documents[1].body(manifest.input);
-    let pair = Pair { document: 1, before: body, after: body };
-    let paths = Paths::new();
-    let kept = pair.replay(&manifest.readings[&1], &paths).hash();
-    let read = pair.read(Reader::First, body, &paths, "before").unwrap().hash();
-    assert_eq!(kept, read);
-    assert_ne!(kept, Fingerprint::default().hash());
-}
-
-#[test]
-fn a_long_content_is_compared_to_its_beginning() {
-    let print = |first: &str| {
-        let mut print = Fingerprint::default();
-        print.token(Token::Text(first));
-        (0..10_000).for_each(|_| print.token(Token::Text("a text")));
-        print
-    };
-    assert!(print("a").is_like(&print("a")));
-    assert!(!print("a").is_like(&print("b")));
-    assert_ne!(print("a").hash(), print("b").hash());
 }
 
 /// Enough edited documents that each core gets a share of them.
@@ -114,7 +89,7 @@ fn the_intended_edit_passes() {
 #[case::another_image("side:1", "side:2", "read the image of Deployment web side")]
 #[case::both_images("side:1", "web:2", "read the image of Deployment web side")]
 #[case::another_leaf("stdin: yes", "stdin: no", "more than images differs")]
-#[case::a_style_that_changes_the_type("stdin: yes", "stdin: 'yes'", "more than images differs")]
+#[case::a_style_that_changes_the_type("tty: true", "tty: 'true'", "more than images differs")]
 #[case::a_new_key("stdin: yes", "stdin: yes\n        args: []", "more than images differs")]
 #[case::a_lost_key("        stdin: yes\n", "", "more than images differs")]
 #[case::what_an_alias_reads("tty: true", "tty: false", "more than images differs")]

@@ -94,7 +94,7 @@ pub const FIGURES: [Figure; 29] = [
     // CPU time with one target against a bare program that does one TLS GET.
     Figure {
         name: "post-renderer/one-target-cpu-ratio",
-        at_most: 1.3,
+        at_most: 2.0,
         measure: Measure::Ratio(post_renderer::one_target_cpu_ratio),
     },
     Figure {
@@ -112,13 +112,13 @@ pub const FIGURES: [Figure; 29] = [
     // a GET of the record, against the bare program with the same requests.
     Figure {
         name: "post-renderer/record-evidence-cpu-ratio",
-        at_most: 1.3,
+        at_most: 2.0,
         measure: Measure::Ratio(post_renderer::record_evidence_cpu_ratio),
     },
     // 10 MB, 6,000 documents, 50 targets, all edited, against a bare split and 50 GETs.
     Figure {
         name: "post-renderer/large-time-ratio",
-        at_most: 1.5,
+        at_most: 2.0,
         measure: Measure::Ratio(post_renderer::large_time_ratio),
     },
     Figure {

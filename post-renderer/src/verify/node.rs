@@ -1,0 +1,124 @@
+//! A document as libyaml reads it, of which Helm's reader is a port: aliases expanded, scalars typed.
+//!
+//! `serde_yaml::Value` does not serve: it refuses a repeated key, which Helm accepts.
+
+use std::{
+    fmt,
+    hash::{DefaultHasher, Hash, Hasher as _},
+};
+
+use serde::de::{
+    Deserialize, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess as _, Visitor,
+};
+
+use crate::scan::{Container, Target, dialect::respelled};
+
+#[derive(Debug, PartialEq)]
+pub(super) enum Node {
+    /// A hash of type and value, so that aliases of a long text take no memory.
+    Scalar(u64),
+    Sequence(Vec<Self>),
+    Mapping(Vec<(Self, Self)>),
+    Tagged(String, Box<Self>),
+}
+
+impl Node {
+    /// The first document of `text`.
+    pub(super) fn read(text: &str) -> Result<Self, serde_yaml::Error> {
+        let read = |text: &str| {
+            let first = serde_yaml::Deserializer::from_str(text).next();
+            first.map_or_else(|| Ok(Self::scalar(())), Self::deserialize)
+        };
+        read(text).or_else(|_| read(&respelled(text)))
+    }
+
+    pub(super) fn scalar<T: Hash>(value: T) -> Self {
+        let mut hasher = DefaultHasher::new();
+        (std::any::type_name::<T>(), value).hash(&mut hasher);
+        Self::Scalar(hasher.finish())
+    }
+
+    /// Removes all `image` entries of a container, and returns their values.
+    pub(super) fn take_images(
+        &mut self,
+        target: &Target,
+        container: &Container,
+    ) -> Option<Vec<Self>> {
+        let workload =
+            target.items.iter().try_fold(self, |list, &at| list.key("items")?.item(at))?;
+        let path = ["spec", "template", "spec", container.list.as_str()];
+        let containers = path.into_iter().try_fold(workload, Self::key)?;
+        let Self::Mapping(entries) = containers.item(container.index)?.untagged() else {
+            return None;
+        };
+        let image = Self::scalar("image");
+        Some(entries.extract_if(.., |(key, _)| *key == image).map(|(_, value)| value).collect())
+    }
+
+    /// Of a repeated key the last one counts.
+    fn key(&mut self, name: &str) -> Option<&mut Self> {
+        let (Self::Mapping(entries), name) = (self.untagged(), Self::scalar(name)) else {
+            return None;
+        };
+        entries.iter_mut().rfind(|(key, _)| *key == name).map(|(_, value)| value)
+    }
+
+    fn item(&mut self, at: usize) -> Option<&mut Self> {
+        let Self::Sequence(items) = self.untagged() else { return None };
+        items.get_mut(at)
+    }
+
+    fn untagged(&mut self) -> &mut Self {
+        if let Self::Tagged(_, node) = self { node } else { self }
+    }
+}
+
+impl<'de> Deserialize<'de> for Node {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        deserializer.deserialize_any(NodeVisitor)
+    }
+}
+
+struct NodeVisitor;
+
+macro_rules! visit_scalars {
+    ($($visit:ident($kind:ty)),+) => {
+        $(fn $visit<E>(self, value: $kind) -> Result<Node, E> { Ok(Node::scalar(value)) })+
+    };
+}
+
+impl<'de> Visitor<'de> for NodeVisitor {
+    type Value = Node;
+
+    visit_scalars!(visit_bool(bool), visit_str(&str));
+    visit_scalars!(visit_i64(i64), visit_u64(u64), visit_i128(i128), visit_u128(u128));
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("any YAML value")
+    }
+
+    fn visit_f64<E>(self, value: f64) -> Result<Node, E> {
+        Ok(Node::scalar(value.to_le_bytes()))
+    }
+
+    fn visit_unit<E>(self) -> Result<Node, E> {
+        Ok(Node::scalar(()))
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Node, A::Error> {
+        let items = std::iter::from_fn(|| items.next_element().transpose());
+        items.collect::<Result<_, _>>().map(Node::Sequence)
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Node, A::Error> {
+        let entries = std::iter::from_fn(|| entries.next_entry().transpose());
+        entries.collect::<Result<_, _>>().map(Node::Mapping)
+    }
+
+    fn visit_enum<A: EnumAccess<'de>>(self, tagged: A) -> Result<Node, A::Error> {
+        let (tag, value) = tagged.variant::<String>()?;
+        let value = value.newtype_variant()?;
+        // A lone `!` only says that a scalar is a string.
+        Ok(if tag == "!" { value } else { Node::Tagged(tag, Box::new(value)) })
+    }
+}
