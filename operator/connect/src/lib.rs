@@ -9,6 +9,7 @@ mod credentials;
 mod endpoint;
 mod error;
 pub mod file;
+pub mod helm_record;
 pub mod kubeconfig;
 mod overrides;
 mod pod;

@@ -138,13 +138,6 @@ impl Out {
         (out, captured)
     }
 
-    /// Goes on with another clock.
-    #[must_use]
-    pub fn with_clock(mut self, clock: Clock) -> Self {
-        self.clock = clock;
-        self
-    }
-
     /// The time now.
     pub fn now(&self) -> Timestamp {
         match self.clock {

@@ -1,10 +1,7 @@
 //! How Helm 4 applied the release last: `apply_method` of its newest record. That is what
 //! `--server-side=auto` goes by.
 
-use std::{borrow::Cow, io::Read as _};
-
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use flate2::bufread::GzDecoder;
 use http::StatusCode;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
@@ -13,9 +10,6 @@ use crate::cluster::{
     Cluster, ReadError,
     live::{refused, segment},
 };
-
-/// The largest record that is unpacked, in bytes. A Secret holds 1 MiB, compressed.
-const MAX_RECORD: u64 = 64 << 20;
 
 const LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
@@ -59,18 +53,6 @@ struct Metadata {
 #[serde(default)]
 struct Labels {
     version: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct Secret<'s> {
-    #[serde(borrow)]
-    data: Data<'s>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Data<'s> {
-    #[serde(borrow)]
-    release: Cow<'s, str>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -145,19 +127,12 @@ impl Cluster {
     }
 }
 
-/// base64 of the Secret, base64 of Helm, gzip, JSON.
 fn decode(secret: &[u8]) -> Result<ApplyMethod, String> {
-    let Secret { data } = serde_json::from_slice(secret).map_err(|error| error.to_string())?;
-    let inner =
-        BASE64_STANDARD.decode(data.release.as_bytes()).map_err(|error| error.to_string())?;
-    let packed = BASE64_STANDARD.decode(inner).map_err(|error| error.to_string())?;
-    // Records shrink to a fifth or so.
-    let mut json = Vec::with_capacity(packed.len().saturating_mul(6));
-    GzDecoder::new(packed.as_slice())
-        .take(MAX_RECORD)
-        .read_to_end(&mut json)
-        .map_err(|error| format!("unpack it: {error}"))?;
-    let record: Record = serde_json::from_slice(&json).map_err(|error| error.to_string())?;
+    let secret: serde_json::Value =
+        serde_json::from_slice(secret).map_err(|error| error.to_string())?;
+    let release = secret["data"]["release"].as_str().ok_or("it has no key `release`")?;
+    let release = BASE64_STANDARD.decode(release).map_err(|_| "it is not base64")?;
+    let record: Record = belay_connect::helm_record::decode(&release)?;
     match record.apply_method.as_deref() {
         Some("ssa") => Ok(ApplyMethod::ServerSide),
         None | Some("" | "csa") => Ok(ApplyMethod::ClientSide),
@@ -167,18 +142,13 @@ fn decode(secret: &[u8]) -> Result<ApplyMethod, String> {
 
 #[cfg(test)]
 mod tests {
-    use std::io::Write as _;
-
-    use flate2::{Compression, write::GzEncoder};
     use rstest::rstest;
     use serde_json::json;
 
     use super::*;
 
     fn secret(record: &str) -> Vec<u8> {
-        let mut packed = GzEncoder::new(Vec::new(), Compression::default());
-        packed.write_all(record.as_bytes()).unwrap();
-        let inner = BASE64_STANDARD.encode(packed.finish().unwrap());
+        let inner = BASE64_STANDARD.encode(record);
         json!({ "data": { "release": BASE64_STANDARD.encode(inner) } }).to_string().into_bytes()
     }
 
@@ -199,12 +169,5 @@ mod tests {
     #[case::no_record(secret("[]"))]
     fn what_is_no_record_tells_nothing(#[case] secret: Vec<u8>) {
         decode(&secret).unwrap_err();
-    }
-
-    #[test]
-    fn a_record_that_unpacks_without_end_is_cut_off() {
-        let blanks = " ".repeat(65 << 20);
-        let bomb = secret(&format!("{blanks}{{}}"));
-        assert!(decode(&bomb).is_err());
     }
 }

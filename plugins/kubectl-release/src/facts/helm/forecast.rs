@@ -11,7 +11,7 @@ use super::{
     RELEASE_NAME,
     chart::{ChartImage, Container, annotation},
     predict::{Major, Outcome, Question, Renderer, predict},
-    record::{ApplyMethod, Record},
+    record::Record,
 };
 use crate::{
     facts::live::{Live, LiveContainer},
@@ -176,15 +176,6 @@ fn pair(flag: &str, three: &Outcome, four: &Outcome, live: &str) -> (Vec<String>
         format!("next `helm upgrade{flag}` of Helm 4 {four}"),
     ];
     (lines, None)
-}
-
-/// How a release applies, in words.
-pub fn method_words(method: ApplyMethod) -> &'static str {
-    match method {
-        ApplyMethod::ClientSide => "client-side apply",
-        ApplyMethod::ServerSide => "server-side apply",
-        ApplyMethod::Unsaid => "client-side apply (Helm 3, or not said)",
-    }
 }
 
 #[cfg(test)]

@@ -1,15 +1,9 @@
-//! Helm's release Secrets: base64 of gzip of JSON, within the Secret's own base64.
-
-use std::io::Read as _;
+//! What Helm's release Secrets say about a chart.
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use flate2::read::GzDecoder;
 use k8s_openapi::api::core::v1::Secret;
 use serde::Deserialize;
 use serde_json::Value;
-
-/// The largest record that is unpacked, in bytes. A Secret holds 1 MiB, compressed.
-const MAX_RECORD: u64 = 64 << 20;
 
 /// How Helm applied a revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -76,24 +70,7 @@ impl Record {
     pub fn of(secret: &Secret) -> Result<Self, String> {
         let data = secret.data.as_ref().and_then(|data| data.get("release"));
         let outer = data.ok_or_else(|| "it has no key `release`".to_owned())?;
-        Self::decode(&outer.0)
-    }
-
-    fn decode(inner: &[u8]) -> Result<Self, String> {
-        let packed = BASE64_STANDARD.decode(inner).map_err(|_| "it is not base64".to_owned())?;
-        let mut json = Vec::new();
-        if packed.starts_with(&[0x1f, 0x8b]) {
-            GzDecoder::new(packed.as_slice())
-                .take(MAX_RECORD)
-                .read_to_end(&mut json)
-                .map_err(|_| "it cannot be unpacked".to_owned())?;
-        } else {
-            // Helm 2 and early Helm 3 did not compress.
-            json = packed;
-        }
-        let raw: Raw =
-            serde_json::from_slice(&json).map_err(|_| "it is not a record of Helm".to_owned())?;
-        Ok(raw.into())
+        Ok(belay_connect::helm_record::decode::<Raw>(&outer.0)?.into())
     }
 }
 
@@ -197,23 +174,12 @@ fn has_word(text: &str, word: &str) -> bool {
 /// A record as Helm stores it, for tests.
 #[cfg(test)]
 pub(crate) fn packed(record: &Value) -> Secret {
-    use std::{collections::BTreeMap, io::Write as _};
-
-    use flate2::{Compression, write::GzEncoder};
-    use k8s_openapi::ByteString;
-
-    let mut gzip = GzEncoder::new(Vec::new(), Compression::default());
-    gzip.write_all(record.to_string().as_bytes()).unwrap();
-    let text = BASE64_STANDARD.encode(gzip.finish().unwrap());
-    Secret {
-        data: Some(BTreeMap::from([("release".to_owned(), ByteString(text.into_bytes()))])),
-        ..Secret::default()
-    }
+    let release = k8s_openapi::ByteString(BASE64_STANDARD.encode(record.to_string()).into());
+    Secret { data: Some([("release".to_owned(), release)].into()), ..Secret::default() }
 }
 
 #[cfg(test)]
 mod tests {
-    use k8s_openapi::ByteString;
     use rstest::rstest;
     use serde_json::json;
 
@@ -255,26 +221,5 @@ mod tests {
     #[case("", false)]
     fn the_chart_mentions_whole_words(#[case] word: &str, #[case] expected: bool) {
         assert_eq!(Record::of(&packed(&record(&json!("ssa")))).unwrap().mentions(word), expected);
-    }
-
-    #[rstest]
-    #[case::empty(b"")]
-    #[case::no_base64(b"***")]
-    #[case::no_json(b"aGVsbG8=")]
-    #[case::cut_off_gzip(b"H4sIAAAA")]
-    fn anything_else_is_no_record_and_shows_nothing(#[case] data: &[u8]) {
-        let mut secret = Secret::default();
-        secret.data.get_or_insert_default().insert("release".to_owned(), ByteString(data.to_vec()));
-        let error = Record::of(&secret).unwrap_err();
-        assert!(error.starts_with("it "), "{error}");
-        Record::of(&Secret::default()).unwrap_err();
-    }
-
-    #[test]
-    fn a_record_that_unpacks_without_end_is_cut_off() {
-        let blanks = " ".repeat(65 << 20);
-        let mut bomb = record(&json!("ssa"));
-        bomb["manifest"] = json!(blanks);
-        Record::of(&packed(&bomb)).unwrap_err();
     }
 }
