@@ -4,27 +4,18 @@ use std::{fs, time::UNIX_EPOCH};
 
 use base64::{Engine as _, prelude::BASE64_URL_SAFE_NO_PAD};
 use http::HeaderValue;
-use kube::{
-    Config,
-    client::{AuthError, ConfigExt as _, middleware::AuthLayer},
-    config::AuthInfo,
-};
-use rustls::ClientConfig;
+use kube::config::AuthInfo;
 use secrecy::ExposeSecret as _;
 use serde_json::Value;
 use tower::BoxError;
 
-use crate::redact::one_line;
+use crate::plugin::Plugin;
 
-/// The layer that signs requests, and the TLS configuration. A credential plugin runs here.
-pub(crate) fn load(mut config: Config) -> Result<(Option<AuthLayer>, ClientConfig), BoxError> {
-    settle_token(&mut config.auth_info)?;
-    let layer = config.auth_layer().map_err(without_output)?;
-    if layer.is_some() {
-        // kube would run the plugin again, to see whether it prints a certificate.
-        (config.auth_info.exec, config.auth_info.auth_provider) = (None, None);
-    }
-    Ok((layer, config.rustls_client_config().map_err(without_output)?))
+/// Leaves in `login` only what kube uses as Go does. A credential plugin runs here.
+pub(crate) fn settle(login: &mut AuthInfo) -> Result<Option<Plugin>, BoxError> {
+    settle_token(login)?;
+    let is_signed = login.token.is_some() || login.token_file.is_some() || login.password.is_some();
+    login.exec.take().filter(|_| !is_signed).map(|exec| Plugin::start(exec, login)).transpose()
 }
 
 fn settle_token(login: &mut AuthInfo) -> Result<(), BoxError> {
@@ -57,23 +48,6 @@ fn has_expired(jwt: &str) -> Option<bool> {
     Some(expiry <= UNIX_EPOCH.elapsed().ok()?.as_secs())
 }
 
-/// A plugin's standard error is for people. Its standard output and its arguments may hold secrets.
-fn without_output(error: kube::Error) -> BoxError {
-    match error {
-        kube::Error::Auth(AuthError::AuthExecRun { out, .. }) => {
-            let stderr = one_line(String::from_utf8_lossy(&out.stderr).trim());
-            format!("the credential plugin failed ({}): {stderr}", out.status).into()
-        }
-        kube::Error::Auth(AuthError::AuthExecParse(_) | AuthError::ExecPluginFailed) => {
-            "the credential plugin printed no ExecCredential with a status".into()
-        }
-        kube::Error::Auth(AuthError::AuthExecStart(error)) => {
-            format!("the credential plugin cannot be started: {error}").into()
-        }
-        other => Box::new(other),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -102,19 +76,5 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         fs::write(&file, "new\r\n").unwrap();
         assert_eq!(token(json!({ "token": "old", "tokenFile": file.path() })).unwrap(), "new");
-    }
-
-    #[test]
-    fn a_plugin_that_prints_a_token_runs_once() {
-        let runs = tempfile::NamedTempFile::new().unwrap();
-        let script = r#"echo ran >>"$0"; echo '{"status": {"token": "t"}}'"#;
-        let mut config = Config::new("https://cluster.invalid".parse().unwrap());
-        config.root_cert = Some(Vec::new());
-        config.auth_info = serde_json::from_value(
-            json!({ "exec": { "command": "sh", "args": ["-c", script, runs.path()] } }),
-        )
-        .unwrap();
-        assert!(load(config).unwrap().0.is_some());
-        assert_eq!(fs::read_to_string(&runs).unwrap(), "ran\n");
     }
 }

@@ -12,6 +12,7 @@ pub mod file;
 pub mod helm_record;
 pub mod kubeconfig;
 mod overrides;
+mod plugin;
 mod pod;
 mod proxy;
 pub mod redact;
@@ -23,7 +24,7 @@ pub use self::{
     error::{ConfigError, error_chain},
     overrides::Overrides,
     proxy::{Proxy, ProxyError},
-    transport::{Transport, transport},
+    transport::{Transport, TransportOptions, transport},
 };
 
 /// Environment variables by name.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use http::{HeaderValue, Request, header};
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
+use hyper_timeout::TimeoutConnector;
 use hyper_util::{
     client::legacy::{Client as HyperClient, connect::HttpConnector},
     rt::{TokioExecutor, TokioTimer},
@@ -15,7 +16,7 @@ use kube::{
     client::{Body, ConfigExt as _},
 };
 use rustls::{ClientConfig, pki_types::ServerName};
-use tower::{BoxError, ServiceBuilder, util::BoxCloneService};
+use tower::{BoxError, ServiceBuilder, filter::AsyncFilterLayer, util::BoxCloneService};
 
 use crate::{
     credentials,
@@ -23,39 +24,59 @@ use crate::{
     retry::Retries,
 };
 
-/// A watch over HTTP/2 that nobody answers any more is noticed after that.
+/// A connection that nobody answers any more is noticed after that.
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
 
 /// Sends requests that have a path. It follows no redirect.
 pub type Transport =
     BoxCloneService<Request<Body>, http::Response<hyper::body::Incoming>, BoxError>;
 
-/// Prepares the connection; nothing is sent yet, but a credential plugin runs here. `agent` is what audit
-/// logs show. A GET that meets 429, 5xx or a reset is repeated within `patience`.
+/// How a program uses its connection.
+pub struct TransportOptions<'a> {
+    /// What audit logs show.
+    pub agent: &'a str,
+    /// The proxy in front of the API server.
+    pub proxy: Option<Proxy>,
+    /// A GET that meets 429, 5xx or a reset is repeated within this time.
+    pub patience: Duration,
+    /// Whether requests share one HTTP/2 connection. The API server allows 100 at a time on it,
+    /// watches included.
+    pub multiplex: bool,
+}
+
+/// Prepares the connection; nothing is sent yet, but a credential plugin runs here.
 ///
 /// # Errors
 /// The credentials or certificates cannot be used.
-pub fn transport(
-    config: &Config,
-    proxy: Option<Proxy>,
-    agent: &str,
-    patience: Duration,
-) -> Result<Transport, BoxError> {
-    let (login, tls) = credentials::load(config.clone())?;
+pub fn transport(config: &Config, options: TransportOptions<'_>) -> Result<Transport, BoxError> {
+    let TransportOptions { agent, proxy, patience, multiplex } = options;
+    let mut config = config.clone();
+    let plugin = credentials::settle(&mut config.auth_info)?;
+    let tls = config.rustls_client_config()?;
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_nodelay(true);
     tcp.set_connect_timeout(config.connect_timeout);
+    tcp.set_keepalive(Some(KEEP_ALIVE));
+    tcp.set_keepalive_interval(Some(KEEP_ALIVE / 6));
     let route = Route::new(tcp, proxy, &tls);
+    let mut connector = TimeoutConnector::new(https(&config, tls, route, multiplex)?);
+    connector.set_connect_timeout(config.connect_timeout);
+    connector.set_read_timeout(config.read_timeout);
+    connector.set_write_timeout(config.write_timeout);
+    // Else the time that a connection was idle would count for the next answer on it.
+    connector.set_reset_reader_on_write(true);
     let hyper: HyperClient<_, Body> = HyperClient::builder(TokioExecutor::new())
         .timer(TokioTimer::new())
         .http2_keep_alive_interval(KEEP_ALIVE)
-        .build(https(config, tls, route)?);
-    let mut config = config.clone();
+        .build(connector);
     config.headers.push((header::USER_AGENT, HeaderValue::from_str(agent)?));
     let service = ServiceBuilder::new()
         .layer(config.base_uri_layer())
-        .option_layer(login)
+        .option_layer(config.auth_layer()?)
+        .option_layer(
+            plugin.map(|plugin| AsyncFilterLayer::new(move |request| plugin.clone().sign(request))),
+        )
         .layer(config.extra_headers_layer()?)
         .retry(Retries::within(patience))
         .map_err(BoxError::from)
@@ -67,11 +88,17 @@ fn https(
     config: &Config,
     tls: ClientConfig,
     route: Route,
+    multiplex: bool,
 ) -> Result<HttpsConnector<Route>, BoxError> {
     let mut builder = HttpsConnectorBuilder::new().with_tls_config(tls).https_or_http();
     if let Some(name) = &config.tls_server_name {
         let name = ServerName::try_from(name.clone())?;
         builder = builder.with_server_name_resolver(FixedServerNameResolver::new(name));
     }
-    Ok(builder.enable_all_versions().wrap_connector(route))
+    let builder = builder.enable_http1();
+    Ok(if multiplex {
+        builder.enable_http2().wrap_connector(route)
+    } else {
+        builder.wrap_connector(route)
+    })
 }

@@ -44,8 +44,9 @@ impl Cluster {
         let proxy = destination
             .proxy()
             .map_err(|error| failed(format!("{error}; {}", error.hint).into()))?;
-        let service = belay_connect::transport(&destination.config, proxy, USER_AGENT, patience)
-            .map_err(failed)?;
+        let options =
+            belay_connect::TransportOptions { agent: USER_AGENT, proxy, patience, multiplex: true };
+        let service = belay_connect::transport(&destination.config, options).map_err(failed)?;
         Ok(Self { service, server, token: destination.config.auth_info.token.clone() })
     }
 

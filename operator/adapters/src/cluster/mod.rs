@@ -29,7 +29,7 @@ mod stop;
 mod write;
 
 pub use self::{
-    client::{client, over},
+    client::{client, over, transport},
     clock::ServerClock,
     error::{Class, WriteError},
     events::Events,

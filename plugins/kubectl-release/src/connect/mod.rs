@@ -54,9 +54,11 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
     let shown = proxy.as_ref().map(Proxy::shown);
     let agent = format!("kubectl-release/{} ({OS}/{ARCH})", env!("CARGO_PKG_VERSION"));
     let timeout = Some(args.request_timeout).filter(|limit| !limit.is_zero());
-    let service =
-        belay_connect::transport(&endpoint.config, proxy, &agent, timeout.unwrap_or(Duration::MAX))
-            .map_err(|cause| Error::other(format!("{attempt}: {}", error_chain(cause.as_ref()))))?;
+    let patience = timeout.unwrap_or(Duration::MAX);
+    let options =
+        belay_connect::TransportOptions { agent: &agent, proxy, patience, multiplex: true };
+    let service = belay_connect::transport(&endpoint.config, options)
+        .map_err(|cause| Error::other(format!("{attempt}: {}", error_chain(cause.as_ref()))))?;
     Ok(Cluster {
         client: Client::new(service, endpoint.config.default_namespace.clone()),
         namespace: endpoint.config.default_namespace,

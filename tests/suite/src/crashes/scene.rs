@@ -19,11 +19,6 @@ use belay_testkit::{
     wait,
     webhook::Webhook,
 };
-use hyper_util::{
-    client::legacy::{Client as HyperClient, connect::HttpConnector},
-    rt::TokioExecutor,
-};
-use kube::client::{Body, ConfigExt as _};
 use tokio::sync::{OnceCell, watch};
 use tower::Layer as _;
 
@@ -165,19 +160,13 @@ impl Scene {
     /// An operator as a new process of the plan.
     fn operator(&self) -> Result<Running> {
         let clock = ServerClock::new();
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        let connector = self.config.rustls_https_connector_with_connector(tcp)?;
-        let hyper: HyperClient<_, Body> =
-            HyperClient::builder(TokioExecutor::new()).build(connector);
-        let service = self.plan.kubernetes().layer(hyper);
+        let service = self.plan.kubernetes().layer(cluster::transport(&self.config)?);
         // Images whose host is rewritten are of a registry that no workload runs.
         let allow = match self.admission {
             Some(_) => Allow::new(false, Vec::new(), vec![self.registry.host().parse()?]),
             None => Allow::default(),
         };
-        let client = cluster::over(&self.config, &clock, service)?;
+        let client = cluster::over(&self.config, &clock, service);
         Running::start(
             &self.bed,
             Wiring {

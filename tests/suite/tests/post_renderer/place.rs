@@ -431,3 +431,16 @@ async fn a_server_is_trusted_as_helm_trusts_it(
     assert!(run(flags, variables).await?.ok()?.contains(LIVE));
     Ok(())
 }
+
+#[rstest]
+#[tokio::test]
+async fn a_first_install_may_create_its_namespace(
+    #[values(Major::Three, Major::Four)] major: Major,
+) -> Result<()> {
+    let namespace = format!("{}-new", Cluster::shared().await?.namespace("first").await?);
+    let helm = Helm::new(major).await?;
+    let command = ["upgrade", "--install", "--create-namespace", "-n", &namespace];
+    assert!(helm.web(&command, &[]).await?.run().await?.ok()?.contains("STATUS: deployed"));
+    assert!(helm.report().contains(&format!("{namespace}/{WEB}")), "{}", helm.report());
+    Ok(())
+}

@@ -1,0 +1,130 @@
+//! Credential plugins. kube runs one once for a token and again for a certificate, which makes a person
+//! log in twice, and its errors quote the plugin's output.
+
+use std::{
+    process::{Command, Stdio},
+    sync::Arc,
+};
+
+use base64::{Engine as _, prelude::BASE64_STANDARD};
+use http::{HeaderValue, Request, header::AUTHORIZATION};
+use jiff::Timestamp;
+use kube::{
+    client::Body,
+    config::{AuthInfo, ExecConfig, ExecInteractiveMode},
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::sync::Mutex;
+use tower::BoxError;
+
+use crate::redact::one_line;
+
+/// A plugin, and what it printed last.
+#[derive(Clone)]
+pub(crate) struct Plugin {
+    exec: Arc<ExecConfig>,
+    credential: Arc<Mutex<Credential>>,
+}
+
+/// The `status` of an ExecCredential.
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Credential {
+    token: Option<String>,
+    client_certificate_data: Option<String>,
+    client_key_data: Option<String>,
+    expiration_timestamp: Option<Timestamp>,
+}
+
+impl Plugin {
+    /// Runs the plugin. A certificate that it prints goes into `login`.
+    pub(crate) fn start(exec: ExecConfig, login: &mut AuthInfo) -> Result<Self, BoxError> {
+        let credential = run(&exec)?;
+        if let (Some(certificate), Some(key)) =
+            (&credential.client_certificate_data, &credential.client_key_data)
+            && !key.is_empty()
+        {
+            login.client_certificate_data = Some(BASE64_STANDARD.encode(certificate));
+            login.client_key_data = Some(BASE64_STANDARD.encode(key).into());
+        }
+        Ok(Self { exec: Arc::new(exec), credential: Arc::new(Mutex::new(credential)) })
+    }
+
+    /// Adds the token to a request. The plugin runs again only once that has expired.
+    pub(crate) async fn sign(self, mut request: Request<Body>) -> Result<Request<Body>, BoxError> {
+        let mut credential = self.credential.lock().await;
+        if credential.token.is_some()
+            && credential.expiration_timestamp.is_some_and(|end| end <= Timestamp::now())
+        {
+            *credential = tokio::task::spawn_blocking(move || run(&self.exec)).await??;
+        }
+        if let Some(token) = credential.token.as_ref().filter(|token| !token.is_empty()) {
+            let mut value = HeaderValue::try_from(format!("Bearer {token}"))
+                .map_err(|_| "the credential plugin printed a token that no header can hold")?;
+            value.set_sensitive(true);
+            request.headers_mut().insert(AUTHORIZATION, value);
+        }
+        Ok(request)
+    }
+}
+
+/// A plugin's standard error is for people. Its standard output and its arguments may hold secrets.
+fn run(exec: &ExecConfig) -> Result<Credential, BoxError> {
+    let interactive = exec.interactive_mode != Some(ExecInteractiveMode::Never);
+    let spec = json!({ "interactive": interactive, "cluster": exec.cluster });
+    let info = json!({ "apiVersion": exec.api_version, "kind": "ExecCredential", "spec": spec });
+    let mut command =
+        Command::new(exec.command.as_ref().ok_or("the credential plugin has no command")?);
+    command.args(exec.args.iter().flatten()).env("KUBERNETES_EXEC_INFO", info.to_string());
+    command.envs(exec.env.iter().flatten().filter_map(|one| one.get("name").zip(one.get("value"))));
+    if interactive {
+        command.stdin(Stdio::inherit()).stderr(Stdio::inherit());
+    }
+    let output = command
+        .output()
+        .map_err(|error| format!("the credential plugin cannot be started: {error}"))?;
+    if !output.status.success() {
+        let stderr = one_line(String::from_utf8_lossy(&output.stderr).trim());
+        return Err(format!("the credential plugin failed ({}): {stderr}", output.status).into());
+    }
+    let printed: Value = serde_saphyr::from_slice(&output.stdout).unwrap_or_default();
+    let credential = Credential::deserialize(&printed["status"]).ok();
+    credential
+        .filter(|one| one.token.is_some() || one.client_key_data.is_some())
+        .ok_or_else(|| "the credential plugin printed no ExecCredential with a status".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[rstest::rstest]
+    #[case::token(json!({ "token": "t", "expirationTimestamp": "2999-01-01T00:00:00Z" }), 1)]
+    #[case::expired(json!({ "token": "t", "expirationTimestamp": "2001-01-01T00:00:00Z" }), 2)]
+    #[case::certificate(json!({ "clientCertificateData": "c", "clientKeyData": "k" }), 1)]
+    #[tokio::test]
+    async fn a_plugin_runs_once_while_its_credential_holds(
+        #[case] status: Value,
+        #[case] runs: usize,
+    ) {
+        let log = tempfile::NamedTempFile::new().unwrap();
+        let args = json!([
+            "-c",
+            r#"echo >>"$0"; echo "$1""#,
+            log.path(),
+            json!({ "status": status }).to_string()
+        ]);
+        let mut login =
+            AuthInfo::deserialize(json!({ "exec": { "command": "sh", "args": args } })).unwrap();
+        let plugin = crate::credentials::settle(&mut login).unwrap().unwrap();
+        let request = plugin.sign(Request::new(Body::empty())).await.unwrap();
+        let has_token = status["token"].is_string();
+        assert_eq!(
+            request.headers().get(AUTHORIZATION).is_some_and(|one| one == "Bearer t"),
+            has_token
+        );
+        assert_eq!((login.client_key_data.is_none(), login.exec.is_none()), (has_token, true));
+        assert_eq!(std::fs::read(&log).unwrap().len(), runs);
+    }
+}
