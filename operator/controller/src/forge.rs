@@ -1,16 +1,11 @@
 //! What the shared readings of GitHub say about one target.
 
-use belay_adapters::forge::{Reading, Release, Unknown, View, Wants};
+use belay_adapters::forge::{Reading, Unknown, View};
 use belay_engine::{
     Timestamp,
     observed::{Fact, Forge},
     selection::{ForgeAsk, GithubRelease, GithubReleases},
 };
-
-/// What the poller must read for a target.
-pub(crate) fn wants(ask: &ForgeAsk) -> Wants {
-    Wants { latest: ask.latest, list: ask.list, tags: ask.tags.clone() }
-}
 
 /// Who may see what.
 #[derive(Debug, Clone, Copy)]
@@ -75,25 +70,25 @@ fn read_of<'r>(
         return Ok(Forge::NotAllowed);
     }
     let mut releases = GithubReleases::default();
-    if ask.latest {
+    if ask.wants.latest {
         match &reading.latest {
             Some(latest) => {
                 let latest = latest.as_ref()?;
                 releases.latest = latest.as_ref().map(|release| release.tag.clone());
-                releases.items.extend(latest.as_ref().map(release));
+                releases.items.extend(latest.clone());
             }
             None => return Err(&NOT_READ),
         }
     }
-    if ask.list {
+    if ask.wants.list {
         let Some(list) = &reading.list else { return Err(&NOT_READ) };
         let list = list.as_ref()?;
-        releases.items.extend(list.releases.iter().map(release));
+        releases.items.extend(list.items.iter().cloned());
         releases.truncated = list.truncated;
     }
-    for tag in &ask.tags {
+    for tag in &ask.wants.tags {
         match reading.tags.get(tag) {
-            Some(found) => releases.items.extend(found.as_ref()?.as_ref().map(release)),
+            Some(found) => releases.items.extend(found.as_ref()?.clone()),
             None => return Err(&NOT_READ),
         }
     }
@@ -112,14 +107,3 @@ static NOT_READ: std::sync::LazyLock<Unknown> = std::sync::LazyLock::new(|| Unkn
     why: "GitHub was not asked for all of it yet".to_owned(),
     category: UNDER_WAY,
 });
-
-fn release(release: &Release) -> GithubRelease {
-    GithubRelease {
-        tag: release.tag.clone(),
-        draft: release.draft,
-        prerelease: release.prerelease,
-        published: release.published,
-        author: release.author.clone(),
-        url: release.url.clone(),
-    }
-}

@@ -10,7 +10,7 @@ use std::{
 
 use belay_adapters::{
     cluster::{PodWatch, PodsOf},
-    forge::Followed,
+    forge::ForgeAsk,
 };
 use belay_api::target::TargetStatus;
 use belay_engine::{
@@ -46,7 +46,7 @@ struct All {
 #[derive(Default)]
 pub(crate) struct OfWorkload {
     /// What is read of GitHub for it.
-    pub(crate) followed: Option<Followed>,
+    pub(crate) followed: Option<ForgeAsk>,
     /// The answer to the last apply, if it was refused.
     pub(crate) refused: Option<Refused>,
     /// The answer to the last write of a pause, if it was refused.

@@ -198,8 +198,7 @@ impl Operator {
     /// will ask for another pass.
     pub(crate) fn awaits_forge(&self, key: &Key, seen: &CachedTarget) -> bool {
         let Some(ask) = self.ask(seen) else { return false };
-        let Ok(repo) = ask.repo.as_str().parse() else { return false };
-        let view = self.poller.view(&repo);
+        let view = self.poller.view(&ask.repo);
         forge::is_under_way(view.as_deref(), &ask, self.sight(key, &ask))
     }
 
@@ -208,7 +207,7 @@ impl Operator {
         let Some(ask) = self.ask(seen) else {
             return Fact::Unknown { why: "no repository is followed".to_owned(), read: now };
         };
-        let view = ask.repo.as_str().parse().ok().and_then(|repo| self.poller.view(&repo));
+        let view = self.poller.view(&ask.repo);
         forge::fact(view.as_deref(), &ask, self.sight(key, &ask), now)
     }
 }

@@ -5,10 +5,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use belay_adapters::{
-    cluster::{Place, PodWatch},
-    forge::Followed,
-};
+use belay_adapters::cluster::{Place, PodWatch};
 use belay_api::{
     NamedValue as _, ReleaseTarget,
     events::EventReason,
@@ -181,12 +178,9 @@ impl Operator {
 
     /// Has GitHub asked for what this target must know.
     fn follow(&self, key: &Key, seen: &CachedTarget) {
-        let asked = self.ask(seen).filter(|ask| {
+        let followed = self.ask(seen).filter(|ask| {
             let sight = self.sight(key, ask);
             sight.public || sight.private
-        });
-        let followed = asked.and_then(|ask| {
-            Some(Followed { repo: ask.repo.as_str().parse().ok()?, wants: forge::wants(&ask) })
         });
         let is_new = self.memory.of(key, |of| {
             let is_new = of.followed != followed;

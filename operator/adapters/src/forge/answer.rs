@@ -5,6 +5,8 @@ use std::sync::Arc;
 use http::{HeaderMap, header};
 use jiff::Timestamp;
 
+use super::{ForgeError, Unknown};
+
 /// A value of an answer, with what was beside it.
 #[derive(Debug)]
 pub struct Page<T> {
@@ -21,48 +23,48 @@ impl<T> Clone for Page<T> {
 }
 
 /// What GitHub says. A transport that failed or an answer that makes no sense is a
-/// [`ForgeError`](super::ForgeError) instead.
+/// [`ForgeError`] instead.
 #[derive(Debug, Clone)]
 pub enum Answer<T> {
-    /// 200, and other than the last time.
-    Fresh(Page<T>),
-    /// 304: what was read the last time still holds.
-    NotModified(Page<T>),
+    /// 200, or 304 for what was read the last time.
+    Found {
+        /// The value.
+        page: Page<T>,
+        /// Whether it was a 200.
+        fresh: bool,
+    },
     /// 404: not there, or not for this credential.
     Missing,
     /// 301, 302, 307 or 308: the repository has another name now.
-    Moved {
-        /// The numeric id that the new place names; none where it is not a place on the same
-        /// server by that id, which is then not followed.
-        id: Option<u64>,
-    },
-    /// GitHub asks not to be called before then.
-    Throttled {
-        /// From when on it may be called again.
-        until: Timestamp,
-        /// Whether GitHub was asked at all, or the call was refused here because it had asked for
-        /// patience before.
+    /// It has the numeric id of the new place, if that is on the same server; no other is followed.
+    Moved(Option<u64>),
+    /// A limit, a refusal or a failure.
+    Unknown {
+        /// Which of them.
+        why: Unknown,
+        /// Whether GitHub was asked at all. After a limit it is not.
         asked: bool,
-    },
-    /// Any other 4xx: a bad credential, a permission that is missing, single sign-on.
-    Denied {
-        /// The status.
-        status: u16,
-    },
-    /// 5xx, and every status that GitHub does not send.
-    Upstream {
-        /// The status.
-        status: u16,
     },
 }
 
 impl<T> Answer<T> {
-    /// The value, if there is one.
-    pub fn page(&self) -> Option<&Page<T>> {
-        match self {
-            Self::Fresh(page) | Self::NotModified(page) => Some(page),
-            _ => None,
-        }
+    pub(super) fn throttled(until: Timestamp, asked: bool) -> Self {
+        Self::Unknown { why: Unknown::Throttled { until }, asked }
+    }
+
+    /// A 4xx is a bad credential, a missing permission or single sign-on; anything else is GitHub's fault.
+    pub(super) fn refused(status: u16) -> Self {
+        let why = match status {
+            400..=499 => Unknown::Denied { status },
+            _ => Unknown::Failed { why: format!("GitHub answered {status}"), category: "upstream" },
+        };
+        Self::Unknown { why, asked: true }
+    }
+}
+
+impl<T> From<Result<Self, ForgeError>> for Answer<T> {
+    fn from(answer: Result<Self, ForgeError>) -> Self {
+        answer.unwrap_or_else(|error| Self::Unknown { why: Unknown::from(&error), asked: true })
     }
 }
 

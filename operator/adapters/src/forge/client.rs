@@ -82,7 +82,7 @@ impl Client {
         // A closed semaphore would let everybody through; nobody closes it.
         let _slot = self.slots.acquire().await;
         if let Err(until) = self.budget().may_call(self.now()) {
-            return Ok(Answer::Throttled { until, asked: false });
+            return Ok(Answer::throttled(until, false));
         }
         let remembered = lock(&self.etags).get(session.serial, path);
         let remembered = remembered.and_then(|entry| Some((entry.page::<T>()?, entry.etag)));
@@ -108,7 +108,7 @@ impl Client {
         })?;
         let refused = self.note(head.status, &head.headers, says_limit(&body));
         if let Some(until) = refused {
-            return Ok(Answer::Throttled { until, asked: true });
+            return Ok(Answer::throttled(until, true));
         }
         let status = head.status.as_u16();
         Ok(match status {
@@ -120,21 +120,18 @@ impl Client {
                     Some(etag) => etags.put(session.serial, path, etag.clone(), &page),
                     None => etags.forget(session.serial, path),
                 }
-                Answer::Fresh(page)
+                Answer::Found { page, fresh: true }
             }
             304 => match remembered {
-                Some((page, _)) => Answer::NotModified(page),
-                None => Answer::Upstream { status },
+                Some((page, _)) => Answer::Found { page, fresh: false },
+                None => Answer::refused(status),
             },
             404 => {
                 lock(&self.etags).forget(session.serial, path);
                 Answer::Missing
             }
-            301 | 302 | 307 | 308 => {
-                Answer::Moved { id: moved_to(&head.headers, &self.settings.base) }
-            }
-            400..=499 => Answer::Denied { status },
-            _ => Answer::Upstream { status },
+            301 | 302 | 307 | 308 => Answer::Moved(moved_to(&head.headers, &self.settings.base)),
+            _ => Answer::refused(status),
         })
     }
 
@@ -187,14 +184,10 @@ impl Client {
             WireError::TooLarge => Err(ForgeError::TooLarge { path, limit: self.settings.limit }),
             WireError::Token { status, headers, says_limit } => {
                 if let Some(until) = self.note_token(status, &headers, says_limit) {
-                    return Ok(Answer::Throttled { until, asked: true });
+                    return Ok(Answer::throttled(until, true));
                 }
-                let status = status.as_u16();
-                Ok(match status {
-                    // An installation that is gone says 404; what it would read is not missing.
-                    400..=499 => Answer::Denied { status },
-                    _ => Answer::Upstream { status },
-                })
+                // An installation that is gone says 404; what it would read is not missing.
+                Ok(Answer::refused(status.as_u16()))
             }
         }
     }

@@ -20,8 +20,12 @@ mod repository;
 mod schedule;
 mod session;
 mod settings;
-mod slug;
 mod wire;
+
+pub use belay_engine::{
+    annotations::RepoSlug,
+    selection::{ForgeAsk, Wants},
+};
 
 pub use self::{
     answer::{Answer, Page},
@@ -29,10 +33,9 @@ pub use self::{
     client::Client,
     credential::{AppKey, Credential},
     error::ForgeError,
-    poller::{Followed, Poller, PollerSettings, Totals, View},
-    reading::{Identity, Listing, Reading, Release, Requests, Unknown, Wants},
+    poller::{Poller, PollerSettings, Totals, View},
+    reading::{Identity, Reading, ReleaseBody, Requests, Unknown},
     repository::Forge,
     schedule::{Outcome, Pace, next_poll},
     settings::{Settings, http_client},
-    slug::{InvalidSlug, RepoSlug},
 };

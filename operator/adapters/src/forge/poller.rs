@@ -13,7 +13,7 @@ use jiff::Timestamp;
 use tokio::sync::Notify;
 
 use super::{
-    Forge, Outcome, Pace, Reading, RepoSlug, Unknown, Wants, next_poll, reading::Requests,
+    Forge, ForgeAsk, Outcome, Pace, Reading, RepoSlug, Unknown, Wants, next_poll, reading::Requests,
 };
 use crate::clock::between;
 
@@ -35,15 +35,6 @@ impl Default for PollerSettings {
     fn default() -> Self {
         Self { interval: Duration::from_mins(1), at_once: 4, seed: 0 }
     }
-}
-
-/// What somebody follows.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Followed {
-    /// The repository.
-    pub repo: RepoSlug,
-    /// What is wanted of it.
-    pub wants: Wants,
 }
 
 /// The last reading of a repository.
@@ -72,7 +63,7 @@ pub struct Poller {
 
 #[derive(Default)]
 struct State {
-    followers: BTreeMap<String, Followed>,
+    followers: BTreeMap<String, ForgeAsk>,
     repositories: BTreeMap<RepoSlug, Entry>,
     totals: Totals,
 }
@@ -123,7 +114,7 @@ impl Poller {
     }
 
     /// Somebody follows this now, and nothing else. What nobody has read yet is read at once.
-    pub fn follow(&self, follower: &str, followed: Followed) {
+    pub fn follow(&self, follower: &str, followed: ForgeAsk) {
         let now = self.forge.client().now();
         let mut state = self.state();
         let before = state.followers.insert(follower.to_owned(), followed.clone());

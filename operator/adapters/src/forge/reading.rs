@@ -1,34 +1,22 @@
 //! What is known of a repository after it was read.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
+use belay_engine::selection::{GithubRelease, GithubReleases, Wants};
 use jiff::Timestamp;
 use serde::{Deserialize, Deserializer, de};
 
-use super::{Answer, ForgeError, Page};
+use super::ForgeError;
 use crate::object::Object;
 
-/// A release on GitHub, without its notes and assets.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Release {
-    /// Its tag.
-    pub tag: String,
-    /// Not published yet.
-    pub draft: bool,
-    /// Marked as a prerelease.
-    pub prerelease: bool,
-    /// When it was published.
-    pub published: Option<Timestamp>,
-    /// Who published it.
-    pub author: Option<String>,
-    /// Its page, where it is an `https` address.
-    pub url: Option<String>,
-}
+/// A release as GitHub sends it; its notes and assets are not kept.
+#[derive(Debug)]
+pub struct ReleaseBody(pub GithubRelease);
 
 /// Longer texts are no tag that git accepts.
 const LONGEST_TAG: usize = 1_024;
 
-impl<'de> Deserialize<'de> for Release {
+impl<'de> Deserialize<'de> for ReleaseBody {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         #[derive(Deserialize)]
         struct Wire {
@@ -57,14 +45,14 @@ impl<'de> Deserialize<'de> for Release {
         let clip = |Object(it): Object<Author>| {
             belay_api::limits::clip(&it.login, belay_api::limits::PRINCIPAL)
         };
-        Ok(Self {
+        Ok(Self(GithubRelease {
             tag: wire.tag_name,
             draft: wire.draft,
             prerelease: wire.prerelease,
             published: wire.published_at,
             author: wire.author.map(clip),
             url,
-        })
+        }))
     }
 }
 
@@ -87,35 +75,6 @@ pub(crate) struct RepositoryBody {
     pub(crate) id: u64,
     pub(crate) full_name: String,
     pub(crate) private: bool,
-}
-
-/// Releases by pages, newest first as GitHub lists them.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Listing {
-    /// The releases.
-    pub releases: Vec<Release>,
-    /// Whether there are more than were read.
-    pub truncated: bool,
-}
-
-/// What is to be read of a repository.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Wants {
-    /// GitHub's latest release.
-    pub latest: bool,
-    /// The listed pages.
-    pub list: bool,
-    /// Releases by their tag.
-    pub tags: BTreeSet<String>,
-}
-
-impl Wants {
-    /// What either wants.
-    pub fn join(&mut self, other: &Self) {
-        self.latest |= other.latest;
-        self.list |= other.list;
-        self.tags.extend(other.tags.iter().cloned());
-    }
 }
 
 /// Why something is not known. None of these says that it is not there.
@@ -145,41 +104,10 @@ pub enum Unknown {
 
 impl From<&ForgeError> for Unknown {
     fn from(error: &ForgeError) -> Self {
-        let mut why = error.to_string();
-        let mut cause = std::error::Error::source(error);
-        while let Some(error) = cause {
-            why = format!("{why}: {error}");
-            cause = error.source();
-        }
+        let why = belay_connect::error_chain(error);
         Self::Failed {
             why: belay_api::limits::clip(&why, belay_api::limits::ITEM_MESSAGE),
             category: error.category(),
-        }
-    }
-}
-
-/// A value, `None` for 404, or why neither is known; and whether it is other than the last time.
-pub(crate) enum Outcome<T> {
-    Found { page: Page<T>, fresh: bool },
-    Missing,
-    Moved(Option<u64>),
-    Unknown(Unknown),
-}
-
-impl<T> From<Result<Answer<T>, ForgeError>> for Outcome<T> {
-    fn from(answer: Result<Answer<T>, ForgeError>) -> Self {
-        match answer {
-            Ok(Answer::Fresh(page)) => Self::Found { page, fresh: true },
-            Ok(Answer::NotModified(page)) => Self::Found { page, fresh: false },
-            Ok(Answer::Missing) => Self::Missing,
-            Ok(Answer::Moved { id }) => Self::Moved(id),
-            Ok(Answer::Throttled { until, .. }) => Self::Unknown(Unknown::Throttled { until }),
-            Ok(Answer::Denied { status }) => Self::Unknown(Unknown::Denied { status }),
-            Ok(Answer::Upstream { status }) => Self::Unknown(Unknown::Failed {
-                why: format!("GitHub answered {status}"),
-                category: "upstream",
-            }),
-            Err(error) => Self::Unknown(Unknown::from(&error)),
         }
     }
 }
@@ -192,11 +120,11 @@ pub struct Reading {
     /// Which repository it is. The other parts are of this one.
     pub identity: Result<Identity, Unknown>,
     /// GitHub's latest release, `None` where the repository has none; only if it was wanted.
-    pub latest: Option<Result<Option<Release>, Unknown>>,
+    pub latest: Option<Result<Option<GithubRelease>, Unknown>>,
     /// The listed pages; only if they were wanted.
-    pub list: Option<Result<Listing, Unknown>>,
+    pub list: Option<Result<GithubReleases, Unknown>>,
     /// Each tag that was wanted, with its release or `None`.
-    pub tags: BTreeMap<String, Result<Option<Release>, Unknown>>,
+    pub tags: BTreeMap<String, Result<Option<GithubRelease>, Unknown>>,
     /// Requests that were answered, and how many of these with 304.
     pub requests: Requests,
 }

@@ -10,13 +10,14 @@ use std::{
     time::Duration,
 };
 
+use belay_engine::selection::{GithubRelease, GithubReleases};
 use jiff::Timestamp;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 
 use super::{
-    Client, ForgeError, Identity, Listing, Reading, Release, RepoSlug, Unknown, Wants,
-    reading::{Outcome, RepositoryBody, Requests},
+    Answer, Client, ForgeError, Identity, Reading, ReleaseBody, RepoSlug, Unknown, Wants,
+    reading::{RepositoryBody, Requests},
 };
 use crate::{clock::between, object::Object};
 
@@ -51,6 +52,26 @@ struct Place {
     size: usize,
 }
 
+impl Place {
+    /// The content of an answer, unless the repository has moved.
+    fn take<T>(&mut self, answer: Answer<T>) -> Result<Part<super::Page<T>>, Stop> {
+        if matches!(answer, Answer::Found { fresh: true, .. } | Answer::Missing) {
+            // Until the name was looked up, also if that fails now and the next content is a 304.
+            self.verified = None;
+        }
+        Ok(match answer {
+            Answer::Found { page, .. } => Ok(Some(page)),
+            Answer::Missing => Ok(None),
+            Answer::Moved(Some(id)) if self.by_id != Some(id) => {
+                *self = Self { by_id: Some(id), size: self.size, ..Self::default() };
+                return Err(Stop::Again);
+            }
+            Answer::Moved(_) => Err(elsewhere()),
+            Answer::Unknown { why, .. } => Err(why),
+        })
+    }
+}
+
 /// Why an attempt is made again.
 enum Stop {
     /// With what the place says now.
@@ -73,9 +94,9 @@ impl Forge {
         let mut place = self.places().get(repo).cloned().unwrap_or_default();
         let mut requests = Requests::default();
         for _ in 0..ATTEMPTS {
-            let mut pass = Pass { client: &self.client, requests, fresh: false };
-            let done = pass.attempt(repo, wants, &mut place).await;
-            requests = pass.requests;
+            let mut attempt = Attempt { client: &self.client, requests };
+            let done = attempt.read(repo, wants, &mut place).await;
+            requests = attempt.requests;
             if let Ok(mut reading) = done {
                 self.places().insert(repo.clone(), place);
                 reading.requests = requests;
@@ -96,18 +117,16 @@ impl Forge {
     }
 }
 
-struct Pass<'a> {
+struct Attempt<'a> {
     client: &'a Client,
     requests: Requests,
-    /// Whether any answer was other than the last time.
-    fresh: bool,
 }
 
 /// A part of a reading: a value, `None` for 404, or why it is not known.
 type Part<T> = Result<Option<T>, Unknown>;
 
-impl Pass<'_> {
-    async fn attempt(
+impl Attempt<'_> {
+    async fn read(
         &mut self,
         repo: &RepoSlug,
         wants: &Wants,
@@ -121,7 +140,7 @@ impl Pass<'_> {
         let mut latest = None;
         if wants.latest {
             let path = format!("{base}/releases/latest");
-            latest = Some(self.content::<Release, _>(&path, place, Release::clone).await?);
+            latest = Some(self.release(&path, place).await?);
         }
         let mut list = None;
         if wants.list {
@@ -130,11 +149,11 @@ impl Pass<'_> {
         let mut tags = BTreeMap::new();
         for tag in &wants.tags {
             let path = format!("{base}/releases/tags/{}", utf8_percent_encode(tag, SEGMENT));
-            let part = self.content::<Release, _>(&path, place, Release::clone).await?;
+            let part = self.release(&path, place).await?;
             tags.insert(tag.clone(), part);
         }
         let identity = self.identity(repo, place, at).await?;
-        let settle = |part: Part<Release>| match (part, &identity) {
+        let settle = |part: Part<GithubRelease>| match (part, &identity) {
             (_, Err(Unknown::Hidden)) => Err(Unknown::Hidden),
             // 404 means "none" only where the repository itself can be read.
             (Ok(None), Err(why)) => Err(why.clone()),
@@ -158,35 +177,30 @@ impl Pass<'_> {
         })
     }
 
-    /// One piece of content.
-    async fn content<T, V>(
+    async fn release(
         &mut self,
         path: &str,
         place: &mut Place,
-        value: impl FnOnce(&T) -> V,
-    ) -> Result<Part<V>, Stop>
-    where
-        T: DeserializeOwned + Send + Sync + 'static,
-    {
-        let outcome = self.get::<T>(path).await.into();
-        self.part(outcome, place).map(|part| part.map(|it| it.map(|page| value(&page.value))))
+    ) -> Result<Part<GithubRelease>, Stop> {
+        let part = place.take(self.get::<ReleaseBody>(path).await.into())?;
+        Ok(part.map(|page| page.map(|page| page.value.0.clone())))
     }
 
-    async fn list(&mut self, base: &str, place: &mut Place) -> Result<Part<Listing>, Stop> {
+    async fn list(&mut self, base: &str, place: &mut Place) -> Result<Part<GithubReleases>, Stop> {
         'size: loop {
             let per_page = PER_PAGE.get(place.size).copied().unwrap_or(10);
-            let mut listing = Listing::default();
+            let mut listing = GithubReleases::default();
             for number in 1..=PAGES {
                 let path = format!("{base}/releases?per_page={per_page}&page={number}");
-                let answer = self.get::<Vec<Release>>(&path).await;
+                let answer = self.get::<Vec<ReleaseBody>>(&path).await;
                 let too_large = matches!(answer, Err(ForgeError::TooLarge { .. }));
                 if too_large && place.size + 1 < PER_PAGE.len() {
                     place.size += 1;
                     continue 'size;
                 }
-                match self.part(answer.into(), place)? {
+                match place.take(answer.into())? {
                     Ok(Some(page)) => {
-                        listing.releases.extend(page.value.iter().cloned());
+                        listing.items.extend(page.value.iter().map(|body| body.0.clone()));
                         listing.truncated = page.more;
                         if !page.more {
                             break;
@@ -197,37 +211,6 @@ impl Pass<'_> {
                 }
             }
             return Ok(Ok(Some(listing)));
-        }
-    }
-
-    fn part<T>(
-        &mut self,
-        outcome: Outcome<T>,
-        place: &mut Place,
-    ) -> Result<Part<super::Page<T>>, Stop> {
-        match outcome {
-            Outcome::Found { page, fresh } => {
-                self.changed(fresh, place);
-                Ok(Ok(Some(page)))
-            }
-            Outcome::Missing => {
-                self.changed(true, place);
-                Ok(Ok(None))
-            }
-            Outcome::Moved(Some(id)) if place.by_id != Some(id) => {
-                *place = Place { by_id: Some(id), size: place.size, ..Place::default() };
-                Err(Stop::Again)
-            }
-            Outcome::Moved(_) => Ok(Err(elsewhere())),
-            Outcome::Unknown(why) => Ok(Err(why)),
-        }
-    }
-
-    fn changed(&mut self, fresh: bool, place: &mut Place) {
-        if fresh {
-            self.fresh = true;
-            // Until the name was looked up, also if that fails now and the next content is a 304.
-            place.verified = None;
         }
     }
 
@@ -244,7 +227,7 @@ impl Pass<'_> {
         }
         let by_name = self.get::<Object<RepositoryBody>>(&format!("/repos/{repo}")).await.into();
         let found = match by_name {
-            Outcome::Found { page, .. } => {
+            Answer::Found { page, .. } => {
                 if place.by_id.is_some_and(|id| id != page.value.0.id) {
                     // Somebody else has the name now. What was read by the id is not theirs.
                     *place = Place { size: place.size, ..Place::default() };
@@ -253,17 +236,17 @@ impl Pass<'_> {
                 place.by_id = None;
                 Ok(identity(&page.value.0, false))
             }
-            Outcome::Moved(Some(id)) if place.by_id != Some(id) => {
+            Answer::Moved(Some(id)) if place.by_id != Some(id) => {
                 *place = Place { by_id: Some(id), size: place.size, ..Place::default() };
                 return Err(Stop::Again);
             }
-            Outcome::Moved(None) => Err(elsewhere()),
-            Outcome::Moved(Some(id)) => self.by_id(id).await,
-            Outcome::Missing => match place.by_id {
+            Answer::Moved(None) => Err(elsewhere()),
+            Answer::Moved(Some(id)) => self.by_id(id).await,
+            Answer::Missing => match place.by_id {
                 Some(id) => self.by_id(id).await,
                 None => Err(Unknown::Hidden),
             },
-            Outcome::Unknown(why) => Err(why),
+            Answer::Unknown { why, .. } => Err(why),
         };
         let Ok(identity) = &found else {
             return Ok(found);
@@ -279,24 +262,24 @@ impl Pass<'_> {
 
     async fn by_id(&mut self, id: u64) -> Result<Identity, Unknown> {
         match self.get::<Object<RepositoryBody>>(&format!("/repositories/{id}")).await.into() {
-            Outcome::Found { page, .. } if page.value.0.id == id => {
+            Answer::Found { page, .. } if page.value.0.id == id => {
                 Ok(identity(&page.value.0, true))
             }
-            Outcome::Found { .. } => Err(failed("GitHub has another repository under the id")),
-            Outcome::Missing => Err(Unknown::Hidden),
-            Outcome::Moved(_) => Err(elsewhere()),
-            Outcome::Unknown(why) => Err(why),
+            Answer::Found { .. } => Err(failed("GitHub has another repository under the id")),
+            Answer::Missing => Err(Unknown::Hidden),
+            Answer::Moved(_) => Err(elsewhere()),
+            Answer::Unknown { why, .. } => Err(why),
         }
     }
 
-    async fn get<T>(&mut self, path: &str) -> Result<super::Answer<T>, ForgeError>
+    async fn get<T>(&mut self, path: &str) -> Result<Answer<T>, ForgeError>
     where
         T: DeserializeOwned + Send + Sync + 'static,
     {
         let answer = self.client.get(path).await;
-        let asked = !matches!(answer, Ok(super::Answer::Throttled { asked: false, .. }));
+        let asked = !matches!(answer, Ok(Answer::Unknown { asked: false, .. }));
         self.requests.all += u32::from(asked);
-        let unchanged = matches!(answer, Ok(super::Answer::NotModified(_)));
+        let unchanged = matches!(answer, Ok(Answer::Found { fresh: false, .. }));
         self.requests.not_modified += u32::from(unchanged);
         answer
     }

@@ -1,6 +1,6 @@
 //! One request: what goes over the wire, and what each answer is.
 
-use belay_adapters::forge::{Client, Credential, Release};
+use belay_adapters::forge::{Answer, Client, Credential, ReleaseBody};
 use belay_testkit::github::{Matching, NewRelease, Reply, Times};
 use rstest::rstest;
 
@@ -89,9 +89,9 @@ async fn a_page_tells_whether_another_follows_also_when_it_is_unchanged() {
     for _ in 0..2 {
         let mut found = Vec::new();
         for page in [1, 2] {
-            let answer = client.get::<Vec<Release>>(&path(page)).await.unwrap();
-            let page = answer.page().unwrap().clone();
-            found.push((page.value[0].tag.clone(), page.more));
+            let answer = client.get::<Vec<ReleaseBody>>(&path(page)).await.unwrap();
+            let Answer::Found { page, .. } = answer else { panic!("{answer:?}") };
+            found.push((page.value[0].0.tag.clone(), page.more));
         }
         assert_eq!(found, [("v1.1.0".to_owned(), true), ("v1.0.0".to_owned(), false)]);
     }
@@ -107,6 +107,6 @@ async fn what_is_remembered_is_bounded() {
     let other = format!("/repos/{REPO}/releases/tags/v1.0.0");
     for expected in ["fresh v1.0.0", "fresh v1.0.0"] {
         assert_eq!(word(&latest(&client).await), expected);
-        assert_eq!(word(&client.get::<Release>(&other).await), "fresh v1.0.0");
+        assert_eq!(word(&client.get::<ReleaseBody>(&other).await), "fresh v1.0.0");
     }
 }

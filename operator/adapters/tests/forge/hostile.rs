@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use belay_adapters::forge::{Client, Credential, Release, Settings};
+use belay_adapters::forge::{Client, Credential, ReleaseBody, Settings};
 use belay_testkit::github::{Matching, Reply, Times};
 use rstest::rstest;
 use tokio::{
@@ -143,7 +143,7 @@ async fn a_redirect_elsewhere_is_never_followed(#[case] status: u16) {
         let headers = vec![("location".to_owned(), location.to_owned())];
         let reply = Reply::Answer { status, headers, body: String::new() };
         github.script(Matching::any(), Times::Always, reply).unwrap();
-        assert_eq!(word(&anonymous(&github).get::<Release>("/repos/a/b").await), "moved None");
+        assert_eq!(word(&anonymous(&github).get::<ReleaseBody>("/repos/a/b").await), "moved None");
         assert_eq!(github.log().len(), 1);
     }
     // Whoever connected would be in the queue by now: the answers above have been read.

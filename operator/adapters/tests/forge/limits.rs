@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use belay_adapters::{
     Clock,
-    forge::{Answer, Client, Credential, Settings},
+    forge::{Answer, Client, Credential, Settings, Unknown},
 };
 use belay_testkit::github::{
     self, GitHub, LimitSettings, Matching, NewRelease, Reply, Rights, Times,
@@ -39,7 +39,7 @@ impl Timed {
         let before = self.github.log().len();
         let answer = latest(&self.client).await;
         let until = match &answer {
-            Ok(Answer::Throttled { until, .. }) => {
+            Ok(Answer::Unknown { why: Unknown::Throttled { until }, .. }) => {
                 Some(until.duration_since(self.github.now()).as_secs())
             }
             _ => None,

@@ -141,7 +141,7 @@ async fn no_release_is_not_the_same_as_no_repository() {
     let wants = Wants { list: true, ..latest_and(&["v1"]) };
     let reading = forge.read(&slug(REPO), &wants).await;
     assert_eq!((latest(&reading), reading.problem()), (Ok(None), None));
-    assert_eq!(reading.list.as_ref().unwrap().as_ref().unwrap().releases, []);
+    assert_eq!(reading.list.as_ref().unwrap().as_ref().unwrap().items, []);
     github.create_private_repository("acme/secret").unwrap();
     github.publish("acme/secret", NewRelease::new("v1")).unwrap();
     let private = forge.read(&slug("acme/secret"), &wants).await;
@@ -230,7 +230,7 @@ async fn pages_are_as_large_as_the_bound_allows(
     let forge = forge(&github);
     let reading = forge.read(&slug(REPO), &listed()).await;
     let listing = reading.list.unwrap().unwrap();
-    assert_eq!((listing.releases.len(), listing.truncated), (found, truncated));
+    assert_eq!((listing.items.len(), listing.truncated), (found, truncated));
     let log = github.log();
     let mut asked: Vec<_> = log
         .requests()

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use belay_adapters::forge::{
-    Answer, Client, Credential, Forge, ForgeError, Release, RepoSlug, Settings, http_client,
+    Answer, Client, Credential, Forge, ForgeError, ReleaseBody, RepoSlug, Settings, Unknown,
+    http_client,
 };
 use belay_testkit::github::{GitHub, NewRelease, Request};
 
@@ -66,20 +67,25 @@ impl TokenFile {
     }
 }
 
-pub(crate) async fn latest(client: &Client) -> Result<Answer<Release>, ForgeError> {
+pub(crate) async fn latest(client: &Client) -> Result<Answer<ReleaseBody>, ForgeError> {
     client.get(LATEST).await
 }
 
 /// What an answer is, in one word and number, with the tag of what it carries.
 pub(crate) fn word<T: Tag>(answer: &Result<Answer<T>, ForgeError>) -> String {
     match answer {
-        Ok(Answer::Fresh(page)) => format!("fresh {}", page.value.tag()),
-        Ok(Answer::NotModified(page)) => format!("unchanged {}", page.value.tag()),
+        Ok(Answer::Found { page, fresh: true }) => format!("fresh {}", page.value.tag()),
+        Ok(Answer::Found { page, fresh: false }) => format!("unchanged {}", page.value.tag()),
         Ok(Answer::Missing) => "missing".to_owned(),
-        Ok(Answer::Moved { id }) => format!("moved {id:?}"),
-        Ok(Answer::Throttled { asked, .. }) => format!("throttled {asked}"),
-        Ok(Answer::Denied { status }) => format!("denied {status}"),
-        Ok(Answer::Upstream { status }) => format!("upstream {status}"),
+        Ok(Answer::Moved(id)) => format!("moved {id:?}"),
+        Ok(Answer::Unknown { why: Unknown::Throttled { .. }, asked }) => {
+            format!("throttled {asked}")
+        }
+        Ok(Answer::Unknown { why: Unknown::Denied { status }, .. }) => format!("denied {status}"),
+        Ok(Answer::Unknown { why: Unknown::Failed { why, category }, .. }) => {
+            why.replace("GitHub answered", category)
+        }
+        Ok(Answer::Unknown { why: Unknown::Hidden, .. }) => "hidden".to_owned(),
         Err(error) => error.category().to_owned(),
     }
 }
@@ -88,15 +94,15 @@ pub(crate) trait Tag {
     fn tag(&self) -> String;
 }
 
-impl Tag for Release {
+impl Tag for ReleaseBody {
     fn tag(&self) -> String {
-        self.tag.clone()
+        self.0.tag.clone()
     }
 }
 
-impl Tag for Vec<Release> {
+impl Tag for Vec<ReleaseBody> {
     fn tag(&self) -> String {
-        self.iter().map(|it| it.tag.as_str()).collect::<Vec<_>>().join(" ")
+        self.iter().map(|it| it.0.tag.as_str()).collect::<Vec<_>>().join(" ")
     }
 }
 

@@ -25,7 +25,7 @@ pub use self::print::Explanation;
 use crate::{
     cli,
     config::{ConfigError, ForgeConfig},
-    forge::{RepoAccess, fact, wants},
+    forge::{RepoAccess, fact},
 };
 
 /// Why there is nothing to explain.
@@ -81,10 +81,7 @@ pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanati
         .map_err(ExplainError::Config)?;
     let client = config.client(clock.clone()).map_err(ExplainError::Config)?;
     let is_anonymous = client.is_anonymous();
-    let slug = ask.repo.as_str().parse().map_err(|error: forge::InvalidSlug| {
-        ExplainError::Unknown { repo: ask.repo.to_string(), why: error.to_string() }
-    })?;
-    let answered = forge::Forge::new(client).read(&slug, &wants(&ask)).await;
+    let answered = forge::Forge::new(client).read(&ask.repo, &ask.wants).await;
     let releases = releases(&answered, &ask, is_anonymous)?;
     let now = clock.now();
     let judged = judge(&wanted, releases, arguments.running.as_deref(), now);

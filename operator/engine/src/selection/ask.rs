@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 use belay_api::{Release, annotations::OwnAnnotation, release::Activation};
 use jiff::Timestamp;
-use serde::{Deserialize, Serialize};
 
 use crate::{
     annotations::{Reading, RepoSlug, TargetSettings},
@@ -15,11 +14,17 @@ use crate::{
 };
 
 /// What a target must know of its repository.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ForgeAsk {
     /// The repository.
     pub repo: RepoSlug,
+    /// What must be read of it.
+    pub wants: Wants,
+}
+
+/// What is read of a repository.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Wants {
     /// Whether the release that GitHub calls the latest is needed.
     pub latest: bool,
     /// Whether all pages of releases are needed.
@@ -27,6 +32,15 @@ pub struct ForgeAsk {
     /// The tags whose releases are needed beside: of what runs or ran last, or of what could have
     /// made the image that runs. A few; empty where pages are listed.
     pub tags: BTreeSet<String>,
+}
+
+impl Wants {
+    /// What either wants.
+    pub fn join(&mut self, other: &Self) {
+        self.latest |= other.latest;
+        self.list |= other.list;
+        self.tags.extend(other.tags.iter().cloned());
+    }
 }
 
 impl ForgeAsk {
@@ -42,7 +56,7 @@ impl ForgeAsk {
         };
         let list = wants.lists_all();
         let tags = if list { BTreeSet::new() } else { tags(workload, releases, settings, &wants) };
-        Some(Self { repo: wants.repo, latest: !list, list, tags })
+        Some(Self { repo: wants.repo, wants: Wants { latest: !list, list, tags } })
     }
 }
 

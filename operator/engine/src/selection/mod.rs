@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    ask::ForgeAsk,
+    ask::{ForgeAsk, Wants},
     running::{Running, RunningVersion},
     select::{Context, Missing, select},
 };

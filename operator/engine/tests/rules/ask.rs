@@ -15,7 +15,7 @@ fn ask(case: &mut Case) -> Option<ForgeAsk> {
 }
 
 fn tags(case: &mut Case) -> Vec<String> {
-    ask(case).unwrap().tags.into_iter().collect()
+    ask(case).unwrap().wants.tags.into_iter().collect()
 }
 
 #[rstest]
@@ -32,8 +32,8 @@ fn pages_are_listed_where_a_range_or_a_pattern_is_written(
         case.annotate(name.parse().unwrap(), value);
     }
     let ask = ask(&mut case).unwrap();
-    assert_eq!((ask.repo.as_str(), ask.latest, ask.list), ("acme/web", latest, list));
-    assert_eq!(ask.tags.is_empty(), list);
+    assert_eq!((ask.repo.as_str(), ask.wants.latest, ask.wants.list), ("acme/web", latest, list));
+    assert_eq!(ask.wants.tags.is_empty(), list);
 }
 
 #[test]
