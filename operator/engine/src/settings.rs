@@ -32,18 +32,10 @@ pub struct Settings {
     pub max_concurrent_rollouts: u32,
     /// How long things wait; shorter in tests.
     pub windows: Windows,
-    /// Whether a Release must exist before its image is applied. Only tests set it to false, to see
-    /// that they find what goes wrong then.
-    #[serde(default = "always")]
-    pub intent_first: bool,
 }
 
 fn pause_field_manager() -> String {
     belay_api::names::PAUSE_FIELD_MANAGER.to_owned()
-}
-
-fn always() -> bool {
-    true
 }
 
 /// How long things wait.
@@ -99,7 +91,6 @@ impl Default for Settings {
             revert_window: Duration::from_secs(3600),
             max_concurrent_rollouts: 10,
             windows: Windows::default(),
-            intent_first: true,
         }
     }
 }

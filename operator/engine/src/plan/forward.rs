@@ -164,7 +164,6 @@ impl Pass<'_> {
         let choice = selection.choice;
         let overdue = selection.overdue.clone();
         let cannot_compare = selection.cannot_compare;
-        self.record_late(&selection.candidates)?;
         self.show(selection);
         if let Some(index) = cannot_compare.filter(|_| choice.is_none() && !self.frozen) {
             let message = self.settle_comparison(index);
@@ -326,9 +325,6 @@ impl Pass<'_> {
             _ => image,
         };
         let Some(release) = self.release(&wanted) else {
-            if !self.settings.intent_first {
-                return self.apply_first(&wanted, &asked);
-            }
             let origin =
                 Origin { id: &candidate.tag, source: self.wants.repo.as_str(), kind: "github" };
             self.draft.wanted = Some((asked, Some(wanted.clone())));

@@ -16,7 +16,6 @@ mod foreign_image;
 mod foreign_rollout;
 mod foresee;
 mod forward;
-mod late;
 mod objects;
 mod pause;
 mod pods;

@@ -27,7 +27,10 @@ use std::{
     },
 };
 
-use belay_engine::settings::Settings;
+use belay_engine::{
+    plan::{Intent, Step},
+    settings::Settings,
+};
 use world::World;
 
 const SEQUENCES: u64 = 300;
@@ -90,10 +93,6 @@ fn number(name: &str) -> Option<u64> {
 fn run(seed: u64, is_shown: bool, settings: &Settings) -> (World, Result<(), String>) {
     let mut world = World::new(seed, is_shown);
     world.settings = Settings { scaled_objects: true, ..settings.clone() };
-    if !settings.intent_first {
-        // The wrong order is one of images and Releases; pauses have no part in it.
-        world.annotate("scaledobject", None);
-    }
     let result =
         (0..MOVES).try_for_each(|_| world.random_move()).and_then(|()| world.come_to_rest());
     (world, result)
@@ -160,12 +159,16 @@ fn whatever_happens_the_rules_hold_and_the_world_comes_to_rest() {
 }
 
 #[test]
-fn with_the_intent_last_rules_are_broken() {
-    let settings = Settings { intent_first: false, ..Settings::default() };
-    let sum = run_all(1..=200, false, &settings);
-    assert!(sum.broken.len() >= 10, "{:?}", sum.broken);
-    // What is applied first of all waits for no pause either.
-    let about_that = ["an image without a Release", "applied without a reading"];
-    let is_about_that = |error: &String| about_that.iter().any(|words| error.contains(words));
-    assert!(sum.broken.iter().all(is_about_that), "{:?}", sum.broken);
+fn the_rules_notice_an_image_that_no_release_names() {
+    let errors = (1..=20).filter_map(|seed| {
+        let mut world = World::new(seed, false);
+        world.annotate("scaledobject", None);
+        (0..MOVES).find_map(|_| {
+            world.random_move().unwrap();
+            let (_, plan) = world.pass(operator::Crash::Never).unwrap();
+            let Step::Apply(intent) = plan.step? else { return None };
+            world.check_step(&Step::Apply(Intent { release: "none".to_owned(), ..intent })).err()
+        })
+    });
+    assert!(errors.collect::<String>().contains("an image without a Release"));
 }

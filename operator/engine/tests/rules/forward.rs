@@ -297,36 +297,6 @@ fn a_release_left_by_a_crash_is_taken_up_again() {
     assert_eq!(applies(&case.work(100)), [(image("1.1.0"), false)]);
 }
 
-// --- The wrong order, which only tests ask for.
-
-#[test]
-fn with_the_intent_last_an_image_is_applied_that_no_release_names() {
-    let mut case = Case::new();
-    case.settings.intent_first = false;
-    case.publish("v1.1.0");
-    let mut steps = Vec::new();
-    while !writes_workload(&steps) {
-        steps.extend(case.pass().0.step);
-    }
-    assert!(!case.has_release("v1.1.0"));
-    // Undisturbed it comes to the same end.
-    case.work(200);
-    assert_eq!(case.verdict("v1.1.0"), Some(belay_api::gates::Verdict::Healthy));
-}
-
-#[test]
-fn with_the_intent_last_a_crash_is_never_made_up_for() {
-    let mut case = Case::new();
-    case.settings.intent_first = false;
-    case.publish("v1.1.0");
-    while !case.live().ends_with("1.1.0") {
-        case.pass();
-    }
-    case.observed.images.clear();
-    case.work(DAY);
-    assert!(!case.has_release("v1.1.0"));
-}
-
 /// Pods are created between the apply and the next look; what they do counts from the apply on.
 #[test]
 fn an_activation_begins_with_its_apply_however_late_it_is_seen() {

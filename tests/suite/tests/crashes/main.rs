@@ -58,24 +58,13 @@ async fn enumerate(scenario: &'static Scenario) -> Result<()> {
     report.check()
 }
 
-/// That the enumeration can fail: an operator that applies an image before there is a Release of it
-/// knows the release only in memory.
+/// That the enumeration can fail: under another field manager the operator leaves other objects.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_operator_that_records_the_intent_last_is_found_out() -> Result<()> {
-    let settings = settings();
-    let late = Settings { intent_first: false, ..settings.clone() };
+async fn an_operator_that_ends_differently_is_noticed() -> Result<()> {
+    let cut_settings = Settings { field_manager: "somebody-else".to_owned(), ..settings() };
     let wanted = &[Breach::Objects, Breach::End];
-    let all = Enumeration { cut_settings: late, wanted, ..Enumeration::of(&ROLL, settings) };
-    let report = all.run().await?;
-    let found = |breach| report.findings.iter().filter(|one| one.what == breach).count();
-    let ends = found(Breach::Objects) + found(Breach::End);
-    let rules = found(Breach::Rule);
-    writeln!(
-        std::io::stdout(),
-        "with the intent last: {} crashes, {rules} breaches of rules, {ends} other ends",
-        report.crashes
-    )?;
-    ensure!(rules > 0, "an image was applied that no Release names, and nobody saw it\n{report}");
-    ensure!(ends > 0, "every crash was made up for\n{report}");
+    let report =
+        Enumeration { cut_settings, wanted, ..Enumeration::of(&ROLL, settings()) }.run().await?;
+    ensure!(report.findings.iter().any(|one| wanted.contains(&one.what)), "{report}");
     Ok(())
 }
