@@ -21,7 +21,6 @@ mod namespaces;
 mod observe;
 mod operator;
 mod pass;
-mod pauses;
 pub mod program;
 mod queue;
 mod release_pauses;

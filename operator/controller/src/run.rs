@@ -20,7 +20,7 @@ use belay_engine::{plan::plan, settings::Settings};
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Node};
 use kube::{Api, Resource};
 use serde::de::DeserializeOwned;
-use tokio::{sync::watch, task::JoinSet};
+use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::{
     admin::Inspect,
@@ -32,10 +32,10 @@ use crate::{
     namespaces::Namespaces,
     observe::Prefetched,
     operator::Operator,
-    pauses, queue,
+    queue,
     replay::DebugFile,
     stores::{Kept, Stores},
-    watch::follow,
+    watch::Watches,
 };
 
 /// How soon CRDs that do not fit are looked at again.
@@ -214,22 +214,15 @@ pub async fn operate(
         }
     });
     *handle.0.operator.lock().unwrap_or_else(PoisonError::into_inner) = Some(operator.clone());
-    let mut watches = Watches::new(client, options.only, stores.clone());
-    watches.follow_scaled_objects();
-    watches.follow::<Release>();
-    watches.follow::<Rollback>();
-    watches.follow::<ReleaseTarget>();
-    watches.follow::<Deployment>();
-    if check_platforms {
-        watches.follow_all::<Node>();
-    }
-    let Watches { mut tasks, listed, .. } = watches;
-    tasks.spawn(pauses::sweep(stores, queue));
+    let (mut tasks, (starting, mut listed)) = (JoinSet::new(), mpsc::channel(1));
+    tasks.spawn(sweep(stores.clone(), queue));
+    let watches = Watches { client, only: options.only, stores, tasks: &mut tasks, starting };
+    start_watches(watches, check_platforms);
     tasks.spawn(async move { poller.run(std::future::pending()).await });
     handle.unready(Some("reading the cluster".to_owned()));
     tokio::select! {
         () = &mut stop => {}
-        () = all_listed(listed) => {
+        _ = listed.recv() => {
             handle.unready(None);
             tracing::info!(targets = operator.stores.keys().len(), "following");
             let passes = queue::run(requests, options.at_once, &mut stop, |key| {
@@ -273,73 +266,22 @@ async fn until_the_schema_fits(client: &kube::Client, settings: &Settings, handl
     }
 }
 
-/// The watches, and which of them have read their first list.
-struct Watches {
-    client: kube::Client,
-    only: Option<String>,
-    stores: Arc<Stores>,
-    tasks: JoinSet<()>,
-    listed: Vec<watch::Receiver<bool>>,
-}
-
-impl Watches {
-    fn new(client: kube::Client, only: Option<String>, stores: Arc<Stores>) -> Self {
-        Self { client, only, stores, tasks: JoinSet::new(), listed: Vec::new() }
-    }
-
-    /// Follows a kind in the namespaces that are followed.
-    fn follow<K>(&mut self)
-    where
-        K: Kept
-            + Resource<Scope = k8s_openapi::NamespaceResourceScope>
-            + Clone
-            + DeserializeOwned
-            + Debug
-            + Send
-            + 'static,
-        K::DynamicType: Default + Clone + Eq + std::hash::Hash + Send + Sync + Unpin + Debug,
-    {
-        let api: Api<K> = match &self.only {
-            Some(namespace) => Api::namespaced(self.client.clone(), namespace),
-            None => Api::all(self.client.clone()),
-        };
-        self.start(api);
-    }
-
-    /// Follows ScaledObjects, if the cluster has them.
-    fn follow_scaled_objects(&mut self) {
-        let api: Api<ScaledObject> = match &self.only {
-            Some(namespace) => Api::namespaced(self.client.clone(), namespace),
-            None => Api::all(self.client.clone()),
-        };
-        let (sender, receiver) = watch::channel(false);
-        self.listed.push(receiver);
-        self.tasks.spawn(pauses::follow(api, self.stores.clone(), sender));
-    }
-
-    /// Follows a kind that has no namespaces.
-    fn follow_all<K>(&mut self)
-    where
-        K: Kept + Resource + Clone + DeserializeOwned + Debug + Send + 'static,
-        K::DynamicType: Default,
-    {
-        self.start(Api::<K>::all(self.client.clone()));
-    }
-
-    fn start<K>(&mut self, api: Api<K>)
-    where
-        K: Kept + Resource + Clone + DeserializeOwned + Debug + Send + 'static,
-        K::DynamicType: Default,
-    {
-        let (sender, receiver) = watch::channel(false);
-        self.listed.push(receiver);
-        self.tasks.spawn(follow(api, self.stores.clone(), sender));
+fn start_watches(mut watches: Watches<'_>, with_nodes: bool) {
+    watches.start(watches.api::<ScaledObject>());
+    watches.start(watches.api::<Release>());
+    watches.start(watches.api::<Rollback>());
+    watches.start(watches.api::<ReleaseTarget>());
+    watches.start(watches.api::<Deployment>());
+    if with_nodes {
+        watches.start(Api::<Node>::all(watches.client.clone()));
     }
 }
 
-async fn all_listed(listed: Vec<watch::Receiver<bool>>) {
-    for mut one in listed {
-        // The watch itself never ends.
-        let _ = one.wait_for(|is_listed| *is_listed).await;
+/// Looks at all pause claims once an hour: those of an operator that is gone end only by time.
+async fn sweep(stores: Arc<Stores>, queue: queue::Queue) {
+    let mut sweeps = tokio::time::interval(Duration::from_hours(1));
+    loop {
+        sweeps.tick().await;
+        stores.claimed().iter().for_each(|key| queue.enqueue(key));
     }
 }

@@ -1,60 +1,109 @@
-//! Watches that fill the stores.
+//! The watches that fill the stores.
 
-use std::{collections::HashSet, fmt::Debug, sync::Arc};
+use std::{fmt::Debug, sync::Arc, time::Duration};
 
-use futures::StreamExt as _;
+use belay_adapters::cluster::watch::{Cache, Names, Recovery, watch};
+use belay_connect::error_chain;
+use k8s_openapi::NamespaceResourceScope;
 use kube::{
     Api, Resource,
-    runtime::{WatchStreamExt as _, watcher},
+    runtime::watcher::{self, Error},
 };
 use serde::de::DeserializeOwned;
-use tokio::sync::watch;
+use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::stores::{Kept, Stores};
 
-/// Objects of a page. Small, since a page is in memory as a whole while what is kept of it is laid out
-/// between: most of a Deployment, or all of it, is dropped at once.
-pub(crate) const PAGE: u32 = 25;
+/// Objects of a page. Few, because a page is in memory as a whole, and most of it is dropped at once.
+const PAGE: u32 = 25;
+/// How soon an optional kind that is missing or forbidden is listed again.
+const AGAIN: Duration = Duration::from_secs(30);
+/// After so many failures the operator starts without the first list of an optional kind.
+const PATIENCE: u32 = 3;
 
-/// Follows all objects that `api` shows, for as long as it is polled. `listed` turns true with the
-/// first complete list.
-pub(crate) async fn follow<K>(api: Api<K>, stores: Arc<Stores>, listed: watch::Sender<bool>)
-where
-    K: Kept + Resource + Clone + DeserializeOwned + Debug + Send + 'static,
-    K::DynamicType: Default,
-{
-    let config = watcher::Config::default().page_size(PAGE);
-    let events = watcher(api, config).default_backoff();
-    let mut events = std::pin::pin!(events);
-    let kind = K::kind(&K::DynamicType::default()).into_owned();
-    // What the list that is being read has named so far.
-    let mut named: HashSet<(String, String)> = HashSet::new();
-    while let Some(event) = events.next().await {
-        match event {
-            Ok(watcher::Event::Init) => named.clear(),
-            Ok(watcher::Event::InitApply(object)) => {
-                named.insert(object.id());
-                object.put(&stores);
-            }
-            Ok(watcher::Event::InitDone) => {
-                // What went while nobody watched.
-                for (namespace, name) in K::names(&stores) {
-                    if !named.contains(&(namespace.clone(), name.clone())) {
-                        K::remove(&stores, &namespace, &name);
-                    }
-                }
-                named = HashSet::new();
-                listed.send_replace(true);
-            }
-            Ok(watcher::Event::Apply(object)) => object.put(&stores),
-            Ok(watcher::Event::Delete(object)) => {
-                let (namespace, name) = object.id();
-                K::remove(&stores, &namespace, &name);
-            }
-            Err(error) => {
-                let error = &error as &dyn std::error::Error;
-                tracing::warn!(kind, error, "watch; it is tried again");
-            }
+/// Starts watches.
+pub(crate) struct Watches<'a> {
+    pub(crate) client: kube::Client,
+    /// The one namespace that is followed.
+    pub(crate) only: Option<String>,
+    pub(crate) stores: Arc<Stores>,
+    pub(crate) tasks: &'a mut JoinSet<()>,
+    /// Each watch holds a copy until it has its first list, so the channel closes when all have.
+    pub(crate) starting: mpsc::Sender<()>,
+}
+
+impl Watches<'_> {
+    /// A kind in the namespaces that are followed.
+    pub(crate) fn api<K: Kept<Scope = NamespaceResourceScope>>(&self) -> Api<K> {
+        match &self.only {
+            Some(namespace) => Api::namespaced(self.client.clone(), namespace),
+            None => Api::all(self.client.clone()),
         }
+    }
+
+    pub(crate) fn start<K: Kept + Clone + DeserializeOwned + Debug + Send + 'static>(
+        &mut self,
+        api: Api<K>,
+    ) {
+        let starting = Some(self.starting.clone());
+        let feed = Feed { stores: self.stores.clone(), starting, failures: 0, refused: None };
+        self.tasks.spawn(watch(api, watcher::Config::default().page_size(PAGE), feed));
+    }
+}
+
+/// Takes the objects of one kind to the stores.
+struct Feed {
+    stores: Arc<Stores>,
+    starting: Option<mpsc::Sender<()>>,
+    failures: u32,
+    /// The status that was logged last.
+    refused: Option<u16>,
+}
+
+impl<K: Kept> Cache<K> for Feed {
+    fn put(&mut self, object: K) {
+        object.put(&self.stores);
+    }
+
+    fn remove(&mut self, object: &K) {
+        let (namespace, name) = object.id();
+        K::remove(&self.stores, &namespace, &name);
+    }
+
+    fn retain(&mut self, listed: &Names) {
+        for (namespace, name) in K::names(&self.stores).iter().filter(|id| !listed.contains(id)) {
+            K::remove(&self.stores, namespace, name);
+        }
+        (self.starting, self.refused) = (None, None);
+    }
+
+    async fn failed(&mut self, error: Error) -> Recovery {
+        let (Some(effect), Some(code @ (403 | 404))) = (K::IF_MISSING, status(&error)) else {
+            tracing::warn!(kind = %K::kind(&()), error = error_chain(&error), "watch; it is tried again");
+            self.failures = self.failures.saturating_add(1);
+            self.starting.take_if(|_| K::IF_MISSING.is_some() && self.failures >= PATIENCE);
+            return Recovery::Resume;
+        };
+        let resource = format!("{}.{}", K::plural(&()), K::group(&()));
+        match code {
+            _ if self.refused == Some(code) => {}
+            404 => tracing::info!("the cluster has no {resource}: {effect}"),
+            _ => tracing::warn!("{effect}: grant list and watch of {resource}, as the chart does"),
+        }
+        if code == 404 {
+            Cache::<K>::retain(self, &Names::new());
+        }
+        (self.starting, self.refused) = (None, Some(code));
+        tokio::time::sleep_until(Instant::now() + AGAIN).await;
+        Recovery::Relist
+    }
+}
+
+fn status(error: &Error) -> Option<u16> {
+    match error {
+        Error::InitialListFailed(kube::Error::Api(status))
+        | Error::WatchStartFailed(kube::Error::Api(status))
+        | Error::WatchFailed(kube::Error::Api(status)) => Some(status.code),
+        _ => None,
     }
 }

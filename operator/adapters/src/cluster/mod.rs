@@ -1,4 +1,4 @@
-//! The API server: everything that Belay's operator reads from it beyond its watches, and everything
+//! The API server: everything that Belay's operator reads from it, and everything
 //! that it writes.
 //!
 //! * [`client()`] makes the one client; [`ServerClock`] tells the server's time.
@@ -26,6 +26,7 @@ mod schema;
 mod secrets;
 mod send;
 mod stop;
+pub mod watch;
 mod write;
 
 pub use self::{

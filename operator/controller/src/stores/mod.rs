@@ -17,6 +17,7 @@ use belay_adapters::cluster::{PauseKeys, ScaledObject};
 use belay_api::{AnnotationPrefix, Release, ReleaseTarget, Rollback};
 use belay_engine::observed::ClaimFacts;
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Node};
+use kube::ResourceExt as _;
 use tokio::time::Instant;
 
 use self::{
@@ -32,9 +33,14 @@ use crate::key::Key;
 pub(crate) type Change = Box<dyn Fn(&Key) + Send + Sync>;
 
 /// The kinds that are watched, and how their events reach the stores.
-pub(crate) trait Kept: Sized {
+pub(crate) trait Kept: kube::Resource<DynamicType = ()> + Sized {
+    /// For a kind that a cluster need not have: what follows if it cannot be listed.
+    const IF_MISSING: Option<&str> = None;
+
     /// Its namespace and name.
-    fn id(&self) -> (String, String);
+    fn id(&self) -> (String, String) {
+        (self.namespace().unwrap_or_default(), self.name_any())
+    }
     /// It was added or modified, or is the newer answer to a write.
     fn put(self, stores: &Stores);
     /// It is gone.
@@ -176,10 +182,6 @@ impl Stores {
 }
 
 impl Kept for Deployment {
-    fn id(&self) -> (String, String) {
-        id(&self.metadata)
-    }
-
     fn put(self, stores: &Stores) {
         let workload = Workload::of(&self, &stores.prefix);
         let (namespace, name) = Kept::id(&self);
@@ -208,10 +210,6 @@ impl Kept for Deployment {
 macro_rules! record {
     ($kind:ty, $records:ident) => {
         impl Kept for $kind {
-            fn id(&self) -> (String, String) {
-                id(&self.metadata)
-            }
-
             fn put(mut self, stores: &Stores) {
                 // Nothing decides by it, and it is as large as the rest.
                 self.metadata.managed_fields = None;
@@ -251,9 +249,7 @@ record!(Rollback, rollbacks);
 record!(ReleaseTarget, targets);
 
 impl Kept for ScaledObject {
-    fn id(&self) -> (String, String) {
-        id(&self.metadata)
-    }
+    const IF_MISSING: Option<&str> = Some("nothing is paused or resumed");
 
     fn put(self, stores: &Stores) {
         let mut inner = stores.inner();
@@ -279,10 +275,6 @@ impl Kept for ScaledObject {
 }
 
 impl Kept for Node {
-    fn id(&self) -> (String, String) {
-        id(&self.metadata)
-    }
-
     fn put(self, stores: &Stores) {
         let mut inner = stores.inner();
         if inner.nodes.put(&self) {
@@ -299,10 +291,6 @@ impl Kept for Node {
     fn names(stores: &Stores) -> Vec<(String, String)> {
         stores.inner().nodes.names()
     }
-}
-
-fn id(metadata: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta) -> (String, String) {
-    (metadata.namespace.clone().unwrap_or_default(), metadata.name.clone().unwrap_or_default())
 }
 
 #[cfg(test)]

@@ -6,12 +6,13 @@ use futures::{StreamExt as _, pin_mut};
 use kube::{
     Api,
     api::ListParams,
-    runtime::watcher::{self, DefaultBackoff, Event, watcher},
+    runtime::watcher::{self, DefaultBackoff},
 };
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use super::view::{View, Watched};
+use crate::cluster::watch::{Cache, Names, Recovery, watch};
 
 /// How often is listed what may not be watched.
 const POLL: Duration = Duration::from_secs(10);
@@ -26,41 +27,56 @@ pub(super) async fn follow<K>(api: Api<K>, selector: &str, view: &View)
 where
     K: Watched + Clone + DeserializeOwned + fmt::Debug + Send + 'static,
 {
-    let mut waits = DefaultBackoff::default();
-    loop {
-        let error = watch(&api, selector, view).await;
+    let cache = Follower {
+        api: api.clone(),
+        selector,
+        view,
+        listing: Some(Vec::new()),
+        waits: DefaultBackoff::default(),
+    };
+    watch(api, watcher::Config::default().labels(selector), cache).await;
+}
+
+struct Follower<'a, K> {
+    api: Api<K>,
+    selector: &'a str,
+    view: &'a View,
+    /// A list reaches the view as a whole, so that no rollout is judged by a part of its pods.
+    listing: Option<Vec<K>>,
+    waits: DefaultBackoff,
+}
+
+impl<K: Watched + Clone + DeserializeOwned + fmt::Debug + Send> Cache<K> for Follower<'_, K> {
+    fn put(&mut self, object: K) {
+        match &mut self.listing {
+            Some(listing) => listing.push(object),
+            None => self.view.applied(&object),
+        }
+    }
+
+    fn remove(&mut self, object: &K) {
+        self.view.deleted(object);
+    }
+
+    fn retain(&mut self, _: &Names) {
+        if let Some(listing) = self.listing.take() {
+            self.view.listed(&listing);
+        }
+    }
+
+    async fn failed(&mut self, error: watcher::Error) -> Recovery {
+        self.listing = Some(Vec::new());
         match &error {
-            Some(watcher::Error::InitialListFailed(error)) => view.failed::<K>(why::<K>(error)),
-            Some(watcher::Error::WatchStartFailed(error)) if is_forbidden(error) => {
-                poll(&api, selector, view).await;
-                continue;
+            watcher::Error::InitialListFailed(error) => self.view.failed::<K>(why::<K>(error)),
+            watcher::Error::WatchStartFailed(kube::Error::Api(status)) if status.code == 403 => {
+                poll(&self.api, self.selector, self.view).await;
+                return Recovery::Relist;
             }
             _ => {}
         }
-        let wait = waits.next().unwrap_or(POLL);
-        tokio::time::sleep_until(Instant::now() + wait).await;
+        tokio::time::sleep_until(Instant::now() + self.waits.next().unwrap_or(POLL)).await;
+        Recovery::Relist
     }
-}
-
-/// Watches until that fails.
-async fn watch<K>(api: &Api<K>, selector: &str, view: &View) -> Option<watcher::Error>
-where
-    K: Watched + Clone + DeserializeOwned + fmt::Debug + Send + 'static,
-{
-    let events = watcher(api.clone(), watcher::Config::default().labels(selector));
-    pin_mut!(events);
-    let mut listing = Vec::new();
-    while let Some(event) = events.next().await {
-        match event {
-            Ok(Event::Init) => listing.clear(),
-            Ok(Event::InitApply(object)) => listing.push(object),
-            Ok(Event::InitDone) => view.listed(&std::mem::take(&mut listing)),
-            Ok(Event::Apply(object)) => view.applied(&object),
-            Ok(Event::Delete(object)) => view.deleted(&object),
-            Err(error) => return Some(error),
-        }
-    }
-    None
 }
 
 /// Lists from time to time, and returns when it is worth trying to watch again.
@@ -92,8 +108,4 @@ fn why<K: Watched>(error: &kube::Error) -> String {
         }
         error => format!("list {plural}: {error}"),
     }
-}
-
-fn is_forbidden(error: &kube::Error) -> bool {
-    matches!(error, kube::Error::Api(status) if status.code == 403)
 }
