@@ -30,9 +30,9 @@ use crate::{
     memory::Memory,
     metrics::Metrics,
     namespaces::Namespaces,
-    observe::Prefetched,
     operator::Operator,
     queue,
+    reconcile::observe::Prefetched,
     replay::DebugFile,
     stores::{Kept, Stores},
     watch::Watches,
@@ -226,7 +226,7 @@ pub async fn operate(
             handle.unready(None);
             tracing::info!(targets = operator.stores.keys().len(), "following");
             let passes = queue::run(requests, options.at_once, &mut stop, |key| {
-                operator.clone().pass(key)
+                operator.clone().reconcile(key)
             });
             tokio::select! {
                 () = passes => {}

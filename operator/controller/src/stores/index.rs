@@ -66,7 +66,24 @@ pub(super) fn concerned<T: Record>(inner: &Inner, changed: Option<(TargetId, Arc
     keys
 }
 
+/// One target, and what the Releases of the others say about it.
 pub(super) fn look(inner: &Inner, key: &Key, prefix: &AnnotationPrefix) -> CachedTarget {
+    let mut seen = target(inner, key, prefix);
+    let (Some(workload), Some(id)) = (seen.workload.clone(), seen.id.clone()) else { return seen };
+    let elsewhere = || inner.releases.all().filter(|(of, _)| **of != id);
+    seen.rolling_elsewhere = elsewhere()
+        .filter(|(of, release)| neighbours::is_rolling(release) && is_followed(inner, of))
+        .map(|(of, _)| of.clone())
+        .collect();
+    if let Some(repo) = &workload.repo {
+        let of_namespace =
+            elsewhere().filter(|(of, _)| of.0 == id.0).map(|(_, release)| &**release);
+        seen.failed_elsewhere = neighbours::failed(of_namespace, repo, prefix);
+    }
+    seen
+}
+
+pub(super) fn target(inner: &Inner, key: &Key, prefix: &AnnotationPrefix) -> CachedTarget {
     let mut seen =
         CachedTarget { workload: inner.workloads.get(key).cloned(), ..CachedTarget::default() };
     let target = seen.workload.as_ref().and_then(|workload| workload.target.clone());
@@ -95,16 +112,6 @@ pub(super) fn look(inner: &Inner, key: &Key, prefix: &AnnotationPrefix) -> Cache
     // Else they are the older one's business.
     if seen.duplicate_of.is_none() {
         seen.claims.extend(inner.claims.of(&id).cloned());
-    }
-    let elsewhere = || inner.releases.all().filter(|(of, _)| **of != id);
-    seen.rolling_elsewhere = elsewhere()
-        .filter(|(of, release)| neighbours::is_rolling(release) && is_followed(inner, of))
-        .map(|(of, _)| of.clone())
-        .collect();
-    if let Some(repo) = &workload.repo {
-        let of_namespace =
-            elsewhere().filter(|(of, _)| of.0 == id.0).map(|(_, release)| &**release);
-        seen.failed_elsewhere = neighbours::failed(of_namespace, repo, prefix);
     }
     // What a Rollback names may be another target's, which is another answer than "unknown".
     let named = seen.rollbacks.iter().map(|rollback| &*rollback.spec.to_release_ref.name);

@@ -139,6 +139,11 @@ impl Stores {
         index::look(&self.inner(), key, &self.prefix)
     }
 
+    /// The same without its neighbours.
+    pub(crate) fn target(&self, key: &Key) -> CachedTarget {
+        index::target(&self.inner(), key, &self.prefix)
+    }
+
     /// An object as the API server answered to a write, unless the watch has shown a newer one.
     pub(crate) fn put<K: Kept>(&self, object: K) {
         object.put(self);

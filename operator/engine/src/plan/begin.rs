@@ -32,9 +32,7 @@ pub(super) fn begin(observed: &Observed, settings: &Settings, now: Timestamp) ->
     let inputs = Inputs { observed, settings, now, workload, record: record.as_ref() };
     match workload.reading(settings) {
         Reading::NotFollowed => {
-            // Another workload may follow under this name.
-            let record = record.as_ref().filter(|record| is_about(record, workload));
-            let step = record.map(|record| Step::DeleteTarget { uid: record.uid.clone() });
+            let step = record.as_ref().and_then(|record| delete_target(record, workload));
             Plan { step, ..Plan::default() }
         }
         Reading::Problems(problems) => {
@@ -70,6 +68,11 @@ pub(super) fn with_pass<T>(
     let mut pass = inputs.pass(&wants, releases, rollbacks, surroundings);
     pass.active = pass.find_active();
     Ok(ask(&pass))
+}
+
+/// Deletes a ReleaseTarget that `workload` has left, unless another workload has taken it.
+pub fn delete_target(record: &TargetRecord, workload: &WorkloadFacts) -> Option<Step> {
+    is_about(record, workload).then(|| Step::DeleteTarget { uid: record.uid.clone() })
 }
 
 /// Whether a record is about this workload, and not about another one of the same target.
@@ -146,11 +149,11 @@ impl<'a> Inputs<'a> {
         let _ = pass.run();
         pass.end_pause();
         let status = pass.target_status();
-        let pods = pass.needs_pods();
+        let (pods, demand) = (pass.needs_pods(), pass.draft.demand());
         let Draft { step, wake, look, notices, is_undecided, is_foreign, .. } = pass.draft;
         let has_status = !is_undecided && !is_foreign;
         let status: Option<Box<TargetStatus>> = has_status.then(|| Box::new(status));
-        Plan { step, status, wake, look, notices, pods }
+        Plan { step, status, wake, look, notices, pods, demand }
     }
 
     fn pass<'b>(

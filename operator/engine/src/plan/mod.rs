@@ -38,6 +38,7 @@ use jiff::{Timestamp, Unit};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    begin::delete_target,
     foresee::{Foreseen, foresee_rollback},
     pause::end_unfollowed_claim,
     unfollowed::end_unfollowed,
@@ -62,6 +63,30 @@ pub struct Plan {
     /// Rollback is under way, or this step begins one.
     #[serde(default)]
     pub pods: bool,
+    /// What the target holds and waits for. It follows from the rest, so debug files leave it out.
+    #[serde(skip)]
+    pub demand: Demand,
+}
+
+/// What a target holds and waits for among the other targets.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Demand {
+    /// Its place among the rollouts that may be under way at once.
+    pub slot: Slot,
+    /// Whether a candidate waits until another target's rollout has ended.
+    pub waits_for_neighbours: bool,
+}
+
+/// A move holds a place from its first step until its Release says that it is rolling.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Slot {
+    /// No move is starting.
+    #[default]
+    Free,
+    /// A move is starting.
+    Hold,
+    /// As the last plan said.
+    Keep,
 }
 
 /// Something to read that a pass does not read by itself.

@@ -97,7 +97,6 @@ fn conditions(
     let (status, reason, message) = if let Some(why) = &draft.unknown {
         (Unknown, TargetReadyReason::Unknown, why.clone())
     } else if let Some((reason, message)) = &draft.stalled {
-        let _: &StalledReason = reason;
         (False, TargetReadyReason::Stalled, message.clone())
     } else if let Some(ready) = ready {
         ready
@@ -116,11 +115,9 @@ fn conditions(
         all.push(TargetState::from(*reason).condition(True, message, None, time.clone()));
     }
     if let Some((reason, message)) = &draft.held {
-        let _: &HeldReason = reason;
         all.push(TargetState::from(*reason).condition(True, message, None, time.clone()));
     }
     for (note, message) in draft.notes.values() {
-        let _: &Note = note;
         all.push(note.condition(True, message, None, time.clone()));
     }
     if let Some(old) = old {

@@ -5,13 +5,13 @@ use std::{cmp::Ordering, collections::BTreeMap};
 use belay_api::{
     Release, Rollback,
     events::EventReason,
-    gates::WaitReason,
+    gates::{Gate, WaitReason},
     reasons::{BlockedReason, HeldReason, Note, ProgressingReason, StalledReason},
     release::{Activation, ContainerImage},
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Flow, Look, Notice, Precondition, Step};
+use super::{Demand, Flow, Look, Notice, Precondition, Slot, Step};
 use crate::{
     annotations::{ContainerName, TargetSettings},
     block::{Block, Mark},
@@ -84,6 +84,22 @@ pub(super) struct Draft {
 }
 
 impl Draft {
+    pub(super) fn demand(&self) -> Demand {
+        let slot = match (&self.step, &self.progressing) {
+            (Some(Step::CreateRelease(_) | Step::ClaimPause(_) | Step::Apply(_)), _) => Slot::Hold,
+            (Some(_), _) => Slot::Keep,
+            _ if !self.look.contains(&Look::Scaler) => Slot::Free,
+            _ if self.is_undecided => Slot::Keep,
+            (_, Some((ProgressingReason::Pausing, _))) => Slot::Hold,
+            // A pause that cannot be proven takes no place from others.
+            _ => Slot::Free,
+        };
+        let waits = |one: &Candidate| {
+            matches!(one.gate, Some(Gate::ConcurrencyLimit | Gate::FailedElsewhere))
+        };
+        Demand { slot, waits_for_neighbours: self.candidates.iter().any(waits) }
+    }
+
     pub(super) fn step(&mut self, step: Step) -> Flow {
         self.step = Some(step);
         Flow::Break(())

@@ -5,11 +5,12 @@ use std::time::Duration;
 use belay_adapters::cluster::Place;
 use belay_api::Rollback;
 use belay_connect::error_chain;
-use belay_engine::plan::{end_unfollowed, end_unfollowed_claim};
+use belay_engine::plan::{delete_target, end_unfollowed, end_unfollowed_claim};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{Api, api::ListParams};
 
-use crate::{act::Outcome, key::Key, operator::Operator, stores::Workload};
+use super::{act::Outcome, observe::record_of};
+use crate::{key::Key, operator::Operator, stores::Workload};
 
 /// How soon is looked again after what could not be read, or what the stores do not show yet.
 const AGAIN: Duration = Duration::from_secs(15);
@@ -17,9 +18,25 @@ const AGAIN: Duration = Duration::from_secs(15);
 const PAGE: u32 = 100;
 
 impl Operator {
+    /// Deletes the ReleaseTarget that the workload had under another name, or ends what has no workload.
+    /// `None` if there is nothing of either.
+    pub(super) async fn clean_up(&self, key: &Key) -> Option<Outcome> {
+        let seen = self.stores.target(key);
+        if let (Some(workload), Some(former)) = (&seen.workload, seen.former.first())
+            && let Some(step) = delete_target(&record_of(former), &workload.facts)
+        {
+            let target = former.metadata.name.as_deref().unwrap_or_default();
+            let place =
+                Place { namespace: key.namespace(), target, workload: Some(&workload.facts) };
+            return Some(self.act(key, place, &step).await);
+        }
+        // A target may be called like a workload that is not its own.
+        self.end_unfollowed(key).await
+    }
+
     /// Ends one Rollback, or drops one pause, of the target that is named like `key`, if there is no
     /// such target.
-    pub(crate) async fn end_unfollowed(&self, key: &Key) -> Outcome {
+    async fn end_unfollowed(&self, key: &Key) -> Option<Outcome> {
         let id = (key.namespace().to_owned(), key.name().to_owned());
         let now = self.clock.now();
         let rollback = self.stores.unfollowed(&id).into_iter().next();
@@ -27,24 +44,23 @@ impl Operator {
         let step = rollback.and_then(|one| end(&one)).or_else(|| {
             let claims = self.stores.unfollowed_claims(&id);
             claims.iter().find_map(|claim| end_unfollowed_claim(claim, &self.settings, now))
-        });
-        let Some(step) = step else { return Outcome::Nothing };
+        })?;
         // The stores may lag behind, and a rejection is for good: the API server has the last word.
         match self.is_target(key).await {
             Ok(false) => {}
             Ok(true) => {
                 self.queue.enqueue_after(key, AGAIN);
-                return Outcome::Nothing;
+                return None;
             }
             Err(error) => {
                 let error = error_chain(&error);
                 tracing::warn!(target = %key, error, "look for the workload of a target");
                 self.queue.enqueue_after(key, AGAIN);
-                return Outcome::Failed;
+                return Some(Outcome::Failed);
             }
         }
         let place = Place { namespace: key.namespace(), target: key.name(), workload: None };
-        self.act(key, place, &step).await
+        Some(self.act(key, place, &step).await)
     }
 
     /// Whether a Deployment of the namespace is followed under this target now.

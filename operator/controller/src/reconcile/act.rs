@@ -97,7 +97,7 @@ impl Operator {
                     tracing::error!(workload = %key, surprise, "fields that belay owns");
                     self.record_events(key, place.workload, vec![notice]).await;
                 }
-                if self.stores.look(key).workload.is_some() {
+                if self.stores.target(key).workload.is_some() {
                     self.stores.put(*workload);
                 }
             }

@@ -1,0 +1,75 @@
+//! One reconcile of one workload: observe, plan, act, report.
+
+mod act;
+mod count;
+pub(crate) mod observe;
+mod report;
+mod schedule;
+mod unfollowed;
+
+use std::{
+    sync::{Arc, PoisonError},
+    time::Instant,
+};
+
+use belay_adapters::cluster::Place;
+use belay_engine::plan::{Demand, Slot, plan};
+
+use self::act::Outcome;
+use crate::{key::Key, operator::Operator, stores::CachedTarget};
+
+impl Operator {
+    /// Makes at most one write: for the workload, or else for something that a workload left behind.
+    pub(crate) async fn reconcile(self: Arc<Self>, key: Key) {
+        let begun = Instant::now();
+        let mut outcome = self.reconcile_workload(&key).await;
+        if matches!(outcome, Outcome::Nothing | Outcome::NotFollowed) {
+            outcome = self.clean_up(&key).await.unwrap_or(outcome);
+        }
+        self.metrics.reconciled(outcome.as_str(), begun.elapsed());
+    }
+
+    async fn reconcile_workload(self: &Arc<Self>, key: &Key) -> Outcome {
+        let seen = self.stores.target(key);
+        self.follow(key, &seen);
+        if seen.workload.is_none() && seen.former.is_empty() {
+            self.memory.forget(key);
+            return Outcome::NotFollowed;
+        }
+        let prefetched = self.prefetch(key, &seen).await;
+        let (seen, observed, plan) = {
+            // No two targets may decide by the same count of rollouts.
+            let _deciding = self.deciding.lock().unwrap_or_else(PoisonError::into_inner);
+            let seen = self.stores.look(key);
+            let observed = self.observe(key, &seen, &prefetched);
+            let plan = plan(&observed, &self.settings, self.clock.now());
+            self.reserve(key, &seen, plan.demand);
+            (seen, observed, plan)
+        };
+        self.schedule(key, &seen, &prefetched, &plan);
+        let workload = observed.workload.value().and_then(Option::as_ref);
+        let place = Place { namespace: key.namespace(), target: target_of(&seen), workload };
+        let acted = match &plan.step {
+            Some(step) => self.act(key, place, step).await,
+            None => Outcome::Nothing,
+        };
+        self.report(key, place, &seen, plan, acted).await
+    }
+
+    fn reserve(&self, key: &Key, seen: &CachedTarget, demand: Demand) {
+        let holds = match demand.slot {
+            Slot::Hold => true,
+            Slot::Keep => self.memory.is_starting(key),
+            Slot::Free => false,
+        };
+        self.memory.set_starting(key, seen.id.as_ref().filter(|_| holds));
+        self.memory.set_waiting(key, demand.waits_for_neighbours);
+    }
+}
+
+/// The name of the ReleaseTarget: of a workload that is followed no more, that of the one it had.
+fn target_of(seen: &CachedTarget) -> &str {
+    let followed = seen.record_name.as_ref().map(belay_api::TargetName::as_str);
+    let former = || seen.former.first()?.metadata.name.as_deref();
+    followed.or_else(former).unwrap_or_default()
+}

@@ -1,0 +1,126 @@
+//! What the next reconcile needs: polls of GitHub, watches, reads in the background, and a wake-up.
+
+use std::{
+    sync::{Arc, PoisonError},
+    time::Duration,
+};
+
+use belay_adapters::cluster::PodWatch;
+use belay_engine::plan::{Look, Plan};
+
+use super::observe::Prefetched;
+use crate::{
+    images::Question,
+    key::Key,
+    memory::wait_until,
+    operator::Operator,
+    stores::{CachedTarget, Workload},
+};
+
+/// The least time between two passes over a workload that nothing asks for.
+const LEAST_NAP: Duration = Duration::from_millis(250);
+/// How soon another operator's Lease is looked at again.
+const NEXT_SIGHTING: Duration = Duration::from_secs(15);
+
+impl Operator {
+    /// Arranges for what the next reconcile needs: watches, reads in the background, and a wake-up.
+    pub(super) fn schedule(
+        self: &Arc<Self>,
+        key: &Key,
+        seen: &CachedTarget,
+        prefetched: &Prefetched,
+        plan: &Plan,
+    ) {
+        if prefetched.is_held() {
+            self.queue.enqueue_after(key, NEXT_SIGHTING);
+        }
+        self.watch_pods(key, seen, plan.pods);
+        for look in &plan.look {
+            match look {
+                Look::Image(image) => self.ask_for(key, seen, image),
+                Look::Scaler => self.look_at_scaler(key, seen),
+            }
+        }
+        if let Some(wake) = plan.wake {
+            let wait = wait_until(self.clock.now(), wake).max(LEAST_NAP);
+            self.queue.enqueue_after(key, wait);
+        }
+    }
+
+    /// Notes what to ask GitHub, and with which pull secrets to ask registries.
+    pub(super) fn follow(&self, key: &Key, seen: &CachedTarget) {
+        if let Some(workload) = &seen.workload {
+            self.memory
+                .of(key, |of| of.ask_with(&workload.pull_secrets, &workload.service_account));
+        }
+        let followed = self.ask(seen).filter(|ask| {
+            let sight = self.sight(key, ask);
+            sight.public || sight.private
+        });
+        let is_new = self.memory.of(key, |of| {
+            let is_new = of.followed != followed;
+            of.followed.clone_from(&followed);
+            is_new
+        });
+        match followed {
+            Some(followed) if is_new => self.poller.follow(&key.to_string(), followed),
+            None if is_new => self.poller.unfollow(&key.to_string()),
+            Some(_) | None => {}
+        }
+    }
+
+    /// Opens or closes the watch of a workload's pods.
+    fn watch_pods(&self, key: &Key, seen: &CachedTarget, wanted: bool) {
+        let pods = seen.workload.as_ref().and_then(|workload| workload.pods.as_ref());
+        let Some(pods) = pods.filter(|_| wanted) else {
+            self.memory.of(key, |of| of.pods = None);
+            return;
+        };
+        self.memory.of(key, |of| {
+            if of.pods.as_ref().is_none_or(|(watched, _)| watched != pods) {
+                let (queue, workload_key) = (self.queue.clone(), key.clone());
+                let enqueue = move || queue.enqueue(&workload_key);
+                let watch = PodWatch::open(&self.client, self.clock.clock(), pods, enqueue);
+                of.pods = Some((pods.clone(), watch));
+            }
+        });
+    }
+
+    /// Asks the registry beside the passes, unless it is being asked.
+    fn ask_for(self: &Arc<Self>, key: &Key, seen: &CachedTarget, image: &str) {
+        let Some(workload) = &seen.workload else { return };
+        if !self.memory.of(key, |of| of.asking.insert(image.to_owned())) {
+            return;
+        }
+        let question = Question {
+            namespace: key.namespace().to_owned(),
+            workload: workload.clone(),
+            image: image.to_owned(),
+            asked_before: asked_before(workload, seen),
+            platforms: self.stores.platforms(),
+        };
+        let (this, key) = (Arc::downgrade(self), key.clone());
+        let mut background = self.background.lock().unwrap_or_else(PoisonError::into_inner);
+        // What has ended is let go of.
+        while background.try_join_next().is_some() {}
+        background.spawn(async move {
+            let Some(this) = this.upgrade() else { return };
+            let answer = this.images.ask(&question, &this.clock).await;
+            this.metrics.registry_asked(crate::images::category(&answer));
+            this.memory.of(&key, |of| of.answer(&question.image, answer));
+            this.queue.enqueue(&key);
+        });
+    }
+}
+
+/// What was asked for where the API server stored what is live: admission may have put another
+/// registry in its place.
+fn asked_before(workload: &Workload, seen: &CachedTarget) -> Vec<String> {
+    let is_live = |stored: &String| {
+        workload.facts.containers.iter().any(|container| container.live.image == *stored)
+    };
+    let images = seen.releases.iter().filter_map(|release| release.status.as_ref());
+    let images = images.flat_map(|status| &status.images);
+    let images = images.filter(|image| image.stored.as_ref().is_some_and(is_live));
+    images.map(|image| image.asked.clone()).collect()
+}
