@@ -4,7 +4,7 @@ use belay_adapters::forge::{Reading, Unknown, View};
 use belay_engine::{
     Timestamp,
     observed::{Fact, Forge},
-    selection::{ForgeAsk, GithubRelease, GithubReleases},
+    selection::{ForgeAsk, GithubReleases},
 };
 
 /// Who may see what.
@@ -22,10 +22,10 @@ pub(crate) struct RepoAccess {
 pub(crate) fn fact(
     view: Option<&View>,
     ask: &ForgeAsk,
-    sight: RepoAccess,
+    access: RepoAccess,
     now: Timestamp,
 ) -> Fact<Forge> {
-    if !sight.public && !sight.private {
+    if !access.public && !access.private {
         return Fact::known(Forge::NotAllowed, now);
     }
     let Some(view) = view else {
@@ -33,7 +33,7 @@ pub(crate) fn fact(
         return Fact::Unknown { why, read: now };
     };
     let read = view.reading.at;
-    match read_of(&view.reading, ask, sight) {
+    match read_of(&view.reading, ask, access) {
         Ok(Forge::Found { repository_id, releases, is_anonymous, .. }) => {
             let is_low = view.is_low;
             Fact::known(Forge::Found { repository_id, releases, is_anonymous, is_low }, read)
@@ -50,22 +50,22 @@ pub(crate) fn fact(
 }
 
 /// Whether the answer to this is still under way: GitHub was not asked yet, or not for all of it.
-pub(crate) fn is_under_way(view: Option<&View>, ask: &ForgeAsk, sight: RepoAccess) -> bool {
-    if !sight.public && !sight.private {
+pub(crate) fn is_under_way(view: Option<&View>, ask: &ForgeAsk, access: RepoAccess) -> bool {
+    if !access.public && !access.private {
         return false;
     }
     let Some(view) = view else { return true };
-    let answer = read_of(&view.reading, ask, sight);
+    let answer = read_of(&view.reading, ask, access);
     matches!(answer, Err(Unknown::Failed { category: UNDER_WAY, .. }))
 }
 
 fn read_of<'r>(
     reading: &'r Reading,
     ask: &ForgeAsk,
-    sight: RepoAccess,
+    access: RepoAccess,
 ) -> Result<Forge, &'r Unknown> {
     let identity = reading.identity.as_ref()?;
-    let is_allowed = if identity.private { sight.private } else { sight.public };
+    let is_allowed = if identity.private { access.private } else { access.public };
     if !is_allowed {
         return Ok(Forge::NotAllowed);
     }
@@ -95,7 +95,7 @@ fn read_of<'r>(
     let mut known = std::collections::HashSet::new();
     releases.items.retain(|release| known.insert(release.tag.clone()));
     let repository_id = i64::try_from(identity.id).unwrap_or(i64::MAX);
-    let is_anonymous = sight.is_anonymous;
+    let is_anonymous = access.is_anonymous;
     Ok(Forge::Found { repository_id, releases, is_anonymous, is_low: false })
 }
 

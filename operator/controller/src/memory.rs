@@ -62,7 +62,7 @@ pub(crate) struct OfWorkload {
     /// The watch of its pods, while it is open, and of which pods it is.
     pub(crate) pods: Option<(PodsOf, PodWatch)>,
     /// Whether it was told that its pods cannot be watched.
-    pub(crate) handicap_told: bool,
+    pub(crate) limitation_recorded: bool,
     /// Since when the pause was claimed that was proven last, so that it counts once.
     pub(crate) proven: Option<Timestamp>,
     /// What the last pass wanted to tell, so that it is told once.

@@ -30,7 +30,7 @@ pub(crate) struct Operator {
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) allow: Allow,
     pub(crate) namespaces: Namespaces,
-    pub(crate) sightings: LeaseObserver,
+    pub(crate) leases: LeaseObserver,
     /// Held from the facts to the decision, so that two targets never take the same place among the
     /// rollouts that may be under way.
     pub(crate) deciding: Mutex<()>,

@@ -8,7 +8,7 @@ use std::{
 
 use belay_adapters::{
     cluster::{
-        Events, Heartbeat, LeaseObserver, MarkerTerms, PauseKeys, ScaledObject, Scalers,
+        Events, Heartbeat, HeartbeatTerms, LeaseObserver, PauseKeys, ScaledObject, Scalers,
         ServerClock, Writer, WriterSettings, check_crds,
     },
     forge::{Forge, Poller, PollerSettings},
@@ -18,8 +18,7 @@ use belay_api::{Release, ReleaseTarget, Rollback};
 use belay_connect::error_chain;
 use belay_engine::{plan::plan, settings::Settings};
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Node};
-use kube::{Api, Resource};
-use serde::de::DeserializeOwned;
+use kube::Api;
 use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::{
@@ -34,7 +33,7 @@ use crate::{
     queue,
     reconcile::observe::Prefetched,
     replay::DebugFile,
-    stores::{Kept, Stores},
+    stores::Stores,
     watch::Watches,
 };
 
@@ -153,13 +152,13 @@ pub async fn operate(
         () = until_the_schema_fits(&client, &settings, &handle) => {}
     }
     let (namespace, name) = settings.instance.split_once('/').unwrap_or_default();
-    let terms = MarkerTerms {
+    let terms = HeartbeatTerms {
         namespace: namespace.to_owned(),
         name: name.to_owned(),
         holder: options.holder,
         duration: options.lease,
     };
-    let marker = Heartbeat::start(client.clone(), clock.clock(), terms);
+    let heartbeat = Heartbeat::start(client.clone(), clock.clock(), terms);
     let (queue, requests) = queue::channel();
     let stores = stores(&settings, &queue);
     let poller = {
@@ -189,7 +188,7 @@ pub async fn operate(
     };
     let operator = Arc::new(Operator {
         events: Events::new(client.clone(), &settings.field_manager, &settings.instance),
-        sightings: LeaseObserver::new(client.clone()),
+        leases: LeaseObserver::new(client.clone()),
         scalers: Scalers::new(client.clone(), clock.clock(), PauseKeys::of(&settings)),
         pause: PauseKeys::of(&settings),
         settings,
@@ -238,7 +237,7 @@ pub async fn operate(
     }
     handle.unready(Some("shutting down".to_owned()));
     *handle.0.operator.lock().unwrap_or_else(PoisonError::into_inner) = None;
-    if let Err(error) = marker.release().await {
+    if let Err(error) = heartbeat.release().await {
         tracing::warn!(error = error_chain(&error), "give the Lease back; it expires by itself");
     }
     Ok(())

@@ -34,7 +34,7 @@ pub use self::{
     clock::ServerClock,
     error::{Class, WriteError},
     events::Events,
-    lease::{Heartbeat, LeaseObserver, MarkerTerms, Sighting},
+    lease::{Heartbeat, HeartbeatTerms, LeaseObserver, LeaseState},
     pods::{NoSelector, PodWatch, PodsOf},
     scaler::{Found, PauseKeys, ScaledObject, Scalers},
     schema::{SchemaProblem, check_crds},

@@ -5,15 +5,15 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use belay_adapters::{
     Clock,
-    cluster::{Heartbeat, LeaseObserver, MarkerTerms, Sighting},
+    cluster::{Heartbeat, HeartbeatTerms, LeaseObserver, LeaseState},
 };
 use belay_testkit::wait;
 use k8s_openapi::api::coordination::v1::Lease;
 
 use crate::bed::{Bed, client};
 
-fn terms(bed: &Bed, holder: &str, duration: Duration) -> MarkerTerms {
-    MarkerTerms {
+fn terms(bed: &Bed, holder: &str, duration: Duration) -> HeartbeatTerms {
+    HeartbeatTerms {
         namespace: bed.namespace.clone(),
         name: "op".to_owned(),
         holder: holder.to_owned(),
@@ -41,14 +41,14 @@ const MINUTE: Duration = Duration::from_mins(1);
 async fn an_instance_is_seen_from_its_start_to_its_release() -> Result<()> {
     let bed = Bed::new().await?;
     let instance = format!("{}/op", bed.namespace);
-    let sightings = LeaseObserver::new(bed.client.clone());
-    assert_eq!(sightings.look(&instance).await, Sighting::NotHeld);
-    let marker = start(&bed, "pod-1", MINUTE);
+    let leases = LeaseObserver::new(bed.client.clone());
+    assert_eq!(leases.look(&instance).await, LeaseState::NotHeld);
+    let heartbeat = start(&bed, "pod-1", MINUTE);
     held_by(&bed, Some("pod-1")).await?;
-    assert!(matches!(sightings.look(&instance).await, Sighting::Held { .. }));
-    marker.release().await?;
+    assert!(matches!(leases.look(&instance).await, LeaseState::Held { .. }));
+    heartbeat.release().await?;
     held_by(&bed, None).await?;
-    assert_eq!(sightings.look(&instance).await, Sighting::NotHeld);
+    assert_eq!(leases.look(&instance).await, LeaseState::NotHeld);
     Ok(())
 }
 
@@ -73,7 +73,7 @@ async fn an_instance_that_ends_without_a_word_is_held_until_its_lease_has_not_ch
 -> Result<()> {
     let bed = Bed::new().await?;
     let instance = format!("{}/op", bed.namespace);
-    let marker = start(&bed, "pod-1", Duration::from_secs(1));
+    let heartbeat = start(&bed, "pod-1", Duration::from_secs(1));
     let before = held_by(&bed, Some("pod-1")).await?;
     // It is renewed while it lives.
     let api = bed.api::<Lease>();
@@ -83,12 +83,12 @@ async fn an_instance_that_ends_without_a_word_is_held_until_its_lease_has_not_ch
         if renewed(&lease) > renewed(&before) { Ok(()) } else { Err(format!("{lease:?}")) }
     };
     wait::until("a renewal", wait::SOON, look).await?;
-    drop(marker);
-    let sightings = LeaseObserver::new(bed.client.clone());
-    assert!(sightings.look(&instance).await.is_held());
+    drop(heartbeat);
+    let leases = LeaseObserver::new(bed.client.clone());
+    assert!(leases.look(&instance).await.is_held());
     let look = || async {
-        match sightings.look(&instance).await {
-            Sighting::NotHeld => Ok(()),
+        match leases.look(&instance).await {
+            LeaseState::NotHeld => Ok(()),
             other => Err(format!("{other:?}")),
         }
     };
@@ -102,9 +102,9 @@ async fn a_lease_that_may_not_be_read_counts_as_held() -> Result<()> {
     let bed = Bed::new().await?;
     let access = bed.with_rights(&[]).await?;
     let instance = format!("{}/op", bed.namespace);
-    let sighting = LeaseObserver::new(client(&access)?).look(&instance).await;
-    let Sighting::Unknown { why } = &sighting else { anyhow::bail!("{sighting:?}") };
+    let state = LeaseObserver::new(client(&access)?).look(&instance).await;
+    let LeaseState::Unknown { why } = &state else { anyhow::bail!("{state:?}") };
     assert!(why.contains("cannot get resource \"leases\""), "{why}");
-    assert!(sighting.is_held());
+    assert!(state.is_held());
     Ok(())
 }

@@ -111,7 +111,7 @@ async fn new_pods_are_told_from_old_ones_there_and_back() -> Result<()> {
     apply(&bed, GOOD).await?;
     let back = watched.until(&bed, "the first pods alone", are_new_and_ready).await?;
     assert!(back.iter().any(|pod| names(&first).contains(&pod.name)), "{back:?}");
-    assert_eq!(watched.watch.handicap(), None);
+    assert_eq!(watched.watch.limitation(), None);
     Ok(())
 }
 
@@ -160,9 +160,9 @@ async fn without_the_right_to_watch_pods_are_known_from_a_list() -> Result<()> {
     let access = bed.with_rights(&[("list", "/pods"), ("list,watch", "apps/replicasets")]).await?;
     let watched = Watched::open(&client(&access)?, &deployment)?;
     watched.until(&bed, "two ready pods", are_new_and_ready).await?;
-    let handicap = || std::future::ready(watched.watch.handicap().ok_or("none"));
-    let handicap = wait::until("the handicap to be told", wait::SOON, handicap).await?;
-    assert_eq!(handicap, "the operator has no right to watch pods, and lists them every 10 s");
+    let limitation = || std::future::ready(watched.watch.limitation().ok_or("none"));
+    let limitation = wait::until("the limitation to be told", wait::SOON, limitation).await?;
+    assert_eq!(limitation, "the operator has no right to watch pods, and lists them every 10 s");
     Ok(())
 }
 

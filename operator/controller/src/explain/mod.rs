@@ -95,9 +95,9 @@ fn releases(
     is_anonymous: bool,
 ) -> Result<GithubReleases, ExplainError> {
     let repo = || ask.repo.to_string();
-    let sight = RepoAccess { public: true, private: true, is_anonymous };
+    let access = RepoAccess { public: true, private: true, is_anonymous };
     let view = View { reading: answered.clone(), next: answered.at, is_low: false };
-    match fact(Some(&view), ask, sight, answered.at) {
+    match fact(Some(&view), ask, access, answered.at) {
         Fact::Known { value: Forge::Found { releases, .. }, .. } => Ok(releases),
         Fact::Known { value: Forge::NotFound | Forge::NotAllowed, .. } => {
             let whom = if is_anonymous {

@@ -99,7 +99,7 @@ impl Operator {
     }
 
     /// Counts proofs that did not come, of which users are told.
-    pub(crate) fn count_told(&self, new_events: &[Notice]) {
+    pub(crate) fn count_events(&self, new_events: &[Notice]) {
         for notice in new_events {
             if notice.reason == Note::RolledUnpaused.as_str() {
                 self.metrics.pause_proof(PauseProof::Unproven);

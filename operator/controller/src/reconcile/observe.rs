@@ -62,7 +62,7 @@ impl Operator {
         let instance =
             seen.target.as_ref().and_then(|target| target.status.as_ref()?.instance.clone());
         if let Some(other) = instance.filter(|other| *other != self.settings.instance)
-            && self.sightings.look(&other).await.is_held()
+            && self.leases.look(&other).await.is_held()
         {
             prefetched.held_leases.push(other);
         }
@@ -114,10 +114,10 @@ impl Operator {
         });
         let not_watched =
             || Fact::Unknown { why: "the pods are not watched".to_owned(), read: now };
-        let handicaps = Limitations {
+        let limitations = Limitations {
             pods_listed: self
                 .memory
-                .peek(key, |of| of.pods.as_ref().and_then(|(_, watch)| watch.handicap()))
+                .peek(key, |of| of.pods.as_ref().and_then(|(_, watch)| watch.limitation()))
                 .flatten(),
             no_platforms: !self.images.config.check_platforms,
         };
@@ -141,14 +141,14 @@ impl Operator {
             pods: pods.flatten().unwrap_or_else(not_watched),
             scaler,
             claims: seen.claims.iter().map(|claim| (**claim).clone()).collect(),
-            surroundings: Fact::known(self.surroundings(seen, prefetched), now),
+            neighbours: Fact::known(self.neighbours(seen, prefetched), now),
             refused,
             pause_refused,
-            handicaps,
+            limitations,
         }
     }
 
-    fn surroundings(&self, seen: &CachedTarget, prefetched: &Prefetched) -> Neighbours {
+    fn neighbours(&self, seen: &CachedTarget, prefetched: &Prefetched) -> Neighbours {
         let mut rolling = seen.rolling_elsewhere.clone();
         let is_elsewhere =
             |one: &TargetId| Some(one) != seen.id.as_ref() && self.stores.is_followed(one);
@@ -184,7 +184,7 @@ impl Operator {
         ForgeAsk::of(&workload.facts, seen.releases.iter().map(|one| &**one), &self.settings)
     }
 
-    pub(crate) fn sight(&self, key: &Key, ask: &ForgeAsk) -> RepoAccess {
+    pub(crate) fn access(&self, key: &Key, ask: &ForgeAsk) -> RepoAccess {
         let repo = ask.repo.as_str();
         let may = |is_private| self.allow.may_follow(key.namespace(), repo, is_private);
         RepoAccess {
@@ -199,7 +199,7 @@ impl Operator {
     pub(crate) fn awaits_forge(&self, key: &Key, seen: &CachedTarget) -> bool {
         let Some(ask) = self.ask(seen) else { return false };
         let view = self.poller.view(&ask.repo);
-        forge::is_under_way(view.as_deref(), &ask, self.sight(key, &ask))
+        forge::is_under_way(view.as_deref(), &ask, self.access(key, &ask))
     }
 
     fn forge_fact(&self, key: &Key, seen: &CachedTarget) -> Fact<Forge> {
@@ -208,6 +208,6 @@ impl Operator {
             return Fact::Unknown { why: "no repository is followed".to_owned(), read: now };
         };
         let view = self.poller.view(&ask.repo);
-        forge::fact(view.as_deref(), &ask, self.sight(key, &ask), now)
+        forge::fact(view.as_deref(), &ask, self.access(key, &ask), now)
     }
 }

@@ -25,7 +25,7 @@ impl Operator {
         plan: Plan,
         acted: Outcome,
     ) -> Outcome {
-        self.tell_handicap(key, place.workload).await;
+        self.record_limitation(key, place.workload).await;
         let record = seen.target.as_deref();
         let instance = record.and_then(|record| record.status.as_ref()?.instance.as_ref());
         match (&plan.step, &plan.status) {
@@ -43,7 +43,7 @@ impl Operator {
             }
             // The ReleaseTarget is another workload's, so only an event can say it.
             (None, None) if plan.look.is_empty() => {
-                self.record_events(key, place.workload, plan.notices).await
+                self.record_events(key, place.workload, plan.notices).await;
             }
             _ => {}
         }
@@ -51,14 +51,14 @@ impl Operator {
     }
 
     /// Says, once, that the pods can only be listed from time to time.
-    async fn tell_handicap(&self, key: &Key, workload: Option<&WorkloadFacts>) {
-        let handicap = self.memory.of(key, |of| {
-            let handicap = of.pods.as_ref().and_then(|(_, watch)| watch.handicap());
-            let is_new = handicap.is_some() && !of.handicap_told;
-            of.handicap_told |= is_new;
-            handicap.filter(|_| is_new)
+    async fn record_limitation(&self, key: &Key, workload: Option<&WorkloadFacts>) {
+        let limitation = self.memory.of(key, |of| {
+            let limitation = of.pods.as_ref().and_then(|(_, watch)| watch.limitation());
+            let is_new = limitation.is_some() && !of.limitation_recorded;
+            of.limitation_recorded |= is_new;
+            limitation.filter(|_| is_new)
         });
-        if let (Some(message), Some(workload)) = (handicap, workload) {
+        if let (Some(message), Some(workload)) = (limitation, workload) {
             let notice = Notice::of(EventReason::PodsNotWatched, message);
             self.events.send(key.namespace(), workload, &[notice]).await;
         }
@@ -124,7 +124,7 @@ impl Operator {
         notices: Vec<Notice>,
     ) {
         let new_events = self.memory.of(key, |of| of.new_events(notices));
-        self.count_told(&new_events);
+        self.count_events(&new_events);
         let Some(workload) = workload else { return };
         self.events.send(key.namespace(), workload, &new_events).await;
     }

@@ -20,7 +20,7 @@ use crate::{
 /// The least time between two passes over a workload that nothing asks for.
 const LEAST_NAP: Duration = Duration::from_millis(250);
 /// How soon another operator's Lease is looked at again.
-const NEXT_SIGHTING: Duration = Duration::from_secs(15);
+const NEXT_LEASE_CHECK: Duration = Duration::from_secs(15);
 
 impl Operator {
     /// Arranges for what the next reconcile needs: watches, reads in the background, and a wake-up.
@@ -32,7 +32,7 @@ impl Operator {
         plan: &Plan,
     ) {
         if prefetched.is_held() {
-            self.queue.enqueue_after(key, NEXT_SIGHTING);
+            self.queue.enqueue_after(key, NEXT_LEASE_CHECK);
         }
         self.watch_pods(key, seen, plan.pods);
         for look in &plan.look {
@@ -54,8 +54,8 @@ impl Operator {
                 .of(key, |of| of.ask_with(&workload.pull_secrets, &workload.service_account));
         }
         let followed = self.ask(seen).filter(|ask| {
-            let sight = self.sight(key, ask);
-            sight.public || sight.private
+            let access = self.access(key, ask);
+            access.public || access.private
         });
         let is_new = self.memory.of(key, |of| {
             let is_new = of.followed != followed;

@@ -53,9 +53,9 @@ fn file() -> DebugFile {
         claims: Vec::new(),
         pause_refused: None,
         pods: Fact::known(Vec::new(), now),
-        surroundings: Fact::known(Neighbours::default(), now),
+        neighbours: Fact::known(Neighbours::default(), now),
         refused: None,
-        handicaps: Limitations::default(),
+        limitations: Limitations::default(),
     };
     // Its first plan only writes down that it is followed.
     let settings = Settings::default();

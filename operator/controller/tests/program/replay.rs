@@ -29,9 +29,9 @@ fn file() -> Value {
         claims: Vec::new(),
         pause_refused: None,
         pods: Fact::known(Vec::new(), now),
-        surroundings: Fact::Unknown { why: unknown(), read: now },
+        neighbours: Fact::Unknown { why: unknown(), read: now },
         refused: None,
-        handicaps: Limitations::default(),
+        limitations: Limitations::default(),
     };
     serde_json::to_value(DebugFile::of(observed, Settings::default(), now)).unwrap()
 }

@@ -13,26 +13,26 @@ const RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
 /// Says where the rollout of our image stands at `now`. `progress` is what the last judgement of
 /// this activation asked to be remembered; a new activation starts with none.
 pub fn judge(facts: &Facts, terms: &Terms, progress: &Progress, now: Timestamp) -> Judgement {
-    let pass = Pass { facts, terms, now };
+    let judge = Judge { facts, terms, now };
     if facts.paused {
         return paused(progress);
     }
     if facts.wanted == 0 {
-        return pass.scaled_to_zero(progress);
+        return judge.scaled_to_zero(progress);
     }
     match progress.succeeded_time.clone() {
-        Some(Time(succeeded)) => pass.after_success(progress, succeeded),
-        None => pass.before_success(progress),
+        Some(Time(succeeded)) => judge.after_success(progress, succeeded),
+        None => judge.before_success(progress),
     }
 }
 
-struct Pass<'a> {
+struct Judge<'a> {
     facts: &'a Facts,
     terms: &'a Terms,
     now: Timestamp,
 }
 
-impl Pass<'_> {
+impl Judge<'_> {
     /// Whether the numbers in the status belong to our image.
     ///
     /// The present generation is asked for, which is never below that of our apply: another's

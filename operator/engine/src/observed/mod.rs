@@ -51,7 +51,8 @@ pub struct Observed {
     #[serde(default)]
     pub claims: Vec<ClaimFacts>,
     /// What other objects say about this one.
-    pub surroundings: Fact<Neighbours>,
+    #[serde(rename = "surroundings")]
+    pub neighbours: Fact<Neighbours>,
     /// The answer to the last apply of this operator process, if it was refused. Lost with the
     /// process; then the apply is tried again.
     #[serde(default)]
@@ -62,7 +63,8 @@ pub struct Observed {
     pub pause_refused: Option<PauseRefused>,
     /// What is done without a right that is missing.
     #[serde(default)]
-    pub handicaps: Limitations,
+    #[serde(rename = "handicaps")]
+    pub limitations: Limitations,
 }
 
 /// A ReleaseTarget.

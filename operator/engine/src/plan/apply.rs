@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{
     Flow, IntendedImage, Intent, Precondition, Step,
-    view::{NOBODY, Pass},
+    view::{NOBODY, Planner},
 };
 use crate::{
     annotations::{Adopt, ContainerName, is_gitops},
@@ -36,7 +36,7 @@ pub(super) enum NotNow {
     Failed { message: String, again: Timestamp },
 }
 
-impl<'a> Pass<'a> {
+impl<'a> Planner<'a> {
     /// The step that applies `images` under `release`, unless something speaks against it.
     pub(super) fn apply(
         &self,

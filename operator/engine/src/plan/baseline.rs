@@ -15,7 +15,7 @@ use super::{
     Flow,
     objects::{Origin, write_release},
     pause::Move,
-    view::{Pass, activations, images, is_same, name, open_activation, tag},
+    view::{Planner, activations, images, is_same, name, open_activation, tag},
 };
 use crate::{
     image::ImageRef,
@@ -24,7 +24,7 @@ use crate::{
     time,
 };
 
-impl<'a> Pass<'a> {
+impl<'a> Planner<'a> {
     /// Whether any Release was active on this workload.
     pub(super) fn is_known(&self) -> bool {
         self.releases
@@ -181,7 +181,7 @@ impl<'a> Pass<'a> {
             Ok(step) => {
                 self.freeze(&step, Move::Forward)?;
                 self.keep_refusal(name(good));
-                self.draft.tell(EventReason::Restored, format!("restoring {}", tag(good)));
+                self.draft.record_event(EventReason::Restored, format!("restoring {}", tag(good)));
                 self.draft.step(step)
             }
             Err(why) => self.explain(why),

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 
 use super::{
     Flow, Plan, Step, pause, pods, status,
-    view::{Draft, Pass, name},
+    view::{Draft, Planner, name},
 };
 use crate::{
     annotations::{Adopt, Reading, TargetSettings, nearest},
@@ -44,17 +44,17 @@ pub(super) fn begin(observed: &Observed, settings: &Settings, now: Timestamp) ->
 }
 
 /// Answers a question of somebody who does not act, from the same facts as a pass.
-pub(super) fn with_pass<T>(
+pub(super) fn with_planner<T>(
     observed: &Observed,
     settings: &Settings,
     now: Timestamp,
-    ask: impl FnOnce(&Pass<'_>) -> T,
+    ask: impl FnOnce(&Planner<'_>) -> T,
 ) -> Result<T, String> {
     let workload = observed.workload.get().map_err(ToOwned::to_owned)?;
     let record = observed.target.get().map_err(ToOwned::to_owned)?;
     let releases = observed.releases.get().map_err(ToOwned::to_owned)?;
     let rollbacks = observed.rollbacks.get().map_err(ToOwned::to_owned)?;
-    let surroundings = observed.surroundings.get().map_err(ToOwned::to_owned)?;
+    let neighbours = observed.neighbours.get().map_err(ToOwned::to_owned)?;
     let Some(workload) = workload.as_ref() else { return Err("the workload is gone".to_owned()) };
     let inputs = Inputs { observed, settings, now, workload, record: record.as_ref() };
     let wants = match workload.reading(settings) {
@@ -65,9 +65,9 @@ pub(super) fn with_pass<T>(
         }
         Reading::Followed { settings: wants, .. } => wants,
     };
-    let mut pass = inputs.pass(&wants, releases, rollbacks, surroundings);
-    pass.active = pass.find_active();
-    Ok(ask(&pass))
+    let mut planner = inputs.planner(&wants, releases, rollbacks, neighbours);
+    planner.active = planner.find_active();
+    Ok(ask(&planner))
 }
 
 /// Deletes a ReleaseTarget that `workload` has left, unless another workload has taken it.
@@ -94,10 +94,10 @@ impl<'a> Inputs<'a> {
     }
 
     fn invalid(&self, problems: String) -> Plan {
-        let is_foreign = match self.observed.surroundings.value() {
-            Some(surroundings) => {
-                surroundings.duplicate_of.is_some()
-                    || other_operator(self.record, surroundings, self.settings).is_some()
+        let is_foreign = match self.observed.neighbours.value() {
+            Some(neighbours) => {
+                neighbours.duplicate_of.is_some()
+                    || other_operator(self.record, neighbours, self.settings).is_some()
             }
             None => self.record.is_some_and(|record| {
                 let is_ours = record.status.instance.as_ref() == Some(&self.settings.instance);
@@ -124,10 +124,10 @@ impl<'a> Inputs<'a> {
         let facts = (|| {
             let releases = observed.releases.get()?;
             let rollbacks = observed.rollbacks.get()?;
-            let surroundings = observed.surroundings.get()?;
-            Ok::<_, &str>((releases, rollbacks, surroundings))
+            let neighbours = observed.neighbours.get()?;
+            Ok::<_, &str>((releases, rollbacks, neighbours))
         })();
-        let (releases, rollbacks, surroundings) = match facts {
+        let (releases, rollbacks, neighbours) = match facts {
             Ok(facts) => facts,
             Err(why) => {
                 let old = self.old();
@@ -142,27 +142,27 @@ impl<'a> Inputs<'a> {
                 return Plan { status, pods, ..Plan::default() };
             }
         };
-        let mut pass = self.pass(wants, releases, rollbacks, surroundings);
+        let mut planner = self.planner(wants, releases, rollbacks, neighbours);
         if let Some(message) = unknown_annotations(unknown, self.settings) {
-            pass.draft.note(Note::UnknownAnnotation, message);
+            planner.draft.note(Note::UnknownAnnotation, message);
         }
-        let _ = pass.run();
-        pass.end_pause();
-        let status = pass.target_status();
-        let (pods, demand) = (pass.needs_pods(), pass.draft.demand());
-        let Draft { step, wake, look, notices, is_undecided, is_foreign, .. } = pass.draft;
+        let _ = planner.run();
+        planner.end_pause();
+        let status = planner.target_status();
+        let (pods, demand) = (planner.needs_pods(), planner.draft.demand());
+        let Draft { step, wake, look, notices, is_undecided, is_foreign, .. } = planner.draft;
         let has_status = !is_undecided && !is_foreign;
         let status: Option<Box<TargetStatus>> = has_status.then(|| Box::new(status));
         Plan { step, status, wake, look, notices, pods, demand }
     }
 
-    fn pass<'b>(
+    fn planner<'b>(
         &self,
         wants: &'b TargetSettings,
         releases: &'b [Release],
         rollbacks: &'b [Rollback],
-        surroundings: &'b Neighbours,
-    ) -> Pass<'b>
+        neighbours: &'b Neighbours,
+    ) -> Planner<'b>
     where
         'a: 'b,
     {
@@ -176,14 +176,14 @@ impl<'a> Inputs<'a> {
             let created = rollback.metadata.creation_timestamp.as_ref().map(|time| time.0);
             (created, rollback.metadata.name.clone())
         });
-        Pass {
+        Planner {
             observed: self.observed,
             settings: self.settings,
             now: self.now,
             workload: self.workload,
             wants,
             record: self.record,
-            surroundings,
+            neighbours,
             releases,
             rollbacks,
             active: None,
@@ -195,7 +195,7 @@ impl<'a> Inputs<'a> {
     }
 }
 
-impl Pass<'_> {
+impl Planner<'_> {
     /// All questions, the most urgent first; the first one with a step ends the pass.
     fn run(&mut self) -> Flow {
         self.who_may_act()?;
@@ -227,7 +227,7 @@ impl Pass<'_> {
         let is_adopted = |other: &str| matches!(&self.wants.adopt, Some(Adopt::Instance { lease }) if lease == other);
         // Where the record is another's, only an event can say so: two that write one status
         // would never come to rest.
-        let other = other_operator(self.record, self.surroundings, self.settings);
+        let other = other_operator(self.record, self.neighbours, self.settings);
         if let Some(other) = other.filter(|other| !is_adopted(other)) {
             self.draft.is_foreign = true;
             let target = &self.wants.target;
@@ -238,7 +238,7 @@ impl Pass<'_> {
             );
             return self.draft.refuse(StalledReason::AnotherOperator, message);
         }
-        if let Some(older) = &self.surroundings.duplicate_of {
+        if let Some(older) = &self.neighbours.duplicate_of {
             self.draft.is_foreign = true;
             let key = self.settings.prefix.key(TargetAnnotation::Target);
             let message = format!(
@@ -251,7 +251,7 @@ impl Pass<'_> {
         if instance != Some(&self.settings.instance) {
             if let Some(other) = instance {
                 let message = format!("taken over from the operator {other}");
-                self.draft.tell(EventReason::TakenOver, message);
+                self.draft.record_event(EventReason::TakenOver, message);
             }
             // Nothing is done before it is written down whose target this is.
             self.draft.claims = true;
@@ -264,7 +264,7 @@ impl Pass<'_> {
     /// Two targets that pause one ScaledObject would resume it for each other.
     fn whose_scaled_object(&mut self) -> Flow {
         let (Some(older), Some(name)) =
-            (&self.surroundings.scaled_object_of, &self.wants.scaled_object)
+            (&self.neighbours.scaled_object_of, &self.wants.scaled_object)
         else {
             return Flow::Continue(());
         };
@@ -279,11 +279,11 @@ impl Pass<'_> {
 /// The other operator that follows this target and is alive.
 fn other_operator<'a>(
     record: Option<&'a TargetRecord>,
-    surroundings: &Neighbours,
+    neighbours: &Neighbours,
     settings: &Settings,
 ) -> Option<&'a str> {
     let other = record?.status.instance.as_deref()?;
-    let is_held = surroundings.held_leases.iter().any(|lease| lease == other);
+    let is_held = neighbours.held_leases.iter().any(|lease| lease == other);
     (other != settings.instance && is_held).then_some(other)
 }
 

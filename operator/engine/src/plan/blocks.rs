@@ -11,14 +11,14 @@ use belay_api::{
 use super::{
     Flow, Step,
     objects::{put, write_release},
-    view::{Pass, activations, name, open_activation, precondition, tag},
+    view::{Planner, activations, name, open_activation, precondition, tag},
 };
 use crate::{
     block::{Allowed, Block, MAX_TEMPORARY},
     time,
 };
 
-impl<'a> Pass<'a> {
+impl<'a> Planner<'a> {
     /// Refuses `from` and, where the target has left it for `to`, all between.
     pub(super) fn block_step(
         &self,

@@ -6,13 +6,13 @@ use super::{
     Flow, Step,
     failure::is_counted,
     resolve::was_healthy,
-    view::{Pass, is_same, name, precondition, rollback_name},
+    view::{Planner, is_same, name, precondition, rollback_name},
 };
 
 const RELEASES: usize = 30;
 const ROLLBACKS: usize = 10;
 
-impl<'a> Pass<'a> {
+impl<'a> Planner<'a> {
     pub(super) fn cull(&mut self) -> Flow {
         let limit = self.release_limit();
         if let Some(release) = self.excess_release(limit) {
@@ -61,7 +61,7 @@ impl<'a> Pass<'a> {
     }
 
     fn release_limit(&mut self) -> usize {
-        let Some(text) = &self.surroundings.release_limit else { return RELEASES };
+        let Some(text) = &self.neighbours.release_limit else { return RELEASES };
         match text.parse::<usize>() {
             Ok(limit) if limit > 0 => limit,
             _ => {

@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{
     Flow,
     resolve::Resolved,
-    view::{Pass, last_activation, name, open_activation, rollback_name, tag},
+    view::{Planner, last_activation, name, open_activation, rollback_name, tag},
 };
 use crate::{judge::RolloutState, time};
 
@@ -22,7 +22,7 @@ const DAY: SignedDuration = SignedDuration::from_hours(24);
 /// After so many system Rollbacks within a day no forward move starts.
 const BREAKER: usize = 2;
 
-impl<'a> Pass<'a> {
+impl<'a> Planner<'a> {
     /// Whether a Release is active because somebody else wrote its image.
     pub(super) fn is_written_by_other(release: &Release) -> bool {
         let conditions = release.status.as_ref().map(|status| status.conditions.as_slice());

@@ -14,7 +14,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::{
     Flow,
     pause::Move,
-    view::{NOBODY, Pass, last_activation, name, tag},
+    view::{NOBODY, Planner, last_activation, name, tag},
 };
 use crate::{
     annotations::{ContainerName, Hold},
@@ -35,7 +35,7 @@ struct Lost<'a> {
     ended: Timestamp,
 }
 
-impl<'a> Pass<'a> {
+impl<'a> Planner<'a> {
     pub(super) fn answer_change(&mut self) -> Flow {
         let Some(lost) = self.lost() else { return Flow::Continue(()) };
         if self.pending().next().is_some() {
@@ -153,7 +153,7 @@ impl<'a> Pass<'a> {
                 return Flow::Continue(());
             }
             // Noted before it is answered.
-            self.draft.tell(EventReason::ImageReverted, &*message);
+            self.draft.record_event(EventReason::ImageReverted, &*message);
             self.draft.revert = Some((manager.to_owned(), live));
             self.draft.busy(ProgressingReason::ImageReverted, message);
             self.draft.wake_soon(self.now);

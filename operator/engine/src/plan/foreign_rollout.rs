@@ -6,12 +6,12 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::view::Pass;
+use super::view::Planner;
 use crate::{judge::RolloutState, time};
 
 const UNDER_WAY: &str = "a rollout that Belay did not begin is under way";
 
-impl Pass<'_> {
+impl Planner<'_> {
     /// Says what is done about the pause, unless the condition is the clock of others.
     pub(super) fn busy_pausing(&mut self, reason: ProgressingReason, message: String) {
         let is_clock = |said: &(ProgressingReason, String)| said.1 == UNDER_WAY;

@@ -6,7 +6,7 @@ use jiff::Timestamp;
 use super::{
     begin,
     resolve::Resolved,
-    view::{Pass, name},
+    view::{Planner, name},
 };
 use crate::{observed::Observed, settings::Settings};
 
@@ -33,10 +33,10 @@ pub fn foresee_rollback(
     named: Option<&str>,
     force: bool,
 ) -> Result<Foreseen, String> {
-    begin::with_pass(observed, settings, now, |pass| pass.foresee(named, force))
+    begin::with_planner(observed, settings, now, |planner| planner.foresee(named, force))
 }
 
-impl Pass<'_> {
+impl Planner<'_> {
     fn foresee(&self, named: Option<&str>, force: bool) -> Foreseen {
         let nowhere = |from: Option<&belay_api::Release>, why| Foreseen {
             from: from.map(|from| name(from).to_owned()),

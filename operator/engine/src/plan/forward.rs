@@ -15,7 +15,7 @@ use super::{
     objects::{Origin, put, write_release},
     pause::Move,
     registry::Checked,
-    view::{Pass, images, is_same, last_activation, name, tag},
+    view::{Planner, images, is_same, last_activation, name, tag},
 };
 use crate::{
     annotations::Hold,
@@ -26,7 +26,7 @@ use crate::{
     text,
 };
 
-impl Pass<'_> {
+impl Planner<'_> {
     /// What `hold` says to people.
     pub(super) fn hold(&mut self) {
         let Some(hold) = &self.wants.hold else { return };
@@ -268,11 +268,11 @@ impl Pass<'_> {
             self.draft.stalled.get_or_insert((StalledReason::BreakerOpen, way_out));
             return Some((Gate::Blocked, message));
         }
-        if !is_allowed && self.surroundings.failed_elsewhere.contains(&candidate.tag) {
+        if !is_allowed && self.neighbours.failed_elsewhere.contains(&candidate.tag) {
             let message = "it failed on another target of the namespace".to_owned();
             return Some((Gate::FailedElsewhere, message));
         }
-        let running = self.surroundings.rollouts_elsewhere;
+        let running = self.neighbours.rollouts_elsewhere;
         if running >= self.settings.max_concurrent_rollouts {
             self.draft.waiting = Some((WaitReason::ConcurrencyLimit, None));
             return Some((Gate::ConcurrencyLimit, format!("{running} rollouts are under way")));
@@ -361,7 +361,7 @@ impl Pass<'_> {
                 self.freeze(&step, Move::Forward)?;
                 self.keep_refusal(name(release));
                 let message = format!("moving to {}", candidate.tag);
-                self.draft.tell(EventReason::Applying, message);
+                self.draft.record_event(EventReason::Applying, message);
                 self.draft.step(step)
             }
             Err(why) => {

@@ -19,7 +19,7 @@ use crate::image::ImageRef;
 
 use super::{
     Step,
-    view::{APPLICATION, Pass, name, precondition},
+    view::{APPLICATION, Planner, name, precondition},
 };
 
 /// Replaces the condition of this type; its transition time stays if its status does.
@@ -76,7 +76,7 @@ pub(super) struct Origin<'o> {
     pub(super) kind: &'static str,
 }
 
-impl Pass<'_> {
+impl Planner<'_> {
     pub(super) fn signature(&self, id: &str) -> Signature {
         Signature::of(self.wants.target.as_str(), [(APPLICATION, id)])
     }
@@ -129,7 +129,7 @@ impl Pass<'_> {
         {
             let message =
                 format!("{live} is live, on another host than {wanted}: taken as a mirror");
-            self.draft.tell(EventReason::MirrorHost, message);
+            self.draft.record_event(EventReason::MirrorHost, message);
         }
     }
 

@@ -7,11 +7,11 @@ use belay_api::{
 
 use super::{
     Step,
-    view::{Pass, open_activation},
+    view::{Planner, open_activation},
 };
 use crate::judge::RolloutState;
 
-impl Pass<'_> {
+impl Planner<'_> {
     /// Whether a rollout or a Rollback is under way, or begins with this pass's step.
     pub(super) fn needs_pods(&self) -> bool {
         let begins = matches!(self.draft.step, Some(Step::Apply(_) | Step::CreateRollback(_)));

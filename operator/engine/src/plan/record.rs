@@ -21,7 +21,8 @@ use super::{
     Flow,
     objects::{Health, put, put_health, write_release},
     view::{
-        Pass, activations, image_for, images, is_same, last_activation, name, open_activation, tag,
+        Planner, activations, image_for, images, is_same, last_activation, name, open_activation,
+        tag,
     },
 };
 use crate::image::ImageRef;
@@ -32,7 +33,7 @@ enum Which {
     Either,
 }
 
-impl<'a> Pass<'a> {
+impl<'a> Planner<'a> {
     /// The Release that the workload's template names.
     pub(super) fn find_active(&self) -> Option<&'a Release> {
         // Under our own hand and annotation the live string is what was stored, whatever admission
@@ -124,7 +125,7 @@ impl<'a> Pass<'a> {
             Some(holder) => {
                 last.message = Some(Activation::changed_by_message(&holder));
                 let message = format!("{holder} changed the image away from {}", tag(release));
-                self.draft.tell(EventReason::ImageChanged, message);
+                self.draft.record_event(EventReason::ImageChanged, message);
             }
             None => {}
         }
@@ -205,7 +206,7 @@ impl<'a> Pass<'a> {
         let required = ReleaseState::from(RollbackRequiredReason::RolloutInProgress);
         put(&mut status.conditions, required, ConditionStatus::Unknown, "", now);
         let message = format!("{} is active, by {initiator}", tag(release));
-        self.draft.tell(EventReason::Active, message);
+        self.draft.record_event(EventReason::Active, message);
     }
 
     fn why_active(&self, release: &Release) -> (ActiveReason, String) {

@@ -8,7 +8,7 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Look, view::Pass};
+use super::{Look, view::Planner};
 use crate::{
     observed::{Fact, ImageAnswer},
     selection::{Candidate, Missing},
@@ -25,7 +25,7 @@ pub(super) enum Checked {
     NotNow,
 }
 
-impl Pass<'_> {
+impl Planner<'_> {
     /// Since when the images of candidates are waited for, by our own status.
     pub(super) fn missing(&self) -> BTreeMap<String, Missing> {
         let candidates = self.record.map(|record| record.status.candidates.as_slice());

@@ -3,7 +3,7 @@
 use belay_api::{Duration, Release, Rollback, gates::Verdict, reasons::Rejection};
 use jiff::Timestamp;
 
-use super::view::{Pass, activations, image_for, images, is_same, name};
+use super::view::{Planner, activations, image_for, images, is_same, name};
 use crate::{
     image::{ImageRef, Repository},
     observed::{Fact, ImageAnswer, Registries},
@@ -30,7 +30,7 @@ pub(super) enum Recheck {
     Ask(String),
 }
 
-impl<'a> Pass<'a> {
+impl<'a> Planner<'a> {
     /// The Release that a Rollback from `from` goes to.
     pub(super) fn resolve(
         &self,
@@ -122,7 +122,7 @@ impl<'a> Pass<'a> {
     /// Whoever can write a Release can write an image of any host into it, and the same path there is
     /// no evidence that it is the same repository.
     fn is_permitted(&self, release: &Release) -> bool {
-        match &self.surroundings.registries {
+        match &self.neighbours.registries {
             Registries::Listed { refused } => {
                 images(release).iter().all(|image| !refused.contains(&image.asked))
             }

@@ -20,7 +20,7 @@ use super::{
     objects::put,
     pause::Move,
     resolve::{Recheck, Resolved},
-    view::{Pass, image_for, is_same, last_activation, name, precondition, rollback_name, tag},
+    view::{Planner, image_for, is_same, last_activation, name, precondition, rollback_name, tag},
 };
 use crate::{judge::RolloutState, time};
 
@@ -111,7 +111,7 @@ pub(super) fn has_started(rollback: &Rollback) -> bool {
     rollback.status.as_ref().is_some_and(|status| status.start_time.is_some())
 }
 
-impl<'a> Pass<'a> {
+impl<'a> Planner<'a> {
     /// Carries the Rollback whose turn it is one step further.
     pub(super) fn roll_back(&mut self) -> Flow {
         let pending: Vec<&Rollback> = self.pending().collect();
@@ -232,7 +232,7 @@ impl<'a> Pass<'a> {
         status.message = Some(format!("from {} to {}", tag(from), tag(to)));
         self.put_progress(&mut status, InProgressReason::Queued);
         let message = format!("rolling back from {} to {}", tag(from), tag(to));
-        self.draft.tell(EventReason::RollingBack, message);
+        self.draft.record_event(EventReason::RollingBack, message);
         self.write_rollback(rollback, status)
     }
 
@@ -432,7 +432,7 @@ impl<'a> Pass<'a> {
     fn end(&mut self, rollback: &Rollback, end: &End) -> Step {
         let reason =
             if end.is_good() { EventReason::RolledBack } else { EventReason::RollbackFailed };
-        self.draft.tell(reason, limits::clip(&end.message, limits::CONDITION_MESSAGE));
+        self.draft.record_event(reason, limits::clip(&end.message, limits::CONDITION_MESSAGE));
         end.step(rollback, &self.observed.namespace, self.now)
     }
 }

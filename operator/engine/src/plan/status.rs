@@ -5,7 +5,7 @@ use belay_api::{
     conditions::{ConditionStatus, State, TargetState, carry_transition_times},
     gates::{ForgeBudget, Verdict},
     limits,
-    reasons::{HeldReason, Note, ProgressingReason, StalledReason, TargetReadyReason},
+    reasons::{Note, ProgressingReason, StalledReason, TargetReadyReason},
     target::{
         BlockStatus, CandidateStatus, Current, ForgeStatus, Revert, TargetStatus, Waiting, Wanted,
         Workload,
@@ -14,7 +14,7 @@ use belay_api::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-use super::view::{Draft, Pass, image_for, images, name, open_activation, tag};
+use super::view::{Draft, Planner, image_for, images, name, open_activation, tag};
 use crate::{
     image::ImageRef,
     judge::RolloutState,
@@ -96,7 +96,7 @@ fn conditions(
     let mut all = Vec::new();
     let (status, reason, message) = if let Some(why) = &draft.unknown {
         (Unknown, TargetReadyReason::Unknown, why.clone())
-    } else if let Some((reason, message)) = &draft.stalled {
+    } else if let Some((_, message)) = &draft.stalled {
         (False, TargetReadyReason::Stalled, message.clone())
     } else if let Some(ready) = ready {
         ready
@@ -126,7 +126,7 @@ fn conditions(
     all
 }
 
-impl Pass<'_> {
+impl Planner<'_> {
     pub(super) fn target_status(&mut self) -> TargetStatus {
         let old = self.record.map(|record| &record.status);
         if let Some(old) = old.filter(|_| self.draft.claims) {
@@ -163,11 +163,11 @@ impl Pass<'_> {
             let message = format!("not followed: {}", names.join(", "));
             self.draft.note(Note::ContainerLeftOut, message);
         }
-        let handicaps = &self.observed.handicaps;
-        if let Some(why) = &handicaps.pods_listed {
+        let limitations = &self.observed.limitations;
+        if let Some(why) = &limitations.pods_listed {
             self.draft.note(Note::PodsListed, why);
         }
-        if handicaps.no_platforms && self.wants.image_check == ImageCheck::Required {
+        if limitations.no_platforms && self.wants.image_check == ImageCheck::Required {
             let message =
                 "nodes are not read, so nobody checks whether an image has their platforms";
             self.draft.note(Note::PlatformsNotChecked, message);

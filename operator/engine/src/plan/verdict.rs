@@ -14,13 +14,13 @@ use belay_api::{
 use super::{
     Flow,
     objects::{Health, put, put_health, write_release},
-    view::{Pass, open_activation, tag},
+    view::{Planner, open_activation, tag},
 };
 use crate::judge::{Facts, Failure, RolloutState, Terms, judge};
 
 const PAUSED: &str = "the workload is paused (spec.paused)";
 
-impl Pass<'_> {
+impl Planner<'_> {
     /// The workload's numbers, as those of an image of ours.
     pub(super) fn rollout(&self) -> Facts {
         Facts {
@@ -134,10 +134,10 @@ impl Pass<'_> {
             if verdict == Verdict::Failed {
                 last.message = Some(limits::clip(&message, limits::ITEM_MESSAGE));
                 let message = format!("{} failed: {message}", tag(release));
-                self.draft.tell(EventReason::Failed, message);
+                self.draft.record_event(EventReason::Failed, message);
             } else {
                 let message = format!("{} is healthy", tag(release));
-                self.draft.tell(EventReason::Healthy, message);
+                self.draft.record_event(EventReason::Healthy, message);
             }
         }
     }

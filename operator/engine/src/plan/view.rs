@@ -28,14 +28,14 @@ pub(super) const APPLICATION: &str = "application";
 /// Who holds a field that nobody owns.
 pub(super) const NOBODY: &str = "unknown";
 
-pub(super) struct Pass<'a> {
+pub(super) struct Planner<'a> {
     pub(super) observed: &'a Observed,
     pub(super) settings: &'a Settings,
     pub(super) now: Timestamp,
     pub(super) workload: &'a WorkloadFacts,
     pub(super) wants: &'a TargetSettings,
     pub(super) record: Option<&'a TargetRecord>,
-    pub(super) surroundings: &'a Neighbours,
+    pub(super) neighbours: &'a Neighbours,
     /// Releases of this target, by name.
     pub(super) releases: Vec<&'a Release>,
     /// Rollbacks of this target, oldest first.
@@ -138,7 +138,7 @@ impl Draft {
         self.notes.insert(belay_api::NamedValue::as_str(note), (note, message.into()));
     }
 
-    pub(super) fn tell(&mut self, reason: EventReason, message: impl Into<String>) {
+    pub(super) fn record_event(&mut self, reason: EventReason, message: impl Into<String>) {
         self.notices.push(Notice::of(reason, message));
     }
 }
@@ -198,7 +198,7 @@ pub(super) fn image_for<'r>(
     images.iter().find(|one| one.container == text).or(images.first())
 }
 
-impl<'a> Pass<'a> {
+impl<'a> Planner<'a> {
     pub(super) fn forge(&self) -> Option<&'a Forge> {
         self.observed.forge.value()
     }

@@ -425,7 +425,7 @@ fn what_could_not_be_read_moves_nothing(#[case] fact: u8) {
         1 => observed.target = Fact::Unknown { why, read: now },
         2 => observed.releases = Fact::Unknown { why, read: now },
         3 => observed.rollbacks = Fact::Unknown { why, read: now },
-        _ => observed.surroundings = Fact::Unknown { why, read: now },
+        _ => observed.neighbours = Fact::Unknown { why, read: now },
     }
     let plan = plan(&observed, &world.settings, now);
     assert_eq!((plan.step, plan.look), (None, Vec::new()));

@@ -116,12 +116,12 @@ impl World {
             forge: known(forge),
             images: BTreeMap::new(),
             pods: known(Vec::new()),
-            surroundings: known(Neighbours::default()),
+            neighbours: known(Neighbours::default()),
             refused: None,
             pause_refused: None,
             scaler: None,
             claims: Vec::new(),
-            handicaps: Limitations::default(),
+            limitations: Limitations::default(),
         };
         let mut world = Self {
             dice,

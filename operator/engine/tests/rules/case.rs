@@ -155,12 +155,12 @@ impl Case {
             forge: Fact::known(forge, read),
             images: BTreeMap::new(),
             pods: Fact::known(Vec::new(), read),
-            surroundings: Fact::known(Neighbours::default(), read),
+            neighbours: Fact::known(Neighbours::default(), read),
             refused: None,
             pause_refused: None,
             scaler: None,
             claims: Vec::new(),
-            handicaps: Limitations::default(),
+            limitations: Limitations::default(),
         };
         let mut case = Self {
             settings: Settings::default(),
@@ -190,8 +190,8 @@ impl Case {
         workload
     }
 
-    pub(crate) fn surroundings(&mut self) -> &mut Neighbours {
-        let Fact::Known { value, .. } = &mut self.observed.surroundings else { panic!() };
+    pub(crate) fn neighbours(&mut self) -> &mut Neighbours {
+        let Fact::Known { value, .. } = &mut self.observed.neighbours else { panic!() };
         value
     }
 

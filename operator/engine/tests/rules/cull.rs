@@ -59,7 +59,7 @@ fn the_oldest_go_first_and_as_many_as_are_too_many(
     #[case] is_noted: bool,
 ) {
     let mut case = many(count);
-    case.surroundings().release_limit = limit.map(ToOwned::to_owned);
+    case.neighbours().release_limit = limit.map(ToOwned::to_owned);
     let expected: Vec<_> = (0..gone).map(|number| name_of(&tag(number))).collect();
     assert_eq!(deleted(&case.work(DAY)), expected);
     let note = case.condition("ReleaseLimitInvalid");
@@ -73,7 +73,7 @@ fn the_oldest_go_first_and_as_many_as_are_too_many(
 fn age_is_that_of_the_last_activation() {
     let mut case = many(4);
     case.has_run(&tag(0), -3 * HOUR, Some(-2 * HOUR), Some(Verdict::Healthy));
-    case.surroundings().release_limit = Some("3".to_owned());
+    case.neighbours().release_limit = Some("3".to_owned());
     assert_eq!(deleted(&case.passes()), [name_of(&tag(1))]);
 }
 
@@ -92,7 +92,7 @@ fn of_one_second_the_first_to_go_is_the_one(#[case] has_ends: bool) {
         let end = if has_ends { 4 * DAY + number } else { 4 * DAY };
         last.end_time = Some(Time(at(now - end)));
     }
-    case.surroundings().release_limit = Some("3".to_owned());
+    case.neighbours().release_limit = Some("3".to_owned());
     let mut expected: Vec<_> = (0..8).map(|number| name_of(&tag(number))).collect();
     if has_ends {
         expected.reverse();
@@ -104,7 +104,7 @@ fn of_one_second_the_first_to_go_is_the_one(#[case] has_ends: bool) {
 #[test]
 fn the_active_one_and_the_newest_healthy_one_are_never_culled() {
     let mut case = many(5);
-    case.surroundings().release_limit = Some("1".to_owned());
+    case.neighbours().release_limit = Some("1".to_owned());
     // The active one has failed, and the one before it too.
     for number in [3, 4] {
         let status = case.release_mut(&tag(number)).status.as_mut().unwrap();
@@ -119,7 +119,7 @@ fn the_active_one_and_the_newest_healthy_one_are_never_culled() {
 #[test]
 fn what_was_healthy_once_and_failed_since_is_not_the_newest_healthy_one() {
     let mut case = many(4);
-    case.surroundings().release_limit = Some("1".to_owned());
+    case.neighbours().release_limit = Some("1".to_owned());
     case.has_run(&tag(1), -3 * HOUR, Some(-2 * HOUR), Some(Verdict::Failed));
     let status = case.release_mut(&tag(3)).status.as_mut().unwrap();
     status.activations.last_mut().unwrap().verdict = Some(Verdict::Failed.into());
@@ -134,7 +134,7 @@ fn what_a_block_left_is_kept_until_something_above_it_runs() {
     case.ask_back("by-hand", &name_of(&tag(1)), User);
     case.work(HOUR);
     assert_eq!(case.live(), image(&version(1)));
-    case.surroundings().release_limit = Some("1".to_owned());
+    case.neighbours().release_limit = Some("1".to_owned());
     case.work(HOUR);
     // Between them nothing is needed; both ends are.
     assert!(case.has_release(&tag(3)) && case.has_release(&tag(1)));
@@ -148,7 +148,7 @@ fn what_a_block_left_is_kept_until_something_above_it_runs() {
 #[test]
 fn what_a_waiting_rollback_names_is_kept() {
     let mut case = many(6);
-    case.surroundings().release_limit = Some("2".to_owned());
+    case.neighbours().release_limit = Some("2".to_owned());
     case.workload().rollout.paused = true;
     case.ask_back("waits", &name_of(&tag(0)), User);
     let gone = deleted(&case.work(60));

@@ -386,7 +386,7 @@ fn what_failed_on_another_target_is_not_started(
     #[case] gate: Option<Gate>,
 ) {
     let mut case = Case::new();
-    case.surroundings().failed_elsewhere = failed.iter().map(|one| (*one).to_owned()).collect();
+    case.neighbours().failed_elsewhere = failed.iter().map(|one| (*one).to_owned()).collect();
     if !allow.is_empty() {
         case.annotate(TargetAnnotation::Allow, allow);
     }
@@ -395,7 +395,7 @@ fn what_failed_on_another_target_is_not_started(
     assert_eq!(writes_workload(&steps), gate.is_none());
     if gate.is_some() {
         assert_eq!(case.gate("v1.1.0"), gate);
-        case.surroundings().failed_elsewhere.clear();
+        case.neighbours().failed_elsewhere.clear();
         assert!(writes_workload(&case.work(30)));
     }
 }

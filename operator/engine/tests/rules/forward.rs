@@ -120,14 +120,14 @@ fn a_pending_rollback_goes_first() {
 #[case::above(11, false)]
 fn no_more_rollouts_at_once_than_permitted(#[case] elsewhere: u32, #[case] moves: bool) {
     let mut case = Case::new();
-    case.surroundings().rollouts_elsewhere = elsewhere;
+    case.neighbours().rollouts_elsewhere = elsewhere;
     case.publish("v1.1.0");
     assert_eq!(writes_workload(&case.work(60)), moves);
     if !moves {
         assert_eq!(case.gate("v1.1.0"), Some(Gate::ConcurrencyLimit));
         let waiting = case.status().waiting.clone().unwrap();
         assert_eq!(waiting.reason.known(), Some(WaitReason::ConcurrencyLimit));
-        case.surroundings().rollouts_elsewhere = 0;
+        case.neighbours().rollouts_elsewhere = 0;
         assert!(writes_workload(&case.work(60)));
     }
 }

@@ -13,11 +13,11 @@ use crate::case::{Case, at};
 fn pods_that_are_listed_instead_of_watched_are_noted_while_that_is_so() {
     let mut case = Case::new();
     let why = "the operator has no right to watch pods, and lists them every 10 s".to_owned();
-    case.observed.handicaps.pods_listed = Some(why.clone());
+    case.observed.limitations.pods_listed = Some(why.clone());
     case.passes();
     assert_eq!(case.condition("PodsListed"), Some(("PodsListed".to_owned(), why)));
     assert_eq!(case.reason("Ready").as_deref(), Some("Ready"), "it hinders nothing");
-    case.observed.handicaps.pods_listed = None;
+    case.observed.limitations.pods_listed = None;
     case.passes();
     assert_eq!(case.condition("PodsListed"), None);
 }
@@ -34,7 +34,7 @@ fn platforms_that_nobody_checks_are_noted_where_images_are_checked(
     case.annotate(TargetAnnotation::ImageCheck, check);
     case.passes();
     assert_eq!(case.condition("PlatformsNotChecked"), None);
-    case.observed.handicaps.no_platforms = true;
+    case.observed.limitations.no_platforms = true;
     case.passes();
     assert_eq!(case.condition("PlatformsNotChecked").is_some(), is_noted);
 }

@@ -127,14 +127,14 @@ fn a_release_of_another_repository_is_not_gone_to_even_by_force() {
 )]
 #[case::listed(
     |case: &mut Case| {
-        case.surroundings().registries = Registries::Listed { refused: Vec::new() };
+        case.neighbours().registries = Registries::Listed { refused: Vec::new() };
     },
     false
 )]
 #[case::not_listed(
     |case: &mut Case| {
         let refused = vec!["evil.example/acme/web:1.2.0".to_owned()];
-        case.surroundings().registries = Registries::Listed { refused };
+        case.neighbours().registries = Registries::Listed { refused };
     },
     true
 )]

@@ -20,7 +20,7 @@ fn of_another(held: bool) -> Case {
     case.publish("v1.1.0");
     case.status().instance = Some(OTHER.to_owned());
     if held {
-        case.surroundings().held_leases = vec![OTHER.to_owned()];
+        case.neighbours().held_leases = vec![OTHER.to_owned()];
     }
     case
 }
@@ -54,7 +54,7 @@ fn a_target_is_taken_over_and_that_is_written_first(#[case] held: bool, #[case] 
         case.annotate(TargetAnnotation::Adopt, &format!("instance={OTHER}"));
     }
     if !third.is_empty() {
-        case.surroundings().held_leases = vec![third.to_owned()];
+        case.neighbours().held_leases = vec![third.to_owned()];
     }
     let decided = case.plan();
     assert_eq!(decided.step, None);
@@ -75,7 +75,7 @@ fn leave_to_adopt_an_instance_names_it() {
 fn a_second_workload_of_a_target_says_so_by_an_event() {
     let mut case = Case::new();
     case.publish("v1.1.0");
-    case.surroundings().duplicate_of = Some("Deployment/older".to_owned());
+    case.neighbours().duplicate_of = Some("Deployment/older".to_owned());
     let Plan { step, status, notices, .. } = case.plan();
     // The record is the older one's.
     assert_eq!((step, status), (None, None));
@@ -202,13 +202,13 @@ fn a_broken_workload_without_a_newer_release_is_said_to_be_broken() {
     // What cannot be read in between does not start the clock anew.
     let now = at(case.now);
     let known = std::mem::replace(
-        &mut case.observed.surroundings,
+        &mut case.observed.neighbours,
         Fact::Unknown { why: "because".to_owned(), read: now },
     );
     case.passes();
     assert_eq!(case.reason("Ready").as_deref(), Some("Unknown"));
     assert_eq!(case.stalled().as_deref(), Some("Broken"));
-    case.observed.surroundings = known;
+    case.observed.neighbours = known;
     case.passes();
     assert_eq!(case.stalled().as_deref(), Some("Broken"));
 }

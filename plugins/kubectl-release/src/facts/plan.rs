@@ -245,9 +245,9 @@ fn observe(
         scaler: None,
         claims: Vec::new(),
         pause_refused: None,
-        surroundings: Told::known(Neighbours::default(), now),
+        neighbours: Told::known(Neighbours::default(), now),
         refused: None,
-        handicaps: Limitations::default(),
+        limitations: Limitations::default(),
     })
 }
 

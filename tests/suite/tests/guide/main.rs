@@ -1,6 +1,7 @@
 //! The guide: every command that its pages show is run, and prints what they show.
 
 mod bed;
+mod completeness;
 mod desk;
 mod examples;
 mod executor_tests;
@@ -8,4 +9,3 @@ mod page;
 mod pages;
 mod session;
 mod shown;
-mod words;

@@ -27,7 +27,7 @@ const SHORTEST: Duration = Duration::from_secs(1);
 
 /// Which Lease, and whose.
 #[derive(Debug, Clone)]
-pub struct MarkerTerms {
+pub struct HeartbeatTerms {
     /// Its namespace.
     pub namespace: String,
     /// Its name.
@@ -57,7 +57,7 @@ impl Drop for Heartbeat {
 impl Heartbeat {
     /// Begins to keep the Lease, from a task of the current runtime. What fails is logged and tried
     /// again.
-    pub fn start(client: Client, clock: Clock, terms: MarkerTerms) -> Self {
+    pub fn start(client: Client, clock: Clock, terms: HeartbeatTerms) -> Self {
         let every = terms.duration.max(SHORTEST) / 3;
         let keeper = Keeper { sender: Sender::new(client, clock.clone(), every), clock, terms };
         let (stop, stopped) = oneshot::channel();
@@ -96,7 +96,7 @@ impl Heartbeat {
 struct Keeper {
     sender: Sender,
     clock: Clock,
-    terms: MarkerTerms,
+    terms: HeartbeatTerms,
 }
 
 impl Keeper {
@@ -150,7 +150,7 @@ impl Keeper {
 
     fn log(&self, error: &WriteError) {
         let why = error.source().map(ToString::to_string).unwrap_or_default();
-        let MarkerTerms { namespace, name, .. } = &self.terms;
+        let HeartbeatTerms { namespace, name, .. } = &self.terms;
         tracing::warn!(namespace, name, %error, why, "the operator's Lease was not renewed");
     }
 }
@@ -161,7 +161,7 @@ fn body(attempt: &str, lease: &Lease) -> Result<Vec<u8>, WriteError> {
 }
 
 /// The Lease after a renewal at `now`.
-fn renewed(lease: &Lease, terms: &MarkerTerms, now: Timestamp) -> Lease {
+fn renewed(lease: &Lease, terms: &HeartbeatTerms, now: Timestamp) -> Lease {
     let mut lease = lease.clone();
     let spec = lease.spec.get_or_insert_with(LeaseSpec::default);
     if spec.holder_identity.as_ref() != Some(&terms.holder) {
@@ -177,7 +177,7 @@ fn renewed(lease: &Lease, terms: &MarkerTerms, now: Timestamp) -> Lease {
 }
 
 /// The Lease without a holder; `None` if the holder is somebody else.
-fn released(mut lease: Lease, terms: &MarkerTerms) -> Option<Lease> {
+fn released(mut lease: Lease, terms: &HeartbeatTerms) -> Option<Lease> {
     let spec = lease.spec.as_mut()?;
     if spec.holder_identity.as_ref() != Some(&terms.holder) {
         return None;
@@ -196,8 +196,8 @@ mod tests {
     use super::*;
     use crate::cluster::fake::{Answer, Server};
 
-    fn terms() -> MarkerTerms {
-        MarkerTerms {
+    fn terms() -> HeartbeatTerms {
+        HeartbeatTerms {
             namespace: "belay".to_owned(),
             name: "op".to_owned(),
             holder: "pod-2".to_owned(),
@@ -274,7 +274,7 @@ mod tests {
             Answer::ok(&own),
             Answer::ok(&own),
         ]);
-        let marker = Heartbeat::start(server.client(), Clock::of(now), terms());
+        let heartbeat = Heartbeat::start(server.client(), Clock::of(now), terms());
         let path = "/apis/coordination.k8s.io/v1/namespaces/belay/leases";
         let (get, put) = (format!("GET {path}/op"), format!("PUT {path}/op"));
         assert_eq!(asked(&server, 2).await, [get.clone(), format!("POST {path}")]);
@@ -285,7 +285,7 @@ mod tests {
         // A conflict does not end it.
         tokio::time::advance(Duration::from_secs(10)).await;
         assert_eq!(asked(&server, 6).await[4..], [get.clone(), put.clone()]);
-        marker.release().await.unwrap();
+        heartbeat.release().await.unwrap();
         let all = server.asked();
         assert_eq!([&all[6].line, &all[7].line], [&get, &put]);
         assert_eq!(all[7].body["spec"].get("holderIdentity"), None);

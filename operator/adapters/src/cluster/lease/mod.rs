@@ -5,8 +5,8 @@ mod heartbeat;
 mod observer;
 
 pub use self::{
-    heartbeat::{Heartbeat, MarkerTerms},
-    observer::{LeaseObserver, Sighting},
+    heartbeat::{Heartbeat, HeartbeatTerms},
+    observer::{LeaseObserver, LeaseState},
 };
 
 use k8s_openapi::api::coordination::v1::Lease;

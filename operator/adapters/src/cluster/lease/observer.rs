@@ -20,7 +20,7 @@ const DURATION: Duration = Duration::from_secs(15);
 
 /// What is known of another instance.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Sighting {
+pub enum LeaseState {
     /// Its Lease has a holder and has changed lately.
     Held {
         /// After so long it has not, unless it changes before.
@@ -36,7 +36,7 @@ pub enum Sighting {
     },
 }
 
-impl Sighting {
+impl LeaseState {
     /// Whether the instance must be left alone.
     pub fn is_held(&self) -> bool {
         !matches!(self, Self::NotHeld)
@@ -68,34 +68,34 @@ struct Seen {
 }
 
 impl LeaseObserver {
-    /// No sightings yet.
+    /// It has seen no Lease yet.
     pub fn new(client: Client) -> Self {
         let sender = Sender::new(client, Clock::machine(), PATIENCE);
         Self { sender, seen: Arc::default() }
     }
 
     /// Looks at the Lease of an instance, `NAMESPACE/NAME`.
-    pub async fn look(&self, instance: &str) -> Sighting {
-        let Some((namespace, name)) = instance.split_once('/') else { return Sighting::NotHeld };
+    pub async fn look(&self, instance: &str) -> LeaseState {
+        let Some((namespace, name)) = instance.split_once('/') else { return LeaseState::NotHeld };
         // Nothing else can be the name of a Lease.
         if !is_dns1123_subdomain(namespace) || !is_dns1123_subdomain(name) {
-            return Sighting::NotHeld;
+            return LeaseState::NotHeld;
         }
         match super::read(&self.sender, namespace, name).await {
             Ok(lease) => self.see(instance, lease.as_ref(), Instant::now()),
             Err(error) => {
                 let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();
-                Sighting::Unknown { why: format!("{error}{cause}") }
+                LeaseState::Unknown { why: format!("{error}{cause}") }
             }
         }
     }
 
-    fn see(&self, instance: &str, lease: Option<&Lease>, now: Instant) -> Sighting {
+    fn see(&self, instance: &str, lease: Option<&Lease>, now: Instant) -> LeaseState {
         let mut all = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let record = lease.map(Record::of).filter(|record| record.has_holder);
         let Some(record) = record else {
             all.remove(instance);
-            return Sighting::NotHeld;
+            return LeaseState::NotHeld;
         };
         let fresh = Seen { record, since: now };
         let seen = all.entry(instance.to_owned()).or_insert_with(|| fresh.clone());
@@ -104,8 +104,8 @@ impl LeaseObserver {
         }
         let age = now.saturating_duration_since(seen.since);
         match seen.record.duration.checked_sub(age) {
-            Some(wait) if !wait.is_zero() => Sighting::Held { wait },
-            _ => Sighting::NotHeld,
+            Some(wait) if !wait.is_zero() => LeaseState::Held { wait },
+            _ => LeaseState::NotHeld,
         }
     }
 }
@@ -147,62 +147,62 @@ mod tests {
         }))
     }
 
-    fn wait(seconds: u64) -> Sighting {
-        Sighting::Held { wait: Duration::from_secs(seconds) }
+    fn wait(seconds: u64) -> LeaseState {
+        LeaseState::Held { wait: Duration::from_secs(seconds) }
     }
 
     #[tokio::test]
     async fn a_lease_is_held_until_it_has_not_changed_for_its_duration_while_we_looked() {
-        let sightings = LeaseObserver::new(Server::default().client());
+        let leases = LeaseObserver::new(Server::default().client());
         let start = Instant::now();
         let see = |lease: Option<&Lease>, seconds| {
-            sightings.see("a/b", lease, start + Duration::from_secs(seconds))
+            leases.see("a/b", lease, start + Duration::from_secs(seconds))
         };
         // However old the time in it is: it is of another clock.
         assert_eq!(see(Some(&held("00:00:00")), 0), wait(30));
         assert_eq!(see(Some(&held("00:00:00")), 29), wait(1));
         assert_eq!(see(Some(&held("00:00:10")), 29), wait(30), "it was renewed");
         assert_eq!(see(Some(&held("00:00:10")), 58), wait(1));
-        assert_eq!(see(Some(&held("00:00:10")), 59), Sighting::NotHeld);
-        assert_eq!(see(Some(&held("00:00:10")), 90), Sighting::NotHeld);
+        assert_eq!(see(Some(&held("00:00:10")), 59), LeaseState::NotHeld);
+        assert_eq!(see(Some(&held("00:00:10")), 90), LeaseState::NotHeld);
         assert_eq!(see(Some(&held("00:00:20")), 91), wait(30), "its holder has come back");
-        assert_eq!(see(None, 92), Sighting::NotHeld);
+        assert_eq!(see(None, 92), LeaseState::NotHeld);
         assert_eq!(see(Some(&held("00:00:20")), 93), wait(30), "another one of the name");
     }
 
     #[rstest]
-    #[case::no_holder(json!({ "leaseDurationSeconds": 30 }), Sighting::NotHeld)]
-    #[case::let_go(json!({ "holderIdentity": "" }), Sighting::NotHeld)]
+    #[case::no_holder(json!({ "leaseDurationSeconds": 30 }), LeaseState::NotHeld)]
+    #[case::let_go(json!({ "holderIdentity": "" }), LeaseState::NotHeld)]
     #[case::no_duration(json!({ "holderIdentity": "pod" }), wait(15))]
     #[case::a_duration_of_nothing(
-        json!({ "holderIdentity": "pod", "leaseDurationSeconds": 0 }), Sighting::NotHeld
+        json!({ "holderIdentity": "pod", "leaseDurationSeconds": 0 }), LeaseState::NotHeld
     )]
-    #[case::nothing(Value::Null, Sighting::NotHeld)]
+    #[case::nothing(Value::Null, LeaseState::NotHeld)]
     #[tokio::test]
-    async fn a_lease_says_whether_it_is_held(#[case] spec: Value, #[case] expected: Sighting) {
-        let sightings = LeaseObserver::new(Server::default().client());
-        assert_eq!(sightings.see("a/b", Some(&lease(&spec)), Instant::now()), expected);
+    async fn a_lease_says_whether_it_is_held(#[case] spec: Value, #[case] expected: LeaseState) {
+        let leases = LeaseObserver::new(Server::default().client());
+        assert_eq!(leases.see("a/b", Some(&lease(&spec)), Instant::now()), expected);
     }
 
     #[tokio::test]
     async fn any_change_of_the_object_is_a_sign_of_life() {
-        let sightings = LeaseObserver::new(Server::default().client());
+        let leases = LeaseObserver::new(Server::default().client());
         let start = Instant::now();
         let mut lease = held("00:00:00");
-        sightings.see("a/b", Some(&lease), start);
+        leases.see("a/b", Some(&lease), start);
         lease.metadata.resource_version = Some("2".to_owned());
         let later = start + Duration::from_secs(29);
-        assert_eq!(sightings.see("a/b", Some(&lease), later), wait(30));
+        assert_eq!(leases.see("a/b", Some(&lease), later), wait(30));
     }
 
     #[tokio::test]
     async fn what_cannot_be_read_counts_as_held() {
         let no = Answer::refusal(403, "Forbidden", "you may not", json!({ "name": "op" }));
         let server = Server::answering([no]);
-        let sighting = LeaseObserver::new(server.client()).look("belay/op").await;
+        let state = LeaseObserver::new(server.client()).look("belay/op").await;
         let why = "read Lease belay/op: the API server answered 403: you may not".to_owned();
-        assert_eq!(sighting, Sighting::Unknown { why });
-        assert!(sighting.is_held());
+        assert_eq!(state, LeaseState::Unknown { why });
+        assert!(state.is_held());
         let path = "/apis/coordination.k8s.io/v1/namespaces/belay/leases/op";
         assert_eq!(server.lines(), [format!("GET {path}")]);
     }
@@ -215,7 +215,7 @@ mod tests {
     async fn without_a_lease_nobody_holds_it(#[case] instance: &str, #[case] asked: usize) {
         let missing = Answer::refusal(404, "NotFound", "", json!({ "name": "op" }));
         let server = Server::answering([missing]);
-        let sighting = LeaseObserver::new(server.client()).look(instance).await;
-        assert_eq!((sighting.is_held(), server.lines().len()), (false, asked));
+        let state = LeaseObserver::new(server.client()).look(instance).await;
+        assert_eq!((state.is_held(), server.lines().len()), (false, asked));
     }
 }

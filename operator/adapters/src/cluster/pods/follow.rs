@@ -2,7 +2,7 @@
 
 use std::{fmt, time::Duration};
 
-use futures::{StreamExt as _, pin_mut};
+use futures::StreamExt as _;
 use kube::{
     Api,
     api::ListParams,
@@ -85,7 +85,7 @@ where
     K: Watched + Clone + DeserializeOwned + fmt::Debug,
 {
     let plural = K::PLURAL;
-    view.set_handicap::<K>(Some(format!(
+    view.set_limitation::<K>(Some(format!(
         "the operator has no right to watch {plural}, and lists them every {} s",
         POLL.as_secs()
     )));
@@ -97,7 +97,7 @@ where
             Err(error) => view.failed::<K>(why::<K>(&error)),
         }
     }
-    view.set_handicap::<K>(None);
+    view.set_limitation::<K>(None);
 }
 
 fn why<K: Watched>(error: &kube::Error) -> String {

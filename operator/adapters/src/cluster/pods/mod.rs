@@ -83,7 +83,7 @@ impl PodWatch {
     /// a task of the current runtime; it must not block.
     ///
     /// Where the right to watch is missing, it lists every 10 s instead and says so
-    /// ([`PodWatch::handicap`]).
+    /// ([`PodWatch::limitation`]).
     pub fn open(
         client: &Client,
         clock: Clock,
@@ -111,7 +111,7 @@ impl PodWatch {
     }
 
     /// Why the pods are listed from time to time instead of watched, in words for people.
-    pub fn handicap(&self) -> Option<String> {
-        self.view.handicap()
+    pub fn limitation(&self) -> Option<String> {
+        self.view.limitation()
     }
 }

@@ -236,7 +236,7 @@ async fn pods_that_may_not_be_watched_are_listed_instead() {
     let expected: Vec<_> = expected.map(|(time, line)| (time, line.to_owned())).into();
     assert_eq!(facts, expected);
     assert_eq!(
-        view.handicap().as_deref(),
+        view.limitation().as_deref(),
         Some("the operator has no right to watch pods, and lists them every 10 s")
     );
     let asked = server.asked();

@@ -44,12 +44,12 @@ pub(super) struct Kept<T> {
     /// By name; or why they are not known.
     objects: Result<BTreeMap<String, T>, String>,
     read: Timestamp,
-    handicap: Option<String>,
+    limitation: Option<String>,
 }
 
 impl<T> Kept<T> {
     fn none(read: Timestamp, kind: &str) -> Self {
-        Self { objects: Err(format!("{kind} have not been listed yet")), read, handicap: None }
+        Self { objects: Err(format!("{kind} have not been listed yet")), read, limitation: None }
     }
 }
 
@@ -182,13 +182,13 @@ impl View {
     }
 
     /// Objects of a kind are listed from time to time, or watched again.
-    pub(super) fn set_handicap<K: Watched>(&self, why: Option<String>) {
-        K::kept(&mut self.lock()).handicap = why;
+    pub(super) fn set_limitation<K: Watched>(&self, why: Option<String>) {
+        K::kept(&mut self.lock()).limitation = why;
     }
 
-    pub(super) fn handicap(&self) -> Option<String> {
+    pub(super) fn limitation(&self) -> Option<String> {
         let known = self.lock();
-        known.pods.handicap.clone().or_else(|| known.sets.handicap.clone())
+        known.pods.limitation.clone().or_else(|| known.sets.limitation.clone())
     }
 
     pub(super) fn facts(&self, workload: &WorkloadFacts) -> Fact<Vec<PodFacts>> {

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use super::{AGAIN, Wanted};
 use crate::{
     observed::{ClaimFacts, Fact, Refusal, Scaler, ScalerFacts},
-    plan::{Flow, Intent, Look, Precondition, Step, view::Pass},
+    plan::{Flow, Intent, Look, Precondition, Step, view::Planner},
     text, time,
 };
 
@@ -52,7 +52,7 @@ enum Why {
     Renewed,
 }
 
-impl<'a> Pass<'a> {
+impl<'a> Planner<'a> {
     /// Whether this apply may go on: nothing is to be paused, or scale-in is proven to be held, or it
     /// is said that it is not. Else the pass ends with what has to come first.
     pub(in crate::plan) fn freeze(&mut self, step: &Step, kind: Move) -> Flow {
@@ -83,11 +83,11 @@ impl<'a> Pass<'a> {
         match why {
             Why::Anew => {
                 let message = format!("pausing the ScaledObject {name}");
-                self.draft.tell(EventReason::Pausing, message);
+                self.draft.record_event(EventReason::Pausing, message);
             }
             Why::Lost => {
                 let message = format!("somebody took the pause of the ScaledObject {name} away");
-                self.draft.tell(EventReason::PauseLost, message);
+                self.draft.record_event(EventReason::PauseLost, message);
             }
             Why::Renewed => {}
         }
@@ -325,7 +325,7 @@ impl<'a> Pass<'a> {
         if self.has_said_unpaused(release.as_deref()) {
             return Flow::Continue(());
         }
-        self.draft.tell(EventReason::RolledUnpaused, cause.clone());
+        self.draft.record_event(EventReason::RolledUnpaused, cause.clone());
         self.busy_pausing(ProgressingReason::Pausing, cause);
         self.draft.wake_soon(self.now);
         Flow::Break(())

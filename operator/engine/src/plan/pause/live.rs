@@ -20,7 +20,7 @@ use crate::{
         failure::is_system,
         resolve::Resolved,
         rollback::{has_started, status_of},
-        view::{Pass, is_same, last_activation, name, open_activation, rollback_name},
+        view::{Planner, is_same, last_activation, name, open_activation, rollback_name},
     },
     time,
 };
@@ -29,7 +29,7 @@ use crate::{
 /// asked yet since the start.
 const WITHOUT_GITHUB: SignedDuration = SignedDuration::from_secs(60);
 
-impl<'a> Pass<'a> {
+impl<'a> Planner<'a> {
     /// Drops what is not live, renews what is, and claims again what was taken away in the middle of
     /// a rollout. A claim for a candidate is looked at when the pass knows whether that is applied.
     pub(in crate::plan) fn mind_pause(&mut self) -> Flow {
@@ -66,7 +66,7 @@ impl<'a> Pass<'a> {
     fn drop_claim(&mut self, step: Step) -> Flow {
         if let Step::DropPause { scaled_object, .. } = &step {
             let message = format!("dropping the pause of the ScaledObject {scaled_object}");
-            self.draft.tell(EventReason::Resuming, message);
+            self.draft.record_event(EventReason::Resuming, message);
         }
         self.draft.step(step)
     }
@@ -82,7 +82,7 @@ impl<'a> Pass<'a> {
     fn may_pause(&self) -> bool {
         self.will_pause()
             && self.wants.mode == Mode::Apply
-            && self.surroundings.scaled_object_of.is_none()
+            && self.neighbours.scaled_object_of.is_none()
     }
 
     /// Whether a rollout of ours is under way: neither succeeded nor failed.
@@ -238,7 +238,7 @@ impl<'a> Pass<'a> {
                  again",
                 wanted.scaled_object
             );
-            self.draft.tell(EventReason::PauseLost, message);
+            self.draft.record_event(EventReason::PauseLost, message);
         }
         let claim = ours.and_then(|facts| facts.claim.as_ref());
         let release = claim.map_or(name(active), |claim| claim.release.as_str()).to_owned();
@@ -300,7 +300,7 @@ impl<'a> Pass<'a> {
     /// Notes something, and tells of it once: when the record does not have the note yet.
     pub(super) fn note_and_tell(&mut self, note: Note, event: EventReason, message: &str) {
         if !self.has_note(note) {
-            self.draft.tell(event, message);
+            self.draft.record_event(event, message);
         }
         self.draft.note(note, message);
     }

@@ -14,7 +14,7 @@ use belay_api::{Duration, annotations::PauseMode, target::PauseStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{PauseIntent, Precondition, Step, view::Pass};
+use super::{PauseIntent, Precondition, Step, view::Planner};
 use crate::{
     observed::{ClaimFacts, Fact, Observed, PauseRefused, Refusal, Scaler, TargetRecord},
     pause::Claim,
@@ -112,7 +112,7 @@ fn remove_step(facts: &ClaimFacts) -> Step {
     }
 }
 
-impl<'a> Pass<'a> {
+impl<'a> Planner<'a> {
     /// The pause that the annotations ask for.
     fn pause_wanted(&self) -> Option<Wanted<'a>> {
         let scaled_object = self.wants.scaled_object.as_deref()?;

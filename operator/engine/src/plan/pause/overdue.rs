@@ -2,9 +2,9 @@
 
 use belay_api::{events::EventReason, reasons::Note};
 
-use crate::plan::view::Pass;
+use crate::plan::view::Planner;
 
-impl Pass<'_> {
+impl Planner<'_> {
     /// Says which claim should have ended by now, and why it is still there. Whoever is on call must
     /// hear of it from the target, for KEDA's own conditions look as during any pause.
     pub(in crate::plan) fn mind_overdue(&mut self) {

@@ -14,12 +14,12 @@ use crate::{
     observed::Scaler,
     plan::{
         Look,
-        view::{Pass, open_activation},
+        view::{Planner, open_activation},
     },
     time,
 };
 
-impl Pass<'_> {
+impl Planner<'_> {
     /// Whether the bake waits until autoscaling is seen to resume.
     pub(in crate::plan) fn awaits_resume(&self, succeeded: Option<Timestamp>) -> bool {
         let succeeded = succeeded.unwrap_or(self.now);

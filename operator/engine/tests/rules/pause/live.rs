@@ -126,7 +126,7 @@ fn the_mode_may_be_changed_in_mid_rollout() {
     case.changed();
 })]
 #[case::another_target_has_it(|case: &mut Case|
-    case.surroundings().scaled_object_of = Some("Deployment/old".to_owned()))]
+    case.neighbours().scaled_object_of = Some("Deployment/old".to_owned()))]
 #[case::succeeded(|case: &mut Case| {
     case.complete();
     case.changed();
@@ -252,7 +252,7 @@ fn a_rollback_of_a_paused_workload_waits_without_a_pause() {
 /// What keeps the candidate back while its pause is awaited.
 #[rstest]
 #[case::a_hold(|case: &mut Case| case.annotate(TargetAnnotation::Hold, "true"))]
-#[case::the_limit_of_rollouts(|case: &mut Case| case.surroundings().rollouts_elsewhere = 10)]
+#[case::the_limit_of_rollouts(|case: &mut Case| case.neighbours().rollouts_elsewhere = 10)]
 #[case::its_end(|case: &mut Case| {
     case.github().items.retain(|one| one.tag == "v1.0.0");
     case.github().latest = Some("v1.0.0".to_owned());
@@ -328,7 +328,7 @@ fn a_drop_that_is_refused_stands_in_nobodys_way() {
 #[test]
 fn two_targets_with_one_scaled_object_do_not_share_it() {
     let mut case = Case::scaled();
-    case.surroundings().scaled_object_of = Some("Deployment/old".to_owned());
+    case.neighbours().scaled_object_of = Some("Deployment/old".to_owned());
     case.publish("v1.1.0");
     assert_eq!(brief(&case.work(300)), [] as [&str; 0]);
     assert_eq!(case.stalled().as_deref(), Some("DuplicateTarget"));

@@ -65,14 +65,14 @@ fn while_another_operator_follows_the_target_its_claims_are_its_own() {
     let now = case.now;
     case.claimed("ops/other", "web", "x", now, now + 900);
     case.status().instance = Some("ops/other".to_owned());
-    case.surroundings().held_leases = vec!["ops/other".to_owned()];
+    case.neighbours().held_leases = vec!["ops/other".to_owned()];
     assert_eq!(brief(&case.work(300)), [] as [&str; 0]);
 }
 
 #[test]
 fn a_younger_twin_drops_nothing() {
     let mut case = super::rolling();
-    case.surroundings().duplicate_of = Some("Deployment/old".to_owned());
+    case.neighbours().duplicate_of = Some("Deployment/old".to_owned());
     assert_eq!(brief(&case.work(300)), [] as [&str; 0]);
 }
 

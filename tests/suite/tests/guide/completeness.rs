@@ -5,7 +5,6 @@ use std::fs;
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{events::EventReason, gates::*, reasons::*, values::NamedValue};
 use belay_components::{Component, Components};
-use rstest::rstest;
 
 use super::session::top;
 
