@@ -14,8 +14,8 @@ use kube::api::PostParams;
 use rstest::rstest;
 
 use crate::{
-    neighbours::Neighbours, objects::rollback, panics, servers::Trap, targets::Targets,
-    words::say_nothing_of,
+    messages::say_nothing_of, neighbours::Neighbours, objects::rollback, panics, servers::Trap,
+    targets::Targets,
 };
 
 /// What a repository answers, and what must be said of it.

@@ -15,11 +15,11 @@ use kube::{
 use serde_json::json;
 
 use crate::{
+    messages::say_nothing_of,
     neighbours::Neighbours,
     panics,
     servers::{Answer, Server, Trap, head},
     targets::Targets,
-    words::say_nothing_of,
 };
 
 const DIGEST: &str = "sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa";
