@@ -271,13 +271,6 @@ fn a_problem_never_repeats_a_long_value() {
     }
 }
 
-#[test]
-fn settings_survive_serialisation() {
-    let settings = settings(&[("range", "^1"), ("hold", "true"), ("adopt", "m=web:7")]);
-    let json = serde_json::to_string(&settings).unwrap();
-    assert_eq!(serde_json::from_str::<TargetSettings>(&json).unwrap(), settings);
-}
-
 fn hostile() -> impl Strategy<Value = String> {
     prop_oneof![
         "\\PC{0,30}",

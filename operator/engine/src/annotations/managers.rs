@@ -1,14 +1,12 @@
 //! Field managers by name: whose images may be replaced.
 
 use belay_api::limits;
-use serde::{Deserialize, Serialize};
 
 /// The most managers that `take-over` may name.
 const MAX_MANAGERS: usize = 20;
 
 /// What is taken over once.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Adopt {
     /// The image, from this manager while it holds this value.
     Image {

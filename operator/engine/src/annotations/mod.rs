@@ -14,7 +14,6 @@ use belay_api::{
     Duration, TargetName,
     annotations::{ImageCheck, Mode, OnFailure, PauseMode},
 };
-use serde::{Deserialize, Serialize};
 
 pub use self::{
     containers::{ContainerName, LiveContainer},
@@ -30,8 +29,7 @@ use crate::{
 };
 
 /// What a target's annotations ask for, with the defaults of those that are absent.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TargetSettings {
     /// The GitHub repository that is followed.
     pub repo: RepoSlug,
@@ -42,7 +40,6 @@ pub struct TargetSettings {
     /// Containers of the same image repository that are not moved.
     pub left_out: Vec<ContainerName>,
     /// The name under which Releases and Rollbacks are filed.
-    #[serde(with = "target_name")]
     pub target: TargetName,
     /// The ScaledObject to pause.
     pub scaled_object: Option<String>,
@@ -90,8 +87,7 @@ impl TargetSettings {
 }
 
 /// A person pins the target.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Hold {
     /// To what runs.
     Here,
@@ -106,18 +102,5 @@ impl Hold {
             Self::Here => "true",
             Self::Tag(tag) => tag,
         }
-    }
-}
-
-mod target_name {
-    use belay_api::TargetName;
-    use serde::{Deserialize as _, Deserializer, Serializer, de};
-
-    pub(super) fn serialize<S: Serializer>(name: &TargetName, to: S) -> Result<S::Ok, S::Error> {
-        to.serialize_str(name.as_str())
-    }
-
-    pub(super) fn deserialize<'de, D: Deserializer<'de>>(from: D) -> Result<TargetName, D::Error> {
-        String::deserialize(from)?.parse().map_err(de::Error::custom)
     }
 }

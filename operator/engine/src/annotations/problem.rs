@@ -3,13 +3,12 @@
 use std::fmt;
 
 use belay_api::limits;
-use serde::{Deserialize, Serialize};
 
 /// The longest value that a problem repeats.
 const MAX_VALUE: usize = 100;
 
 /// An annotation that cannot be followed.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Problem {
     /// The whole key, prefix included.
     pub key: String,

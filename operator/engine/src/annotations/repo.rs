@@ -7,8 +7,6 @@ use std::{
     str::FromStr,
 };
 
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
-
 const MAX_OWNER: usize = 100;
 const MAX_NAME: usize = 100;
 
