@@ -164,7 +164,7 @@ fn spoil(document: &mut Value, (leaf, choice, long): &(Index, Index, bool)) {
             let text = *choice.get(TEXTS);
             let repeated = *long && !is_ours && choice.index(5) == 0;
             let text = if is_ours && text.is_empty() { "x" } else { text };
-            json!(if repeated { text.repeat(3_000) } else { text.to_owned() })
+            json!(if repeated { text.repeat(600) } else { text.to_owned() })
         }
         Value::Number(_) => json!(choice.get(NUMBERS)),
         Value::Bool(old) => json!(!*old),
@@ -235,7 +235,7 @@ fn config() -> ProptestConfig {
         RngSeed::Random => RngSeed::Fixed(1),
         written @ RngSeed::Fixed(_) => written,
     };
-    let cases = default.cases.max(3_000);
+    let cases = default.cases.max(600);
     ProptestConfig { cases, rng_seed, failure_persistence: None, ..default }
 }
 

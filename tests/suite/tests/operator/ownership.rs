@@ -264,9 +264,8 @@ async fn after_each_apply_nothing_but_image_and_annotation_is_ours() -> Result<(
     ours(&bed).await?;
     assert_eq!(live(&bed, "web").await?["spec"]["replicas"], 3);
     let apply = Calls::any().verb(Verb::Patch(PatchKind::Apply)).resource("deployments");
-    let is_forced = |call: &belay_testkit::fault::Call| {
-        call.query.iter().any(|(key, value)| key == "force" && value == "true")
-    };
+    let is_forced =
+        |call: &Call| call.query.iter().any(|(key, value)| key == "force" && value == "true");
     let mut forced: Vec<bool> = plan.trace().of(&apply).calls().iter().map(is_forced).collect();
     // One that met a Deployment which had just changed is tried again as it was.
     forced.dedup();

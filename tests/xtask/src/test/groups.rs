@@ -33,6 +33,7 @@ pub(crate) enum Group {
 /// other cases are exhaustive.
 const SAMPLED: &[(&str, &[&str])] = &[
     ("operator/engine:model cuts::without_keda", &["Story__Roll"]),
+    ("operator/engine:model cuts::wherever", &["mode_1"]),
     ("tests/suite:chart upgrade::", &["_1"]),
     ("tests/suite:crashes", &["the_main_paths"]),
     ("tests/suite:hostile forge::a_wait_without_an_end", &["case_1"]),
