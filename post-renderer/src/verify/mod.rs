@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 
 use self::node::Node;
 use crate::{
-    scan::{self, Manifest, ScanError, Target},
+    scan::{self, Form, Manifest, ScanError, Target},
     shares::in_shares,
     splice::{Edit, Outcome, Spliced, Subject},
     split::{self, Document},
@@ -148,7 +148,9 @@ fn check_targets(
             if (old.list, &old.name) != (new.list, &new.name) {
                 return Err(more());
             }
-            if new.image.as_deref() != expected {
+            // The second parser ignores tags such as `!!binary`.
+            let is_spoilt = new.form() == Some(Form::Unusable) && new.form() != old.form();
+            if new.image.as_deref() != expected || is_spoilt {
                 let subject = Subject::of(target, old);
                 return Err(VerifyError::Image { subject, reader: "scan" });
             }
