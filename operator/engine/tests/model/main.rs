@@ -28,7 +28,7 @@ use std::{
 };
 
 use belay_engine::{
-    plan::{Intent, Step},
+    plan::{IntendedImage, Intent, Precondition},
     settings::Settings,
 };
 use world::World;
@@ -160,15 +160,19 @@ fn whatever_happens_the_rules_hold_and_the_world_comes_to_rest() {
 
 #[test]
 fn the_rules_notice_an_image_that_no_release_names() {
-    let errors = (1..=20).filter_map(|seed| {
-        let mut world = World::new(seed, false);
-        world.annotate("scaledobject", None);
-        (0..MOVES).find_map(|_| {
-            world.random_move().unwrap();
-            let (_, plan) = world.pass(operator::Crash::Never).unwrap();
-            let Step::Apply(intent) = plan.step? else { return None };
-            world.check_step(&Step::Apply(Intent { release: "none".to_owned(), ..intent })).err()
-        })
-    });
-    assert!(errors.collect::<String>().contains("an image without a Release"));
+    let world = World::new(1, false);
+    let images = world
+        .deployment
+        .containers
+        .iter()
+        .map(|part| IntendedImage { container: part.name.clone(), image: "web:2".to_owned() });
+    let intent = Intent {
+        from: Precondition::default(),
+        generation: 1,
+        images: images.collect(),
+        release: "none".to_owned(),
+        force: false,
+        attempt: None,
+    };
+    assert_eq!(world.check_images(&intent), Err("an image without a Release"));
 }

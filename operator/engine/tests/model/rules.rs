@@ -49,7 +49,7 @@ impl World {
     }
 
     /// Exactly the followed containers, each to what an accepted Release names.
-    fn check_images(&self, intent: &Intent) -> Result<&Release, &'static str> {
+    pub(crate) fn check_images(&self, intent: &Intent) -> Result<&Release, &'static str> {
         let deployment = &self.deployment;
         let named: Vec<_> = intent.images.iter().map(|one| &one.container).collect();
         let all: Vec<_> = deployment.containers.iter().map(|part| &part.name).collect();
