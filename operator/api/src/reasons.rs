@@ -228,17 +228,18 @@ named_values! {
     pub enum Rejection {
         /// No earlier Release of the target can be gone to.
         NoReleaseToGoTo = "NoReleaseToGoTo" => [HISTORY],
-        /// The Release does not exist.
+        /// The named Release does not exist.
         ReleaseNotFound = "ReleaseNotFound" => [HISTORY],
-        /// The Release belongs to another target.
+        /// The named Release belongs to another target.
         OtherTarget = "OtherTarget" => [HISTORY],
-        /// The Release is active already.
+        /// The named Release is active already.
         AlreadyActive = "AlreadyActive" => [HISTORY],
-        /// The Release was not healthy when it last ran.
+        /// The named Release was not judged healthy when it last ran; `force` goes there all the
+        /// same.
         NotHealthy = "NotHealthy" => [FORCE, HISTORY],
-        /// The Release is blocked.
+        /// The named Release is blocked; `force` goes there all the same.
         Blocked = "Blocked" => [FORCE, HISTORY],
-        /// The Release is of another repository, which not even `force` permits.
+        /// The named Release is of another repository, which not even `force` permits.
         OtherRepository = "OtherRepository" => [HISTORY],
         /// A GitOps controller owns the image and would put its own back.
         ManagedByGitOps = "ManagedByGitOps" => ["roll back in the GitOps repository", OWNERS],

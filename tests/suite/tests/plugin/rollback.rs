@@ -59,7 +59,7 @@ async fn the_plan_names_every_consequence_and_nothing_happens_without_a_yes() ->
     has(&same, &["unchanged: web already runs 1.1.0"])?;
     let unknown = cli(&bed, &["rollback", "web", "--to", "9.9.9", "--yes"]).run().await;
     ensure!(unknown.exit == Exit::Error, "{unknown:?}");
-    has(&unknown.stderr, &["the Release does not exist", "kubectl release history web"])?;
+    has(&unknown.stderr, &["the named Release does not exist", "kubectl release history web"])?;
     let too_far = cli(&bed, &["rollback", "web", "--to", "-2", "--yes"]).run().await;
     has(&too_far.stderr, &["only 1 can be gone to"])?;
     ensure!(bed.rollbacks().list(&ListParams::default()).await?.items.is_empty());
