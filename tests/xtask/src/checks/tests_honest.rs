@@ -16,7 +16,7 @@ const SLEEPS: [&str; 5] = ["park_timeout", "sleep", "sleep_for", "sleep_ms", "sl
 const MAY_SLEEP: [(&str, &str); 7] = [
     ("operator/connect/src/retry.rs", "the wait before a request is sent again"),
     ("operator/adapters/src/cluster/pods/follow.rs", "the wait after a watch that failed"),
-    ("operator/controller/src/pauses.rs", "the wait for a kind that the cluster does not have"),
+    ("operator/controller/src/watch.rs", "the wait for a kind that the cluster does not have"),
     ("operator/controller/src/release_pauses.rs", "the wait between two rounds over all claims"),
     ("operator/controller/src/scaler.rs", "the wait between two readings of a ScaledObject"),
     ("plugins/kubectl-release/src/verbs/status/refresh.rs", "the pace of what a terminal shows"),
