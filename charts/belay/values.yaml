@@ -85,6 +85,27 @@ registry:
 # character. Empty: none with scope cluster and a GitHub token, else all that GitHub shows. Public ones need no listing.
 allowRepos: []
 
+# Repositories in which the Rollbacks of a namespace may create GitHub deployments, written as in allowRepos. Empty: none.
+allowDeployments: []
+
+analysis:
+  # Runs Argo Rollouts' analysis templates for each release, also for those that run now.
+  enabled: false
+  # The instance id of the Argo Rollouts controller, if it was started with one.
+  instanceID: ""
+
+argocd:
+  # Address of the Argo CD that carries out Rollbacks with the driver argocd. Empty: they are rejected.
+  url: ""
+  # Secret with a token that may get, update and sync Applications.
+  tokenSecret:
+    name: ""
+    key: token
+  # Secret with the certificates (PEM) of the authority that signed Argo CD's.
+  caSecret:
+    name: ""
+    key: ca.crt
+
 # Hosts that may be reached although their address is loopback, link-local or private: HOST:PORT. With http:// before it
 # also without TLS.
 allowHosts: []

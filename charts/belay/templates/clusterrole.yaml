@@ -23,6 +23,11 @@ rules:
   resources: [nodes]
   verbs: [list, watch]
 {{- end }}
+{{- if (.Values.analysis).enabled }}
+- apiGroups: [argoproj.io]
+  resources: [clusteranalysistemplates]
+  verbs: [list]
+{{- end }}
 {{- if eq .Values.scope "cluster" }}
 {{ include "belay.targetRules" . }}
 {{- end }}

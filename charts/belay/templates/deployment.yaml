@@ -1,3 +1,5 @@
+{{- /* `helm upgrade --reuse-values` from a chart without these values brings no defaults for them. */ -}}
+{{- $argocd := mergeOverwrite (dict "tokenSecret" (dict "key" "token") "caSecret" (dict "key" "ca.crt")) (.Values.argocd | default dict) -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -79,6 +81,23 @@ spec:
         {{- range .Values.allowRepos }}
         - {{ printf "--allow-repo=%s" . | quote }}
         {{- end }}
+        {{- range .Values.allowDeployments }}
+        - {{ printf "--allow-deployment=%s" . | quote }}
+        {{- end }}
+        {{- if (.Values.analysis).enabled }}
+        - --analysis
+        {{- end }}
+        {{- with (.Values.analysis).instanceID }}
+        - {{ printf "--analysis-instance-id=%s" . | quote }}
+        {{- end }}
+        {{- with $argocd.url }}
+        {{- $_ := required "argocd.url needs argocd.tokenSecret.name" $argocd.tokenSecret.name }}
+        - {{ printf "--argocd-url=%s" . | quote }}
+        - --argocd-token-file=/etc/belay/argocd/token
+        {{- end }}
+        {{- if $argocd.caSecret.name }}
+        - --argocd-ca-file=/etc/belay/argocd-ca/ca.crt
+        {{- end }}
         {{- range .Values.allowHosts }}
         - {{ printf "--allow-host=%s" . | quote }}
         {{- end }}
@@ -123,7 +142,7 @@ spec:
         {{- end }}
         {{- $mounts := list }}
         {{- $volumes := list }}
-        {{- range $name, $file := dict "github" (dict "from" .Values.github.tokenSecret "path" "token") "github-ca" (dict "from" .Values.github.caSecret "path" "ca.crt") "registry-ca" (dict "from" .Values.registry.caSecret "path" "ca.crt") }}
+        {{- range $name, $file := dict "argocd" (dict "from" $argocd.tokenSecret "path" "token") "argocd-ca" (dict "from" $argocd.caSecret "path" "ca.crt") "github" (dict "from" .Values.github.tokenSecret "path" "token") "github-ca" (dict "from" .Values.github.caSecret "path" "ca.crt") "registry-ca" (dict "from" .Values.registry.caSecret "path" "ca.crt") }}
         {{- if $file.from.name }}
         {{- $mounts = append $mounts (dict "name" $name "mountPath" (printf "/etc/belay/%s" $name) "readOnly" true) }}
         {{- $items := list (dict "key" $file.from.key "path" $file.path) }}

@@ -58,9 +58,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: >-
-          When a target goes back by itself. This version of the operator does not act on
-          it yet.
+        description: When a target goes back by itself.
         properties:
           spec:
             description: What a policy says.

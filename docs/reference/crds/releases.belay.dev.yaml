@@ -377,7 +377,7 @@ spec:
                   succeededTime:
                     description: >-
                       When the rollout first succeeded; an unstable bake ends at a fixed time after
-                      it.
+                      it. For a Release from a pipeline, when its deployment ended.
                     format: date-time
                     type: string
                   updated:

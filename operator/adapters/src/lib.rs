@@ -1,5 +1,5 @@
-//! Speaks to the servers that Belay asks: GitHub ([`forge`]), image registries ([`registry`]) and
-//! the API server ([`cluster`]).
+//! Speaks to the servers that Belay asks: GitHub ([`forge`]), image registries ([`registry`]),
+//! Argo CD ([`argocd`]) and the API server ([`cluster`]).
 //!
 //! Adapters do the input and output and decide nothing: each call has everything it depends on as
 //! an argument, and says what was found or why that is not known. A server that cannot be asked is
@@ -14,6 +14,7 @@ mod clock;
 mod object;
 mod retry_after;
 
+pub mod argocd;
 pub mod cluster;
 pub mod forge;
 pub mod registry;

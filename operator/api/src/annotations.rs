@@ -95,6 +95,7 @@ pub trait Annotation: NamedValue {}
 impl Annotation for TargetAnnotation {}
 impl Annotation for ReleaseAnnotation {}
 impl Annotation for NamespaceAnnotation {}
+impl Annotation for ApplicationAnnotation {}
 impl Annotation for OwnAnnotation {}
 
 named_values! {
@@ -202,17 +203,17 @@ named_values! {
     /// workload that Belay follows has its target.
     pub enum ReleaseAnnotation {
         /// Exactly `true`: the Release is active.
-        [reserved] Active = "active",
+        Active = "active",
         /// When its deployment began (RFC 3339).
-        [reserved] DeploymentStartTime = "deployment-start-time",
+        DeploymentStartTime = "deployment-start-time",
         /// When its deployment ended (RFC 3339).
-        [reserved] DeploymentEndTime = "deployment-end-time",
+        DeploymentEndTime = "deployment-end-time",
         /// The name of the Release that was active before.
-        [reserved] PreviousRelease = "previous-release",
+        PreviousRelease = "previous-release",
         /// A label selector of analysis templates for this Release.
-        [reserved] AnalysisSelector = "analysis-selector",
+        AnalysisSelector = "analysis-selector",
         /// `true`: cluster-wide analysis templates labelled `global=true` do not apply.
-        [reserved] NoGlobalAnalysis = "no-global-analysis",
+        NoGlobalAnalysis = "no-global-analysis",
     }
 }
 
@@ -222,6 +223,15 @@ named_values! {
     pub enum NamespaceAnnotation {
         /// How many Releases are kept for each target (30 unless set).
         ReleaseLimit = "release-limit",
+    }
+}
+
+named_values! {
+    "annotation of an Application";
+    /// What the owner of an Argo CD Application writes on it.
+    pub enum ApplicationAnnotation {
+        /// `NAMESPACE/TARGET`: the Rollbacks of this target may change and sync the Application.
+        MovedBy = "moved-by",
     }
 }
 

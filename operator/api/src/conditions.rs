@@ -51,6 +51,11 @@ named_values! {
     }
 }
 
+/// The condition of a Release that says whether its last activation has its AnalysisRuns.
+pub const ANALYSIS_STARTED: &str = "AnalysisStarted";
+/// The condition of a Release that sums up all those runs, with the `Analysis…` reasons of `Healthy`.
+pub const ANALYSIS_PASSED: &str = "AnalysisPassed";
+
 named_values! {
     "condition of a Rollback";
     /// The conditions of a Rollback.

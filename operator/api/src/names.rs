@@ -191,6 +191,14 @@ impl fmt::Display for ShortHash {
     }
 }
 
+/// The value of the label `<prefix>/target`: the name, cut and hashed where a label cannot hold it.
+pub fn target_label(target: &TargetName) -> String {
+    match target.as_str() {
+        name if name.len() <= 63 => name.to_owned(),
+        name => format!("{name:.52}-{}", hex(name.as_bytes(), 10)),
+    }
+}
+
 /// The name of a Release: `<target>-<first 7 digits of the signature>`.
 pub fn release_name(target: &TargetName, signature: &Signature) -> String {
     format!("{target}-{}", signature.short())

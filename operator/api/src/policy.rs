@@ -42,7 +42,7 @@ named_values! {
     schema = "manual",
     status = "PolicyStatus",
     derive = "PartialEq",
-    doc = "When a target goes back by itself. This version of the operator does not act on it yet.",
+    doc = "When a target goes back by itself.",
     selectable = ".spec.targetName",
     printcolumn(
         name = "Target",
@@ -125,7 +125,7 @@ impl JsonSchema for AutomatedRollbackPolicy {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         schema::root(
-            "When a target goes back by itself. This version of the operator does not act on it yet.",
+            "When a target goes back by itself.",
             vec![
                 ("spec", generator.subschema_for::<PolicySpec>()),
                 ("status", generator.subschema_for::<PolicyStatus>()),

@@ -24,9 +24,9 @@ named_values! {
         WrittenByOther = "WrittenByOther",
         /// True or False: as the Release's own annotations say; no workload that Belay follows has
         /// its target.
-        [reserved] Annotated = "Annotated",
-        /// False: it was never active.
-        [reserved] NotActivated = "NotActivated",
+        Annotated = "Annotated",
+        /// Unknown: it was never active.
+        NotActivated = "NotActivated",
         /// False: another Release of the target became active.
         Superseded = "Superseded",
         /// False: the target went back from it to an earlier Release.
@@ -51,15 +51,15 @@ named_values! {
         /// Unknown: its activation ended before there was a verdict.
         Superseded = "Superseded",
         /// Unknown: no analysis selects it, and nothing else judges it.
-        [reserved] AnalysisMissing = "AnalysisMissing" => ["label an AnalysisTemplate for it"],
+        AnalysisMissing = "AnalysisMissing" => ["label an AnalysisTemplate for it"],
         /// Unknown: an analysis ended in an error, was inconclusive or was terminated.
-        [reserved] AnalysisError = "AnalysisError" => ["kubectl get analysisruns"],
+        AnalysisError = "AnalysisError" => ["kubectl get analysisruns"],
         /// Unknown: an analysis has not ended.
-        [reserved] AnalysisInProgress = "AnalysisInProgress",
+        AnalysisInProgress = "AnalysisInProgress",
         /// True: its rollout succeeded and held for the target's `bake`.
         Baked = "Baked",
         /// True: every analysis of its health succeeded.
-        [reserved] AnalysisSuccessful = "AnalysisSuccessful",
+        AnalysisSuccessful = "AnalysisSuccessful",
         /// False: its image reference is not valid.
         InvalidImageName = "InvalidImageName"
             => ["correct the `image`, `tag-pattern` or `tag-template` annotation"],
@@ -87,7 +87,7 @@ named_values! {
         /// False: success came and went until three bakes and a deadline were over.
         BakeUnstable = "BakeUnstable" => [STATUS],
         /// False: an analysis of its health failed.
-        [reserved] AnalysisFailed = "AnalysisFailed" => ["kubectl get analysisruns"],
+        AnalysisFailed = "AnalysisFailed" => ["kubectl get analysisruns"],
     }
 }
 
@@ -102,15 +102,15 @@ named_values! {
         /// True: its rollout or its bake failed.
         RolloutFailed = "RolloutFailed" => [ROLLBACK, STATUS],
         /// Unknown: no analysis labelled `rollback` selects it.
-        [reserved] AnalysisMissing = "AnalysisMissing",
+        AnalysisMissing = "AnalysisMissing",
         /// Unknown: an analysis ended in an error, was inconclusive or was terminated.
-        [reserved] AnalysisError = "AnalysisError" => ["kubectl get analysisruns"],
+        AnalysisError = "AnalysisError" => ["kubectl get analysisruns"],
         /// Unknown: an analysis has not ended.
-        [reserved] AnalysisInProgress = "AnalysisInProgress",
+        AnalysisInProgress = "AnalysisInProgress",
         /// False: every analysis labelled `rollback` succeeded.
-        [reserved] AnalysisSuccessful = "AnalysisSuccessful",
+        AnalysisSuccessful = "AnalysisSuccessful",
         /// True: an analysis labelled `rollback` failed.
-        [reserved] AnalysisFailed = "AnalysisFailed" => [ROLLBACK, STATUS],
+        AnalysisFailed = "AnalysisFailed" => [ROLLBACK, STATUS],
     }
 }
 
@@ -145,9 +145,9 @@ named_values! {
     /// Reasons of a Release's `AnnotationsValid`.
     pub enum AnnotationsValidReason {
         /// True: its annotations were read and mirrored.
-        [reserved] Valid = "Valid",
+        Valid = "Valid",
         /// False: an annotation cannot be read; the value read before stays.
-        [reserved] Unparsable = "Unparsable" => ["correct the annotation that the message names"],
+        Unparsable = "Unparsable" => ["correct the annotation that the message names"],
         /// False: a workload that Belay follows has its target, so the operator alone decides.
         [reserved] OperatorOwned = "OperatorOwned" => ["remove the annotations from the Release"],
         /// False: two Releases say that they are active, and the newer activation is another's.
@@ -177,6 +177,19 @@ named_values! {
         Superseded = "Superseded",
         /// Belay refuses to go to it.
         Blocked = "Blocked" => [ALLOW],
+    }
+}
+
+named_values! {
+    "reason of AnalysisStarted";
+    /// Reasons of a Release's [`AnalysisStarted`](crate::conditions::ANALYSIS_STARTED).
+    pub enum AnalysisStartedReason {
+        /// True: every template that matches has its AnalysisRun.
+        Started = "Started",
+        /// True: some templates cannot be run, and the others have their AnalysisRun.
+        TemplatesSkipped = "TemplatesSkipped" => ["correct what the message names"],
+        /// False: templates cannot be listed, or an AnalysisRun cannot be created; Belay tries again.
+        Unavailable = "Unavailable" => ["install Argo Rollouts, or correct what the message names"],
     }
 }
 
@@ -251,7 +264,7 @@ named_values! {
         /// The driver is not `native` and Belay follows the workload of this target.
         Followed = "Followed" => ["leave out the driver"],
         /// An option of the driver is missing or has a wrong value.
-        [reserved] InvalidOptions = "InvalidOptions" => ["correct what the message names"],
+        InvalidOptions = "InvalidOptions" => ["correct what the message names"],
     }
 }
 
@@ -262,11 +275,11 @@ named_values! {
     /// Reasons of a policy's `Automated`: does it act?
     pub enum AutomatedReason {
         /// True or False: as `spec.enabled` says.
-        [reserved] SetByUser = "SetByUser",
+        SetByUser = "SetByUser",
         /// False: it has fired, and waits until a newer Release reaches the opposite status.
-        [reserved] DisabledByController = "DisabledByController",
+        DisabledByController = "DisabledByController",
         /// False: two policies have this target, so neither acts.
-        [reserved] DuplicatePolicy = "DuplicatePolicy" => ["delete one of the two policies"],
+        DuplicatePolicy = "DuplicatePolicy" => ["delete one of the two policies"],
         /// False: neither an analysis nor anybody else writes the condition it watches.
         [reserved] NothingToWatch = "NothingToWatch"
             => ["label an AnalysisTemplate for the target's Releases"],
@@ -278,9 +291,9 @@ named_values! {
     /// Reasons of a policy's `RollbackBlocked`: it should fire, can it?
     pub enum RollbackBlockedReason {
         /// True: no earlier Release can be gone to.
-        [reserved] NoReleaseToGoTo = "NoReleaseToGoTo" => [HISTORY],
+        NoReleaseToGoTo = "NoReleaseToGoTo" => [HISTORY],
         /// False: a Release to go to exists, or nothing asks for one.
-        [reserved] NotBlocked = "NotBlocked",
+        NotBlocked = "NotBlocked",
     }
 }
 

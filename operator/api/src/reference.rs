@@ -4,7 +4,8 @@ use std::fmt::Write as _;
 
 use crate::{
     annotations::{
-        DEFAULT_PREFIX, DefaultValue, NamespaceAnnotation, OwnAnnotation, TargetAnnotation,
+        ApplicationAnnotation, DEFAULT_PREFIX, DefaultValue, NamespaceAnnotation, OwnAnnotation,
+        ReleaseAnnotation, TargetAnnotation,
     },
     conditions::{
         PolicyCondition, PolicyState, ReleaseCondition, ReleaseState, RollbackCondition,
@@ -12,7 +13,7 @@ use crate::{
     },
     events::EventReason,
     gates::{ForgeBudget, Gate, Verdict, WaitReason},
-    reasons::{Note, Rejection, StalledReason},
+    reasons::{AnalysisStartedReason, Note, Rejection, StalledReason},
     values::NamedValue,
 };
 
@@ -26,6 +27,10 @@ pub fn conditions_page() -> String {
          for more, and a newer operator may write those.\n"
     );
     object::<ReleaseCondition, ReleaseState>(&mut page, "Release", "rel");
+    values::<AnalysisStartedReason>(&mut page, "`AnalysisStarted`");
+    page.push_str(
+        "\n`AnalysisPassed` sums up all runs, with the `Analysis…` reasons of `Healthy`.\n",
+    );
     values::<Verdict>(&mut page, "Verdicts: `status.activations[].verdict`");
     object::<RollbackCondition, RollbackState>(&mut page, "Rollback", "rb");
     values::<Rejection>(&mut page, "Rejections: `status.rejection`");
@@ -64,6 +69,8 @@ pub fn annotations_page() -> String {
             format_args!("| `{DEFAULT_PREFIX}/{annotation}` | {default} | {meaning} |"),
         );
     }
+    keys::<ReleaseAnnotation>(&mut page, "On a Release");
+    keys::<ApplicationAnnotation>(&mut page, "On an Argo CD Application");
     keys::<NamespaceAnnotation>(&mut page, "On a Namespace");
     keys::<OwnAnnotation>(&mut page, "Written by Belay");
     page
@@ -180,7 +187,7 @@ mod tests {
         for state in TargetState::all().into_iter().filter(|state| !state.is_reserved()) {
             assert!(page.contains(&format!("| `{}` | {}", state.reason(), state.describe())));
         }
-        assert!(!page.contains("`AnalysisFailed`") && !page.contains("AutomatedRollbackPolicy"));
+        assert!(!page.contains("`NothingToWatch`"));
         let page = annotations_page();
         for annotation in TargetAnnotation::ALL {
             assert!(page.contains(&format!("| `belay.dev/{annotation}` |")));

@@ -442,7 +442,8 @@ pub struct Progress {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_progress_time: Option<Time>,
 
-    /// When the rollout first succeeded; an unstable bake ends at a fixed time after it.
+    /// When the rollout first succeeded; an unstable bake ends at a fixed time after it. For a Release
+    /// from a pipeline, when its deployment ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub succeeded_time: Option<Time>,
 

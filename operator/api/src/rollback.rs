@@ -135,7 +135,7 @@ pub struct RollbackSpec {
     /// Who asks for it.
     pub initiated_by: Initiator,
 
-    /// What carries it out. This version has `native` and `noop`, and refuses the others.
+    /// What carries it out. `github` and `argocd` are for targets that a pipeline deploys.
     #[serde(default)]
     pub driver: Driver,
 

@@ -6,6 +6,7 @@
 //! This crate is the inside of a program. Its items may change in any version.
 
 pub mod admin;
+mod calls;
 pub mod cli;
 pub mod config;
 pub mod exit;

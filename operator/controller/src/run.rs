@@ -7,23 +7,25 @@ use std::{
 };
 
 use belay_adapters::{
+    argocd::ArgoCd,
     cluster::{
-        Events, Heartbeat, HeartbeatTerms, LeaseObserver, PauseKeys, ScaledObject, Scalers,
-        ServerClock, Writer, WriterSettings, check_crds,
+        AnalysisRun, Events, Heartbeat, HeartbeatTerms, LeaseObserver, PauseKeys, ScaledObject,
+        Scalers, ServerClock, Writer, WriterSettings, check_crds,
     },
     forge::{Forge, Poller, PollerSettings},
     registry::Registry,
 };
-use belay_api::{Release, ReleaseTarget, Rollback};
+use belay_api::{AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
 use belay_connect::error_chain;
-use belay_engine::{plan::plan, settings::Settings};
+use belay_engine::{analysis::activation_label, plan::plan, settings::Settings};
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Node};
 use kube::Api;
 use tokio::{sync::mpsc, task::JoinSet};
 
 use crate::{
     admin::Inspect,
-    config::{Allow, RegistryConfig},
+    calls::Calls,
+    config::{Allow, AnalysisConfig, RegistryConfig},
     images::Images,
     key::Key,
     memory::Memory,
@@ -66,6 +68,10 @@ pub struct Options {
     pub registry: RegistryConfig,
     /// What tenants may have asked.
     pub allow: Allow,
+    /// Absent while analysis is switched off.
+    pub analysis: Option<AnalysisConfig>,
+    /// The server of the driver `argocd`.
+    pub argocd: Option<ArgoCd>,
     /// Who holds the Lease that marks the instance: the name of the pod.
     pub holder: String,
     /// How long the Lease that marks the instance counts after it was renewed.
@@ -179,7 +185,6 @@ pub async fn operate(
             ..WriterSettings::default()
         },
     );
-    let check_platforms = options.registry.check_platforms;
     let images = Images {
         client: client.clone(),
         registry,
@@ -200,6 +205,9 @@ pub async fn operate(
         metrics: options.metrics,
         allow: options.allow,
         namespaces: Namespaces::default(),
+        analysis: options.analysis,
+        argocd: options.argocd,
+        calls: Calls::default(),
         deciding: Mutex::default(),
         background: Mutex::default(),
         queue: queue.clone(),
@@ -216,7 +224,7 @@ pub async fn operate(
     let (mut tasks, (starting, mut listed)) = (JoinSet::new(), mpsc::channel(1));
     tasks.spawn(sweep(stores.clone(), queue));
     let watches = Watches { client, only: options.only, stores, tasks: &mut tasks, starting };
-    start_watches(watches, check_platforms);
+    start_watches(watches, &operator);
     tasks.spawn(async move { poller.run(std::future::pending()).await });
     handle.unready(Some("reading the cluster".to_owned()));
     tokio::select! {
@@ -265,14 +273,19 @@ async fn until_the_schema_fits(client: &kube::Client, settings: &Settings, handl
     }
 }
 
-fn start_watches(mut watches: Watches<'_>, with_nodes: bool) {
-    watches.start(watches.api::<ScaledObject>());
-    watches.start(watches.api::<Release>());
-    watches.start(watches.api::<Rollback>());
-    watches.start(watches.api::<ReleaseTarget>());
-    watches.start(watches.api::<Deployment>());
-    if with_nodes {
-        watches.start(Api::<Node>::all(watches.client.clone()));
+fn start_watches(mut watches: Watches<'_>, operator: &Operator) {
+    watches.start(watches.api::<AutomatedRollbackPolicy>(), None);
+    watches.start(watches.api::<ScaledObject>(), None);
+    watches.start(watches.api::<Release>(), None);
+    watches.start(watches.api::<Rollback>(), None);
+    watches.start(watches.api::<ReleaseTarget>(), None);
+    watches.start(watches.api::<Deployment>(), None);
+    if operator.analysis.is_some() {
+        watches
+            .start(watches.api::<AnalysisRun>(), Some(activation_label(&operator.settings.prefix)));
+    }
+    if operator.images.config.check_platforms {
+        watches.start(Api::<Node>::all(watches.client.clone()), None);
     }
 }
 

@@ -1,9 +1,6 @@
 //! Looking at a target's ScaledObject beside the passes, until it is another than it was.
 
-use std::{
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use belay_adapters::cluster::Class;
 use belay_connect::error_chain;
@@ -44,10 +41,7 @@ impl Operator {
         let known = self.memory.peek(key, |of| of.scaling.fresh(&name, changed, now));
         let known = known.flatten();
         let (this, key) = (Arc::downgrade(self), key.clone());
-        let mut background = self.background.lock().unwrap_or_else(PoisonError::into_inner);
-        // What has ended is let go of.
-        while background.try_join_next().is_some() {}
-        background.spawn(async move {
+        self.spawn(async move {
             let begun = Instant::now();
             let mut wait = Duration::ZERO;
             loop {

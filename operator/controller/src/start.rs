@@ -122,6 +122,8 @@ fn parts(config: &Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
             only: config.scope.namespace().map(ToOwned::to_owned),
             registry: config.registry.clone(),
             allow: config.allow.clone(),
+            analysis: config.analysis.clone(),
+            argocd: config.argocd.clone(),
             // In a pod the host's name is the pod's.
             holder: std::env::var("HOSTNAME").unwrap_or_else(|_| "belay-operator".to_owned()),
             lease: LEASE,

@@ -6,7 +6,7 @@ use belay_adapters::cluster::watch::{Cache, Names, Recovery, watch};
 use belay_connect::error_chain;
 use k8s_openapi::NamespaceResourceScope;
 use kube::{
-    Api, Resource,
+    Api,
     runtime::watcher::{self, Error},
 };
 use serde::de::DeserializeOwned;
@@ -44,10 +44,15 @@ impl Watches<'_> {
     pub(crate) fn start<K: Kept + Clone + DeserializeOwned + Debug + Send + 'static>(
         &mut self,
         api: Api<K>,
+        labels: Option<String>,
     ) {
         let starting = Some(self.starting.clone());
         let feed = Feed { stores: self.stores.clone(), starting, failures: 0, refused: None };
-        self.tasks.spawn(watch(api, watcher::Config::default().page_size(PAGE), feed));
+        let config = watcher::Config {
+            label_selector: labels,
+            ..watcher::Config::default().page_size(PAGE)
+        };
+        self.tasks.spawn(watch(api, config, feed));
     }
 }
 

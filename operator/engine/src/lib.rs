@@ -6,8 +6,10 @@
 //!
 //! This crate is the inside of Belay's programs. Its items may change in any version.
 
+pub mod analysis;
 pub mod annotations;
 pub mod block;
+pub mod driver;
 pub mod image;
 pub mod judge;
 pub mod neighbours;

@@ -46,7 +46,8 @@ pub struct Windows {
     pub fast_failure: Duration,
     /// The first wait before an image that was put back is applied again; doubles each time.
     pub reassert: Duration,
-    /// The first wait between two attempts of a Rollback; doubles up to 2 minutes.
+    /// The first wait between two attempts of a Rollback; doubles up to 2 minutes. Also how often a
+    /// driver is asked how its deployment goes.
     pub attempt: Duration,
     /// The first wait for an image that the registry does not have; grows up to 5 minutes.
     pub image: Duration,

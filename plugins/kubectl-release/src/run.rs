@@ -92,6 +92,7 @@ async fn dispatch(verb: &Verb, session: &mut Session<'_>) -> Result<Exit, Error>
         Verb::Resume(args) => Box::pin(verbs::resume::run(args, session)).await,
         Verb::Adopt(args) => verbs::adopt::run(args, session).await,
         Verb::Leave(args) => Box::pin(verbs::leave::run(args, session)).await,
+        Verb::Record(args) => verbs::record::run(args, session).await,
         Verb::Owners(args) => verbs::owners::run(args, session).await,
         Verb::Why(args) => verbs::why::run(args, session).await,
         Verb::Doctor(args) => verbs::doctor::run(args, session).await,

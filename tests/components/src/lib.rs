@@ -217,21 +217,24 @@ impl Components {
         }
     }
 
-    /// The CRD files that KEDA's own module ships, sorted by name.
+    /// The CRD files that a component's own module ships, sorted by name.
     ///
-    /// With `BELAY_COMPONENTS` they are expected in `DIR/keda-crds`.
+    /// With `BELAY_COMPONENTS` they are expected in `DIR/NAME-crds`.
     ///
     /// # Errors
     /// As [`Components::binary`], or when the folder holds none.
-    pub fn keda_crds(&self) -> Result<Vec<PathBuf>, ComponentError> {
+    pub fn crds(&self, component: Component) -> Result<Vec<PathBuf>, ComponentError> {
         let folder = match &self.ready {
-            Some(ready) => ready.join("keda-crds"),
-            None => self.folder(Component::Keda)?.join("crds"),
+            Some(ready) => ready.join(format!("{}-crds", component.name())),
+            None => self.folder(component)?.join("crds"),
         };
         let mut files = cache::files_with_extension(&folder, "yaml")?;
         files.sort();
         if files.is_empty() {
-            return Err(ComponentError::NotGiven { what: "the CRDs of KEDA".into(), folder });
+            return Err(ComponentError::NotGiven {
+                what: format!("the CRDs of {}", component.name()),
+                folder,
+            });
         }
         Ok(files)
     }
@@ -268,7 +271,8 @@ impl Components {
     }
 
     fn package(&self, component: Component) -> Option<Package<'_>> {
-        Package::of(component, self.prebuilt.as_deref()?)
+        let only_prebuilt = (component == Component::ArgoCd).then_some(DEFAULT_KUBERNETES);
+        Package::of(component, self.prebuilt.as_deref().or(only_prebuilt)?)
     }
 
     fn folder(&self, component: Component) -> Result<PathBuf, ComponentError> {
@@ -400,13 +404,13 @@ mod tests {
     fn the_crds_of_keda_are_sorted_and_must_be_there() {
         let folder = tempfile::tempdir().unwrap();
         let own = components(Some(folder.path()), None);
-        own.keda_crds().unwrap_err();
+        own.crds(Component::Keda).unwrap_err();
         let crds = folder.path().join("keda-crds");
         fs::create_dir(&crds).unwrap();
-        assert!(matches!(own.keda_crds(), Err(ComponentError::NotGiven { .. })));
+        assert!(matches!(own.crds(Component::Keda), Err(ComponentError::NotGiven { .. })));
         for name in ["b.yaml", "a.yaml", "README.md"] {
             fs::write(crds.join(name), "").unwrap();
         }
-        assert_eq!(own.keda_crds().unwrap(), [crds.join("a.yaml"), crds.join("b.yaml")]);
+        assert_eq!(own.crds(Component::Keda).unwrap(), [crds.join("a.yaml"), crds.join("b.yaml")]);
     }
 }

@@ -45,7 +45,8 @@ impl<'v> Package<'v> {
             Component::Helm4 => (&["kubernetes-helm"], "4.2.0", Some("helm")),
             Component::Registry => (&["crane"], "0.21.6", Some("crane")),
             Component::Yq => (&["go-yq"], "4.53.2", None),
-            Component::Keda | Component::Krew => return None,
+            Component::ArgoCd => (&["argocd-cli", "redis-server==8.8.0"], "3.4.3", None),
+            Component::Keda | Component::Krew | Component::ArgoRollouts => return None,
         };
         Some(Self { component, names, version, program })
     }
@@ -64,7 +65,7 @@ impl<'v> Package<'v> {
             let manager = manager
                 .ok_or_else(|| ComponentError::NoManager { wanted: self.specs().join(" ") })?;
             cache.require(ROOM)?;
-            // The programs are Go's and name no prefix, so the environment can be moved.
+            // The programs name no prefix, so the environment can be moved.
             let prefix = self.install(manager, cache, scratch)?;
             if let (Some(program), [binary]) = (self.program, self.component.binaries()) {
                 let link = prefix.join("bin").join(binary.file_name());
@@ -75,7 +76,14 @@ impl<'v> Package<'v> {
     }
 
     fn specs(&self) -> Vec<String> {
-        self.names.iter().map(|name| format!("{name}=={}", self.version)).collect()
+        let spec = |name: &&str| {
+            if name.contains('=') {
+                (*name).to_owned()
+            } else {
+                format!("{name}=={}", self.version)
+            }
+        };
+        self.names.iter().map(spec).collect()
     }
 
     /// Makes an environment below `scratch` and returns its prefix.

@@ -26,6 +26,10 @@ pub enum Component {
     Registry,
     /// The KEDA operator, unmodified.
     Keda,
+    /// The Argo Rollouts controller.
+    ArgoRollouts,
+    /// Argo CD, with the Redis that it needs. Its module cannot be built, so it comes only prebuilt.
+    ArgoCd,
     /// yq, which the post-renderer is measured beside.
     Yq,
     /// krew, which installs the plugin, and the validator of its manifests.
@@ -53,6 +57,12 @@ pub enum Binary {
     Registry,
     /// The KEDA operator, named `keda-operator`
     KedaOperator,
+    /// `rollouts-controller`
+    RolloutsController,
+    /// `argocd`, which is each of Argo CD's servers too
+    ArgoCd,
+    /// `redis-server`
+    Redis,
     /// `yq`
     Yq,
     /// `krew`
@@ -70,7 +80,7 @@ pub(crate) enum Recipe {
 
 impl Component {
     /// In the order they are installed: what most tests need comes first.
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 10] = [
         Self::Etcd,
         Self::Registry,
         Self::Kubernetes,
@@ -79,6 +89,8 @@ impl Component {
         Self::Yq,
         Self::Keda,
         Self::Krew,
+        Self::ArgoRollouts,
+        Self::ArgoCd,
     ];
 
     /// What the demo and most tests need. All of these come prebuilt.
@@ -94,6 +106,8 @@ impl Component {
             Self::Helm4 => "helm4",
             Self::Registry => "registry",
             Self::Keda => "keda",
+            Self::ArgoRollouts => "argo-rollouts",
+            Self::ArgoCd => "argo-cd",
             Self::Yq => "yq",
             Self::Krew => "krew",
         }
@@ -108,6 +122,8 @@ impl Component {
             Self::Helm4 => "helm.sh/helm/v4",
             Self::Registry => "github.com/google/go-containerregistry",
             Self::Keda => "github.com/kedacore/keda/v2",
+            Self::ArgoRollouts => "github.com/argoproj/argo-rollouts",
+            Self::ArgoCd => "github.com/argoproj/argo-cd/v3",
             Self::Yq => "github.com/mikefarah/yq/v4",
             Self::Krew => "sigs.k8s.io/krew",
         }
@@ -127,6 +143,8 @@ impl Component {
             Self::Helm4 => &[Binary::Helm4],
             Self::Registry => &[Binary::Registry],
             Self::Keda => &[Binary::KedaOperator],
+            Self::ArgoRollouts => &[Binary::RolloutsController],
+            Self::ArgoCd => &[Binary::ArgoCd, Binary::Redis],
             Self::Yq => &[Binary::Yq],
             Self::Krew => &[Binary::Krew, Binary::ValidateKrewManifest],
         }
@@ -137,23 +155,26 @@ impl Component {
         match self {
             Self::Kubernetes => 15,
             Self::Keda => 12,
+            Self::ArgoRollouts => 6,
             Self::Helm3 | Self::Helm4 => 2,
-            Self::Etcd | Self::Registry | Self::Yq | Self::Krew => 1,
+            Self::Etcd | Self::Registry | Self::Yq | Self::Krew | Self::ArgoCd => 1,
         }
     }
 
     pub(crate) fn recipe(self) -> Recipe {
         match self {
             Self::Etcd | Self::Kubernetes => Recipe::InPin,
-            Self::Helm3 | Self::Helm4 | Self::Registry | Self::Keda | Self::Yq | Self::Krew => {
-                Recipe::InModule
-            }
+            _ => Recipe::InModule,
         }
     }
 
     /// Folder of CRDs inside the module, for those that bring some.
     pub(crate) fn crds(self) -> Option<&'static str> {
-        (self == Self::Keda).then_some("config/crd/bases")
+        match self {
+            Self::Keda => Some("config/crd/bases"),
+            Self::ArgoRollouts => Some("manifests/crds"),
+            _ => None,
+        }
     }
 
     /// The variables that carry versions, without which a server built from its module says
@@ -193,7 +214,9 @@ impl Component {
             Self::Keda => vec![own("github.com/kedacore/keda/v2/version.Version", version)],
             Self::Krew => vec![own("sigs.k8s.io/krew/internal/version.gitTag", version)],
             // Constants in their sources: nothing to stamp.
-            Self::Etcd | Self::Registry | Self::Yq => Vec::new(),
+            Self::Etcd | Self::Registry | Self::Yq | Self::ArgoRollouts | Self::ArgoCd => {
+                Vec::new()
+            }
         }
     }
 }
@@ -216,6 +239,9 @@ impl Binary {
             Self::Helm4 => "helm4",
             Self::Registry => "registry",
             Self::KedaOperator => "keda-operator",
+            Self::RolloutsController => "rollouts-controller",
+            Self::ArgoCd => "argocd",
+            Self::Redis => "redis-server",
             Self::Yq => "yq",
             Self::Krew => "krew",
             Self::ValidateKrewManifest => "validate-krew-manifest",
@@ -234,6 +260,8 @@ impl Binary {
             Self::Helm4 => Component::Helm4,
             Self::Registry => Component::Registry,
             Self::KedaOperator => Component::Keda,
+            Self::RolloutsController => Component::ArgoRollouts,
+            Self::ArgoCd | Self::Redis => Component::ArgoCd,
             Self::Yq => Component::Yq,
             Self::Krew | Self::ValidateKrewManifest => Component::Krew,
         }
@@ -249,7 +277,8 @@ impl Binary {
             Self::Helm3 | Self::Helm4 => "./cmd/helm",
             Self::Registry => "./cmd/registry",
             Self::KedaOperator => "./cmd/operator",
-            Self::Yq => ".",
+            Self::RolloutsController => "./cmd/rollouts-controller",
+            Self::Yq | Self::ArgoCd | Self::Redis => ".",
             Self::Krew => "./cmd/krew",
             Self::ValidateKrewManifest => "./cmd/validate-krew-manifest",
         }

@@ -11,7 +11,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
-use belay_components::Binary;
+use belay_components::{Binary, Component};
 use k8s_openapi::{
     api::core::v1::Namespace,
     apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition,
@@ -97,7 +97,7 @@ impl Keda {
     /// # Errors
     /// Which of them the API server refused.
     pub async fn apply_crds(cluster: &Cluster) -> Result<(), TestbedError> {
-        cluster.apply_crds(&crds(cluster)?).await
+        cluster.apply_crds(&crds(cluster, Component::Keda)?).await
     }
 
     /// Removes the CRDs, and all objects of them, and waits until the API server serves them no more.
@@ -106,7 +106,7 @@ impl Keda {
     /// What the API server says.
     pub async fn remove_crds(cluster: &Cluster) -> Result<(), TestbedError> {
         let api: Api<CustomResourceDefinition> = Api::all(cluster.admin()?);
-        for crd in crds(cluster)? {
+        for crd in crds(cluster, Component::Keda)? {
             let name = crd.name_any();
             api.delete(&name, &DeleteParams::default())
                 .await
@@ -175,9 +175,17 @@ fn name(watched: &str) -> String {
 }
 
 /// The CRDs that the module ships.
-fn crds(cluster: &Cluster) -> Result<Vec<CustomResourceDefinition>, TestbedError> {
+pub(crate) fn crds(
+    cluster: &Cluster,
+    component: Component,
+) -> Result<Vec<CustomResourceDefinition>, TestbedError> {
     let mut crds = Vec::new();
-    for path in cluster.components().keda_crds()? {
+    for path in cluster
+        .components()
+        .crds(component)?
+        .into_iter()
+        .filter(|path| !path.ends_with("kustomization.yaml"))
+    {
         let text = fs::read_to_string(&path).map_err(TestbedError::file("read", &path))?;
         let crd = serde_yaml::from_str(&text)
             .map_err(|error| TestbedError::file("parse", &path)(std::io::Error::other(error)))?;

@@ -6,6 +6,7 @@
 //! [`kubelet`]), and GitHub. The operator is the real program, installed by its chart, as a process of
 //! the host: [`operator`].
 
+pub mod argo;
 pub mod cluster;
 pub mod error;
 pub mod fate;

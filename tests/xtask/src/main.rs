@@ -68,7 +68,7 @@ enum Task {
     /// Shows what Belay is for on real components, tells what happens and why, and takes everything
     /// down.
     Demo {
-        /// `--keda` adds the pause of autoscaling (needs Go),
+        /// `--keda` adds the pause of autoscaling, `--rollouts` a rollback by a metric (both need Go),
         /// `--fast` waits less, `--keep` leaves all up until Ctrl-C, `--kubeconfig FILE` plays on an existing
         /// cluster (and asks first, but with `--yes`), `--record` writes docs/demo.cast and the README's
         /// excerpt.

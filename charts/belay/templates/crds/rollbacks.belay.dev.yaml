@@ -82,8 +82,8 @@ spec:
               driver:
                 default: native
                 description: >-
-                  What carries it out. This version has `native` and `noop`, and refuses the
-                  others.
+                  What carries it out. `github` and `argocd` are for targets that a pipeline
+                  deploys.
                 enum:
                 - native
                 - github

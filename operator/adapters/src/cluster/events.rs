@@ -41,18 +41,23 @@ impl Events {
             uid: Some(workload.uid.clone()),
             ..ObjectReference::default()
         };
+        self.send_about(&regarding, notices).await;
+    }
+
+    /// The same on any object.
+    pub async fn send_about(&self, regarding: &ObjectReference, notices: &[Notice]) {
         for notice in notices {
             let event = event(notice);
-            let publish = self.recorder.publish(&event, &regarding);
+            let publish = self.recorder.publish(&event, regarding);
             let why = match tokio::time::timeout(PATIENCE, publish).await {
                 Ok(Ok(())) => continue,
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => format!("no answer within {} s", PATIENCE.as_secs()),
             };
             tracing::warn!(
-                namespace,
-                kind = workload.kind,
-                name = workload.name,
+                namespace = regarding.namespace,
+                kind = regarding.kind,
+                name = regarding.name,
                 reason = notice.reason,
                 why,
                 "an event was not sent"

@@ -13,6 +13,7 @@
 //!
 //! Nothing is decided here: no call is repeated, none is left out because of what an object holds.
 
+mod analysis;
 mod client;
 mod clock;
 mod error;
@@ -30,6 +31,7 @@ pub mod watch;
 mod write;
 
 pub use self::{
+    analysis::{AnalysisRun, analysis_templates},
     client::{client, over, transport},
     clock::ServerClock,
     error::{Class, WriteError},

@@ -9,10 +9,11 @@ use http::{HeaderMap, HeaderValue, StatusCode, header};
 use http_body_util::BodyExt as _;
 use jiff::Timestamp;
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 
 use super::{
-    Answer, Budget, ForgeError, Page, Settings,
+    Answer, Budget, ForgeError, Page, Settings, Unknown,
     answer::{has_next, moved_to},
     etags::Etags,
     session::Session,
@@ -133,6 +134,42 @@ impl Client {
             301 | 302 | 307 | 308 => Answer::Moved(moved_to(&head.headers, &self.settings.base)),
             _ => Answer::refused(status),
         })
+    }
+
+    /// One GET, or with a body one POST, that is neither remembered nor repeated. Returns the status and
+    /// the JSON that came with it; a rate limit is 429.
+    pub(super) async fn send(
+        &self,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<(u16, Value), ForgeError> {
+        let limited = |until| (429, json!({ "message": format!("rate limit until {until:.0}") }));
+        let session = self.session().await?;
+        let _slot = self.slots.acquire().await;
+        if let Err(until) = self.budget().may_call(self.now()) {
+            return Ok(limited(until));
+        }
+        let sent = async {
+            let crab = session.ready().await?;
+            let answer =
+                if body.is_some() { crab._post(path, body).await } else { crab._get(path).await };
+            let (head, body) = answer?.into_parts();
+            Ok((head, body.collect().await?.to_bytes()))
+        };
+        match sent.await {
+            Ok((head, body)) => {
+                let value = serde_json::from_slice(&body).unwrap_or_default();
+                Ok(self
+                    .note(head.status, &head.headers, says_limit(&body))
+                    .map_or((head.status.as_u16(), value), limited))
+            }
+            Err(error) => match self.failed::<()>(path, error)? {
+                Answer::Unknown { why: Unknown::Denied { status }, .. } => {
+                    Ok((status, Value::Null))
+                }
+                _ => Ok((503, json!({ "message": "no installation token" }))),
+            },
+        }
     }
 
     fn note(&self, status: StatusCode, headers: &HeaderMap, says_limit: bool) -> Option<Timestamp> {

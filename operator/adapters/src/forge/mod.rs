@@ -12,6 +12,7 @@ mod answer;
 mod budget;
 mod client;
 mod credential;
+mod deployments;
 mod error;
 mod etags;
 mod poller;

@@ -170,6 +170,37 @@ pub struct Run {
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', env = "BELAY_ALLOW_HOST")]
     pub allow_host: Vec<AllowedHost>,
 
+    /// Run Argo Rollouts' analysis templates for each release; needs list of both kinds of template, and
+    /// list, watch and create of AnalysisRuns
+    #[arg(long, env = "BELAY_ANALYSIS")]
+    pub analysis: bool,
+
+    /// The instance id of the Argo Rollouts controller, if it was started with one
+    #[arg(long, value_name = "ID", env = "BELAY_ANALYSIS_INSTANCE_ID")]
+    pub analysis_instance_id: Option<String>,
+
+    /// Repositories in which the Rollbacks of a namespace may create GitHub deployments, with * and ?;
+    /// repeatable. Without any: none
+    #[arg(
+        long,
+        value_name = "NS=OWNER/NAME",
+        value_delimiter = ',',
+        env = "BELAY_ALLOW_DEPLOYMENT"
+    )]
+    pub allow_deployment: Vec<RepoRule>,
+
+    /// The address of the Argo CD that carries out Rollbacks with the driver argocd
+    #[arg(long, value_name = "URL", requires = "argocd_token_file", env = "BELAY_ARGOCD_URL")]
+    pub argocd_url: Option<reqwest::Url>,
+
+    /// A file with a token of Argo CD, read again before each use
+    #[arg(long, value_name = "FILE", env = "BELAY_ARGOCD_TOKEN_FILE")]
+    pub argocd_token_file: Option<PathBuf>,
+
+    /// Certificates (PEM) of authorities that are trusted for Argo CD, beside the system's
+    #[arg(long, value_name = "FILE", env = "BELAY_ARGOCD_CA_FILE")]
+    pub argocd_ca_file: Option<PathBuf>,
+
     /// Where /healthz, /readyz and /metrics are served
     #[arg(
         long,

@@ -14,6 +14,7 @@ pub struct Allow {
     private_by_rule: bool,
     repos: Vec<RepoRule>,
     registries: Vec<RegistryRule>,
+    deployments: Vec<RepoRule>,
 }
 
 impl Allow {
@@ -25,7 +26,29 @@ impl Allow {
         repos: Vec<RepoRule>,
         registries: Vec<RegistryRule>,
     ) -> Self {
-        Self { private_by_rule: shared_credential || !repos.is_empty(), repos, registries }
+        Self {
+            private_by_rule: shared_credential || !repos.is_empty(),
+            repos,
+            registries,
+            deployments: Vec::new(),
+        }
+    }
+
+    /// The same, with the repositories in which Rollbacks may create deployments.
+    #[must_use]
+    pub fn with_deployments(self, deployments: Vec<RepoRule>) -> Self {
+        Self { deployments, ..self }
+    }
+
+    /// Those of `repos` that a namespace may deploy; `None` if nobody may deploy any.
+    pub(crate) fn deployable<'r>(
+        &self,
+        namespace: &str,
+        repos: impl Iterator<Item = &'r str>,
+    ) -> Option<Vec<String>> {
+        let allowed =
+            repos.filter(|repo| self.deployments.iter().any(|rule| rule.covers(namespace, repo)));
+        (!self.deployments.is_empty()).then(|| allowed.map(str::to_owned).collect())
     }
 
     /// Whether the workloads of a namespace may follow the repository `OWNER/NAME`, which is

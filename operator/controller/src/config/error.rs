@@ -5,6 +5,9 @@ use std::{net::SocketAddr, path::PathBuf};
 /// Options that do not fit together, or files they name that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
+    /// Argo CD's token would be sent without TLS.
+    #[error("--argocd-url has no TLS: use https, or name it in --allow-host as http://HOST:PORT")]
+    PlainArgoCd,
     /// The debug pages would be open to the network.
     #[error(
         "--admin-bind {bind}: the debug pages would be open to everybody who reaches it; \

@@ -74,7 +74,7 @@ impl ForgeConfig {
 }
 
 /// Whether a request stays on this machine.
-fn is_loopback(url: &Url) -> bool {
+pub(super) fn is_loopback(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default();
     let inner = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     let address = inner.unwrap_or(host).parse::<std::net::IpAddr>();

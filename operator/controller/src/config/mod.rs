@@ -1,17 +1,19 @@
 //! What the options of `run` mean together: checked, with every default filled in.
 
 mod allow;
+mod argo;
 mod error;
 mod forge;
 mod registry;
 
 use std::{net::SocketAddr, path::PathBuf};
 
-use belay_adapters::registry::HostPolicy;
+use belay_adapters::{argocd::ArgoCd, registry::HostPolicy};
 use belay_engine::settings::Settings;
 
 pub use self::{
     allow::{Allow, RegistryRule, RepoRule},
+    argo::AnalysisConfig,
     error::ConfigError,
     forge::ForgeConfig,
     registry::RegistryConfig,
@@ -38,6 +40,10 @@ pub struct Config {
     pub registry: RegistryConfig,
     /// What tenants may have asked.
     pub allow: Allow,
+    /// Absent while analysis is switched off.
+    pub analysis: Option<AnalysisConfig>,
+    /// The server of the driver `argocd`.
+    pub argocd: Option<ArgoCd>,
     /// Where health and metrics are served.
     pub health_bind: SocketAddr,
     /// Where the debug pages are served.
@@ -91,7 +97,8 @@ impl Config {
             matches!(scope, Scope::Cluster) && forge.token_file.is_some(),
             run.allow_repo.clone(),
             run.allow_registry.clone(),
-        );
+        )
+        .with_deployments(run.allow_deployment.clone());
         let engine = Settings {
             prefix: run.annotation_prefix.clone(),
             instance: format!("{}/{}", run.namespace, run.lease_name),
@@ -110,6 +117,10 @@ impl Config {
             lease_name: run.lease_name.clone(),
             engine,
             forge,
+            analysis: run
+                .analysis
+                .then(|| AnalysisConfig { instance_id: run.analysis_instance_id.clone() }),
+            argocd: argo::argocd(run, &hosts)?,
             registry: RegistryConfig::of(run, hosts)?,
             allow,
             health_bind: run.health_bind,

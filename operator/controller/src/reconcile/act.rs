@@ -89,6 +89,8 @@ impl Operator {
                 self.count_rollback(&rollback);
                 self.stores.put(*rollback);
             }
+            Done::Policy(policy) => self.stores.put(*policy),
+            Done::AnalysisRun(run) => self.stores.put(*run),
             Done::Applied { workload, surprise } => {
                 self.memory.of(key, |of| of.refused = None);
                 if let Some(surprise) = surprise {
@@ -120,6 +122,14 @@ impl Operator {
                 return Outcome::Refused;
             }
             Done::Deleted => self.deleted(key, place, step),
+            Done::Exists if matches!(step, Step::CreateAnalysisRun(_)) => {
+                let message = format!(
+                    "the AnalysisRun {} exists, but the operator's watch does not show it",
+                    what(step)
+                );
+                self.is_refused(key, place, step, Refusal::Failed { message });
+                return Outcome::Refused;
+            }
             // The watch has not shown it yet.
             Done::Exists => {
                 self.queue.enqueue_after(key, AGAIN);
@@ -162,6 +172,18 @@ impl Operator {
     fn is_refused(&self, key: &Key, place: Place<'_>, step: &Step, cause: Refusal) -> bool {
         if let Step::Apply(intent) = step {
             self.refused(key, intent, cause);
+            return true;
+        }
+        if let (
+            Step::CreateAnalysisRun(_),
+            Refusal::Denied { message } | Refusal::Failed { message },
+        ) = (step, &cause)
+        {
+            self.analysis_unavailable(
+                &(place.namespace.to_owned(), place.target.to_owned()),
+                message.clone(),
+            );
+            self.queue.enqueue(key);
             return true;
         }
         let pause = pause_of(step).filter(|_| place.workload.is_some());
@@ -246,6 +268,9 @@ fn kind(step: &Step) -> &'static str {
         Step::CreateRelease(_) => "create-release",
         Step::ReleaseStatus { .. } => "release-status",
         Step::BlockRelease { .. } => "block-release",
+        Step::MarkActive { .. } => "mark-active",
+        Step::PolicyStatus { .. } => "policy-status",
+        Step::CreateAnalysisRun(_) => "create-analysis-run",
         Step::Apply(_) => "apply",
         Step::ClaimPause(_) => "claim-pause",
         Step::DropPause { .. } => "drop-pause",
@@ -264,10 +289,13 @@ fn what(step: &Step) -> &str {
         Step::CreateRelease(release) => release.metadata.name.as_deref().unwrap_or_default(),
         Step::CreateRollback(rollback) => rollback.metadata.name.as_deref().unwrap_or_default(),
         Step::ReleaseStatus { name, .. }
+        | Step::MarkActive { name, .. }
+        | Step::PolicyStatus { name, .. }
         | Step::BlockRelease { name, .. }
         | Step::RollbackStatus { name, .. }
         | Step::DeleteRelease { name, .. }
         | Step::DeleteRollback { name, .. } => name,
+        Step::CreateAnalysisRun(run) => run["metadata"]["name"].as_str().unwrap_or_default(),
         Step::Apply(intent) => &intent.release,
         Step::ClaimPause(PauseIntent { scaled_object, .. })
         | Step::DropPause { scaled_object, .. }

@@ -1,8 +1,10 @@
 //! One reconcile of one workload: observe, plan, act, report.
 
 mod act;
+mod automation;
 mod count;
 pub(crate) mod observe;
+mod pipeline;
 mod report;
 mod schedule;
 mod unfollowed;
@@ -19,12 +21,12 @@ use self::act::Outcome;
 use crate::{key::Key, operator::Operator, stores::CachedTarget};
 
 impl Operator {
-    /// Makes at most one write: for the workload, or else for something that a workload left behind.
+    /// Makes at most one write: for the workload, or else for what has its name and no workload.
     pub(crate) async fn reconcile(self: Arc<Self>, key: Key) {
         let begun = Instant::now();
         let mut outcome = self.reconcile_workload(&key).await;
         if matches!(outcome, Outcome::Nothing | Outcome::NotFollowed) {
-            outcome = self.clean_up(&key).await.unwrap_or(outcome);
+            outcome = self.reconcile_unfollowed(&key).await.unwrap_or(outcome);
         }
         self.metrics.reconciled(outcome.as_str(), begun.elapsed());
     }

@@ -3,6 +3,7 @@
 use belay_api::{Release, ReleaseTarget, Rollback};
 use belay_connect::error_chain;
 use belay_engine::{
+    analysis::Templates,
     observed::{
         Fact, Forge, Limitations, Neighbours, Observed, Registries, TargetRecord, WorkloadFacts,
     },
@@ -27,6 +28,7 @@ pub(crate) struct Prefetched {
     release_limit: Option<String>,
     /// The other operator's Lease, if it is held.
     held_leases: Vec<String>,
+    templates: Option<Templates>,
 }
 
 impl Prefetched {
@@ -51,6 +53,9 @@ impl Operator {
         if seen.workload.is_none() {
             prefetched.workload = Some(self.read_workload(key).await);
             return prefetched;
+        }
+        if let Some(id) = &seen.id {
+            prefetched.templates = self.read_templates(id).await;
         }
         // Nothing is removed while there is only one.
         if seen.releases.len() > 1 {
@@ -145,6 +150,11 @@ impl Operator {
             refused,
             pause_refused,
             limitations,
+            automation: seen
+                .id
+                .as_ref()
+                .map(|id| self.automation(id, prefetched.templates.clone()))
+                .unwrap_or_default(),
         }
     }
 

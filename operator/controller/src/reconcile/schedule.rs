@@ -1,9 +1,6 @@
 //! What the next reconcile needs: polls of GitHub, watches, reads in the background, and a wake-up.
 
-use std::{
-    sync::{Arc, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use belay_adapters::cluster::PodWatch;
 use belay_engine::plan::{Look, Plan};
@@ -39,8 +36,18 @@ impl Operator {
             match look {
                 Look::Image(image) => self.ask_for(key, seen, image),
                 Look::Scaler => self.look_at_scaler(key, seen),
+                Look::Templates(queries) => {
+                    if let Some(id) = &seen.id {
+                        self.ask_for_templates(key, id, queries);
+                    }
+                }
+                Look::Deployment(_) => {}
             }
         }
+        self.wake(key, plan);
+    }
+
+    pub(super) fn wake(&self, key: &Key, plan: &Plan) {
         if let Some(wake) = plan.wake {
             let wait = wait_until(self.clock.now(), wake).max(LEAST_NAP);
             self.queue.enqueue_after(key, wait);
@@ -100,10 +107,7 @@ impl Operator {
             platforms: self.stores.platforms(),
         };
         let (this, key) = (Arc::downgrade(self), key.clone());
-        let mut background = self.background.lock().unwrap_or_else(PoisonError::into_inner);
-        // What has ended is let go of.
-        while background.try_join_next().is_some() {}
-        background.spawn(async move {
+        self.spawn(async move {
             let Some(this) = this.upgrade() else { return };
             let answer = this.images.ask(&question, &this.clock).await;
             this.metrics.registry_asked(crate::images::category(&answer));

@@ -1,11 +1,10 @@
-//! Rollbacks and pauses of targets that no workload has: they end, once that is certain.
+//! What no workload has: former ReleaseTargets, pauses that were left behind, and targets of pipelines.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use belay_adapters::cluster::Place;
-use belay_api::Rollback;
 use belay_connect::error_chain;
-use belay_engine::plan::{delete_target, end_unfollowed, end_unfollowed_claim};
+use belay_engine::plan::{Step, delete_target, end_unfollowed_claim};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{Api, api::ListParams};
 
@@ -18,9 +17,9 @@ const AGAIN: Duration = Duration::from_secs(15);
 const PAGE: u32 = 100;
 
 impl Operator {
-    /// Deletes the ReleaseTarget that the workload had under another name, or ends what has no workload.
+    /// Deletes the ReleaseTarget that the workload had under another name, or sees to what has no workload.
     /// `None` if there is nothing of either.
-    pub(super) async fn clean_up(&self, key: &Key) -> Option<Outcome> {
+    pub(super) async fn reconcile_unfollowed(self: &Arc<Self>, key: &Key) -> Option<Outcome> {
         let seen = self.stores.target(key);
         if let (Some(workload), Some(former)) = (&seen.workload, seen.former.first())
             && let Some(step) = delete_target(&record_of(former), &workload.facts)
@@ -31,20 +30,18 @@ impl Operator {
             return Some(self.act(key, place, &step).await);
         }
         // A target may be called like a workload that is not its own.
-        self.end_unfollowed(key).await
+        let id = (key.namespace().to_owned(), key.name().to_owned());
+        if let Some(outcome) = self.reconcile_pipeline(key, &id).await {
+            return Some(outcome);
+        }
+        let (claims, now) = (self.stores.unfollowed_claims(&id), self.clock.now());
+        let step =
+            claims.iter().find_map(|claim| end_unfollowed_claim(claim, &self.settings, now))?;
+        self.act_if_unfollowed(key, &step).await
     }
 
-    /// Ends one Rollback, or drops one pause, of the target that is named like `key`, if there is no
-    /// such target.
-    async fn end_unfollowed(&self, key: &Key) -> Option<Outcome> {
-        let id = (key.namespace().to_owned(), key.name().to_owned());
-        let now = self.clock.now();
-        let rollback = self.stores.unfollowed(&id).into_iter().next();
-        let end = |one: &Rollback| end_unfollowed(one, key.namespace(), now);
-        let step = rollback.and_then(|one| end(&one)).or_else(|| {
-            let claims = self.stores.unfollowed_claims(&id);
-            claims.iter().find_map(|claim| end_unfollowed_claim(claim, &self.settings, now))
-        })?;
+    /// Carries out a step that is right only if no workload has the target that is named like `key`.
+    pub(super) async fn act_if_unfollowed(&self, key: &Key, step: &Step) -> Option<Outcome> {
         // The stores may lag behind, and a rejection is for good: the API server has the last word.
         match self.is_target(key).await {
             Ok(false) => {}
@@ -60,7 +57,7 @@ impl Operator {
             }
         }
         let place = Place { namespace: key.namespace(), target: key.name(), workload: None };
-        Some(self.act(key, place, &step).await)
+        Some(self.act(key, place, step).await)
     }
 
     /// Whether a Deployment of the namespace is followed under this target now.

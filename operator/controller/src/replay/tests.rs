@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_engine::{
-    observed::{Fact, Forge, Limitations, Neighbours, TargetRecord, WorkloadFacts},
+    observed::{Automation, Fact, Forge, Limitations, Neighbours, TargetRecord, WorkloadFacts},
     selection::GithubReleases,
 };
 use k8s_openapi::api::apps::v1::Deployment;
@@ -56,6 +56,7 @@ fn file() -> DebugFile {
         neighbours: Fact::known(Neighbours::default(), now),
         refused: None,
         limitations: Limitations::default(),
+        automation: Automation::default(),
     };
     // Its first plan only writes down that it is followed.
     let settings = Settings::default();

@@ -7,7 +7,7 @@ use std::{
 
 use belay_api::{AnnotationPrefix, Release, ReleaseTarget, Rollback, TargetName};
 use belay_engine::neighbours;
-use belay_engine::observed::ClaimFacts;
+use belay_engine::observed::{ClaimFacts, PipelineFacts};
 
 use super::{
     Inner,
@@ -46,8 +46,8 @@ pub(crate) struct CachedTarget {
 }
 
 /// The workloads that a changed object concerns.
-pub(super) fn concerned<T: Record>(inner: &Inner, changed: Option<(TargetId, Arc<T>)>) -> Vec<Key> {
-    let Some(((namespace, target), _)) = changed else { return Vec::new() };
+pub(super) fn concerned(inner: &Inner, changed: Option<TargetId>) -> Vec<Key> {
+    let Some((namespace, target)) = changed else { return Vec::new() };
     let mut keys: Vec<Key> = match target.parse() {
         Ok(name) => inner.workloads.of(&namespace, &name).cloned().collect(),
         Err(_) => Vec::new(),
@@ -58,7 +58,7 @@ pub(super) fn concerned<T: Record>(inner: &Inner, changed: Option<(TargetId, Arc
     {
         keys.push(Key::new(&namespace, &workload.name));
     }
-    if keys.is_empty() && T::ENDS_ALONE {
+    if keys.is_empty() {
         keys.push(Key::new(&namespace, &target));
     }
     keys.sort();
@@ -200,17 +200,15 @@ pub(super) fn unfollowed_claims(inner: &Inner, id: &TargetId) -> Vec<Arc<ClaimFa
     claims
 }
 
-/// The Rollbacks of a target that nobody will carry out: they have not ended, no workload has the
-/// target, and there is no ReleaseTarget, which goes after its workload and may be of an operator
-/// that follows by other annotations.
-pub(super) fn unfollowed(inner: &Inner, id: &TargetId) -> Vec<Arc<Rollback>> {
-    if is_followed(inner, id) || inner.targets.of(id).next().is_some() {
-        return Vec::new();
-    }
-    let is_pending = |rollback: &&Arc<Rollback>| {
-        !rollback.status.as_ref().is_some_and(belay_api::rollback::RollbackStatus::is_terminal)
-    };
-    inner.rollbacks.of(id).filter(is_pending).cloned().collect()
+/// The records of a target that no workload has. A ReleaseTarget counts as one: it goes only after its
+/// workload, and may be of an operator that follows by other annotations.
+pub(super) fn unfollowed(inner: &Inner, id: &TargetId) -> Option<PipelineFacts> {
+    (!is_followed(inner, id) && inner.targets.of(id).next().is_none()).then(|| PipelineFacts {
+        namespace: id.0.clone(),
+        releases: inner.releases.of(id).map(|one| (**one).clone()).collect(),
+        rollbacks: inner.rollbacks.of(id).map(|one| (**one).clone()).collect(),
+        ..PipelineFacts::default()
+    })
 }
 
 /// Whether a workload has this target. Without one nothing is rolled out, whatever Releases say.

@@ -8,14 +8,18 @@ mod claims;
 mod index;
 mod nodes;
 mod records;
+mod runs;
 mod version;
 mod workloads;
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use belay_adapters::cluster::{PauseKeys, ScaledObject};
-use belay_api::{AnnotationPrefix, Release, ReleaseTarget, Rollback};
-use belay_engine::observed::ClaimFacts;
+use belay_api::{AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
+use belay_engine::{
+    analysis::Run,
+    observed::{ClaimFacts, PipelineFacts},
+};
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Node};
 use kube::ResourceExt as _;
 use tokio::time::Instant;
@@ -65,6 +69,8 @@ struct Inner {
     releases: Records<Release>,
     rollbacks: Records<Rollback>,
     targets: Records<ReleaseTarget>,
+    policies: Records<AutomatedRollbackPolicy>,
+    runs: runs::Runs,
     nodes: Nodes,
     claims: Claims,
 }
@@ -103,8 +109,14 @@ impl Stores {
         index::is_followed(&self.inner(), target)
     }
 
-    /// The Rollbacks of a target that nobody will carry out.
-    pub(crate) fn unfollowed(&self, target: &TargetId) -> Vec<Arc<Rollback>> {
+    /// The policies and AnalysisRuns of a target.
+    pub(crate) fn automation(&self, target: &TargetId) -> (Vec<AutomatedRollbackPolicy>, Vec<Run>) {
+        let inner = self.inner();
+        (inner.policies.of(target).map(|one| (**one).clone()).collect(), inner.runs.of(target))
+    }
+
+    /// The records of a target, if no workload has it.
+    pub(crate) fn unfollowed(&self, target: &TargetId) -> Option<PipelineFacts> {
         index::unfollowed(&self.inner(), target)
     }
 
@@ -213,8 +225,10 @@ impl Kept for Deployment {
 }
 
 macro_rules! record {
-    ($kind:ty, $records:ident) => {
+    ($kind:ty, $records:ident $(, $if_missing:literal)?) => {
         impl Kept for $kind {
+            $(const IF_MISSING: Option<&str> = Some($if_missing);)?
+
             fn put(mut self, stores: &Stores) {
                 // Nothing decides by it, and it is as large as the rest.
                 self.metadata.managed_fields = None;
@@ -223,7 +237,7 @@ macro_rules! record {
                 let before = inner.$records.get(&namespace, &name);
                 let concerned = inner.$records.put(self);
                 let after = concerned.as_ref().map(|(_, object)| object.clone());
-                let keys = index::concerned(&inner, concerned);
+                let keys = index::concerned(&inner, concerned.map(|(target, _)| target));
                 drop(inner);
                 stores.changed(keys);
                 if let Some(after) = after
@@ -237,7 +251,7 @@ macro_rules! record {
             fn remove(stores: &Stores, namespace: &str, name: &str) {
                 let mut inner = stores.inner();
                 let concerned = inner.$records.remove(namespace, name);
-                let keys = index::concerned(&inner, concerned);
+                let keys = index::concerned(&inner, concerned.map(|(target, _)| target));
                 drop(inner);
                 stores.changed(keys);
             }
@@ -252,6 +266,7 @@ macro_rules! record {
 record!(Release, releases);
 record!(Rollback, rollbacks);
 record!(ReleaseTarget, targets);
+record!(AutomatedRollbackPolicy, policies, "no policy acts");
 
 impl Kept for ScaledObject {
     const IF_MISSING: Option<&str> = Some("nothing is paused or resumed");

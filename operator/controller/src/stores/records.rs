@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use belay_api::{Release, ReleaseTarget, Rollback};
+use belay_api::{AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
 use belay_engine::neighbours;
 use kube::ResourceExt as _;
 
@@ -16,9 +16,6 @@ pub(crate) type TargetId = (String, String);
 
 /// An object that belongs to a target.
 pub(super) trait Record: kube::Resource {
-    /// Whether it is looked at where no workload has its target: a Rollback then ends.
-    const ENDS_ALONE: bool;
-
     fn target(&self) -> &str;
 
     /// The name of the workload that it says it is of.
@@ -33,8 +30,6 @@ pub(super) trait Record: kube::Resource {
 }
 
 impl Record for Release {
-    const ENDS_ALONE: bool = false;
-
     fn target(&self) -> &str {
         &self.config().target_name
     }
@@ -49,17 +44,18 @@ impl Record for Release {
 }
 
 impl Record for Rollback {
-    const ENDS_ALONE: bool = true;
-
     fn target(&self) -> &str {
         &self.spec.to_release_ref.target
     }
 }
 
-impl Record for ReleaseTarget {
-    // Rollbacks have waited for it to go.
-    const ENDS_ALONE: bool = true;
+impl Record for AutomatedRollbackPolicy {
+    fn target(&self) -> &str {
+        &self.spec.target_name
+    }
+}
 
+impl Record for ReleaseTarget {
     fn target(&self) -> &str {
         self.metadata.name.as_deref().unwrap_or_default()
     }

@@ -6,7 +6,7 @@ use std::{
 };
 
 use belay_engine::{
-    observed::{Fact, Limitations, Observed},
+    observed::{Automation, Fact, Limitations, Observed},
     settings::Settings,
 };
 use belay_operator::replay::DebugFile;
@@ -32,6 +32,7 @@ fn file() -> Value {
         neighbours: Fact::Unknown { why: unknown(), read: now },
         refused: None,
         limitations: Limitations::default(),
+        automation: Automation::default(),
     };
     serde_json::to_value(DebugFile::of(observed, Settings::default(), now)).unwrap()
 }

@@ -10,7 +10,7 @@ mod workload;
 
 use std::collections::BTreeMap;
 
-use belay_api::{Release, Rollback, target::TargetStatus};
+use belay_api::{AutomatedRollbackPolicy, Release, Rollback, target::TargetStatus};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +19,12 @@ pub use self::{
     scaler::{ClaimFacts, HpaFacts, PauseKey, PauseKind, Scaler, ScalerFacts},
     workload::{ContainerState, HeldBy, WorkloadFacts},
 };
-use crate::{judge::PodFacts, selection::GithubReleases};
+use crate::{
+    analysis::AnalysisFacts,
+    driver::{Answer, Drivers, Request},
+    judge::PodFacts,
+    selection::GithubReleases,
+};
 
 /// All facts about one target.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -65,6 +70,37 @@ pub struct Observed {
     #[serde(default)]
     #[serde(rename = "handicaps")]
     pub limitations: Limitations,
+    /// Its policies and analysis.
+    #[serde(default)]
+    pub automation: Automation,
+}
+
+/// What can roll a target back, beside its rollout and people.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Automation {
+    /// The policies that name it.
+    pub policies: Vec<AutomatedRollbackPolicy>,
+    /// Absent while analysis is switched off.
+    pub analysis: Option<AnalysisFacts>,
+}
+
+/// All facts about a target that no followed workload has.
+#[derive(Debug, Clone, Default)]
+pub struct PipelineFacts {
+    /// The namespace.
+    pub namespace: String,
+    /// Its Releases.
+    pub releases: Vec<Release>,
+    /// Its Rollbacks.
+    pub rollbacks: Vec<Rollback>,
+    /// Its policies and analysis.
+    pub automation: Automation,
+    /// The namespace's annotation `release-limit`.
+    pub release_limit: Option<String>,
+    /// Which drivers it may use.
+    pub drivers: Drivers,
+    /// What a driver said last, to which request, and when.
+    pub deployment: Option<(Request, Answer, Timestamp)>,
 }
 
 /// A ReleaseTarget.

@@ -209,17 +209,22 @@ impl Planner<'_> {
         self.record_activity()?;
         self.judge_active()?;
         self.mind_pause()?;
+        self.record_analysis()?;
         self.block_failure()?;
         self.mirror_blocks()?;
         self.answer_change()?;
         self.roll_back()?;
         self.answer_failure()?;
+        let policies = self.policy_steps();
+        self.draft.offer(policies.rollback)?;
         self.mind_failed_rollback();
         self.first_sight()?;
         self.restore()?;
         self.mind_gitops();
         self.wait_for_others();
         self.move_forward()?;
+        self.draft.offer(policies.status)?;
+        self.start_analysis()?;
         self.cull()
     }
 

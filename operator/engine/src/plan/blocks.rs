@@ -3,13 +3,13 @@
 use belay_api::{
     Release,
     conditions::{ConditionStatus, ReleaseCondition, ReleaseState, find, status},
-    gates::Verdict,
     reasons::{BlockedReason, HealthyReason},
     values::parse,
 };
 
 use super::{
     Flow, Step,
+    failure::must_roll_back,
     objects::{put, write_release},
     view::{Planner, activations, name, open_activation, precondition, tag},
 };
@@ -66,8 +66,7 @@ impl<'a> Planner<'a> {
     pub(super) fn block_failure(&mut self) -> Flow {
         let Some(active) = self.active else { return Flow::Continue(()) };
         let Some(open) = open_activation(active) else { return Flow::Continue(()) };
-        let has_failed = open.verdict.as_ref().and_then(belay_api::Open::known);
-        if has_failed != Some(Verdict::Failed) {
+        if !must_roll_back(active) {
             return Flow::Continue(());
         }
         if self.block(active).is_some_and(|block| block.ordinal == open.ordinal) {

@@ -1,10 +1,13 @@
 //! Removing what is no longer kept.
 
-use belay_api::{Release, reasons::Note};
+use std::cmp::Ordering;
+
+use belay_api::{Release, Rollback, limits::clip, reasons::Note};
 
 use super::{
     Flow, Step,
     failure::is_counted,
+    history::{History, has_ended},
     resolve::was_healthy,
     view::{Planner, is_same, name, precondition, rollback_name},
 };
@@ -12,112 +15,71 @@ use super::{
 const RELEASES: usize = 30;
 const ROLLBACKS: usize = 10;
 
-impl<'a> Planner<'a> {
+fn parse_limit(text: &str) -> Option<usize> {
+    text.parse().ok().filter(|limit| *limit > 0)
+}
+
+impl Planner<'_> {
     pub(super) fn cull(&mut self) -> Flow {
-        let limit = self.release_limit();
-        if let Some(release) = self.excess_release(limit) {
-            let step = Step::DeleteRelease {
-                name: name(release).to_owned(),
-                from: precondition(&release.metadata),
-            };
-            return self.draft.step(step);
+        let limit = self.neighbours.release_limit.as_deref();
+        if let Some(text) = limit.filter(|text| parse_limit(text).is_none()) {
+            let message = format!("{:?} is no release limit; {RELEASES} is used", clip(text, 100));
+            self.draft.note(Note::ReleaseLimitInvalid, message);
         }
-        let ended: Vec<_> = self
-            .rollbacks
-            .iter()
-            .copied()
-            .filter(|one| {
-                one.status.as_ref().is_some_and(belay_api::rollback::RollbackStatus::is_terminal)
-            })
-            .collect();
-        // What the breaker counts stays, and what tells how the active Release came.
-        let may_go = |one: &&&belay_api::Rollback| {
-            !is_counted(one, self.now) && !self.explains_active(rollback_name(one))
-        };
-        if ended.len() > ROLLBACKS
-            && let Some(oldest) = ended.iter().find(may_go)
-        {
-            let step = Step::DeleteRollback {
-                name: rollback_name(oldest).to_owned(),
-                from: precondition(&oldest.metadata),
-            };
-            return self.draft.step(step);
-        }
-        Flow::Continue(())
-    }
-
-    fn explains_active(&self, rollback: &str) -> bool {
-        let Some(active) = self.active else { return false };
-        self.rollbacks.iter().filter(|one| rollback_name(one) == rollback).any(|one| {
-            let status = one.status.as_ref();
-            [
-                status.and_then(|status| status.to_release_ref.as_ref()),
-                status.and_then(|status| status.from_release_ref.as_ref()),
-            ]
-            .into_iter()
-            .flatten()
-            .any(|reference| reference.name == name(active))
-        })
-    }
-
-    fn release_limit(&mut self) -> usize {
-        let Some(text) = &self.neighbours.release_limit else { return RELEASES };
-        match text.parse::<usize>() {
-            Ok(limit) if limit > 0 => limit,
-            _ => {
-                let text = belay_api::limits::clip(text, 100);
-                let message = format!("{text:?} is no release limit; {RELEASES} is used");
-                self.draft.note(Note::ReleaseLimitInvalid, message);
-                RELEASES
-            }
-        }
-    }
-
-    /// The oldest Release that may go, if there are more than `limit`.
-    fn excess_release(&self, limit: usize) -> Option<&'a Release> {
-        if self.releases.len() <= limit {
-            return None;
-        }
-        let newest_healthy = self
-            .releases
-            .iter()
-            .copied()
-            .filter(|release| was_healthy(release))
-            .max_by(|one, other| self.by_age(one, other));
-        let is_kept = |release: &Release| {
-            self.active.is_some_and(|active| is_same(active, release))
-                || newest_healthy.is_some_and(|healthy| is_same(healthy, release))
-                || self.is_wanted(release)
-                || self.is_blocking(release)
-                || self.is_referenced(release)
-        };
-        self.releases
-            .iter()
-            .copied()
-            .filter(|release| !is_kept(release))
-            .min_by(|one, other| self.by_age(one, other))
-    }
-
-    /// Whether a move to it is about to begin.
-    fn is_wanted(&self, release: &Release) -> bool {
         let wanted = self.draft.wanted.as_ref().and_then(|(_, name)| name.as_deref());
-        wanted == Some(name(release))
+        let is_needed =
+            |release: &Release| wanted == Some(name(release)) || self.is_blocking(release);
+        let step = self.history().cull(limit, is_needed, |one, other| self.by_age(one, other));
+        self.draft.offer(step)
     }
 
-    /// F is kept while it is not lower than the active Release.
+    /// A block matters while its Release is not lower than the active one.
     fn is_blocking(&self, release: &Release) -> bool {
         let counts = self.block(release).is_some_and(|block| block.counts_at(self.now));
         counts && self.active.is_none_or(|active| !self.rank(release).is_below(&self.rank(active)))
     }
+}
 
-    fn is_referenced(&self, release: &Release) -> bool {
-        self.pending().any(|rollback| {
-            let named = &rollback.spec.to_release_ref.name;
-            let status = rollback.status.as_ref();
-            let from = status.and_then(|status| status.from_release_ref.as_ref());
-            let to = status.and_then(|status| status.to_release_ref.as_ref());
-            named == name(release)
-                || [from, to].into_iter().flatten().any(|one| one.name == name(release))
-        })
+impl History<'_, '_> {
+    /// Deletes the oldest Release or Rollback that is over its limit and not needed.
+    pub(super) fn cull(
+        &self,
+        limit: Option<&str>,
+        is_needed: impl Fn(&Release) -> bool,
+        by_age: impl Fn(&Release, &Release) -> Ordering,
+    ) -> Option<Step> {
+        if self.releases.len() > limit.and_then(parse_limit).unwrap_or(RELEASES) {
+            let all = || self.releases.iter().copied();
+            let newest_healthy = all().filter(|one| was_healthy(one)).max_by(|a, b| by_age(a, b));
+            let is_kept = |release: &Release| {
+                self.is_active(release)
+                    || newest_healthy.is_some_and(|healthy| is_same(healthy, release))
+                    || is_needed(release)
+                    || self.pending().any(|one| {
+                        one.spec.to_release_ref.name == name(release) || moves(one, release)
+                    })
+            };
+            if let Some(oldest) = all().filter(|one| !is_kept(one)).min_by(|a, b| by_age(a, b)) {
+                let from = precondition(&oldest.metadata);
+                return Some(Step::DeleteRelease { name: name(oldest).to_owned(), from });
+            }
+        }
+        let ended = || self.rollbacks.iter().filter(|one| has_ended(one));
+        ended().nth(ROLLBACKS)?;
+        // What the breaker counts stays, and what tells how the active Release came.
+        let oldest = ended().find(|one| {
+            !is_counted(one, self.now) && !self.active.is_some_and(|active| moves(one, active))
+        })?;
+        let from = precondition(&oldest.metadata);
+        Some(Step::DeleteRollback { name: rollback_name(oldest).to_owned(), from })
     }
+}
+
+/// Whether a Rollback goes from or to a Release.
+fn moves(rollback: &Rollback, release: &Release) -> bool {
+    let ends = rollback
+        .status
+        .iter()
+        .flat_map(|status| [&status.from_release_ref, &status.to_release_ref]);
+    ends.flatten().any(|end| end.name == name(release))
 }

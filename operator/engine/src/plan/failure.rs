@@ -12,7 +12,8 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Flow,
+    Flow, Step,
+    analysis::{analysis_failure, failed_by},
     resolve::Resolved,
     view::{Planner, last_activation, name, open_activation, rollback_name, tag},
 };
@@ -33,17 +34,7 @@ impl<'a> Planner<'a> {
 
     /// Whether the present activation of a Release is a Rollback's doing.
     pub(super) fn came_by_rollback(&self, release: &Release) -> bool {
-        let Some(last) = last_activation(release) else { return false };
-        self.rollbacks.iter().any(|rollback| {
-            let Some(status) = &rollback.status else { return false };
-            let is_to = status.to_release_ref.as_ref().is_some_and(|to| to.name == name(release));
-            let began = status.start_time.as_ref().map(|time| time.0);
-            let ended = status.completion_time.as_ref().map(|time| time.0);
-            is_to
-                && status.attempt_count.is_some()
-                && began.is_some_and(|began| began <= last.start_time.0)
-                && ended.is_none_or(|ended| ended >= last.start_time.0)
-        })
+        self.history().rollback_to(release).is_some()
     }
 
     /// A failed forward move is rolled back, once, or left in place.
@@ -51,18 +42,17 @@ impl<'a> Planner<'a> {
         let Some(active) = self.active else { return Flow::Continue(()) };
         let Some(open) = open_activation(active) else { return Flow::Continue(()) };
         let verdict = open.verdict.as_ref().and_then(belay_api::Open::known);
-        if verdict != Some(Verdict::Failed) {
-            return Flow::Continue(());
-        }
-        let message = open.message.clone().unwrap_or_default();
+        let message = match analysis_failure(active) {
+            _ if verdict == Some(Verdict::Failed) => open.message.clone().unwrap_or_default(),
+            Some(message) => message.to_owned(),
+            None => return Flow::Continue(()),
+        };
         if self.came_by_rollback(active) {
             let message = format!("the Rollback to {} failed: {message}", tag(active));
             self.draft.stalled.get_or_insert((StalledReason::RollbackFailed, message));
             return Flow::Continue(());
         }
-        let wanted = self.system_rollback_name(active, open.ordinal);
-        let existing = self.rollbacks.iter().find(|one| rollback_name(one) == wanted).copied();
-        if let Some(existing) = existing {
+        if let Some(existing) = self.history().system_rollback(active) {
             // It has ended, or the pass would not have come here, and the Release is still active.
             let reason = existing.status.as_ref().and_then(|status| status.message.clone());
             let message = format!("{message}; {}", reason.unwrap_or_default());
@@ -70,11 +60,12 @@ impl<'a> Planner<'a> {
             return Flow::Continue(());
         }
         let is_ours = !Self::is_written_by_other(active);
-        let goes_back = self.wants.on_failure == OnFailure::Rollback && is_ours;
+        let goes_back =
+            self.wants.on_failure == OnFailure::Rollback && is_ours && must_roll_back(active);
         if goes_back && matches!(self.resolve(active, None, false), Resolved::To(_)) {
             let reason = format!("{} failed: {message}", tag(active));
-            let step = self.new_rollback(active, open.ordinal, &reason);
-            return self.draft.step(step);
+            let rollback = self.history().new_rollback(active, open.ordinal, &reason);
+            return self.draft.step(Step::CreateRollback(Box::new(rollback)));
         }
         let message = if goes_back {
             format!("{} failed and there is no Release to go back to: {message}", tag(active))
@@ -133,6 +124,13 @@ impl<'a> Planner<'a> {
         let older = times.len().checked_sub(BREAKER)?;
         times.get(older).map(|started| time::plus(*started, DAY))
     }
+}
+
+/// Whether the last activation failed its rollout, or an analysis labelled `rollback`.
+pub(super) fn must_roll_back(release: &Release) -> bool {
+    last_activation(release).and_then(|last| last.verdict.as_ref()?.known())
+        == Some(Verdict::Failed)
+        || failed_by(release, "RollbackRequired").is_some()
 }
 
 /// When a Rollback that the breaker counts began.

@@ -6,6 +6,7 @@
 //! before its image, an attempt before its apply, a revert before it is answered. A crash anywhere
 //! therefore leaves a state from which the same plan follows.
 
+mod analysis;
 mod apply;
 mod baseline;
 mod begin;
@@ -16,15 +17,18 @@ mod foreign_image;
 mod foreign_rollout;
 mod foresee;
 mod forward;
+mod history;
 mod objects;
 mod pause;
+mod pipeline;
 mod pods;
+mod policy;
 mod record;
 mod registry;
 mod resolve;
 mod rollback;
+mod rollback_status;
 mod status;
-mod unfollowed;
 mod verdict;
 mod view;
 
@@ -32,18 +36,23 @@ use std::ops::ControlFlow;
 
 use belay_api::{
     NamedValue as _, Release, Rollback, annotations::PauseMode, events::EventReason,
-    reasons::StalledReason, release::ReleaseStatus, rollback::RollbackStatus, target::TargetStatus,
+    policy::PolicyStatus, reasons::StalledReason, release::ReleaseStatus, rollback::RollbackStatus,
+    target::TargetStatus,
 };
 use jiff::{Timestamp, Unit};
 use serde::{Deserialize, Serialize};
 
 pub use self::{
+    analysis::analysis_failure,
     begin::delete_target,
     foresee::{Foreseen, foresee_rollback},
     pause::end_unfollowed_claim,
-    unfollowed::end_unfollowed,
+    pipeline::{foresee_pipeline_rollback, is_from_pipeline, pipeline_label, plan_pipeline},
 };
-use crate::{annotations::ContainerName, observed::Observed, pause::Claim, settings::Settings};
+use crate::{
+    analysis::TemplateQuery, annotations::ContainerName, driver::Request, observed::Observed,
+    pause::Claim, settings::Settings,
+};
 
 /// What is to be done in this pass.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -98,6 +107,10 @@ pub enum Look {
     /// Read the target's ScaledObject, and then the HPA that it names, afresh; if they are what was
     /// read last, again and again for a while, until they are not.
     Scaler,
+    /// List these analysis templates.
+    Templates(Vec<TemplateQuery>),
+    /// Have a driver start this deployment, unless it has, and say how it goes.
+    Deployment(Box<Request>),
 }
 
 /// What a mutation depends on: the object that it was decided from.
@@ -134,6 +147,26 @@ pub enum Step {
         /// The annotation's value.
         value: String,
     },
+    /// Set or remove the annotation `active` of a Release from a pipeline.
+    MarkActive {
+        /// Its name.
+        name: String,
+        /// What it was decided from.
+        from: Precondition,
+        /// Whether it is set.
+        active: bool,
+    },
+    /// Write a policy's status.
+    PolicyStatus {
+        /// Its name.
+        name: String,
+        /// What it was decided from.
+        from: Precondition,
+        /// The whole status.
+        status: Box<PolicyStatus>,
+    },
+    /// Create an AnalysisRun.
+    CreateAnalysisRun(serde_json::Value),
     /// Apply images and the `release` annotation to the workload.
     Apply(Intent),
     /// Claim the pause of a ScaledObject, claim it again, or renew the claim.

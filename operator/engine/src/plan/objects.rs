@@ -1,16 +1,15 @@
 //! Objects and conditions, made.
 
 use belay_api::{
-    Release, Rollback, Signature,
+    Release, Signature,
     conditions::{ConditionStatus, ReleaseState, State, find},
     events::EventReason,
     limits,
-    names::{ShortHash, release_name, rollback_name},
+    names::release_name,
     reasons::{HealthyReason, ReleaseReadyReason},
     release::{
         ReleaseConfig, ReleaseFields, ReleaseStatus, Revision, RevisionMetadata, WorkloadRef,
     },
-    rollback::{Driver, Initiator, InitiatorType, RollbackSpec, ToReleaseRef},
 };
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
@@ -30,7 +29,11 @@ pub(super) fn put<S: State>(
     message: &str,
     now: Timestamp,
 ) {
-    let mut new = state.condition(status, message, None, Time(now));
+    set(conditions, state.condition(status, message, None, Time(now)));
+}
+
+/// The same for a condition that is made already.
+pub(super) fn set(conditions: &mut Vec<Condition>, mut new: Condition) {
     if let Some(old) = find(conditions, &new.type_)
         && old.status == new.status
     {
@@ -111,6 +114,7 @@ impl Planner<'_> {
         Step::CreateRelease(Box::new(Release {
             metadata: ObjectMeta {
                 name: Some(self.release_name(origin.id)),
+                labels: Some([self.history().target_label()].into()),
                 namespace: Some(self.observed.namespace.clone()),
                 ..ObjectMeta::default()
             },
@@ -132,45 +136,6 @@ impl Planner<'_> {
             self.draft.record_event(EventReason::MirrorHost, message);
         }
     }
-
-    /// The Rollback that answers the failure of an activation: its name follows from both, so that
-    /// one activation has at most one.
-    pub(super) fn new_rollback(&self, from: &Release, ordinal: i64, reason: &str) -> Step {
-        let spec = RollbackSpec {
-            to_release_ref: ToReleaseRef {
-                target: self.wants.target.as_str().to_owned(),
-                name: String::new(),
-            },
-            reason: limits::clip(reason, limits::ROLLBACK_REASON),
-            initiated_by: Initiator {
-                principal: self.settings.field_manager.clone(),
-                type_: InitiatorType::System,
-            },
-            driver: Driver::Native,
-            deployment_options: std::collections::BTreeMap::new(),
-            force: false,
-            timeout: belay_api::rollback::DEFAULT_TIMEOUT,
-        };
-        Step::CreateRollback(Box::new(Rollback {
-            metadata: ObjectMeta {
-                name: Some(self.system_rollback_name(from, ordinal)),
-                namespace: Some(self.observed.namespace.clone()),
-                ..ObjectMeta::default()
-            },
-            spec,
-            status: None,
-        }))
-    }
-
-    pub(super) fn system_rollback_name(&self, from: &Release, ordinal: i64) -> String {
-        let target = &self.wants.target;
-        let hash = ShortHash::of_release(target, name(from))
-            .unwrap_or_else(|_| self.signature(super::view::tag(from)).short());
-        // Both kinds of Rollback begin alike: with the target, cut where it is too long.
-        let of_a_person = rollback_name(target, &hash, &hash, None);
-        let head = of_a_person.strip_suffix(&format!("-to-{hash}")).unwrap_or(&of_a_person);
-        format!("{head}-failed-{ordinal}")
-    }
 }
 
 pub(super) fn write_release(release: &Release, status: ReleaseStatus) -> Step {
@@ -179,4 +144,14 @@ pub(super) fn write_release(release: &Release, status: ReleaseStatus) -> Step {
         from: precondition(&release.metadata),
         status: Box::new(status),
     }
+}
+
+/// Writes the status if `change` changes it.
+pub(super) fn update_release(
+    release: &Release,
+    change: impl FnOnce(&mut ReleaseStatus),
+) -> Option<Step> {
+    let mut status = release.status.clone().unwrap_or_default();
+    change(&mut status);
+    (release.status.as_ref() != Some(&status)).then(|| write_release(release, status))
 }

@@ -6,7 +6,7 @@
 
 use belay_api::{
     Release,
-    conditions::{ConditionStatus, ReleaseState},
+    conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, ConditionStatus, ReleaseState},
     events::EventReason,
     gates::Verdict,
     limits,
@@ -15,6 +15,7 @@ use belay_api::{
         Activation, ActivationWorkload, ContainerImage, PreviousRelease, ReleaseRef, ReleaseStatus,
     },
 };
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
@@ -168,32 +169,10 @@ impl<'a> Planner<'a> {
             Some(time) if last_end.is_none_or(|end| time >= end) => time,
             _ => self.now,
         };
-        let ordinal = status.activations.last().map_or(1, |last| last.ordinal.saturating_add(1));
-        status.activations.push(Activation {
-            ordinal,
-            start_time: Time(start),
-            end_time: None,
-            initiator: Some(limits::clip(&initiator, limits::PRINCIPAL)),
-            verdict: None,
-            message: None,
-            workload: Some(ActivationWorkload { uid: self.workload.uid.clone() }),
-        });
-        let excess = status.activations.len().saturating_sub(limits::ACTIVATIONS);
-        status.activations.drain(..excess);
-        status.progress = None;
+        let workload = Some(ActivationWorkload { uid: self.workload.uid.clone() });
+        let previous = self.last_active().map(|one| self.history().reference(one));
         status.signature.get_or_insert_with(|| release.config().signature().as_str().to_owned());
-        if status.previous_release.is_none()
-            && ordinal == 1
-            && let Some(previous) = self.last_active()
-        {
-            status.previous_release = Some(PreviousRelease {
-                release_ref: ReleaseRef {
-                    target: self.wants.target.as_str().to_owned(),
-                    name: name(previous).to_owned(),
-                },
-                transition_time: Time(start),
-            });
-        }
+        activate(status, start, &initiator, workload, previous);
         let now = self.now;
         let state = ReleaseState::from(reason);
         put(&mut status.conditions, state, ConditionStatus::True, "", now);
@@ -251,5 +230,33 @@ impl<'a> Planner<'a> {
                 }),
             }
         }
+    }
+}
+
+/// Begins an activation. What was known about the one before does not count for it.
+pub(super) fn activate(
+    status: &mut ReleaseStatus,
+    start: Timestamp,
+    initiator: &str,
+    workload: Option<ActivationWorkload>,
+    previous: Option<ReleaseRef>,
+) {
+    let ordinal = status.activations.last().map_or(1, |last| last.ordinal.saturating_add(1));
+    status.activations.push(Activation {
+        ordinal,
+        start_time: Time(start),
+        end_time: None,
+        initiator: Some(limits::clip(initiator, limits::PRINCIPAL)),
+        verdict: None,
+        message: None,
+        workload,
+    });
+    let excess = status.activations.len().saturating_sub(limits::ACTIVATIONS);
+    status.activations.drain(..excess);
+    status.progress = None;
+    status.conditions.retain(|one| ![ANALYSIS_STARTED, ANALYSIS_PASSED].contains(&&*one.type_));
+    if status.previous_release.is_none() && ordinal == 1 {
+        status.previous_release = previous
+            .map(|release_ref| PreviousRelease { release_ref, transition_time: Time(start) });
     }
 }

@@ -74,35 +74,12 @@ impl<'a> Planner<'a> {
         Resolved::To(release)
     }
 
-    /// The Releases that can be gone to, in the order in which they are tried: along
-    /// `previousRelease`, and from a gap on the newest.
     pub(super) fn ways_back(&self, from: &'a Release) -> Vec<&'a Release> {
-        let mut seen: Vec<&Release> = vec![from];
-        let mut ways = Vec::new();
-        let mut at = from;
-        loop {
-            let previous = at.status.as_ref().and_then(|status| status.previous_release.as_ref());
-            let Some(previous) = previous else { return ways };
-            let Some(release) = self.release(&previous.release_ref.name) else { break };
-            if seen.iter().any(|one| is_same(one, release)) {
-                return ways;
-            }
-            seen.push(release);
-            if self.can_go_to(release) {
-                ways.push(release);
-            }
-            at = release;
-        }
-        let mut others: Vec<&Release> = self
-            .releases
-            .iter()
-            .copied()
-            .filter(|release| !seen.iter().any(|one| is_same(one, release)))
-            .filter(|release| self.can_go_to(release))
-            .collect();
-        others.sort_by(|one, other| self.by_age(other, one));
-        ways.extend(others);
-        ways
+        self.history().ways_back(
+            from,
+            |one| self.can_go_to(one),
+            |one, other| self.by_age(one, other),
+        )
     }
 
     fn can_go_to(&self, release: &Release) -> bool {
@@ -203,7 +180,7 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// Whether the last finished activation was judged healthy.
+/// Whether the last finished activation was judged healthy, and no analysis has failed it since.
 pub(super) fn was_healthy(release: &Release) -> bool {
     activations(release)
         .iter()
@@ -211,4 +188,5 @@ pub(super) fn was_healthy(release: &Release) -> bool {
         .find(|one| one.end_time.is_some() || one.verdict.is_some())
         .and_then(|one| one.verdict.as_ref()?.known())
         .is_some_and(|verdict| verdict == Verdict::Healthy)
+        && super::analysis_failure(release).is_none()
 }

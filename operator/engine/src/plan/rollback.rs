@@ -1,115 +1,22 @@
 //! Carrying out Rollbacks with the native driver.
 
 use belay_api::{
-    Duration, Release, Rollback,
-    conditions::{ConditionStatus, RollbackState},
-    events::EventReason,
+    Release, Rollback,
     gates::{Verdict, WaitReason},
-    limits,
-    reasons::{BlockedReason, InProgressReason, ProgressingReason, Rejection, SucceededReason},
-    release::ReleaseRef,
+    reasons::{BlockedReason, InProgressReason, ProgressingReason, Rejection},
     rollback::{Driver, RollbackStatus},
 };
-use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
     Flow, IntendedImage, Look, Step,
     apply::NotNow,
     failure::is_system,
-    objects::put,
     pause::Move,
     resolve::{Recheck, Resolved},
-    view::{Planner, image_for, is_same, last_activation, name, precondition, rollback_name, tag},
+    rollback_status::{End, MAX_ATTEMPTS, has_started, status_of, write_rollback},
+    view::{Planner, image_for, is_same, last_activation, name, rollback_name, tag},
 };
 use crate::{judge::RolloutState, time};
-
-const MAX_ATTEMPTS: i32 = 3;
-const MAX_BACKOFF: u64 = 120;
-
-/// How a Rollback ended.
-pub(super) struct End {
-    in_progress: InProgressReason,
-    succeeded: SucceededReason,
-    rejection: Option<Rejection>,
-    message: String,
-}
-
-impl End {
-    pub(super) fn failed(message: impl Into<String>) -> Self {
-        Self {
-            in_progress: InProgressReason::Failed,
-            succeeded: SucceededReason::DeploymentFailed,
-            rejection: None,
-            message: message.into(),
-        }
-    }
-
-    pub(super) fn rejected(rejection: Rejection) -> Self {
-        Self {
-            in_progress: InProgressReason::Failed,
-            succeeded: SucceededReason::Rejected,
-            rejection: Some(rejection),
-            message: belay_api::NamedValue::describe(rejection).to_owned(),
-        }
-    }
-
-    fn superseded(message: impl Into<String>) -> Self {
-        Self {
-            in_progress: InProgressReason::Superseded,
-            succeeded: SucceededReason::DeploymentSuperseded,
-            rejection: None,
-            message: message.into(),
-        }
-    }
-}
-
-impl End {
-    /// A Rollback that is recorded only.
-    pub(super) fn recorded() -> Self {
-        Self {
-            in_progress: InProgressReason::Completed,
-            succeeded: SucceededReason::DeploymentSucceeded,
-            rejection: None,
-            message: "recorded only".to_owned(),
-        }
-    }
-
-    fn is_good(&self) -> bool {
-        self.succeeded == SucceededReason::DeploymentSucceeded
-    }
-
-    /// Writes the end down.
-    pub(super) fn step(&self, rollback: &Rollback, namespace: &str, now: Timestamp) -> Step {
-        let mut status = status_of(rollback);
-        let message = limits::clip(&self.message, limits::CONDITION_MESSAGE);
-        status.message = Some(message.clone());
-        status.completion_time = Some(Time(now));
-        status.next_attempt_time = None;
-        status.rejection = self.rejection.map(Into::into);
-        if rollback.spec.driver == Driver::Noop {
-            status.deployment_id = Some(format!("noop-{namespace}-{}", rollback_name(rollback)));
-        }
-        let in_progress = RollbackState::from(self.in_progress);
-        put(&mut status.conditions, in_progress, ConditionStatus::False, "", now);
-        let succeeded = RollbackState::from(self.succeeded);
-        let is_good = ConditionStatus::from(self.is_good());
-        put(&mut status.conditions, succeeded, is_good, &message, now);
-        Step::RollbackStatus {
-            name: rollback_name(rollback).to_owned(),
-            from: precondition(&rollback.metadata),
-            status: Box::new(status),
-        }
-    }
-}
-
-pub(super) fn status_of(rollback: &Rollback) -> RollbackStatus {
-    rollback.status.clone().unwrap_or_default()
-}
-
-pub(super) fn has_started(rollback: &Rollback) -> bool {
-    rollback.status.as_ref().is_some_and(|status| status.start_time.is_some())
-}
 
 impl<'a> Planner<'a> {
     /// Carries the Rollback whose turn it is one step further.
@@ -150,11 +57,7 @@ impl<'a> Planner<'a> {
             return self.draft.step(step);
         }
         if self.now >= timeout {
-            let end = End {
-                succeeded: SucceededReason::DeadlineExceeded,
-                ..End::failed(format!("it did not end within {}", rollback.spec.timeout))
-            };
-            let step = self.end(rollback, &end);
+            let step = self.end(rollback, &End::timed_out(rollback));
             return self.draft.step(step);
         }
         let message = format!("to {}", tag(to));
@@ -220,20 +123,9 @@ impl<'a> Planner<'a> {
                 return self.draft.step(step);
             }
         };
-        let mut status = status_of(rollback);
-        let reference = |release: &Release| ReleaseRef {
-            target: self.wants.target.as_str().to_owned(),
-            name: name(release).to_owned(),
-        };
-        status.from_release_ref = Some(reference(from));
-        status.to_release_ref = Some(reference(to));
-        status.start_time = Some(Time(self.now));
-        status.automatic = is_system(rollback);
-        status.message = Some(format!("from {} to {}", tag(from), tag(to)));
-        self.put_progress(&mut status, InProgressReason::Queued);
-        let message = format!("rolling back from {} to {}", tag(from), tag(to));
-        self.draft.record_event(EventReason::RollingBack, message);
-        self.write_rollback(rollback, status)
+        let (step, notice) = self.history().begin_rollback(rollback, from, to);
+        self.draft.notices.push(notice);
+        self.draft.step(step)
     }
 
     /// The first Release on the way back whose image is still there.
@@ -349,29 +241,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// An attempt is counted and stored before it is made.
     fn count_attempt(&mut self, rollback: &Rollback, count: i32) -> Flow {
-        let mut status = status_of(rollback);
-        status.attempt_count = Some(count);
-        status.next_attempt_time = Some(Time(self.next_attempt(rollback, count)));
-        let reason = if count == 1 {
-            InProgressReason::DeploymentTriggered
-        } else {
-            InProgressReason::Retrying
-        };
-        self.put_progress(&mut status, reason);
-        self.write_rollback(rollback, status)
-    }
-
-    /// Doubling from the first wait up to 2 minutes, and up to a quarter more that differs between
-    /// Rollbacks.
-    fn next_attempt(&self, rollback: &Rollback, count: i32) -> Timestamp {
-        let first = self.settings.windows.attempt.as_secs();
-        let doublings = u32::try_from(count.saturating_sub(1)).unwrap_or_default().min(16);
-        let wait = first.saturating_mul(1 << doublings).min(MAX_BACKOFF);
-        let spread = rollback_name(rollback).bytes().fold(0_u64, |sum, b| sum + u64::from(b));
-        let more = wait.saturating_mul(spread % 26) / 100;
-        time::after(self.now, Duration::from_secs(wait.saturating_add(more)))
+        self.draft.step(self.history().count_attempt(rollback, count))
     }
 
     /// The images that put `to` back.
@@ -385,16 +256,10 @@ impl<'a> Planner<'a> {
     }
 
     fn outcome(&self, to: &Release) -> Option<End> {
-        let succeeded = |message: String| End {
-            in_progress: InProgressReason::Completed,
-            succeeded: SucceededReason::DeploymentSucceeded,
-            rejection: None,
-            message,
-        };
         match self.state.as_ref()? {
-            RolloutState::Healthy => Some(succeeded(format!("{} is healthy", tag(to)))),
+            RolloutState::Healthy => Some(End::succeeded(format!("{} is healthy", tag(to)))),
             RolloutState::ScaledToZero => {
-                Some(succeeded(format!("{} is in place; there are no replicas", tag(to))))
+                Some(End::succeeded(format!("{} is in place; there are no replicas", tag(to))))
             }
             RolloutState::Failed(failure) => Some(End::failed(failure.message.clone())),
             RolloutState::Rolling { .. } | RolloutState::Paused | RolloutState::Baking { .. } => {
@@ -406,33 +271,15 @@ impl<'a> Planner<'a> {
     fn in_progress(&mut self, rollback: &Rollback, reason: InProgressReason) -> Flow {
         let old = status_of(rollback);
         let mut status = old.clone();
-        self.put_progress(&mut status, reason);
+        self.history().put_progress(&mut status, reason);
         if status == old {
             return Flow::Continue(());
         }
-        self.write_rollback(rollback, status)
-    }
-
-    fn put_progress(&self, status: &mut RollbackStatus, reason: InProgressReason) {
-        let is_true = reason != InProgressReason::Queued;
-        let (state, now) = (RollbackState::from(reason), self.now);
-        put(&mut status.conditions, state, ConditionStatus::from(is_true), "", now);
-        let pending = RollbackState::from(SucceededReason::Pending);
-        put(&mut status.conditions, pending, ConditionStatus::Unknown, "", now);
-    }
-
-    fn write_rollback(&mut self, rollback: &Rollback, status: RollbackStatus) -> Flow {
-        self.draft.step(Step::RollbackStatus {
-            name: rollback_name(rollback).to_owned(),
-            from: precondition(&rollback.metadata),
-            status: Box::new(status),
-        })
+        self.draft.step(write_rollback(rollback, status))
     }
 
     fn end(&mut self, rollback: &Rollback, end: &End) -> Step {
-        let reason =
-            if end.is_good() { EventReason::RolledBack } else { EventReason::RollbackFailed };
-        self.draft.record_event(reason, limits::clip(&end.message, limits::CONDITION_MESSAGE));
+        self.draft.notices.push(end.notice());
         end.step(rollback, &self.observed.namespace, self.now)
     }
 }

@@ -3,7 +3,7 @@
 use belay_api::{
     annotations::ImageCheck,
     conditions::{ConditionStatus, State, TargetState, carry_transition_times},
-    gates::{ForgeBudget, Verdict},
+    gates::ForgeBudget,
     limits,
     reasons::{Note, ProgressingReason, StalledReason, TargetReadyReason},
     target::{
@@ -14,7 +14,10 @@ use belay_api::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
-use super::view::{Draft, Planner, image_for, images, name, open_activation, tag};
+use super::{
+    failure::{is_system, must_roll_back},
+    view::{Draft, Planner, image_for, images, name, open_activation, tag},
+};
 use crate::{
     image::ImageRef,
     judge::RolloutState,
@@ -219,11 +222,10 @@ impl Planner<'_> {
 
     /// Whether what runs was gone back to from a Release that failed.
     fn is_back(&self, active: &belay_api::Release) -> bool {
-        self.came_by_rollback(active)
-            && self.releases.iter().any(|release| {
-                super::view::last_activation(release)
-                    .and_then(|last| last.verdict.as_ref()?.known())
-                    .is_some_and(|verdict| verdict == Verdict::Failed)
+        let Some(rollback) = self.history().rollback_to(active) else { return false };
+        is_system(rollback)
+            || self.releases.iter().any(|release| {
+                must_roll_back(release)
                     && self
                         .block(release)
                         .is_some_and(|block| block.to.is_some_and(|mark| mark.tag == tag(active)))

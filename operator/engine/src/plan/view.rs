@@ -11,7 +11,10 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Demand, Flow, Look, Notice, Precondition, Slot, Step};
+use super::{
+    Demand, Flow, Look, Notice, Precondition, Slot, Step,
+    history::{History, has_ended},
+};
 use crate::{
     annotations::{ContainerName, TargetSettings},
     block::{Block, Mark},
@@ -103,6 +106,11 @@ impl Draft {
     pub(super) fn step(&mut self, step: Step) -> Flow {
         self.step = Some(step);
         Flow::Break(())
+    }
+
+    /// Takes the step, if there is one.
+    pub(super) fn offer(&mut self, step: Option<Step>) -> Flow {
+        step.map_or(Flow::Continue(()), |step| self.step(step))
     }
 
     pub(super) fn stall(&mut self, reason: StalledReason, message: impl Into<String>) -> Flow {
@@ -199,6 +207,18 @@ pub(super) fn image_for<'r>(
 }
 
 impl<'a> Planner<'a> {
+    pub(super) fn history(&self) -> History<'_, 'a> {
+        History {
+            namespace: &self.observed.namespace,
+            target: &self.wants.target,
+            releases: &self.releases,
+            rollbacks: &self.rollbacks,
+            active: self.active,
+            settings: self.settings,
+            now: self.now,
+        }
+    }
+
     pub(super) fn forge(&self) -> Option<&'a Forge> {
         self.observed.forge.value()
     }
@@ -374,8 +394,6 @@ impl<'a> Planner<'a> {
 
     /// The Rollbacks that have not ended.
     pub(super) fn pending(&self) -> impl Iterator<Item = &'a Rollback> {
-        self.rollbacks.iter().copied().filter(|rollback| {
-            !rollback.status.as_ref().is_some_and(belay_api::rollback::RollbackStatus::is_terminal)
-        })
+        self.rollbacks.iter().copied().filter(|rollback| !has_ended(rollback))
     }
 }

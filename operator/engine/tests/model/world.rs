@@ -7,7 +7,9 @@ use belay_api::{AnnotationPrefix, Release, Rollback};
 use belay_engine::{
     Timestamp,
     annotations::{ContainerName, LiveContainer},
-    observed::{Fact, Forge, HeldBy, Limitations, Neighbours, Observed, Refusal, TargetRecord},
+    observed::{
+        Automation, Fact, Forge, HeldBy, Limitations, Neighbours, Observed, Refusal, TargetRecord,
+    },
     selection::{GithubRelease, GithubReleases},
     settings::Settings,
 };
@@ -122,6 +124,7 @@ impl World {
             scaler: None,
             claims: Vec::new(),
             limitations: Limitations::default(),
+            automation: Automation::default(),
         };
         let mut world = Self {
             dice,

@@ -12,7 +12,7 @@ use crate::case::{Case, Fate, US, at, held_by};
 impl Case {
     /// What a pass decides now.
     pub(crate) fn plan(&self) -> Plan {
-        plan(&self.observed, &self.settings, at(self.now))
+        self.plan_pipeline().unwrap_or_else(|| plan(&self.observed, &self.settings, at(self.now)))
     }
 
     /// One pass, carried out; whether anything came of it.
@@ -21,7 +21,7 @@ impl Case {
         let mut moved = false;
         for look in &decided.look {
             let Look::Image(image) = look else {
-                moved |= self.look_at_scaler();
+                moved |= self.ask_outside(look) || self.look_at_scaler();
                 continue;
             };
             let answer = self.registry.get(image).cloned();
@@ -102,7 +102,7 @@ impl Case {
             Step::CreateRelease(release) => {
                 let metadata = self.metadata(release.metadata.name.as_ref());
                 let mut release = release.as_ref().clone();
-                release.metadata = metadata;
+                release.metadata = ObjectMeta { labels: release.metadata.labels, ..metadata };
                 self.releases().push(release);
             }
             Step::ReleaseStatus { name, from, status } => {
@@ -117,6 +117,19 @@ impl Case {
                 annotations.insert("belay.dev/blocked".to_owned(), value.clone());
                 release.metadata.resource_version = Some(version);
             }
+            Step::MarkActive { name, active, .. } => {
+                let annotations =
+                    Self::named(self.releases(), name).metadata.annotations.get_or_insert_default();
+                annotations.remove("belay.dev/active");
+                annotations
+                    .extend(active.then(|| ("belay.dev/active".to_owned(), "true".to_owned())));
+            }
+            Step::PolicyStatus { name, status, .. } => {
+                let mut policies = self.observed.automation.policies.iter_mut();
+                policies.find(|one| one.metadata.name.as_ref() == Some(name)).unwrap().status =
+                    Some(*status.clone());
+            }
+            Step::CreateAnalysisRun(run) => self.create_run(run),
             Step::Apply(intent) => self.apply(intent),
             Step::ClaimPause(intent) => self.claim_pause(intent),
             Step::DropPause { scaled_object, from } => self.drop_pause(scaled_object, from),
@@ -126,7 +139,7 @@ impl Case {
             Step::CreateRollback(rollback) => {
                 let metadata = self.metadata(rollback.metadata.name.as_ref());
                 let mut rollback = rollback.as_ref().clone();
-                rollback.metadata = metadata;
+                rollback.metadata = ObjectMeta { labels: rollback.metadata.labels, ..metadata };
                 self.rollbacks().push(rollback);
             }
             Step::RollbackStatus { name, from, status } => {

@@ -20,15 +20,15 @@ use belay_engine::{
     annotations::LiveContainer,
     judge::{Facts, ProgressingFacts},
     observed::{
-        ContainerState, Fact, Forge, HeldBy, ImageAnswer, Limitations, Neighbours, Observed,
-        WorkloadFacts,
+        Automation, ContainerState, Fact, Forge, HeldBy, ImageAnswer, Limitations, Neighbours,
+        Observed, WorkloadFacts,
     },
     selection::{GithubRelease, GithubReleases},
     settings::Settings,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 
-use crate::keda::Keda;
+use crate::{automation::Outside, keda::Keda};
 
 pub(crate) const REPOSITORY: &str = "ghcr.io/acme/web";
 pub(crate) const US: &str = "belay-operator";
@@ -83,6 +83,7 @@ pub(crate) struct Case {
     pub(crate) told: BTreeSet<String>,
     /// ScaledObjects, and what becomes of them.
     pub(crate) keda: Keda,
+    pub(crate) outside: Outside,
 }
 
 impl Case {
@@ -161,6 +162,7 @@ impl Case {
             scaler: None,
             claims: Vec::new(),
             limitations: Limitations::default(),
+            automation: Automation::default(),
         };
         let mut case = Self {
             settings: Settings::default(),
@@ -172,6 +174,7 @@ impl Case {
             version: 1,
             told: BTreeSet::new(),
             keda: Keda::default(),
+            outside: Outside::default(),
         };
         case.publish("v1.0.0");
         case

@@ -5,10 +5,13 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod act;
+mod analysis;
 mod anew;
 mod ask;
+mod automation;
 mod case;
 mod cull;
+mod drivers;
 mod failures;
 mod foreign_image;
 mod foreign_rollout;
@@ -19,7 +22,9 @@ mod keda;
 mod notes;
 mod outcome;
 mod pause;
+mod pipeline;
 mod pods;
+mod policy;
 mod registry;
 mod restart;
 mod rollback;

@@ -6,7 +6,7 @@ use belay_api::{
     reasons::Rejection,
     rollback::{Driver, InitiatorType::User, RollbackStatus},
 };
-use belay_engine::plan::{Step, end_unfollowed};
+use belay_engine::plan::Step;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use rstest::rstest;
 
@@ -18,8 +18,15 @@ fn rollback(driver: Driver) -> Rollback {
     case.rollback("by-hand")
 }
 
+fn step(rollback: &Rollback) -> Option<Step> {
+    let mut case = Case::pipeline(&[]);
+    (case.now, case.outside.drivers) = (7, Some(belay_engine::driver::Drivers::default()));
+    case.rollbacks().push(rollback.clone());
+    case.plan().step
+}
+
 fn end(rollback: &Rollback) -> RollbackStatus {
-    let step = end_unfollowed(rollback, "shop", at(7));
+    let step = step(rollback);
     let Some(Step::RollbackStatus { name, from, status }) = step else { panic!("{step:?}") };
     assert_eq!((name.as_str(), from.uid.as_str()), ("by-hand", "uid-by-hand"));
     *status
@@ -59,5 +66,5 @@ fn one_that_had_begun_has_failed() {
 fn one_that_has_ended_stays_as_it_is() {
     let mut rollback = rollback(Driver::Native);
     rollback.status = Some(end(&rollback));
-    assert_eq!(end_unfollowed(&rollback, "shop", at(9)), None);
+    assert_eq!(step(&rollback), None);
 }

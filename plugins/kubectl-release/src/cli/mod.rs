@@ -10,6 +10,7 @@ pub mod hold;
 pub mod leave;
 pub mod output;
 pub mod owners;
+pub mod record;
 pub mod rollback;
 pub mod status;
 pub mod version;
@@ -34,6 +35,7 @@ Change:
   resume       follow new releases again
   adopt        let Belay take the image over from the manager that has it now
   leave        hand the image back to Helm
+  record       record what a pipeline has deployed
 Diagnose:
   why          the chain of decisions, and its first broken link
   doctor       checks of the installation and of every target
@@ -127,6 +129,8 @@ pub enum Verb {
     Adopt(adopt::AdoptArgs),
     /// Hand the image back to Helm, without a rollout
     Leave(leave::LeaveArgs),
+    /// Record what a pipeline has deployed, as the active Release
+    Record(record::RecordArgs),
     /// Show who owns the fields of an object
     #[command(alias = "who")]
     Owners(owners::OwnersArgs),

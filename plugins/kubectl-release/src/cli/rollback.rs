@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use belay_api::rollback::Driver;
 use clap::Args;
+use serde_json::Value;
 
-use super::change::ChangeArgs;
+use super::change::{ChangeArgs, pair};
 
 /// Arguments of `rollback`.
 #[derive(Debug, Clone, Args)]
@@ -33,6 +35,12 @@ pub struct RollbackArgs {
     /// Go there even if that Release is unhealthy or blocked
     #[arg(long)]
     pub force: bool,
+    /// For a target that a pipeline deploys: github or argocd; by default that of its policy
+    #[arg(long, value_name = "DRIVER")]
+    pub driver: Option<Driver>,
+    /// An option of the driver; true and false are booleans; repeatable
+    #[arg(long, value_name = "KEY=VALUE", value_parser = option)]
+    pub option: Vec<(String, Value)>,
     /// Why, for those who read the history
     #[arg(long, value_name = "TEXT")]
     pub reason: Option<String>,
@@ -52,4 +60,8 @@ pub struct RollbackArgs {
     /// How it is written, and said.
     #[command(flatten)]
     pub change: ChangeArgs,
+}
+
+fn option(text: &str) -> Result<(String, Value), &'static str> {
+    pair(text).map(|(key, value)| (key, value.parse().map_or(Value::String(value), Value::Bool)))
 }

@@ -8,6 +8,7 @@ use belay_api::{
     release::Activation,
     values::{NamedValue as _, parse},
 };
+use belay_engine::plan::analysis_failure;
 use jiff::{SignedDuration, Timestamp};
 
 use super::live::{short, tag};
@@ -103,7 +104,9 @@ pub fn fallen(releases: &[&Release], active: &Release) -> Option<String> {
     let before = before(releases, active)?;
     let verdict = last(before)?.verdict.as_ref()?.known();
     let entry = Entry::of(before, [].into_iter());
-    let note = entry.note.filter(|_| verdict == Some(Verdict::Failed))?;
+    let note = entry
+        .note
+        .filter(|_| verdict == Some(Verdict::Failed) || analysis_failure(before).is_some())?;
     Some(format!("{} failed: {note}", entry.tag))
 }
 
@@ -183,6 +186,9 @@ fn note<'r>(
     last: Option<&Activation>,
     rollbacks: impl Iterator<Item = &'r Rollback>,
 ) -> Option<String> {
+    if let Some(why) = analysis_failure(release) {
+        return Some(why.to_owned());
+    }
     let told = release.status.as_ref()?;
     let verdict = last.and_then(|last| last.verdict.as_ref()?.known());
     if verdict == Some(Verdict::Failed) {

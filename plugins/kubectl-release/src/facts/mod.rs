@@ -1,6 +1,7 @@
 //! What follows from what was read. Nothing here asks anybody, and time is an argument.
 
 pub mod age;
+pub mod automation;
 pub mod chain;
 pub mod doctor;
 pub mod explanation;
@@ -8,6 +9,7 @@ pub mod helm;
 pub mod history;
 pub mod live;
 pub mod pause;
+pub mod pipeline;
 pub mod plan;
 pub mod pods;
 pub mod summary;

@@ -8,8 +8,10 @@ use belay_api::{
 };
 use belay_engine::{
     annotations::is_gitops,
-    observed::{Fact as Told, Limitations, Neighbours, Observed, TargetRecord, WorkloadFacts},
-    plan::foresee_rollback,
+    observed::{
+        Automation, Fact as Told, Limitations, Neighbours, Observed, TargetRecord, WorkloadFacts,
+    },
+    plan::{Foreseen, foresee_rollback},
     settings::Settings,
     version::{Rank, parse_version},
 };
@@ -62,7 +64,7 @@ pub struct Change {
 }
 
 /// What a rollback would do.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Plan {
     /// The Release that is left.
     pub from: String,
@@ -128,17 +130,34 @@ pub fn plan(
     wish: &Wish<'_>,
     now: Timestamp,
 ) -> Result<Plan, NoPlan> {
-    let unknown = |why: &Why| NoPlan::Unknown(why.words().to_owned());
-    let releases = snapshot.releases.get().map_err(unknown)?;
-    let releases: Vec<&Release> = releases.iter().map(|one| &one.value).collect();
-    // Who may not list them meets them by name.
-    let rollbacks = snapshot.rollbacks.value().map(Vec::as_slice).unwrap_or_default();
-    let rollbacks: Vec<&Rollback> = rollbacks.iter().map(|one| &one.value).collect();
     let settings = settings(live, prefix);
     let observed = observe(snapshot, prefix, now).map_err(NoPlan::Unknown)?;
     let ask = |named: Option<&str>| {
         foresee_rollback(&observed, &settings, now, named, wish.force).map_err(NoPlan::Unknown)
     };
+    let (plan, from, to) = route(snapshot, wish, ask)?;
+    Ok(Plan {
+        about: about(to, now),
+        changes: changes(snapshot, live, prefix, to),
+        digest: digest(from)
+            .zip(digest(to))
+            .map(|(from, to)| (short_digest(&from), short_digest(&to))),
+        next: next(live, prefix, from, to, wish.hold),
+        ownership: ownership(snapshot, live, prefix),
+        helm: helm(snapshot, live, prefix, to),
+        ..plan
+    })
+}
+
+/// The part of a plan that needs no workload, with the Releases from and to which it goes.
+pub(super) fn route<'s>(
+    snapshot: &'s Snapshot,
+    wish: &Wish<'_>,
+    ask: impl Fn(Option<&str>) -> Result<Foreseen, NoPlan>,
+) -> Result<(Plan, &'s Release, &'s Release), NoPlan> {
+    let releases: Vec<&Release> = snapshot.releases.values().collect();
+    // Who may not list them meets them by name.
+    let rollbacks: Vec<&Rollback> = snapshot.rollbacks.values().collect();
     let foreseen = match wish.to {
         To::Latest => ask(None)?,
         To::Named(text) => {
@@ -177,25 +196,19 @@ pub fn plan(
     let joins = pending.iter().find(|one| goes_to(one, name(to)));
     let is_users = |one: &&&Rollback| one.spec.initiated_by.type_ == InitiatorType::User;
     let waits_for = pending.iter().find(is_users).filter(|_| joins.is_none());
-    Ok(Plan {
+    let plan = Plan {
         from: name(from).to_owned(),
         from_tag: image_tag(from),
         to: name(to).to_owned(),
         to_tag: image_tag(to),
-        about: about(to, now),
-        changes: changes(snapshot, live, prefix, to),
-        digest: digest(from)
-            .zip(digest(to))
-            .map(|(from, to)| (short_digest(&from), short_digest(&to))),
-        next: next(live, prefix, from, to, wish.hold),
-        ownership: ownership(snapshot, live, prefix),
-        helm: helm(snapshot, live, prefix, to),
         names,
         joins: joins.map(|one| one.metadata.name.clone().unwrap_or_default()),
         waits_for: waits_for.map(|one| {
             (one.metadata.name.clone().unwrap_or_default(), one.spec.initiated_by.principal.clone())
         }),
-    })
+        ..Plan::default()
+    };
+    Ok((plan, from, to))
 }
 
 fn settings(live: &Live, prefix: &AnnotationPrefix) -> Settings {
@@ -248,6 +261,7 @@ fn observe(
         neighbours: Told::known(Neighbours::default(), now),
         refused: None,
         limitations: Limitations::default(),
+        automation: Automation::default(),
     })
 }
 

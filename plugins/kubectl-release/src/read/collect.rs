@@ -1,6 +1,6 @@
 //! How a [`Snapshot`] is read: the ReleaseTarget first, then everything else side by side.
 
-use belay_api::{Release, ReleaseTarget, Rollback, target::Workload};
+use belay_api::{AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback, target::Workload};
 use futures::join;
 use k8s_openapi::{
     api::{
@@ -56,10 +56,16 @@ impl Reader {
         let status = status.and_then(|object: &Object<ReleaseTarget>| object.value.status.as_ref());
         let told = status.and_then(|status| status.workload.clone());
         let instance = status.and_then(|status| status.instance.clone());
-        let (behind, releases, rollbacks, operator) = join!(
+        // The records are all that there is of a pipeline's target.
+        let parts = match target {
+            Ok(None) => Parts { releases: true, rollbacks: true, policies: true, ..parts },
+            _ => parts,
+        };
+        let (behind, releases, rollbacks, policies, operator) = join!(
             self.workload_and_below(namespace, name, told, parts),
             self.records::<Release>(namespace, name, "config.targetName", parts.releases),
             self.records::<Rollback>(namespace, name, "spec.toReleaseRef.target", parts.rollbacks),
+            self.records(namespace, name, "spec.targetName", parts.policies),
             self.operator(instance.as_deref(), parts.operator),
         );
         let releases = releases.map(|all| keep(all, &mut unread));
@@ -72,6 +78,7 @@ impl Reader {
             resource: behind.resource,
             releases: releases.map(newest_first),
             rollbacks: rollbacks.map(newest_first),
+            policies: policies.map(|all| keep(all, &mut unread)),
             replica_sets: behind.replica_sets,
             pods: behind.pods,
             helm: behind.helm,
@@ -337,6 +344,12 @@ trait OfTarget {
 impl OfTarget for Release {
     fn target(&self) -> &str {
         &self.config().target_name
+    }
+}
+
+impl OfTarget for AutomatedRollbackPolicy {
+    fn target(&self) -> &str {
+        &self.spec.target_name
     }
 }
 

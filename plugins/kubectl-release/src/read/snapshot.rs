@@ -1,6 +1,10 @@
 //! Everything about one Target, read at once.
 
-use belay_api::{AnnotationPrefix, Release, ReleaseTarget, Rollback, annotations::DEFAULT_PREFIX};
+use belay_api::{
+    AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback,
+    annotations::DEFAULT_PREFIX,
+};
+use belay_engine::plan::is_from_pipeline;
 use k8s_openapi::api::{
     apps::v1::{Deployment, ReplicaSet},
     core::v1::{Pod, Secret},
@@ -20,6 +24,13 @@ pub struct Object<T> {
     pub raw: Value,
 }
 
+impl<T> Fact<Vec<Object<T>>> {
+    /// The objects that are known.
+    pub fn values(&self) -> impl DoubleEndedIterator<Item = &T> {
+        self.value().into_iter().flatten().map(|one| &one.value)
+    }
+}
+
 /// Which reads of a [`Snapshot`] are wanted beside the ReleaseTarget and the workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Parts {
@@ -27,6 +38,8 @@ pub struct Parts {
     pub releases: bool,
     /// The Rollbacks of the target.
     pub rollbacks: bool,
+    /// Its AutomatedRollbackPolicies.
+    pub policies: bool,
     /// Its ReplicaSets, of a Deployment.
     pub replica_sets: bool,
     /// Its pods.
@@ -54,6 +67,8 @@ pub struct Snapshot {
     pub releases: Fact<Vec<Object<Release>>>,
     /// Its Rollbacks, the newest first.
     pub rollbacks: Fact<Vec<Object<Rollback>>>,
+    /// Its AutomatedRollbackPolicies.
+    pub policies: Fact<Vec<Object<AutomatedRollbackPolicy>>>,
     /// Its ReplicaSets, the newest revision first.
     pub replica_sets: Fact<Vec<ReplicaSet>>,
     /// Its pods.
@@ -91,6 +106,13 @@ impl Snapshot {
         }
     }
 
+    /// Whether a pipeline deploys it: it has no ReleaseTarget, and Releases that a pipeline recorded.
+    pub fn is_from_pipeline(&self, prefix: Option<&AnnotationPrefix>) -> bool {
+        let prefix = self.prefix(prefix);
+        matches!(self.target, Fact::Known(None))
+            && self.releases.values().any(|one| is_from_pipeline(one, &prefix))
+    }
+
     fn no_target(&self) -> Error {
         let (name, namespace) = (&self.name, &self.namespace);
         let error = Error::new(
@@ -99,6 +121,9 @@ impl Snapshot {
         )
         .reason("NotFound");
         match &self.workload {
+            _ if self.is_from_pipeline(None) => error
+                .cause(format!("a pipeline deploys {name}, and this command needs a workload that Belay follows"))
+                .hint(format!("kubectl release status {name} -n {namespace}")),
             Fact::Known(Some(_)) => error
                 .cause(format!("Belay does not follow the Deployment {name} yet"))
                 .hint(format!(

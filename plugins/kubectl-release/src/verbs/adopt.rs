@@ -42,7 +42,7 @@ pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Er
         )
         .await?;
     let exit = say(&object, "adopted", &args.change, session)?;
-    session.out.note(format!("hint: kubectl release status {} -w", target.said()))?;
+    session.out.note(format!("hint: kubectl release status {} -w", target.subject().said()))?;
     Ok(exit)
 }
 
@@ -70,7 +70,7 @@ pub(super) fn adoption(target: &Target) -> Result<Option<Adoption>, Error> {
     let containers = followed(&target.snapshot, &target.live, &target.prefix);
     if containers.is_empty() {
         return Err(Error::other(format!("{} has no followed container", target.snapshot.name))
-            .hint(format!("kubectl release why {}", target.said())));
+            .hint(format!("kubectl release why {}", target.subject().said())));
     }
     let operator = target.live.operator.as_str();
     for container in &containers {
@@ -101,7 +101,7 @@ pub(super) fn adoption(target: &Target) -> Result<Option<Adoption>, Error> {
 
 fn plan(target: &Target, adoption: &Adoption) -> Vec<Line> {
     let mut lines = vec![
-        Line::from((Paint::Bold, target.heading("Adopt").as_str())),
+        Line::from((Paint::Bold, target.subject().heading("Adopt").as_str())),
         Line::new(),
         row("container", format!("{}  {}", adoption.container, adoption.image)),
         row("held by", adoption.said.clone()),

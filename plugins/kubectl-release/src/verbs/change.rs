@@ -74,22 +74,8 @@ impl Target {
         Ok(Self { reader, snapshot, prefix, workload, live, kind })
     }
 
-    /// `web -n shop`, or `web` in the namespace of the context.
-    pub(super) fn said(&self) -> String {
-        let cluster = &self.reader.cluster;
-        if self.snapshot.namespace == cluster.namespace && !cluster.is_namespace_told {
-            return self.snapshot.name.clone();
-        }
-        format!("{} -n {}", self.snapshot.name, self.snapshot.namespace)
-    }
-
-    /// `Roll back shop/web in context prod-eu`: what every prompt begins with.
-    pub(super) fn heading(&self, what: &str) -> String {
-        let place = match &self.reader.cluster.context {
-            Some(context) => format!("context {context}"),
-            None => self.reader.cluster.server.clone(),
-        };
-        format!("{what} {}/{} in {place}", self.snapshot.namespace, self.snapshot.name)
+    pub(super) fn subject(&self) -> Subject<'_> {
+        Subject { reader: &self.reader, snapshot: &self.snapshot }
     }
 
     /// The value of an annotation.
@@ -137,6 +123,33 @@ impl Target {
         let name = &self.live.name;
         let attempt = format!("patch {}", self.live.resource);
         self.reader.within(&attempt, api.patch(name, &params, patch)).await
+    }
+}
+
+/// A target, whether or not it has a workload.
+#[derive(Clone, Copy)]
+pub(super) struct Subject<'a> {
+    pub(super) reader: &'a Reader,
+    pub(super) snapshot: &'a Snapshot,
+}
+
+impl Subject<'_> {
+    /// `web -n shop`, or `web` in the namespace of the context.
+    pub(super) fn said(self) -> String {
+        let cluster = &self.reader.cluster;
+        if self.snapshot.namespace == cluster.namespace && !cluster.is_namespace_told {
+            return self.snapshot.name.clone();
+        }
+        format!("{} -n {}", self.snapshot.name, self.snapshot.namespace)
+    }
+
+    /// `Roll back shop/web in context prod-eu`: what every prompt begins with.
+    pub(super) fn heading(self, what: &str) -> String {
+        let place = match &self.reader.cluster.context {
+            Some(context) => format!("context {context}"),
+            None => self.reader.cluster.server.clone(),
+        };
+        format!("{what} {}/{} in {place}", self.snapshot.namespace, self.snapshot.name)
     }
 }
 

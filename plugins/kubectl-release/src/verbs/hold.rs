@@ -18,7 +18,7 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
         return Err(Error::usage("the tag to hold is empty, or has control characters"));
     }
     let target = Target::read(&args.name, None, Parts::default(), session).await?;
-    let said = target.said();
+    let said = target.subject().said();
     if target.annotation(TargetAnnotation::Hold) == Some(value) {
         let words = if value == HERE { "held".to_owned() } else { format!("held at {value}") };
         session.out.note(format!("unchanged: {} is {words}", args.name))?;

@@ -108,7 +108,8 @@ fn keys(live: &Live, prefix: &AnnotationPrefix) -> Vec<String> {
 /// What would happen.
 fn plan(target: &Target) -> Vec<Line> {
     let keys = keys(&target.live, &target.prefix);
-    let mut lines = vec![Line::from((Paint::Bold, target.heading("Leave").as_str())), Line::new()];
+    let mut lines =
+        vec![Line::from((Paint::Bold, target.subject().heading("Leave").as_str())), Line::new()];
     let containers = followed(&target.snapshot, &target.live, &target.prefix);
     for container in &containers {
         let words = format!("{}  stays {}", container.name, container.image);
@@ -195,7 +196,7 @@ async fn leave(
             Class::Conflict,
             format!("{} was changed by others each time", target.live.resource),
         )
-        .hint(format!("try again: kubectl release leave {}", target.said()))
+        .hint(format!("try again: kubectl release leave {}", target.subject().said()))
     })
 }
 

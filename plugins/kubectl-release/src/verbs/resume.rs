@@ -48,11 +48,12 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
         session.out.note(format!("unchanged: {} is not held", args.name))?;
         if let Some(cause) = &standing.stalled {
             session.out.note(format!("note: it is Stalled ({}): {}", cause.word, cause.message))?;
-            session.out.note(format!("hint: kubectl release why {}", target.said()))?;
+            session.out.note(format!("hint: kubectl release why {}", target.subject().said()))?;
         }
         return say(&target.workload, "unchanged", &args.change, session);
     }
-    let mut lines = vec![Line::from((Paint::Bold, target.heading("Resume").as_str())), Line::new()];
+    let mut lines =
+        vec![Line::from((Paint::Bold, target.subject().heading("Resume").as_str())), Line::new()];
     if let Some(held) = target.annotation(TargetAnnotation::Hold) {
         lines.push(row("hold", format!("{held} is removed")));
     }
@@ -83,7 +84,7 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
     }
     let object = target.annotate(&changes, args.change.dry_run).await?;
     let exit = say(&object, "resumed", &args.change, session)?;
-    session.out.note(format!("hint: kubectl release status {} -w", target.said()))?;
+    session.out.note(format!("hint: kubectl release status {} -w", target.subject().said()))?;
     Ok(exit)
 }
 
@@ -175,6 +176,9 @@ async fn forget_use(
             format!("the operator has not let go of the used `allow: {tag}` within 30s"),
         )
         .hint("kubectl release doctor")
-        .hint(format!("then again: kubectl release resume {} --allow {tag}", target.said()))),
+        .hint(format!(
+            "then again: kubectl release resume {} --allow {tag}",
+            target.subject().said()
+        ))),
     }
 }

@@ -3,14 +3,16 @@
 use belay_api::annotations::TargetAnnotation;
 use serde_json::{Value, json};
 
-use super::owners::REPORT_VERSION;
+use super::{owners::REPORT_VERSION, rows};
 use crate::{
     Error, Exit, Session,
     cli::why::WhyArgs,
     facts::{
+        automation::{self, Row},
         chain::{Chain, Ground, chain},
         history,
         live::Live,
+        pipeline,
         plan::followed,
         pods::PodLine,
     },
@@ -25,16 +27,33 @@ use crate::{
 pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let reader = Reader::new(cluster.clone());
-    let parts = Parts { releases: true, pods: true, ..Parts::default() };
+    let parts = Parts { releases: true, pods: true, policies: true, ..Parts::default() };
     let snapshot = reader.snapshot(&cluster.namespace, &args.name, parts).await;
-    snapshot.required_target()?;
-    let chain = of(&snapshot, session);
+    let (mut chain, rows) = if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref())
+    {
+        (Chain { title: rows::title(&snapshot), ..Chain::default() }, pipeline::rows(&snapshot))
+    } else {
+        snapshot.required_target()?;
+        (of(&snapshot, session), automation::rows(&snapshot))
+    };
+    chain.next.extend(rows::next(&rows, &snapshot, session));
+    chain.cause = chain
+        .cause
+        .or_else(|| rows.iter().find(|row| row.icon == Icon::Bad).map(|row| row.text.clone()));
+    // `policy` is the link about selection.
+    let name = |row: &Row| {
+        if row.label == "Policy" { "trigger".to_owned() } else { row.label.to_lowercase() }
+    };
+    let links =
+        chain.links.iter().map(|link| (link.step.name().to_owned(), link.icon, &*link.text));
+    let links: Vec<_> =
+        links.chain(rows.iter().map(|row| (name(row), row.icon, &*row.text))).collect();
     match args.output.for_programs() {
         Some(format) => {
             let name = object::name("belay.dev/v1alpha1", "ReleaseTarget", &args.name);
-            object::print(&report(&snapshot, &chain), &[name], format, session.out)?;
+            object::print(&report(&snapshot, &chain, &links), &[name], format, session.out)?;
         }
-        None => print(&snapshot, &chain, session)?,
+        None => print(&snapshot, &chain, &links, session)?,
     }
     Ok(Exit::Done)
 }
@@ -87,17 +106,22 @@ fn source(live: Option<&Live>, prefix: &belay_api::AnnotationPrefix) -> String {
     text
 }
 
-fn print(snapshot: &Snapshot, chain: &Chain, session: &mut Session<'_>) -> Result<(), Error> {
+fn print(
+    snapshot: &Snapshot,
+    chain: &Chain,
+    links: &[(String, Icon, &str)],
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
     let out = &mut *session.out;
     out.line(Line::from((Paint::Bold, chain.title.as_str())).plain(" Chain:"))?;
-    for link in &chain.links {
-        let sign = Line::new().plain(" ").icon(link.icon, "");
-        let text = Line::new().plain(format!(" {:<8} ", link.step.name()));
-        let paint = match link.icon {
+    for (name, icon, fact) in links {
+        let sign = Line::new().plain(" ").icon(*icon, "");
+        let text = Line::new().plain(format!(" {name:<8} "));
+        let paint = match icon {
             Icon::None => Paint::Dim,
             _ => Paint::Plain,
         };
-        out.line(sign.and(text).with(paint, link.text.clone()))?;
+        out.line(sign.and(text).with(paint, *fact))?;
     }
     if let Some(cause) = &chain.cause {
         out.line(format!("Cause:  {cause}"))?;
@@ -110,7 +134,8 @@ fn print(snapshot: &Snapshot, chain: &Chain, session: &mut Session<'_>) -> Resul
     for (what, why) in [
         ("the workload", snapshot.workload.why()),
         ("its Releases", snapshot.releases.why()),
-        ("its pods", snapshot.pods.why()),
+        ("its pods", snapshot.pods.why().filter(|_| snapshot.target().is_some())),
+        ("its policies", snapshot.policies.why()),
     ] {
         if let Some(why) = why {
             out.note(format!("note: {what} could not be read: {}", why.words()))?;
@@ -119,9 +144,9 @@ fn print(snapshot: &Snapshot, chain: &Chain, session: &mut Session<'_>) -> Resul
     Ok(())
 }
 
-fn report(snapshot: &Snapshot, chain: &Chain) -> Value {
-    let links = chain.links.iter().map(|link| {
-        let state = match link.icon {
+fn report(snapshot: &Snapshot, chain: &Chain, links: &[(String, Icon, &str)]) -> Value {
+    let links = links.iter().map(|(name, icon, text)| {
+        let state = match icon {
             Icon::Good => "good",
             Icon::Bad => "broken",
             Icon::Busy => "busy",
@@ -129,7 +154,7 @@ fn report(snapshot: &Snapshot, chain: &Chain) -> Value {
             Icon::Warn => "unknown",
             Icon::None => "not-reached",
         };
-        json!({ "name": link.step.name(), "state": state, "text": link.text })
+        json!({ "name": name, "state": state, "text": text })
     });
     json!({
         "apiVersion": REPORT_VERSION,

@@ -19,7 +19,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 29] = [
+pub const FIGURES: [Figure; 30] = [
     // 1,000 look-ups on a Deployment with 20 managers of 300 fields.
     Figure {
         name: "ownership/lookup",
@@ -90,6 +90,12 @@ pub const FIGURES: [Figure; 29] = [
         name: "operator/scaled-objects-memory",
         at_most: 10.0,
         measure: Measure::Mebibytes(operator::scaled_objects_memory),
+    },
+    // What a policy and an AnalysisRun for each of 1,000 targets, and both drivers, add at rest.
+    Figure {
+        name: "operator/automation-memory",
+        at_most: 10.0,
+        measure: Measure::Mebibytes(operator::automation_memory),
     },
     // CPU time with one target against a bare program that does one TLS GET.
     Figure {

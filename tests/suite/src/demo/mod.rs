@@ -4,6 +4,7 @@
 //! hold ends the demo with an error.
 
 mod acts;
+mod analysis;
 mod cast;
 mod existing;
 mod files;
@@ -29,6 +30,9 @@ pub struct Options {
     /// Adds KEDA, whose autoscaling Belay pauses around each rollout. Go builds KEDA the first time.
     #[arg(long)]
     pub keda: bool,
+    /// Adds Argo Rollouts, whose analysis of a metric rolls a release back. Go builds it the first time.
+    #[arg(long, conflicts_with_all = ["kubeconfig", "record"])]
+    pub rollouts: bool,
     /// The version of Kubernetes to start.
     #[arg(long, value_name = "VERSION", env = KUBERNETES_VARIABLE)]
     pub kubernetes: Option<String>,
@@ -70,9 +74,13 @@ pub async fn run(options: Options) -> Result<ExitCode> {
     }
     let mut needed = Component::CLUSTER.to_vec();
     needed.extend(options.keda.then_some(Component::Keda));
+    needed.extend(options.rollouts.then_some(Component::ArgoRollouts));
     match options.components()?.ensure(&needed) {
         Err(ComponentError::NoInstaller)
-            if !(options.keda || options.keep || options.kubeconfig.is_some()) =>
+            if !(options.keda
+                || options.rollouts
+                || options.keep
+                || options.kubeconfig.is_some()) =>
         {
             files::play()?;
             return Ok(ExitCode::SUCCESS);
@@ -134,7 +142,7 @@ async fn show(
     let begun = Instant::now();
     let stage = stage.insert(unless_interrupted(Box::pin(Stage::set(options, existing))).await?);
     let mut summary = Summary::default();
-    for act in &ACTS {
+    for act in ACTS.iter().chain(options.rollouts.then_some(&analysis::ACT)) {
         tell::title(act.title);
         let start = Instant::now();
         let outcome = unless_interrupted((act.play)(stage)).await?;

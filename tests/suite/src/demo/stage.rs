@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use anyhow::{Context as _, Result, bail, ensure};
 use belay_components::{Binary, Components};
 use belay_testkit::{
-    Cluster,
+    Cluster, argo,
     cluster::Options as ClusterOptions,
     github::{GitHub, LimitSettings, Rights, command::URL_VARIABLE},
     keda::Keda,
     operator::{HostedOperator, Installation},
+    process::Process,
     registry::Registry,
     standing, wait,
 };
@@ -43,6 +44,7 @@ pub(super) struct Stage {
     // Dropped in this order: the operator before what it speaks to.
     operator: HostedOperator<'static>,
     _keda: Option<Keda>,
+    _rollouts: Option<Process>,
     pub(super) registry: Registry,
     pub(super) github: GitHub,
     pub(super) cluster: &'static Cluster,
@@ -102,6 +104,12 @@ impl Stage {
             "pollInterval": poll,
             "allowHosts": [format!("http://{}", registry.host())],
         });
+        let rollouts = if options.rollouts {
+            values["analysis"] = json!({ "enabled": true });
+            Some(argo::rollouts(cluster).await?)
+        } else {
+            None
+        };
         if let Some(existing) = existing {
             existing.adjust(&mut values);
         }
@@ -114,6 +122,7 @@ impl Stage {
         Ok(Self {
             operator,
             _keda: keda,
+            _rollouts: rollouts,
             registry,
             github,
             cluster,

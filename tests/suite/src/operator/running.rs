@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use anyhow::Result;
 use belay_adapters::{
+    argocd::ArgoCd,
     cluster::{self, ServerClock},
     forge::{
         Client as ForgeClient, Credential, Forge, PollerSettings, Settings as ForgeSettings,
@@ -14,7 +15,7 @@ use belay_adapters::{
 use belay_engine::settings::{Settings, Windows};
 use belay_operator::{
     admin::Inspect as _,
-    config::{Allow, RegistryConfig},
+    config::{Allow, AnalysisConfig, RegistryConfig},
     metrics::Metrics,
     run::{Handle, Options, Parts, operate},
 };
@@ -41,6 +42,10 @@ pub struct Wiring {
     pub registries: Vec<String>,
     /// What tenants may have asked.
     pub allow: Allow,
+    /// Absent while analysis is switched off.
+    pub analysis: Option<AnalysisConfig>,
+    /// The server of the driver `argocd`.
+    pub argocd: Option<ArgoCd>,
     /// The one namespace; by default the bed's, `Some(None)` for all.
     pub only: Option<Option<String>>,
     /// How long GitHub has for one answer.
@@ -74,6 +79,8 @@ impl Default for Wiring {
             github: None,
             registries: Vec::new(),
             allow: Allow::default(),
+            analysis: None,
+            argocd: None,
             only: None,
             github_patience: Duration::from_secs(30),
             registry_patience: Duration::from_secs(30),
@@ -158,6 +165,8 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
         github,
         registries,
         allow,
+        analysis,
+        argocd,
         only,
         github_patience,
         registry_patience,
@@ -202,6 +211,8 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
                 hosts,
             },
             allow,
+            analysis,
+            argocd,
             holder: "belay-operator-test".to_owned(),
             lease,
             at_once,

@@ -385,3 +385,24 @@ async fn the_version_is_that_of_the_program() -> Result<()> {
     );
     Ok(())
 }
+
+#[tokio::test]
+async fn analysis_and_the_drivers_get_their_options_files_and_permissions() -> Result<()> {
+    let values = json!({
+        "analysis": { "enabled": true, "instanceID": "eu" }, "allowDeployments": ["shop=acme/*"],
+        "argocd": { "url": "https://cd.example", "tokenSecret": { "name": "cd" }, "caSecret": { "name": "ca" } },
+    });
+    let objects = render(Binary::Helm4, &values).await?;
+    let words = ["belay-operator", "run", "--namespace=shop"].map(str::to_owned);
+    let read = belay_operator::cli::Cli::parse_from(words.into_iter().chain(arguments(&objects)?))?;
+    let belay_operator::cli::Command::Run(run) = read.command else { bail!("another command") };
+    assert!(run.analysis && run.analysis_instance_id.is_some() && run.argocd_url.is_some());
+    assert_eq!(run.allow_deployment, ["shop=acme/*".parse()?]);
+    let text = json!(objects).to_string();
+    for file in [run.argocd_token_file, run.argocd_ca_file] {
+        let folder = json!(file.context("no file")?.parent());
+        assert!(text.contains(&format!("\"mountPath\":{folder}")), "{folder}");
+    }
+    assert_eq!(text.matches("argoproj.io").count(), 3);
+    Ok(())
+}

@@ -86,6 +86,8 @@ const FOLLOWED: &str = "
     rollbacks/status.belay.dev           update
     releasetargets.belay.dev             list watch create patch delete
     releasetargets/status.belay.dev      update
+    automatedrollbackpolicies.belay.dev  list watch
+    automatedrollbackpolicies/status.belay.dev update
     events.events.k8s.io                 create patch
     namespaces                           get
     leases.coordination.k8s.io           get

@@ -228,7 +228,10 @@ fn compare(defaults: &Value, schema: &Value, path: &str, problems: &mut Vec<Stri
             problems.push(format!("{path} has no description"));
         }
         let is_required = required.is_some_and(|all| all.contains(&json!(key)));
-        if is_required == optional.contains(&path.as_str()) {
+        // `helm upgrade --reuse-values` from the first chart lacks these.
+        let is_later =
+            ["/allowDeployments", "/analysis", "/argocd"].iter().any(|one| path.starts_with(one));
+        if is_required == (is_later || optional.contains(&path.as_str())) {
             problems.push(format!("{path}: required is {is_required}"));
         }
         match known.and_then(|map| map.get(key)) {

@@ -299,3 +299,15 @@ async fn where_it_could_spoil_something_it_does_not_begin() -> Result<()> {
     assert_eq!(all_of(&cluster).await?, before);
     Ok(())
 }
+
+#[test]
+fn with_argo_rollouts_a_metric_rolls_a_release_back() -> Result<()> {
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_demo")).args(["--fast", "--rollouts"]).output()?;
+    let text = text(&output);
+    ensure!(
+        output.status.success() && text.contains(r#"Metric "error-rate" assessed Failed"#),
+        "{text}"
+    );
+    Ok(())
+}

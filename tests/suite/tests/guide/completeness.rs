@@ -35,7 +35,8 @@ fn astray<T: NamedValue + std::fmt::Debug>(code: &str) -> Vec<String> {
     let is_named = |value: &T| {
         let name = format!("{set}::{value:?}");
         code.match_indices(&name).any(|(at, _)| {
-            !code[at + name.len()..].starts_with(|next: char| next.is_alphanumeric())
+            !code[..at].ends_with(char::is_alphanumeric)
+                && !code[at + name.len()..].starts_with(|next: char| next.is_alphanumeric())
         })
     };
     let all = T::ALL.iter().filter(|value| is_named(value) == T::RESERVED.contains(value));
@@ -49,6 +50,7 @@ fn the_reference_has_the_words_that_the_operator_uses_and_no_others() -> Result<
         astray::<ActiveReason>(&code),
         astray::<HealthyReason>(&code),
         astray::<RollbackRequiredReason>(&code),
+        astray::<AnalysisStartedReason>(&code),
         astray::<BlockedReason>(&code),
         astray::<AnnotationsValidReason>(&code),
         astray::<ReleaseReadyReason>(&code),

@@ -17,10 +17,11 @@ use super::{bed::Bed, page::Page, session::top};
 const FROM_NOTHING: [&str; 5] = ["install", "keda", "private", "migrate", "uninstall"];
 
 /// Pages that begin where it is.
-const INSTALLED: [&str; 5] = ["annotate", "helm", "hold", "rollback", "troubleshooting"];
+const INSTALLED: [&str; 6] =
+    ["annotate", "helm", "hold", "pipelines", "rollback", "troubleshooting"];
 
-/// Its commands are run by the tests of the post-renderer, where no operator takes part.
-const ELSEWHERE: &str = "post-renderer";
+/// The tests of the post-renderer run the first. `demo --rollouts` plays what the second describes.
+const ELSEWHERE: [&str; 2] = ["post-renderer", "analysis"];
 
 /// Commands that no page runs, with the page and the reason.
 const NOT_RUN: &str = include_str!("not-run.txt");
@@ -29,6 +30,7 @@ const NOT_RUN: &str = include_str!("not-run.txt");
 #[case("annotate")]
 #[case("helm")]
 #[case("hold")]
+#[case("pipelines")]
 #[case("rollback")]
 #[case("troubleshooting")]
 #[tokio::test]
@@ -59,7 +61,7 @@ fn names() -> Result<BTreeSet<String>> {
 
 #[test]
 fn every_page_is_run() -> Result<()> {
-    let run = FROM_NOTHING.iter().chain(&INSTALLED).chain([&ELSEWHERE]);
+    let run = FROM_NOTHING.iter().chain(&INSTALLED).chain(&ELSEWHERE);
     assert_eq!(names()?, run.map(|&name| name.to_owned()).collect());
     Ok(())
 }

@@ -1,6 +1,8 @@
 //! The operator against the real API server and its controllers, a scripted GitHub and a registry.
 
 mod admission;
+mod argo;
+mod automation;
 mod columns;
 mod containers;
 mod debug;
@@ -13,6 +15,7 @@ mod lifetime;
 mod limitations;
 mod ownership;
 mod persons;
+mod pipelines;
 mod policies;
 mod quiet;
 mod rollback;

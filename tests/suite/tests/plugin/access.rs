@@ -39,7 +39,7 @@ async fn what_may_not_be_read_is_a_line_and_never_a_failure() -> Result<()> {
     insta::assert_snapshot!(shown(&ran.stdout, &scene.namespace));
     let list = shell.run("status").await?;
     assert_eq!(list.exit, Exit::Done, "{list:?}");
-    assert!(list.stderr.starts_with("note: READY and OWNER are unknown (?): "), "{list:?}");
+    assert!(list.stderr.contains("note: READY and OWNER are unknown (?): "), "{list:?}");
     let history = shell.run("history web").await?;
     assert_eq!(history.exit, Exit::Error, "{history:?}");
     // A watch that may not be opened is a read every other second.

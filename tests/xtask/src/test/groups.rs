@@ -19,7 +19,9 @@ pub(crate) enum Group {
     Keda,
     /// `belay` and Helm as in a pod. Needs `unshare` and user namespaces.
     Pod,
-    /// The demo, with and without KEDA. Needs Go.
+    /// The real Argo Rollouts and Argo CD. Needs Go, git and a package manager for conda-forge.
+    Argo,
+    /// The demo, with and without KEDA and Argo Rollouts. Needs Go.
     Demo,
     /// The plugin installed by krew. Needs Go.
     Krew,
@@ -59,6 +61,7 @@ const MEMBERS: &[(&str, Group)] = &[
     ("tests/suite:post_renderer matrix::the_other", Group::Exhaustive),
     ("tests/suite:post_renderer agreement::in_a_pod", Group::Pod),
     ("tests/suite:demo with_nothing_but_rust", Group::Units),
+    ("tests/suite:operator argo::", Group::Argo),
     ("tests/suite:demo", Group::Demo),
     ("tests/suite:plugin krew::", Group::Krew),
     ("tests/testkit:github_openapi", Group::Openapi),
@@ -117,6 +120,8 @@ impl Group {
     pub(super) fn needs(self, component: Component) -> bool {
         match component {
             Component::Keda => matches!(self, Self::Keda | Self::Demo | Self::Exhaustive),
+            Component::ArgoRollouts => matches!(self, Self::Argo | Self::Demo),
+            Component::ArgoCd => self == Self::Argo,
             Component::Krew => self == Self::Krew,
             _ => {
                 Component::CLUSTER.contains(&component)

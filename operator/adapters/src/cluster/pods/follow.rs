@@ -2,7 +2,6 @@
 
 use std::{fmt, time::Duration};
 
-use futures::StreamExt as _;
 use kube::{
     Api,
     api::ListParams,

@@ -11,7 +11,11 @@ mod tests;
 
 use std::time::Duration;
 
-use belay_api::{AnnotationPrefix, Release, Rollback, names};
+use belay_api::{
+    AnnotationPrefix, AutomatedRollbackPolicy, Release, Rollback,
+    annotations::{OwnAnnotation, ReleaseAnnotation},
+    names,
+};
 use belay_engine::{
     observed::{Refusal, WorkloadFacts},
     plan::Step,
@@ -20,7 +24,7 @@ use belay_engine::{
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::Client;
 
-use super::{PauseKeys, ScaledObject, WriteError, send::Sender};
+use super::{AnalysisRun, PauseKeys, ScaledObject, WriteError, send::Sender};
 use crate::clock::Clock;
 
 /// Who writes, and under which keys.
@@ -68,6 +72,10 @@ pub enum Done {
     Release(Box<Release>),
     /// A Rollback was created or changed.
     Rollback(Box<Rollback>),
+    /// A policy's status was written.
+    Policy(Box<AutomatedRollbackPolicy>),
+    /// An AnalysisRun was created.
+    AnalysisRun(Box<AnalysisRun>),
     /// What was to be created exists already; whether it is the same is for the next pass.
     Exists,
     /// Images and annotation were applied.
@@ -124,8 +132,26 @@ impl Writer {
                 Ok(Done::Rollback(Box::new(written)))
             }
             Step::BlockRelease { name, from, value } => {
-                let written = self.block_release(place, name, from, value).await?;
-                Ok(Done::Release(Box::new(written)))
+                self.annotate_release(place, name, from, OwnAnnotation::Blocked, Some(value)).await
+            }
+            Step::MarkActive { name, from, active } => {
+                self.annotate_release(
+                    place,
+                    name,
+                    from,
+                    ReleaseAnnotation::Active,
+                    active.then_some("true"),
+                )
+                .await
+            }
+            Step::PolicyStatus { name, from, status } => {
+                Ok(Done::Policy(Box::new(self.write_status(place, name, from, &**status).await?)))
+            }
+            Step::CreateAnalysisRun(run) => {
+                let created = self
+                    .post(place, run["metadata"]["name"].as_str().unwrap_or_default(), run)
+                    .await?;
+                Ok(created.map_or(Done::Exists, |it| Done::AnalysisRun(Box::new(it))))
             }
             Step::Apply(intent) => self.apply(place, intent).await,
             Step::ClaimPause(intent) => self.claim_pause(place, intent).await,

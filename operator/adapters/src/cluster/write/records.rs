@@ -1,6 +1,6 @@
 //! Writes to Belay's own kinds.
 
-use belay_api::{Release, annotations::OwnAnnotation};
+use belay_api::annotations::Annotation;
 use belay_engine::plan::Precondition;
 use k8s_openapi::NamespaceResourceScope;
 use kube::{
@@ -17,14 +17,14 @@ use crate::cluster::{
     send::strict,
 };
 
-/// A kind of Belay's own.
+/// A kind that Belay creates.
 pub(super) trait Record:
-    Resource<DynamicType = (), Scope = NamespaceResourceScope> + Serialize + DeserializeOwned
+    Resource<DynamicType = (), Scope = NamespaceResourceScope> + DeserializeOwned
 {
 }
 
 impl<K> Record for K where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + Serialize + DeserializeOwned
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope> + DeserializeOwned
 {
 }
 
@@ -48,12 +48,20 @@ impl Writer {
     }
 
     /// Creates an object; `None` if there is one of that name.
-    pub(super) async fn create<K: Record>(
+    pub(super) async fn create<K: Record + Serialize + Sync>(
         &self,
         place: Place<'_>,
         object: &K,
     ) -> Result<Option<K>, WriteError> {
-        let name = object.meta().name.as_deref().unwrap_or_default();
+        self.post(place, object.meta().name.as_deref().unwrap_or_default(), object).await
+    }
+
+    pub(super) async fn post<K: Record>(
+        &self,
+        place: Place<'_>,
+        name: &str,
+        object: &(impl Serialize + Sync),
+    ) -> Result<Option<K>, WriteError> {
         let attempt = attempt::<K>("create", place, name);
         let body = body(&attempt, object)?;
         let request = path::<K>(place).create(&self.post_params(), body);
@@ -96,20 +104,22 @@ impl Writer {
         self.sender.send(&attempt, strict(request)).await
     }
 
-    pub(super) async fn block_release(
+    /// Sets or removes one annotation.
+    pub(super) async fn annotate_release(
         &self,
         place: Place<'_>,
         name: &str,
         from: &Precondition,
-        value: &str,
-    ) -> Result<Release, WriteError> {
-        let key = self.settings.prefix.key(OwnAnnotation::Blocked);
+        key: impl Annotation,
+        value: Option<&str>,
+    ) -> Result<Done, WriteError> {
+        let key = self.settings.prefix.key(key);
         let patch = json!({ "metadata": {
             "uid": from.uid,
             "resourceVersion": from.resource_version,
             "annotations": { key: value },
         } });
-        self.merge("note the block on", place, name, &patch).await
+        Ok(Done::Release(Box::new(self.merge("annotate", place, name, &patch).await?)))
     }
 
     /// Sends a merge patch, which names uid and resourceVersion itself.

@@ -19,7 +19,7 @@ use crate::{
         Flow, Look, Precondition, Step,
         failure::is_system,
         resolve::Resolved,
-        rollback::{has_started, status_of},
+        rollback_status::{has_started, status_of},
         view::{Planner, is_same, last_activation, name, open_activation, rollback_name},
     },
     time,
@@ -117,7 +117,7 @@ impl<'a> Planner<'a> {
         if self.pending().any(|one| one.spec.driver == Driver::Native) {
             return true;
         }
-        let own = self.system_rollback_name(active, open.ordinal);
+        let own = self.history().system_rollback_name(active, open.ordinal);
         let is_answered =
             self.rollbacks.iter().any(|one| is_system(one) && rollback_name(one) == own);
         !is_answered

@@ -66,7 +66,7 @@ pub struct Link {
 }
 
 /// The chain.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Chain {
     /// What it explains.
     pub title: String,

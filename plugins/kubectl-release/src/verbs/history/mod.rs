@@ -28,15 +28,6 @@ const COLUMNS: [Column; 8] = [
     Column { name: "DIGEST", wide: true },
 ];
 
-const PARTS: Parts = Parts {
-    releases: true,
-    rollbacks: true,
-    replica_sets: false,
-    pods: false,
-    helm: false,
-    operator: false,
-};
-
 /// Runs it.
 ///
 /// # Errors
@@ -44,7 +35,12 @@ const PARTS: Parts = Parts {
 pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.clone();
-    let parts = Parts { replica_sets: args.diff.is_some(), ..PARTS };
+    let parts = Parts {
+        replica_sets: args.diff.is_some(),
+        releases: true,
+        rollbacks: true,
+        ..Parts::default()
+    };
     let snapshot = Reader::new(cluster).snapshot(&namespace, &args.name, parts).await;
     let releases = match snapshot.releases.get() {
         Ok(releases) => releases,

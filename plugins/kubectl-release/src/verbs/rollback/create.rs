@@ -6,7 +6,7 @@ use kube::api::{DynamicObject, PostParams};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::{super::change::Target, who};
+use super::{super::change::Subject, who};
 use crate::{
     Error, FIELD_MANAGER, Session,
     cli::{change::DryRun, rollback::RollbackArgs},
@@ -28,7 +28,7 @@ const DEFAULT_REASON: &str = "rolled back with kubectl release";
 
 /// Creates the Rollback, or joins the one that goes there already.
 pub(super) async fn create(
-    target: &Target,
+    target: Subject<'_>,
     plan: &Plan,
     args: &RollbackArgs,
     session: &mut Session<'_>,
@@ -38,7 +38,7 @@ pub(super) async fn create(
     {
         return Ok(begun);
     }
-    let principal = who::principal(&target.reader, session).await;
+    let principal = who::principal(target.reader, session).await;
     for name in &plan.names {
         let body = body(target, plan, args, name, &principal)?;
         if args.change.dry_run == DryRun::Client {
@@ -73,7 +73,7 @@ pub(super) async fn create(
 }
 
 /// The Rollback of that name, if it is under way and goes to the same Release.
-async fn join(target: &Target, plan: &Plan, name: &str) -> Result<Option<Begun>, Error> {
+async fn join(target: Subject<'_>, plan: &Plan, name: &str) -> Result<Option<Begun>, Error> {
     let kind = kind_of::<Rollback>();
     let namespace = Some(target.snapshot.namespace.as_str());
     let Some(found) = target.reader.get(&kind, namespace, name).await? else { return Ok(None) };
@@ -94,7 +94,7 @@ async fn join(target: &Target, plan: &Plan, name: &str) -> Result<Option<Begun>,
 }
 
 fn body(
-    target: &Target,
+    target: Subject<'_>,
     plan: &Plan,
     args: &RollbackArgs,
     name: &str,
@@ -116,6 +116,10 @@ fn body(
         && let Some(fields) = spec.as_object_mut()
     {
         fields.insert("force".to_owned(), Value::Bool(true));
+    }
+    if let Some(driver) = args.driver {
+        spec["driver"] = json!(driver);
+        spec["deploymentOptions"] = args.option.iter().cloned().collect();
     }
     Ok(json!({
         "apiVersion": format!("{GROUP}/{VERSION}"),

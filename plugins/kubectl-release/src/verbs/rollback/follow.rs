@@ -15,12 +15,12 @@ use kube::{
     runtime::{WatchStreamExt as _, watcher},
 };
 
-use super::super::change::Target;
+use super::super::change::Subject;
 use crate::{Error, Exit, Session, error::Class, facts::explanation::explain};
 
 /// Watches until the Rollback has ended, at most `within`.
 pub(super) async fn follow(
-    target: &Target,
+    target: Subject<'_>,
     name: &str,
     within: Duration,
     session: &mut Session<'_>,
@@ -35,7 +35,7 @@ pub(super) async fn follow(
     }
 }
 
-async fn watch(target: &Target, name: &str, session: &mut Session<'_>) -> Result<Exit, Error> {
+async fn watch(target: Subject<'_>, name: &str, session: &mut Session<'_>) -> Result<Exit, Error> {
     let client = target.reader.cluster.client.clone();
     let api: Api<Rollback> = Api::namespaced(client, &target.snapshot.namespace);
     let mut changes = pin!(watcher::watch_object(api, name).default_backoff());
@@ -95,7 +95,11 @@ fn line(status: &RollbackStatus) -> String {
     }
 }
 
-fn end(target: &Target, status: &RollbackStatus, session: &mut Session<'_>) -> Result<Exit, Error> {
+fn end(
+    target: Subject<'_>,
+    status: &RollbackStatus,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
     let succeeded = find(&status.conditions, RollbackCondition::Succeeded.as_str());
     if succeeded.is_some_and(|one| one.status == "True") {
         return Ok(Exit::Done);

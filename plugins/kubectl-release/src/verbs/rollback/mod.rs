@@ -4,20 +4,21 @@ mod create;
 mod follow;
 mod who;
 
-use belay_api::{NamedValue as _, ReleaseTarget, annotations::TargetAnnotation};
+use belay_api::{NamedValue as _, ReleaseTarget, annotations::TargetAnnotation, rollback::Driver};
 use kube::api::ListParams;
 use serde_json::Value;
 
 use self::create::Begun;
 use super::{
     adopt::row,
-    change::{Target, agreed, suffix},
+    change::{Subject, Target, agreed, suffix},
 };
 use crate::{
     Error, Exit, Session,
     cli::{change::DryRun, rollback::RollbackArgs},
     facts::{
         explanation::Explanation,
+        pipeline,
         plan::{NoPlan, Plan, To, Wish, plan},
     },
     print::{Line, Paint, object},
@@ -102,51 +103,135 @@ async fn one(
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
     let parts = Parts { releases: true, rollbacks: true, helm: true, ..Parts::default() };
-    let target = Target::read(name, None, parts, session).await?;
+    let reader = Reader::new(session.cluster()?);
+    let snapshot = reader.snapshot(&reader.cluster.namespace, name, parts).await;
     let wish = Wish { to, force: args.force, hold: args.hold };
+    if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
+        return of_pipeline(Subject { reader: &reader, snapshot: &snapshot }, &wish, args, session)
+            .await;
+    }
+    snapshot.required_target()?;
+    if args.driver.is_some_and(|driver| driver != Driver::Native) || !args.option.is_empty() {
+        return Err(Error::usage(format!(
+            "Belay follows the workload of {name}: leave out --driver and --option"
+        )));
+    }
+    let target = Target::of(reader, snapshot, session).await?;
     let now = session.out.now();
     let plan = match plan(&target.snapshot, &target.live, &target.prefix, &wish, now) {
         Ok(plan) => plan,
         Err(NoPlan::Unchanged(tag)) => {
-            let line = format!("unchanged: {name} already runs {tag}");
-            match args.change.output.for_programs() {
-                None => session.out.line(line)?,
-                Some(_) => session.out.note(line)?,
-            }
+            unchanged(name, &tag, args, session)?;
             if args.hold {
                 hold(&target, &tag, args, session).await?;
             }
             return Ok(Exit::Done);
         }
-        Err(why) => return Err(refused(&target, why)),
+        Err(why) => return Err(refused(target.subject(), why)),
     };
     if !agreed(lines(&target, &plan), !args.yes, REFUSAL, &args.change, session)? {
         return Ok(Exit::Done);
     }
-    let begun = create::create(&target, &plan, args, session).await?;
+    let begun = create::create(target.subject(), &plan, args, session).await?;
     say(&begun, args, session)?;
     if args.hold {
         hold(&target, &plan.to_tag, args, session).await.map_err(|error| {
             error.hint(format!(
                 "the Rollback was created; hold it with: kubectl release hold {} {}",
-                target.said(),
+                target.subject().said(),
                 plan.to_tag
             ))
         })?;
     }
+    finish(target.subject(), &begun, "-w", args, session).await
+}
+
+/// Rolls back a target that a pipeline deploys. Its policy, if it has one, says with which driver.
+async fn of_pipeline(
+    target: Subject<'_>,
+    wish: &Wish<'_>,
+    args: &RollbackArgs,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
+    let (name, mut args) = (&target.snapshot.name, args.clone());
+    if args.hold {
+        return Err(Error::usage(format!(
+            "a pipeline deploys {name}, so Belay cannot hold it: leave out --hold"
+        )));
+    }
+    let template =
+        target.snapshot.policies.values().find_map(|one| one.spec.rollback_template.clone()?.spec);
+    if let Some(template) =
+        template.filter(|one| args.driver.is_none() || args.driver == one.driver)
+    {
+        args.driver = template.driver;
+        args.option.splice(..0, template.deployment_options);
+    }
+    let Some(driver) = args.driver.filter(|driver| *driver != Driver::Native) else {
+        return Err(Error::usage(format!(
+            "a pipeline deploys {name}: pass --driver github or --driver argocd"
+        )));
+    };
+    let prefix = target.snapshot.prefix(session.global.annotation_prefix.as_ref());
+    let plan = match pipeline::plan(target.snapshot, prefix, wish) {
+        Ok(plan) => plan,
+        Err(NoPlan::Unchanged(tag)) => return unchanged(name, &tag, &args, session),
+        Err(why) => return Err(refused(target, why)),
+    };
+    let lines = [
+        Line::from((Paint::Bold, target.heading("Roll back").as_str())),
+        row(
+            "revision",
+            format!("  {}  →  {}  ({} → {})", plan.from_tag, plan.to_tag, plan.from, plan.to),
+        ),
+        row("driver", format!("  {driver} {}", args.option.iter().cloned().collect::<Value>())),
+        row("next", "  the pipeline's next run deploys as usual"),
+    ];
+    if !agreed(lines, !args.yes, REFUSAL, &args.change, session)? {
+        return Ok(Exit::Done);
+    }
+    let begun = create::create(target, &plan, &args, session).await?;
+    say(&begun, &args, session)?;
+    finish(target, &begun, "", &args, session).await
+}
+
+/// Follows the Rollback, or says how: `status` with `flag`.
+async fn finish(
+    target: Subject<'_>,
+    begun: &Begun,
+    flag: &str,
+    args: &RollbackArgs,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
     if args.change.dry_run != DryRun::None {
         return Ok(Exit::Done);
     }
     if let Some(within) = args.wait {
-        follow::follow(&target, &begun.name, within, session).await
+        follow::follow(target, &begun.name, within, session).await
     } else {
-        session.out.note(format!("hint: kubectl release status {} -w", target.said()))?;
+        session
+            .out
+            .note(format!("hint: kubectl release status {} {flag}", target.said()).trim_end())?;
         Ok(Exit::Done)
     }
 }
 
+fn unchanged(
+    name: &str,
+    tag: &str,
+    args: &RollbackArgs,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
+    let line = format!("unchanged: {name} already runs {tag}");
+    match args.change.output.for_programs() {
+        None => session.out.line(line)?,
+        Some(_) => session.out.note(line)?,
+    }
+    Ok(Exit::Done)
+}
+
 /// Why the operator would reject it.
-fn refused(target: &Target, why: NoPlan) -> Error {
+fn refused(target: Subject<'_>, why: NoPlan) -> Error {
     let name = &target.snapshot.name;
     match why {
         NoPlan::Unchanged(tag) => Error::other(format!("{name} already runs {tag}")),
@@ -162,8 +247,10 @@ fn refused(target: &Target, why: NoPlan) -> Error {
 
 /// The plan, as it is shown before the question.
 fn lines(target: &Target, plan: &Plan) -> Vec<Line> {
-    let mut lines =
-        vec![Line::from((Paint::Bold, target.heading("Roll back").as_str())), Line::new()];
+    let mut lines = vec![
+        Line::from((Paint::Bold, target.subject().heading("Roll back").as_str())),
+        Line::new(),
+    ];
     for (index, change) in plan.changes.iter().enumerate() {
         let about = match index {
             0 => format!("  ({} → {}, {})", plan.from, plan.to, plan.about),

@@ -7,6 +7,7 @@ mod line;
 mod list;
 mod liveness;
 mod page;
+mod pipelines;
 mod refresh;
 mod screen;
 mod tree;
@@ -18,10 +19,11 @@ pub use self::view::{Options, Seen, seconds};
 use std::collections::BTreeSet;
 
 use self::list::StatusSelector;
+use super::rows;
 use crate::{
     Error, Exit, Session,
     cli::status::StatusArgs,
-    facts::version::of_operator,
+    facts::{automation, version::of_operator},
     print::object,
     read::{
         Parts, Reader, Snapshot, Why,
@@ -34,6 +36,7 @@ use crate::{
 pub const PARTS: Parts = Parts {
     releases: true,
     rollbacks: false,
+    policies: false,
     replica_sets: true,
     pods: true,
     helm: true,
@@ -76,9 +79,12 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
     let parts = if args.output.for_programs().is_some() {
         Parts::default()
     } else {
-        Parts { operator: true, ..PARTS }
+        Parts { operator: true, policies: true, ..PARTS }
     };
     let snapshot = Reader::new(cluster).snapshot(&namespace, name, parts).await;
+    if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
+        return pipelines::one(args, &snapshot, session);
+    }
     snapshot.required_target()?;
     let seen = Seen::of(&snapshot, session.global.annotation_prefix.as_ref());
     if let Some(format) = args.output.for_programs() {
@@ -93,6 +99,7 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
         for line in seen.lines(&options(args, session)) {
             session.out.line(line)?;
         }
+        rows::print(&automation::rows(&snapshot), &snapshot, session)?;
     }
     for why in &snapshot.unread {
         session.out.note(format!("note: not understood and left out: {why}"))?;
@@ -115,13 +122,20 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
     if let Some(selector) = &selector {
         fleet.members.retain(|member| selector.shows(&list::standing(&member.target.value).word));
     }
+    let pipelines = pipelines::table(args, &reader, session).await?;
     if let Some(format) = args.output.for_programs() {
         object::print(&fleet.raw(), &fleet.names(), format, session.out)?;
-    } else if fleet.members.is_empty() {
+    } else if fleet.members.is_empty() && pipelines.is_empty() {
         session.out.note(nothing(scope))?;
-    } else {
+    } else if !fleet.members.is_empty() {
         let options = options(args, session);
         list::table(&fleet, args.all_namespaces, &options).print(session.out, !args.no_headers)?;
+    }
+    if !pipelines.is_empty() {
+        if !fleet.members.is_empty() {
+            session.out.line("")?;
+        }
+        pipelines.print(session.out, true)?;
     }
     notes(&fleet, session)?;
     let is_bad = |member: &Member| !list::standing(&member.target.value).is_ready();

@@ -1,5 +1,6 @@
 //! The operator's figures: what a thousand targets cost at rest, and how quickly things move.
 
+mod automation;
 mod counts;
 mod moves;
 mod pauses;
@@ -7,6 +8,7 @@ mod rest;
 mod scene;
 
 pub use self::{
+    automation::automation_memory,
     moves::{fifty_at_once, publish_to_patched, pull_error_to_reverted},
     pauses::{pause_adds, scaled_objects_memory},
     rest::{adoption_memory, other_polls, ready, rest_cpu, rest_memory, rest_writes},

@@ -68,7 +68,7 @@ pub fn scaled_objects_memory() -> Result<Vec<f64>> {
 }
 
 /// The most memory of an operator that has just been started.
-async fn at_rest(scene: &Scene) -> Result<f64> {
+pub(super) async fn at_rest(scene: &Scene) -> Result<f64> {
     let (operator, _) = scene.operator().await?;
     let mut looks = tokio::time::interval(LOOK);
     let (mut memory, begun) = (0.0_f64, Instant::now());

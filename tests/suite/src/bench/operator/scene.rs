@@ -31,7 +31,7 @@ use serde_json::json;
 use crate::programs::Programs;
 
 /// How long things of this size may take on a busy machine.
-const PATIENCE: Duration = Duration::from_mins(10);
+pub(super) const PATIENCE: Duration = Duration::from_mins(10);
 /// Requests of the bench itself that are under way at a time.
 const AT_ONCE: usize = 16;
 
@@ -56,9 +56,9 @@ pub(super) struct Scene {
     pub(super) client: Client,
     pub(super) github: GitHub,
     registry: Registry,
-    size: Size,
-    token: tempfile::NamedTempFile,
-    namespaces: Vec<String>,
+    pub(super) size: Size,
+    pub(super) token: tempfile::NamedTempFile,
+    pub(super) namespaces: Vec<String>,
 }
 
 impl Scene {

@@ -13,7 +13,7 @@ type Purpose = (&'static str, &'static str, bool, &'static str);
 const KEEPS: &str = "list watch create patch delete";
 
 /// What the rights of the operator are for.
-const OPERATOR: [Purpose; 23] = [
+const OPERATOR: [Purpose; 25] = [
     (
         "customresourcedefinitions.apiextensions.k8s.io",
         "get",
@@ -57,6 +57,8 @@ const OPERATOR: [Purpose; 23] = [
     ("releases/status.belay.dev", "update", false, "what became of a Release"),
     ("rollbacks/status.belay.dev", "update", false, "how far a Rollback is"),
     ("releasetargets/status.belay.dev", "update", false, "the status itself"),
+    ("automatedrollbackpolicies.belay.dev", "list watch", false, "when to roll back"),
+    ("automatedrollbackpolicies/status.belay.dev", "update", false, "whether a policy acts"),
     ("events.events.k8s.io", "create patch", false, "[events](events.md) on workloads"),
     ("namespaces", "get", false, "the annotation `release-limit`"),
     (

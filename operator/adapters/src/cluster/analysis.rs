@@ -1,0 +1,130 @@
+//! Argo Rollouts' AnalysisRuns and templates.
+
+use std::borrow::Cow;
+
+use belay_api::AnnotationPrefix;
+use belay_connect::error_chain;
+use belay_engine::analysis::{Run, RunResult, TemplateQuery, Templates, activation_label};
+use k8s_openapi::NamespaceResourceScope;
+use kube::{
+    Client, Resource, ResourceExt as _,
+    api::{ListParams, ObjectMeta, Request},
+};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::{WriterSettings, send::Sender};
+use crate::Clock;
+
+/// An AnalysisRun without its metrics and measurements.
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default)]
+pub struct AnalysisRun {
+    /// Its metadata.
+    pub metadata: ObjectMeta,
+    spec: Spec,
+    status: Status,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default)]
+struct Spec {
+    terminate: bool,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Deserialize)]
+#[serde(default)]
+struct Status {
+    phase: String,
+    message: String,
+}
+
+impl AnalysisRun {
+    /// The target of the Release that owns it, and what decisions need of it.
+    pub fn facts(&self, prefix: &AnnotationPrefix) -> Option<(&str, Run)> {
+        let owner = self.owner_references().iter().find(|owner| owner.kind == "Release")?;
+        let is = |label| self.labels().get(label).is_some_and(|value| value == "true");
+        let Status { phase, message } = &self.status;
+        let run = Run {
+            name: self.name_any(),
+            release: owner.uid.clone(),
+            ordinal: self.labels().get(&activation_label(prefix))?.parse().ok()?,
+            health: is("health"),
+            rollback: is("rollback"),
+            result: RunResult::of(phase, self.spec.terminate),
+            message: belay_api::limits::clip(if message.is_empty() { phase } else { message }, 500),
+        };
+        Some((owner.name.rsplit_once('-')?.0, run))
+    }
+}
+
+impl Resource for AnalysisRun {
+    type DynamicType = ();
+    type Scope = NamespaceResourceScope;
+
+    fn kind((): &()) -> Cow<'_, str> {
+        "AnalysisRun".into()
+    }
+
+    fn group((): &()) -> Cow<'_, str> {
+        "argoproj.io".into()
+    }
+
+    fn version((): &()) -> Cow<'_, str> {
+        "v1alpha1".into()
+    }
+
+    fn plural((): &()) -> Cow<'_, str> {
+        "analysisruns".into()
+    }
+
+    fn meta(&self) -> &ObjectMeta {
+        &self.metadata
+    }
+
+    fn meta_mut(&mut self) -> &mut ObjectMeta {
+        &mut self.metadata
+    }
+}
+
+/// Lists templates. The API server evaluates the selectors.
+///
+/// # Errors
+/// Why a list is not known, for people.
+pub async fn analysis_templates(
+    client: &Client,
+    namespace: &str,
+    queries: Vec<TemplateQuery>,
+) -> Result<Templates, String> {
+    #[derive(Deserialize)]
+    struct List {
+        items: Vec<Value>,
+    }
+    let sender = Sender::new(client.clone(), Clock::machine(), WriterSettings::default().patience);
+    let mut templates = Templates { queries, ..Templates::default() };
+    for TemplateQuery { cluster_wide, selector } in &templates.queries {
+        let (kind, path) = if *cluster_wide {
+            ("ClusterAnalysisTemplate", "clusteranalysistemplates".to_owned())
+        } else {
+            ("AnalysisTemplate", format!("namespaces/{namespace}/analysistemplates"))
+        };
+        let request = Request::new(format!("/apis/argoproj.io/v1alpha1/{path}"))
+            .list(&ListParams::default().labels(selector));
+        let id = |item: &Value| {
+            format!("{kind}/{}", item["metadata"]["name"].as_str().unwrap_or_default())
+        };
+        match sender.send::<List>(&format!("list {kind}s by {selector:?}"), request).await {
+            Ok(list) => {
+                templates.found.extend(list.items.into_iter().map(|item| (id(&item), item)));
+            }
+            Err(error) => match error.status().map(|status| status.code) {
+                Some(400) => templates.bad_selector = Some(error_chain(&error)),
+                Some(404) => {
+                    return Err(format!("the cluster has no {kind}s: install Argo Rollouts"));
+                }
+                _ => return Err(error_chain(&error)),
+            },
+        }
+    }
+    Ok(templates)
+}

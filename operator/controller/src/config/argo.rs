@@ -1,0 +1,30 @@
+//! Argo Rollouts and Argo CD.
+
+use belay_adapters::{argocd::ArgoCd, forge::http_client, registry::HostPolicy};
+
+use super::{
+    ConfigError,
+    forge::{certificates, is_loopback},
+};
+use crate::cli::Run;
+
+/// How analysis is run.
+#[derive(Debug, Clone, Default)]
+pub struct AnalysisConfig {
+    /// The instance id of the Argo Rollouts controller.
+    pub instance_id: Option<String>,
+}
+
+pub(super) fn argocd(run: &Run, hosts: &HostPolicy) -> Result<Option<ArgoCd>, ConfigError> {
+    let (Some(url), Some(token_file)) = (&run.argocd_url, run.argocd_token_file.clone()) else {
+        return Ok(None);
+    };
+    if url.scheme() != "https" && !is_loopback(url) && hosts.check(url).is_err() {
+        return Err(ConfigError::PlainArgoCd);
+    }
+    let http = http_client(certificates("--argocd-ca-file", run.argocd_ca_file.as_deref())?);
+    let http = http.map_err(|error| ConfigError::Tls { what: "Argo CD", source: error.into() })?;
+    // It appears in the status of Rollbacks, so it must hold no password.
+    let url = url.origin().ascii_serialization() + url.path().trim_end_matches('/');
+    Ok(Some(ArgoCd { url, token_file, http }))
+}

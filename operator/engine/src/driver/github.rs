@@ -1,0 +1,77 @@
+//! GitHub Deployments: a workflow that listens for them does the work, and reports statuses.
+
+use belay_api::limits::clip;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{Answer, State, Wish, text};
+use crate::annotations::RepoSlug;
+
+/// A deployment to create.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deployment {
+    /// `OWNER/NAME`.
+    pub repo: String,
+    /// What is posted.
+    pub body: Value,
+}
+
+impl Deployment {
+    pub(super) fn of(wish: &Wish<'_>, attempt: i32) -> Result<Self, String> {
+        let revision = wish.revision("deployment_revision_name", Some("github"))?;
+        let repo = revision.source.clone().unwrap_or_default();
+        repo.parse::<RepoSlug>().map_err(|error| error.to_string())?;
+        let (spec, status) =
+            (&wish.rollback.spec, wish.rollback.status.clone().unwrap_or_default());
+        let mut payload = spec.deployment_options.clone();
+        let own = [
+            ("target", json!(spec.to_release_ref.target)),
+            ("namespace", json!(wish.namespace)),
+            ("creator", json!(spec.initiated_by.principal)),
+            ("reason", json!(spec.reason)),
+            ("is_rollback", json!(true)),
+            ("rollback_from", json!(status.from_release_ref)),
+            ("rollback_to", json!(status.to_release_ref)),
+            ("rollback_uid", json!(wish.rollback.metadata.uid)),
+            ("attempt", json!(attempt)),
+        ];
+        payload.extend(own.map(|(key, value)| (key.to_owned(), value)));
+        let to = wish.to.metadata.name.as_deref().unwrap_or_default();
+        // An old commit is behind its branch and may have red checks; neither is a reason to refuse.
+        let mut body = json!({
+            "ref": revision.id, "auto_merge": false, "required_contexts": [], "payload": payload,
+            "description": clip(&format!("Roll back to {to}: {}", spec.reason), 140),
+        });
+        if let Some(environment) = wish.option("environment")? {
+            body["environment"] = environment.into();
+        }
+        Ok(Self { repo, body })
+    }
+
+    /// Whether a deployment that GitHub lists is this one.
+    pub fn is(&self, listed: &Value) -> bool {
+        ["rollback_uid", "attempt"]
+            .iter()
+            .all(|key| listed["payload"][key] == self.body["payload"][key])
+    }
+
+    /// What the statuses of the deployment `id` say, the newest first. A later deployment makes it
+    /// `inactive`, which must not hide that it had succeeded.
+    pub fn answer(&self, id: u64, statuses: &[Value]) -> Answer {
+        let is_final =
+            |one: &&Value| matches!(text(&one["state"]), "success" | "failure" | "error");
+        let status = statuses.iter().find(is_final).or(statuses.first()).unwrap_or(&Value::Null);
+        let word = status["state"].as_str().unwrap_or("no workflow has reported a status");
+        let state = match word {
+            "success" => State::Succeeded,
+            "failure" | "error" => State::Failed,
+            "inactive" => State::Superseded,
+            _ => State::Pending,
+        };
+        let message =
+            format!("deployment {id} of {}: {word} {}", self.repo, text(&status["description"]));
+        let url =
+            status["log_url"].as_str().filter(|url| url.starts_with("https://")).map(str::to_owned);
+        Answer { id: Some(id.to_string()), url, ..Answer::new(state, message.trim_end()) }
+    }
+}

@@ -1,0 +1,190 @@
+//! AutomatedRollbackPolicies: fire once, then wait until a later Release has recovered.
+//!
+//! The latch is derived from the Rollback, whose name follows from the activation. So a crash between
+//! the two writes changes nothing, and `on-failure` and a policy never both roll back.
+
+use belay_api::{
+    AutomatedRollbackPolicy as Policy, NamedValue as _, Release, Rollback,
+    conditions::{ConditionStatus, PolicyState, status},
+    limits,
+    policy::{PolicyStatus, Trigger},
+    reasons::{AutomatedReason, RollbackBlockedReason},
+};
+
+use super::{
+    Step,
+    history::{History, condition, created},
+    objects::put,
+    view::{Planner, activations, name, open_activation, precondition, rollback_name, tag},
+};
+
+/// What a target's policies ask for.
+#[derive(Default)]
+pub(super) struct PolicySteps {
+    pub(super) rollback: Option<Step>,
+    pub(super) status: Option<Step>,
+}
+
+impl Planner<'_> {
+    pub(super) fn policy_steps(&self) -> PolicySteps {
+        self.history().policy_steps(&self.observed.automation.policies, |active| {
+            if Self::is_written_by_other(active) {
+                return Some("another manager wrote its image");
+            }
+            self.ways_back(active).is_empty().then_some(NO_WAY_BACK)
+        })
+    }
+}
+
+pub(super) const NO_WAY_BACK: &str = "no earlier Release was healthy";
+
+impl<'a> History<'_, 'a> {
+    /// `obstacle` says why the target cannot be rolled back from a Release.
+    pub(super) fn policy_steps(
+        &self,
+        policies: &[Policy],
+        obstacle: impl Fn(&'a Release) -> Option<&'static str>,
+    ) -> PolicySteps {
+        let mut steps = PolicySteps::default();
+        for policy in policies {
+            let mut status = policy.status.clone().unwrap_or_default();
+            let disarmed = self.disarmed(policy, policies, &mut status);
+            let mut blocked =
+                (RollbackBlockedReason::NotBlocked, ConditionStatus::False, String::new());
+            if let (None, Some((active, ordinal))) = (&disarmed, self.due(&policy.spec.trigger)) {
+                let is_way_back = self.rollback_to(active).map(|_| "a Rollback went to it");
+                match is_way_back.or_else(|| obstacle(active)) {
+                    None => steps.rollback = Some(self.fire(policy, active, ordinal)),
+                    Some(why) => {
+                        let message = format!(
+                            "{} meets the trigger, but {why}; kubectl release history {}",
+                            tag(active),
+                            self.target
+                        );
+                        blocked = (
+                            RollbackBlockedReason::NoReleaseToGoTo,
+                            ConditionStatus::True,
+                            message,
+                        );
+                    }
+                }
+            }
+            let is_armed = disarmed.is_none().into();
+            let (reason, message) = disarmed.unwrap_or((AutomatedReason::SetByUser, String::new()));
+            put(&mut status.conditions, PolicyState::from(reason), is_armed, &message, self.now);
+            put(
+                &mut status.conditions,
+                PolicyState::from(blocked.0),
+                blocked.1,
+                &blocked.2,
+                self.now,
+            );
+            if policy.status.as_ref() != Some(&status) {
+                let (name, from) = (name_of(policy).to_owned(), precondition(&policy.metadata));
+                steps.status = Some(Step::PolicyStatus { name, from, status: Box::new(status) });
+            }
+        }
+        steps
+    }
+
+    /// Why a policy does not act. Sets and clears its latch.
+    fn disarmed(
+        &self,
+        policy: &Policy,
+        all: &[Policy],
+        status: &mut PolicyStatus,
+    ) -> Option<(AutomatedReason, String)> {
+        if all.len() > 1 {
+            let names = all.iter().map(name_of).collect::<Vec<_>>().join(", ");
+            let message = format!("{names} have the same target, so none acts; delete all but one");
+            return Some((AutomatedReason::DuplicatePolicy, message));
+        }
+        if !policy.spec.enabled {
+            status.latched_for = None;
+            return Some((AutomatedReason::SetByUser, "spec.enabled is false".to_owned()));
+        }
+        let trigger = &policy.spec.trigger;
+        for release in self.releases {
+            if let Some(rollback) = self.system_rollback(release)
+                && created(&rollback.metadata) >= created(&policy.metadata)
+                && rollback.metadata.creation_timestamp > status.last_automated_rollback_time
+                && (rollback.spec.initiated_by.principal == principal(policy)
+                    || meets(release, trigger) == Some(true))
+            {
+                status
+                    .last_automated_rollback_time
+                    .clone_from(&rollback.metadata.creation_timestamp);
+                status.latched_for = Some(name(release).to_owned());
+            }
+        }
+        let has_recovered = self.active.is_some_and(|active| {
+            open_activation(active).map(|open| &open.start_time)
+                >= status.last_automated_rollback_time.as_ref()
+                && self.rollback_to(active).or_else(|| self.system_rollback(active)).is_none()
+                && meets(active, trigger) == Some(false)
+        });
+        status.latched_for.take_if(|_| has_recovered);
+        let left = status.latched_for.as_ref()?;
+        let failure = self.release(left).and_then(|left| failure(self.system_rollback(left)?));
+        let message = format!(
+            "it fired for {left}, and acts again once a later Release has recovered{}",
+            failure.unwrap_or_default()
+        );
+        Some((AutomatedReason::DisabledByController, message))
+    }
+
+    /// The activation that meets the trigger, unless a Rollback deals with it or has tried to.
+    fn due(&self, trigger: &Trigger) -> Option<(&'a Release, i64)> {
+        let active = self.active.filter(|active| meets(active, trigger) == Some(true))?;
+        let open = open_activation(active)?;
+        let was_left = self.rollbacks.iter().filter_map(|one| one.status.as_ref()).any(|one| {
+            one.from_release_ref == Some(self.reference(active))
+                && one.start_time.as_ref() >= Some(&open.start_time)
+        });
+        let rollback = self.pending().next().or_else(|| self.system_rollback(active));
+        (!was_left && rollback.is_none()).then_some((active, open.ordinal))
+    }
+
+    fn fire(&self, policy: &Policy, active: &Release, ordinal: i64) -> Step {
+        let Trigger { condition_type, condition_status } = &policy.spec.trigger;
+        let detail = condition(active, condition_type).map_or("", |one| &one.message);
+        let reason = format!("{} has {condition_type}={condition_status}: {detail}", tag(active));
+        let mut rollback = self.new_rollback(active, ordinal, reason.trim_end_matches([':', ' ']));
+        let template = policy.spec.rollback_template.clone().unwrap_or_default();
+        let (metadata, spec) =
+            (template.metadata.unwrap_or_default(), template.spec.unwrap_or_default());
+        rollback.metadata.labels = Some(metadata.labels);
+        rollback.metadata.annotations = Some(metadata.annotations);
+        rollback.spec.initiated_by.principal = principal(policy);
+        rollback.spec.driver = spec.driver.unwrap_or_default();
+        rollback.spec.deployment_options = spec.deployment_options;
+        rollback.spec.timeout = spec.timeout.unwrap_or(rollback.spec.timeout);
+        Step::CreateRollback(Box::new(rollback))
+    }
+}
+
+/// `None` while the condition is absent, unknown, or left over from an earlier activation.
+fn meets(release: &Release, trigger: &Trigger) -> Option<bool> {
+    let found =
+        condition(release, &trigger.condition_type).filter(|one| one.status != "Unknown")?;
+    let before = activations(release).iter().nth_back(1).and_then(|one| one.end_time.as_ref());
+    (Some(&found.last_transition_time) > before)
+        .then(|| found.status == trigger.condition_status.as_str())
+}
+
+fn failure(rollback: &Rollback) -> Option<String> {
+    let end = rollback
+        .status
+        .as_ref()
+        .filter(|end| status(&end.conditions, "Succeeded") == ConditionStatus::False)?;
+    let why = limits::clip(end.message.as_ref()?, limits::ITEM_MESSAGE);
+    Some(format!("; the Rollback {} did not succeed: {why}", rollback_name(rollback)))
+}
+
+fn name_of(policy: &Policy) -> &str {
+    policy.metadata.name.as_deref().unwrap_or_default()
+}
+
+fn principal(policy: &Policy) -> String {
+    format!("policy {}", name_of(policy))
+}

@@ -1,0 +1,147 @@
+//! Pipelines, Argo Rollouts and drivers around a case.
+
+use std::collections::BTreeMap;
+
+use belay_api::conditions::find;
+use belay_engine::{
+    Timestamp,
+    analysis::{AnalysisFacts, Run, RunResult, Templates},
+    driver::{Answer, Drivers, Request, State},
+    observed::PipelineFacts,
+    plan::{Look, Plan, plan_pipeline},
+};
+use serde_json::{Value, from_value, json};
+
+use crate::case::{Case, at, name_of};
+
+#[derive(Default)]
+pub(crate) struct Outside {
+    /// Present if a pipeline deploys the target.
+    pub(crate) drivers: Option<Drivers>,
+    /// What the driver answers; pending unless set.
+    pub(crate) state: Option<State>,
+    pub(crate) requests: Vec<Request>,
+    pub(crate) answer: Option<(Request, Answer, Timestamp)>,
+    pub(crate) templates: BTreeMap<String, Value>,
+    pub(crate) runs: Vec<Value>,
+}
+
+impl Case {
+    /// A target that a pipeline has deployed these revisions to.
+    pub(crate) fn pipeline(deployed: &[&str]) -> Self {
+        let mut case = Self::bare("1.0.0");
+        case.outside.drivers =
+            Some(Drivers { github: Some(vec!["acme/web".to_owned()]), argocd: true });
+        for id in deployed {
+            case.deploy(id);
+        }
+        case
+    }
+
+    pub(crate) fn deploy(&mut self, id: &str) {
+        self.wait(60);
+        self.record(id, "active", "true");
+        self.passes();
+        self.wait(60);
+    }
+
+    /// Annotates a Release, and creates it if need be.
+    pub(crate) fn record(&mut self, id: &str, key: &str, value: &str) {
+        if !self.has_release(id) {
+            let revision =
+                json!({ "name": "application", "id": id, "type": "github", "source": "acme/web" });
+            let release = json!({
+                "metadata": { "name": name_of(id), "uid": id, "resourceVersion": "1", "creationTimestamp": at(self.now) },
+                "config": { "targetName": "web", "revisions": [revision] },
+            });
+            self.releases().push(from_value(release).unwrap());
+        }
+        self.release_mut(id)
+            .metadata
+            .annotations
+            .get_or_insert_default()
+            .insert(format!("belay.dev/{key}"), value.to_owned());
+    }
+
+    /// A condition of a Release, `STATUS/REASON`, and its message.
+    pub(crate) fn says(&mut self, tag: &str, kind: &str) -> (String, String) {
+        let status = self.release_mut(tag).status.clone().unwrap_or_default();
+        find(&status.conditions, kind)
+            .map(|one| (format!("{}/{}", one.status, one.reason), one.message.clone()))
+            .unwrap_or_default()
+    }
+
+    /// Somebody else writes a condition.
+    pub(crate) fn judge(&mut self, tag: &str, kind: &str, status: &str) {
+        let condition = json!({ "type": kind, "status": status, "reason": "Tested", "message": "", "lastTransitionTime": at(self.now) });
+        let conditions = &mut self.release_mut(tag).status.get_or_insert_default().conditions;
+        conditions.retain(|one| one.type_ != kind);
+        conditions.push(from_value(condition).unwrap());
+    }
+
+    /// Switches analysis on.
+    pub(crate) fn analysis(&mut self) -> &mut AnalysisFacts {
+        self.observed.automation.analysis.get_or_insert_default()
+    }
+
+    /// A template that every list finds, labelled with the words of its name.
+    pub(crate) fn template(&mut self, name: &str, spec: &Value) {
+        self.analysis().templates = None;
+        let labels: BTreeMap<_, _> = name.split('-').map(|label| (label, "true")).collect();
+        self.outside.templates.insert(
+            format!("AnalysisTemplate/{name}"),
+            json!({ "metadata": { "name": name, "labels": labels }, "spec": spec }),
+        );
+    }
+
+    pub(crate) fn create_run(&mut self, run: &Value) {
+        let (metadata, text) =
+            (&run["metadata"], |value: &Value| value.as_str().unwrap().to_owned());
+        self.analysis().runs.push(Run {
+            name: text(&metadata["name"]),
+            release: text(&metadata["ownerReferences"][0]["uid"]),
+            ordinal: text(&metadata["labels"]["belay.dev/activation"]).parse().unwrap(),
+            health: metadata["labels"]["health"] == "true",
+            rollback: metadata["labels"]["rollback"] == "true",
+            result: RunResult::InProgress,
+            message: String::new(),
+        });
+        self.outside.runs.push(run.clone());
+    }
+
+    pub(crate) fn ask_outside(&mut self, look: &Look) -> bool {
+        match look {
+            Look::Templates(queries) => {
+                let found = self.outside.templates.clone();
+                self.analysis().templates =
+                    Some(Templates { queries: queries.clone(), found, bad_selector: None });
+            }
+            Look::Deployment(request) => {
+                let answer =
+                    Answer::new(self.outside.state.unwrap_or(State::Pending), "so it goes");
+                let answer = Answer {
+                    id: Some(request.attempt.to_string()),
+                    url: Some("https://ci.example".to_owned()),
+                    ..answer
+                };
+                self.outside.answer = Some((*request.clone(), answer, at(self.now)));
+                self.outside.requests.push(*request.clone());
+            }
+            _ => return false,
+        }
+        true
+    }
+
+    pub(crate) fn plan_pipeline(&self) -> Option<Plan> {
+        let facts = PipelineFacts {
+            drivers: self.outside.drivers.clone()?,
+            namespace: "shop".to_owned(),
+            releases: self.observed.releases.value()?.clone(),
+            rollbacks: self.observed.rollbacks.value()?.clone(),
+            automation: self.observed.automation.clone(),
+            release_limit: self.observed.neighbours.value()?.release_limit.clone(),
+            deployment: self.outside.answer.clone(),
+        };
+        Some(plan_pipeline(&"web".parse().unwrap(), &facts, &self.settings, at(self.now)))
+    }
+}

@@ -1,0 +1,203 @@
+//! AutomatedRollbackPolicies.
+
+use belay_api::{
+    annotations::TargetAnnotation,
+    conditions::find,
+    rollback::{Driver, InitiatorType},
+};
+use belay_engine::driver::State;
+use rstest::rstest;
+use serde_json::{from_value, json};
+
+use crate::case::{Case, DAY, Fate, HOUR, at, image, name_of};
+
+const ARMED: &str = "True/SetByUser";
+const LATCHED: &str = "False/DisabledByController";
+
+impl Case {
+    fn with_policy(mut self, kind: &str, status: &str) -> Self {
+        let driver = if self.outside.drivers.is_some() { "github" } else { "native" };
+        let policies = &mut self.observed.automation.policies;
+        let policy = json!({
+            "metadata": { "name": format!("p{}", policies.len()), "creationTimestamp": at(self.now) },
+            "spec": {
+                "targetName": "web", "enabled": true,
+                "trigger": { "conditionType": kind, "conditionStatus": status },
+                "rollbackTemplate": {
+                    "metadata": { "labels": { "team": "shop" } },
+                    "spec": { "driver": driver, "timeout": "20m", "deploymentOptions": { "environment": "eu" } },
+                },
+            },
+        });
+        policies.push(from_value(policy).unwrap());
+        self
+    }
+
+    /// A condition of each policy, an hour later.
+    fn policies(&mut self, kind: &str) -> Vec<String> {
+        self.work(HOUR);
+        let all = self
+            .observed
+            .automation
+            .policies
+            .iter()
+            .filter_map(|one| find(&one.status.as_ref()?.conditions, kind));
+        all.map(|one| format!("{}/{}", one.status, one.reason)).collect()
+    }
+}
+
+fn followed() -> Case {
+    Case::moved(DAY, Some(DAY)).with_policy("Smoke", "False")
+}
+
+fn pipeline(state: State) -> Case {
+    let mut case = Case::pipeline(&["a", "b"]).with_policy("Smoke", "False");
+    case.outside.state = Some(state);
+    case
+}
+
+#[rstest]
+#[case::met(true, "Smoke", "False", LATCHED)]
+#[case::opposite(true, "Smoke", "True", ARMED)]
+#[case::unknown(true, "Smoke", "Unknown", ARMED)]
+#[case::absent(true, "Other", "False", ARMED)]
+#[case::disabled(false, "Smoke", "False", "False/SetByUser")]
+fn it_fires_once_and_only_on_its_trigger(
+    #[case] enabled: bool,
+    #[case] kind: &str,
+    #[case] status: &str,
+    #[case] state: &str,
+) {
+    let mut case = followed();
+    case.observed.automation.policies[0].spec.enabled = enabled;
+    case.judge("v1.1.0", kind, status);
+    assert_eq!(case.policies("Automated"), [state]);
+    let (count, version) = if state == LATCHED { (1, "1.0.0") } else { (0, "1.1.0") };
+    assert_eq!((case.rollbacks().len(), case.live()), (count, image(version)));
+    assert_eq!(case.work(DAY), []);
+}
+
+#[test]
+fn its_rollback_follows_the_template() {
+    let mut case = pipeline(State::Succeeded);
+    case.judge("b", "Smoke", "False");
+    case.passes();
+    let (made, policy) =
+        (case.rollbacks()[0].clone(), case.observed.automation.policies[0].status.clone().unwrap());
+    let expected = json!({
+        "toReleaseRef": { "target": "web" }, "reason": "b has Smoke=False", "timeout": "20m",
+        "initiatedBy": { "principal": "policy p0", "type": "system" },
+        "driver": "github", "deploymentOptions": { "environment": "eu" },
+    });
+    assert_eq!(
+        (json!(made.spec), json!(made.metadata.labels)),
+        (expected, json!({ "team": "shop" }))
+    );
+    assert!(made.status.unwrap().automatic);
+    assert_eq!(
+        (policy.latched_for, policy.last_automated_rollback_time),
+        (Some(name_of("b")), made.metadata.creation_timestamp)
+    );
+}
+
+#[rstest]
+#[case::recovered("True", ARMED)]
+#[case::unknown("Unknown", LATCHED)]
+#[case::failed_too("False", LATCHED)]
+fn only_a_later_release_that_recovers_arms_it_again(#[case] status: &str, #[case] state: &str) {
+    let mut case = followed();
+    case.judge("v1.1.0", "Smoke", "False");
+    case.work(HOUR);
+    case.judge("v1.0.0", "Smoke", "True");
+    assert_eq!(case.policies("Automated"), [LATCHED], "the way back is no recovery");
+    case.publish("v1.2.0");
+    case.work(HOUR);
+    case.judge("v1.2.0", "Smoke", status);
+    assert_eq!(case.policies("Automated"), [state]);
+    assert_eq!(case.live(), image("1.2.0"));
+}
+
+#[test]
+fn it_stays_latched_without_an_active_release_until_it_is_switched_off_and_on() {
+    let mut case = pipeline(State::Succeeded);
+    case.judge("b", "Smoke", "False");
+    case.passes();
+    case.record("a", "active", "");
+    assert_eq!(case.policies("Automated"), [LATCHED]);
+    for enabled in [false, true] {
+        case.observed.automation.policies[0].spec.enabled = enabled;
+        case.passes();
+    }
+    assert_eq!(case.policies("Automated"), [ARMED]);
+}
+
+#[rstest]
+fn a_failed_rollout_is_rolled_back_once_whatever_on_failure_says(
+    #[values("rollback", "stop")] on_failure: &str,
+) {
+    let mut case = Case::moved(60, None).with_policy("RollbackRequired", "True");
+    case.annotate(TargetAnnotation::OnFailure, on_failure);
+    case.fate = Fate::Succeeds;
+    assert_eq!(case.policies("Automated"), [LATCHED]);
+    assert_eq!((case.rollbacks().len(), case.live()), (1, image("1.0.0")));
+}
+
+#[test]
+fn it_leaves_a_release_alone_that_a_person_has_tried_to_roll_back() {
+    let mut case = pipeline(State::Refused);
+    case.ask_back("by-hand", "", InitiatorType::User).driver = Driver::Github;
+    case.judge("b", "Smoke", "False");
+    assert_eq!(case.policies("Automated"), [ARMED]);
+    assert_eq!(case.rollbacks().len(), 1);
+}
+
+#[test]
+fn a_condition_from_before_the_first_activation_counts_and_one_from_an_earlier_activation_does_not()
+{
+    let mut case = pipeline(State::Succeeded);
+    case.record("c", "active", "false");
+    case.judge("c", "Smoke", "False");
+    assert_eq!(case.policies("Automated"), [ARMED]);
+    case.deploy("c");
+    assert_eq!(case.says("c", "Active").0, "False/RolledBack");
+    case.deploy("d");
+    case.judge("d", "Smoke", "True");
+    assert_eq!(case.policies("Automated"), [ARMED]);
+    case.deploy("c");
+    assert_eq!(case.rollbacks().len(), 1);
+}
+
+#[test]
+fn two_policies_both_say_why_neither_acts_until_one_is_deleted() {
+    let mut case = followed().with_policy("Smoke", "False");
+    case.judge("v1.1.0", "Smoke", "False");
+    assert_eq!(case.policies("Automated"), ["False/DuplicatePolicy"; 2]);
+    assert!(case.rollbacks().is_empty());
+    case.observed.automation.policies.pop();
+    assert_eq!(case.policies("Automated"), [LATCHED]);
+}
+
+#[test]
+fn without_a_way_back_it_says_so_and_fires_when_there_is_one() {
+    let mut case = pipeline(State::Succeeded);
+    case.judge("a", "Healthy", "False");
+    case.judge("b", "Smoke", "False");
+    assert_eq!(case.policies("RollbackBlocked"), ["True/NoReleaseToGoTo"]);
+    assert_eq!(case.plan().wake, None);
+    case.judge("a", "Healthy", "True");
+    assert_eq!(case.policies("RollbackBlocked"), ["False/NotBlocked"]);
+    assert_eq!(case.says("a", "Active").0, "True/Annotated");
+}
+
+#[test]
+fn a_rollback_that_fails_is_reported_and_not_repeated() {
+    let mut case = pipeline(State::Refused);
+    case.judge("b", "Smoke", "False");
+    assert_eq!(case.policies("Automated"), [LATCHED]);
+    assert!(
+        json!(case.observed.automation.policies)
+            .to_string()
+            .contains("did not succeed: so it goes")
+    );
+    assert_eq!(case.rollbacks().len(), 1);
+}

@@ -1,0 +1,42 @@
+//! `record`.
+
+use belay_api::TargetName;
+use belay_engine::annotations::RepoSlug;
+use clap::{Args, builder::NonEmptyStringValueParser};
+
+use super::change::{ChangeArgs, pair};
+
+/// Arguments of `record`.
+#[derive(Debug, Clone, Args)]
+#[command(after_help = "\
+Examples:
+  kubectl release record web $GITHUB_SHA --repo acme/web --starting   before the deployment
+  kubectl release record web $GITHUB_SHA --repo acme/web              after it")]
+pub struct RecordArgs {
+    /// Name of the target
+    pub name: TargetName,
+    /// What was deployed: a commit, a tag or a version. It is the revision `application`
+    #[arg(value_parser = NonEmptyStringValueParser::new())]
+    pub id: String,
+    /// The GitHub repository that it is from; the driver github needs it
+    #[arg(long, value_name = "OWNER/NAME")]
+    pub repo: Option<RepoSlug>,
+    /// Where else it is from: the address of a repository, or the name of a chart
+    #[arg(long, value_name = "SOURCE", conflicts_with = "repo")]
+    pub source: Option<String>,
+    /// Something else that was deployed with it; repeatable
+    #[arg(long, value_name = "NAME=ID", value_parser = pair)]
+    pub revision: Vec<(String, String)>,
+    /// A label of the Release, which analysis templates must have too; repeatable
+    #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
+    pub label: Vec<(String, String)>,
+    /// A label selector of more analysis templates
+    #[arg(long, value_name = "LABELS")]
+    pub analysis_selector: Option<String>,
+    /// Only record that the deployment starts now; the Release does not become active
+    #[arg(long)]
+    pub starting: bool,
+    /// How it is written, and said.
+    #[command(flatten)]
+    pub change: ChangeArgs,
+}

@@ -1,0 +1,93 @@
+//! A target that a pipeline deploys. It has only Releases, Rollbacks and policies.
+
+use belay_api::{
+    AnnotationPrefix, Rollback, TargetName,
+    conditions::find,
+    reasons::{AnnotationsValidReason, RollbackRequiredReason, SucceededReason},
+};
+use belay_engine::{observed::PipelineFacts, plan::foresee_pipeline_rollback, settings::Settings};
+use kube::ResourceExt as _;
+
+use super::{
+    automation::{self, Row, active, condition},
+    explanation::{Explanation, explain},
+    history::last,
+    plan::{NoPlan, Plan, Wish, name, release_tag, route},
+};
+use crate::{print::Icon, read::Snapshot};
+
+/// How it stands.
+pub fn rows(snapshot: &Snapshot) -> Vec<Row> {
+    let active = active(snapshot);
+    let (icon, text) = match active {
+        Some(active) => (Icon::Good, format!("{} ({})", release_tag(active), name(active))),
+        None => (Icon::Warn, "none is active; is the operator running?".to_owned()),
+    };
+    let mut release = Row { label: "Release", icon, text, explanation: None };
+    for (kind, status) in [("RollbackRequired", "True"), ("Healthy", "False")] {
+        if active.and_then(|active| condition(active, kind)).is_some_and(|one| one.status == status)
+        {
+            let explanation = Some(Explanation::of(RollbackRequiredReason::AnalysisFailed));
+            release = Row {
+                icon: Icon::Bad,
+                text: format!("{}, {kind}={status}", release.text),
+                explanation,
+                ..release
+            };
+        }
+    }
+    let unparsable = snapshot.releases.values().filter_map(|release| {
+        let one = condition(release, "AnnotationsValid").filter(|one| one.status == "False")?;
+        Some(
+            Row::of("Release", Icon::Warn, one, explain::<AnnotationsValidReason>(&one.reason))
+                .about(name(release)),
+        )
+    });
+    // A Rollback that ended before the active Release began is history.
+    let since = active.and_then(last).map(|last| &last.start_time);
+    let is_recent = |one: &&Rollback| {
+        let end = one.status.as_ref().and_then(|status| status.completion_time.as_ref());
+        end.is_none() || end >= since
+    };
+    let rollback = snapshot.rollbacks.values().find(is_recent).map(rollback);
+    [release]
+        .into_iter()
+        .chain(unparsable)
+        .chain(automation::rows(snapshot))
+        .chain(rollback)
+        .collect()
+}
+
+fn rollback(rollback: &Rollback) -> Row {
+    let status = rollback.status.clone().unwrap_or_default();
+    let end = find(&status.conditions, "Succeeded").filter(|_| status.is_terminal());
+    let icon =
+        end.map_or(Icon::Busy, |end| if end.status == "True" { Icon::Good } else { Icon::Bad });
+    let message = status.message.as_deref().unwrap_or("it has not started");
+    let url = status.deployment_url.as_deref().unwrap_or_default();
+    let text = format!("{} by {}: {message} {url}", rollback.name_any(), rollback.spec.driver);
+    let explanation = end.and_then(|end| explain::<SucceededReason>(&end.reason));
+    Row { label: "Rollback", icon, text: text.trim_end().to_owned(), explanation }
+}
+
+/// Plans a rollback by the operator's own rules.
+///
+/// # Errors
+/// Why there is none.
+pub fn plan(
+    snapshot: &Snapshot,
+    prefix: AnnotationPrefix,
+    wish: &Wish<'_>,
+) -> Result<Plan, NoPlan> {
+    let target =
+        snapshot.name.parse::<TargetName>().map_err(|error| NoPlan::Unknown(error.to_string()))?;
+    let facts = PipelineFacts {
+        releases: snapshot.releases.values().cloned().collect(),
+        ..PipelineFacts::default()
+    };
+    let settings = Settings { prefix, ..Settings::default() };
+    let ask = |named: Option<&str>| {
+        Ok(foresee_pipeline_rollback(&target, &facts, &settings, named, wish.force))
+    };
+    Ok(route(snapshot, wish, ask)?.0)
+}

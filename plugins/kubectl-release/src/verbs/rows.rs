@@ -1,0 +1,44 @@
+//! Prints the rows about analysis, policies and the targets of pipelines, for `status` and `why`.
+
+use crate::{Error, Session, facts::automation::Row, print::Line, read::Snapshot};
+
+/// What to do about the rows, without the commands that only show them again.
+pub(super) fn next(rows: &[Row], snapshot: &Snapshot, session: &Session<'_>) -> Vec<String> {
+    let namespace = session.global.cluster.namespace.as_deref().filter(|name| !name.is_empty());
+    let shows = |command: &String| {
+        ["status", "why"]
+            .iter()
+            .any(|verb| command.starts_with(&format!("kubectl release {verb} ")))
+    };
+    let commands = rows
+        .iter()
+        .filter_map(|row| row.explanation)
+        .flat_map(|one| one.commands(&snapshot.name, namespace));
+    commands.filter(|command| !shows(command)).collect()
+}
+
+pub(super) fn title(snapshot: &Snapshot) -> String {
+    format!("{}/{} is deployed by a pipeline.", snapshot.namespace, snapshot.name)
+}
+
+pub(super) fn print(
+    rows: &[Row],
+    snapshot: &Snapshot,
+    session: &mut Session<'_>,
+) -> Result<(), Error> {
+    let label = |label: &str| Line::from(format!("{:<13}", format!("{label}:")));
+    for row in rows {
+        session.out.line(label(row.label).icon(row.icon, "").plain(format!(" {}", row.text)))?;
+    }
+    for command in next(rows, snapshot, session) {
+        session.out.line(label("Next").plain(command))?;
+    }
+    for (what, why) in
+        [("policies", snapshot.policies.why()), ("Rollbacks", snapshot.rollbacks.why())]
+    {
+        if let Some(why) = why.filter(|why| why.is_worth_telling()) {
+            session.out.note(format!("note: {what} are unknown: {}", why.words()))?;
+        }
+    }
+    Ok(())
+}

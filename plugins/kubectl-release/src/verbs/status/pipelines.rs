@@ -1,0 +1,79 @@
+//! `status` of targets that a pipeline deploys.
+
+use belay_api::Release;
+use belay_engine::plan::pipeline_label;
+use kube::{ResourceExt as _, api::ListParams};
+
+use crate::{
+    Error, Exit, Session,
+    cli::status::StatusArgs,
+    facts::{automation, history::Entry, pipeline, plan},
+    print::{Icon, Line, Table, object},
+    read::{Reader, Snapshot, api::kind_of},
+    verbs::rows,
+};
+
+/// Such a target has no ReleaseTarget, so programs get its active Release.
+pub(super) fn one(
+    args: &StatusArgs,
+    snapshot: &Snapshot,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
+    let rows = pipeline::rows(snapshot);
+    if let Some(format) = args.output.for_programs() {
+        let active = automation::active(snapshot)
+            .ok_or_else(|| Error::other(format!("no Release of {} is active", snapshot.name)))?;
+        let mut raw = serde_json::json!(active);
+        object::without_managed_fields(&mut raw);
+        object::print(
+            &raw,
+            &[object::name("belay.dev/v1alpha1", "Release", plan::name(active))],
+            format,
+            session.out,
+        )?;
+    } else {
+        session.out.line(rows::title(snapshot))?;
+        rows::print(&rows, snapshot, session)?;
+    }
+    let is_bad =
+        rows.iter().any(|row| row.icon == Icon::Bad || args.exit_code && row.icon != Icon::Good);
+    Ok(if is_bad { Exit::Bad } else { Exit::Done })
+}
+
+/// The active Release of each. Empty where a script may read the list, or a selector narrows it.
+pub(super) async fn table(
+    args: &StatusArgs,
+    reader: &Reader,
+    session: &mut Session<'_>,
+) -> Result<Table, Error> {
+    let first = usize::from(!args.all_namespaces);
+    let mut table = Table::of(&["NAMESPACE", "PIPELINE", "STATUS", "REVISION", "RELEASE"][first..]);
+    if args.no_headers
+        || args.output.for_programs().is_some()
+        || args.selector.is_some()
+        || args.status_selector.is_some()
+    {
+        return Ok(table);
+    }
+    let label = pipeline_label(&session.global.annotation_prefix.clone().unwrap_or_default());
+    let scope = (!args.all_namespaces).then_some(&*reader.cluster.namespace);
+    let listed =
+        reader.list(&kind_of::<Release>(), scope, &ListParams::default().labels(&label)).await;
+    if let Err(error) = &listed {
+        session.out.note(format!("note: targets of pipelines are unknown: {}", error.message))?;
+    }
+    for release in listed.into_iter().flatten().filter_map(|one| one.try_parse::<Release>().ok()) {
+        let entry = Entry::of(&release, [].into_iter());
+        if entry.is_active {
+            let (namespace, target) =
+                (release.namespace().unwrap_or_default(), release.spec.config.target_name);
+            let status = Line::new().with(entry.paint(), entry.word);
+            table.row(
+                [namespace.into(), target.into(), status, entry.tag.into(), entry.name.into()]
+                    .into_iter()
+                    .skip(first),
+            );
+        }
+    }
+    Ok(table)
+}

@@ -1,0 +1,170 @@
+//! Argo Rollouts' analysis controller and Argo CD, unmodified, as host processes.
+
+use std::process::Command;
+
+use belay_components::{Binary, Component};
+use k8s_openapi::api::core::v1::Secret;
+use kube::Api;
+use serde_json::{Value, json};
+
+use crate::{
+    Cluster, TestbedError,
+    cluster::chain,
+    keda::crds,
+    process::{Process, free_port},
+    wait,
+};
+
+/// The kinds that analysis needs.
+pub const ANALYSIS_KINDS: [&str; 3] =
+    ["AnalysisRun", "AnalysisTemplate", "ClusterAnalysisTemplate"];
+
+/// An object of Argo's API group.
+pub fn object(kind: &str, metadata: &Value, spec: &Value) -> Value {
+    json!({ "apiVersion": "argoproj.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec })
+}
+
+/// Applies objects with kubectl.
+///
+/// # Errors
+/// What kubectl says.
+pub async fn apply(
+    cluster: &Cluster,
+    namespace: &str,
+    objects: &[Value],
+) -> Result<(), TestbedError> {
+    let list = json!({ "apiVersion": "v1", "kind": "List", "items": objects });
+    let kubectl = cluster.tool(Binary::Kubectl)?.args([
+        "apply",
+        "--server-side",
+        "--validate=false",
+        "-n",
+        namespace,
+        "-f",
+        "-",
+    ]);
+    kubectl.input(list.to_string()).ok().await.map(drop)
+}
+
+/// Serves kinds of Argo's API group without a schema. Like Argo's own, they have no status subresource.
+///
+/// # Errors
+/// What the API server says.
+pub async fn serve(cluster: &Cluster, kinds: &[&str]) -> Result<(), TestbedError> {
+    let crd = |kind: &&str| {
+        let plural = format!("{}s", kind.to_lowercase());
+        let schema = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
+        serde_json::from_value(json!({
+            "metadata": { "name": format!("{plural}.argoproj.io") },
+            "spec": {
+                "group": "argoproj.io",
+                "scope": if kind.starts_with("Cluster") { "Cluster" } else { "Namespaced" },
+                "names": { "kind": kind, "plural": plural },
+                "versions": [{ "name": "v1alpha1", "served": true, "storage": true, "schema": { "openAPIV3Schema": schema } }],
+            },
+        }))
+    };
+    let crds =
+        kinds.iter().map(crd).collect::<Result<Vec<_>, _>>().map_err(kube::Error::SerdeError);
+    cluster.apply_crds(&crds.map_err(TestbedError::api("make CRDs"))?).await
+}
+
+/// Starts the Argo Rollouts controller for analysis only, with its own CRDs. Dropping it stops it.
+///
+/// # Errors
+/// Which step failed.
+pub async fn rollouts(cluster: &Cluster) -> Result<Process, TestbedError> {
+    let mut crds = crds(cluster, Component::ArgoRollouts)?;
+    crds.retain(|crd| ANALYSIS_KINDS.contains(&&*crd.spec.names.kind));
+    cluster.apply_crds(&crds).await?;
+    let mut command = Command::new(cluster.components().binary(Binary::RolloutsController)?);
+    command.arg("--kubeconfig").arg(cluster.admin_kubeconfig());
+    command.args(["--controllers=analysis", "--leader-elect=false"]);
+    command.args([
+        format!("--healthzPort={}", free_port()?),
+        format!("--metricsPort={}", free_port()?),
+    ]);
+    cluster.run().spawn("rollouts-controller", command)
+}
+
+/// Argo CD's API server, repository server and application controller. Dropping it stops them.
+pub struct ArgoCd {
+    /// The API server's address.
+    pub url: String,
+    /// The administrator's token.
+    pub token: String,
+    _processes: Vec<Process>,
+}
+
+impl ArgoCd {
+    /// Starts it in a namespace. Its package has no CRDs, so its kinds are served without a schema.
+    ///
+    /// # Errors
+    /// Which step failed.
+    pub async fn start(cluster: &Cluster, namespace: &str) -> Result<Self, TestbedError> {
+        serve(cluster, &["Application", "ApplicationSet", "AppProject"]).await?;
+        let labels = json!({ "app.kubernetes.io/part-of": "argocd" });
+        let settings = [("ConfigMap", "argocd-cm"), ("Secret", "argocd-secret")]
+            .map(|(kind, name)| json!({ "apiVersion": "v1", "kind": kind, "metadata": { "name": name, "labels": labels } }));
+        apply(cluster, namespace, &settings).await?;
+        let (redis, repo, port, folder) =
+            (free_port()?, free_port()?, free_port()?, cluster.run().folder());
+        let mut cache = Command::new(cluster.components().binary(Binary::Redis)?);
+        cache
+            .args(["--bind", "127.0.0.1", "--save", "", "--port", &redis.to_string()])
+            .current_dir(folder);
+        let spawn = |name: &str, args: String| {
+            let mut command = Command::new(cluster.components().binary(Binary::ArgoCd)?);
+            command
+                .args(
+                    format!("{args} --redis=127.0.0.1:{redis} --metrics-port={}", free_port()?)
+                        .split(' '),
+                )
+                .envs([
+                    ("ARGOCD_BINARY_NAME", name),
+                    ("ARGOCD_FAKE_IN_CLUSTER", "true"),
+                    ("ARGOCD_GPG_ENABLED", "false"),
+                ])
+                .envs([("TMPDIR", folder), ("ARGOCD_PLUGINSOCKFILEPATH", folder), ("HOME", folder)])
+                .env("ARGOCD_ASK_PASS_SOCK", folder.join("ask"))
+                .env("KUBECONFIG", cluster.admin_kubeconfig());
+            cluster.run().spawn(name, command)
+        };
+        let (common, loopback) = (
+            format!("--namespace={namespace} --repo-server=127.0.0.1:{repo}"),
+            "--address=127.0.0.1 --metrics-address=127.0.0.1",
+        );
+        let mut processes = vec![
+            cluster.run().spawn("redis", cache)?,
+            spawn("argocd-repo-server", format!("{loopback} --port={repo}"))?,
+        ];
+        processes
+            .push(spawn("argocd-server", format!("{common} {loopback} --port={port} --insecure"))?);
+        let (url, secrets) =
+            (format!("http://127.0.0.1:{port}"), Api::namespaced(cluster.admin()?, namespace));
+        let token = wait::until("a login at Argo CD", wait::SOON, || async {
+            log_in(&url, &secrets).await.map_err(|error| chain(&*error))
+        })
+        .await?;
+        // The server has written the settings that the controller starts from.
+        processes.push(spawn("argocd-application-controller", common)?);
+        Ok(Self { url, token, _processes: processes })
+    }
+}
+
+async fn log_in(
+    url: &str,
+    secrets: &Api<Secret>,
+) -> Result<String, Box<dyn std::error::Error + Send + Sync>> {
+    let mut data = secrets.get("argocd-initial-admin-secret").await?.data.unwrap_or_default();
+    let password = String::from_utf8(data.remove("password").unwrap_or_default().0)?;
+    let request = reqwest::Client::new()
+        .post(format!("{url}/api/v1/session"))
+        .header("content-type", "application/json");
+    let answer = request
+        .body(json!({ "username": "admin", "password": password }).to_string())
+        .send()
+        .await?;
+    let answer: Value = serde_json::from_slice(&answer.bytes().await?)?;
+    Ok(answer["token"].as_str().ok_or_else(|| answer.to_string())?.to_owned())
+}
