@@ -53,7 +53,9 @@ pub enum RegistryError {
         status: u16,
     },
     /// The registry sends for a token to a place that is not its own. Nothing was sent there.
-    #[error("fetch a token for {host} at {realm}: that is not the registry's own place")]
+    #[error(
+        "fetch a token for {host} at {realm}: that is not the registry's own place; to send the pull secret there, add {realm} to allowHosts"
+    )]
     RealmRefused {
         /// The registry.
         host: String,

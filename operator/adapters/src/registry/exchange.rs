@@ -14,8 +14,8 @@ use oci_client::secrets::RegistryAuth;
 use reqwest::Url;
 
 use super::{
-    HostPolicy, Lookup, Refusal, RegistryError, Stage, hosts::place, patience::Patience,
-    resolver::CheckedResolver,
+    Access, HostPolicy, Lookup, Refusal, RegistryError, Stage, hosts::place, patience::Patience,
+    platforms::PlatformCache, resolver::CheckedResolver,
 };
 use crate::{
     body::{self, BodyError},
@@ -23,7 +23,7 @@ use crate::{
     retry_after,
 };
 
-/// Redirects that are followed, none of them with a credential.
+/// Redirects that are followed.
 const REDIRECTS: u32 = 3;
 /// The wait of a host that names none.
 const PATIENCE: Duration = Duration::from_mins(1);
@@ -67,6 +67,7 @@ pub struct Registry {
     http: reqwest::Client,
     hosts: Arc<HostPolicy>,
     patience: Mutex<Patience>,
+    pub(super) platforms: PlatformCache,
     within: Duration,
     limit: usize,
     clock: Clock,
@@ -78,9 +79,7 @@ pub(crate) struct Ask<'a> {
     pub(crate) method: Method,
     pub(crate) url: Url,
     pub(crate) accept: &'static str,
-    pub(crate) auth: &'a RegistryAuth,
-    /// Whose limit it counts against.
-    pub(crate) who: Option<[u8; 32]>,
+    pub(crate) access: &'a Access,
     /// Whether redirects are followed.
     pub(crate) follow: bool,
 }
@@ -88,6 +87,8 @@ pub(crate) struct Ask<'a> {
 /// An answer, read to its end.
 #[derive(Debug)]
 pub(crate) struct Reply {
+    /// Where it came from, after redirects.
+    pub(crate) url: Url,
     pub(crate) host: String,
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
@@ -115,7 +116,15 @@ impl Registry {
             .tls_certs_merge(ca)
             .dns_resolver(Arc::new(resolver))
             .build()?;
-        Ok(Self { http, hosts, patience: Mutex::default(), within, limit, clock })
+        Ok(Self {
+            http,
+            hosts,
+            patience: Mutex::default(),
+            platforms: Mutex::default(),
+            within,
+            limit,
+            clock,
+        })
     }
 
     pub(crate) fn hosts(&self) -> &HostPolicy {
@@ -146,7 +155,8 @@ impl Registry {
 
     /// Sends a request and reads the answer, of which 429, and 503 with a time, are trouble.
     pub(crate) async fn ask(&self, ask: Ask<'_>) -> Result<Reply, RegistryError> {
-        let Ask { stage, method, mut url, accept, auth, who, follow } = ask;
+        let Ask { stage, method, mut url, accept, access, follow } = ask;
+        let who = access.who;
         for hop in 0..=REDIRECTS {
             let host = name(&url);
             self.hosts.check(&url).map_err(|why| RegistryError::NotAllowed {
@@ -162,10 +172,11 @@ impl Registry {
             if !accept.is_empty() {
                 request = request.header(header::ACCEPT, accept);
             }
-            // Never behind a redirect: it would go to whomever the registry names.
-            request = match auth {
-                RegistryAuth::Bearer(token) if hop == 0 => request.bearer_auth(token),
-                RegistryAuth::Basic(user, password) if hop == 0 => {
+            // A redirect must not take the credential to another host, port or scheme.
+            let is_its_host = url.origin() == access.at.origin();
+            request = match &access.auth {
+                RegistryAuth::Bearer(token) if is_its_host => request.bearer_auth(token),
+                RegistryAuth::Basic(user, password) if is_its_host => {
                     request.basic_auth(user, Some(password))
                 }
                 _ => request,
@@ -195,6 +206,7 @@ impl Registry {
         who: Option<[u8; 32]>,
         answer: reqwest::Response,
     ) -> Result<Reply, RegistryError> {
+        let url = answer.url().clone();
         let answer: http::Response<reqwest::Body> = answer.into();
         let (head, body) = answer.into_parts();
         let body = match body::read(body, self.limit).await {
@@ -207,7 +219,7 @@ impl Registry {
             Err(BodyError::TooLarge) => Bytes::new(),
             Err(BodyError::Broken(error)) => return Err(transport(&host, stage, error)),
         };
-        let reply = Reply { host, status: head.status, headers: head.headers, body };
+        let reply = Reply { url, host, status: head.status, headers: head.headers, body };
         match self.wait(&reply) {
             Some(until) => {
                 let now = self.clock.now();

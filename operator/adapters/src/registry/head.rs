@@ -12,6 +12,7 @@ use super::{
     Image, PullCredential, Registry, RegistryError, Stage,
     challenge::{self, Challenge},
     exchange::{Ask, Reply},
+    realm::is_akin,
 };
 
 /// All four kinds: a registry that is not offered an index answers with another digest.
@@ -40,6 +41,9 @@ pub enum Head {
 #[derive(Clone)]
 pub struct Access {
     pub(crate) auth: RegistryAuth,
+    /// The only scheme, host and port that `auth` is sent to.
+    pub(crate) at: Box<Url>,
+    /// Whose limit a request counts against.
     pub(crate) who: Option<[u8; 32]>,
 }
 
@@ -60,30 +64,27 @@ pub struct Checked {
 
 impl Registry {
     /// Asks for an image with the credentials that [`Keyring::lookup`](super::Keyring::lookup) gives,
-    /// in their order: the next one only where one is refused, and anonymously only where there is
-    /// none.
+    /// in their order, and anonymously only where there is none. A refusal or a 404 leads to the next one:
+    /// some registries hide what a credential may not read.
     pub async fn check(&self, image: &Image, credentials: &[PullCredential]) -> Checked {
-        if credentials.is_empty() {
-            return Checked { head: self.head(image, None).await, secret: None };
-        }
-        let mut last = None;
+        let (mut missing, mut denied) = (None, None);
         for credential in credentials {
             let head = self.head(image, Some(credential)).await;
-            let refused = matches!(head, Err(RegistryError::Denied { .. }));
-            let secret = Some(credential.secret().to_owned());
-            last = Some(Checked { head, secret });
-            if !refused {
-                break;
+            let checked = Checked { head, secret: Some(credential.secret().to_owned()) };
+            match checked.head {
+                Ok(Head::Missing) => missing = Some(checked),
+                Err(RegistryError::Denied { .. }) => denied = Some(checked),
+                _ => return checked,
             }
         }
-        match last {
+        match missing.or(denied) {
             Some(checked) => checked,
             None => Checked { head: self.head(image, None).await, secret: None },
         }
     }
 
     /// Asks for an image with one credential, or with none: a HEAD, a token where one is demanded, and
-    /// the HEAD again. A GET follows only a HEAD that was answered 200 without a digest.
+    /// the HEAD again. A GET follows only a HEAD that was answered 405, or 200 without a digest.
     ///
     /// # Errors
     /// What stood in the way.
@@ -103,13 +104,16 @@ impl Registry {
         let stage = Stage::Manifest;
         let base = self.base(image.host(), stage)?;
         let who = credential.map(PullCredential::fingerprint);
-        let mut access = Access { auth: RegistryAuth::Anonymous, who };
-        let mut reply = self.manifest(Method::HEAD, &base, image, image.version(), &access).await?;
+        let mut access = Access { auth: RegistryAuth::Anonymous, at: base.clone().into(), who };
+        let mut reply = self.probe(&base, image, &access).await?;
         if reply.status == StatusCode::UNAUTHORIZED {
+            // After a redirect to somebody else's host, only an anonymous token is fetched.
+            let credential = credential.filter(|_| is_akin(&base, &reply.url));
+            *access.at = reply.url.clone();
             access.auth = match (challenge::of(&reply.headers), credential) {
                 (Challenge::Bearer { realm, service }, _) => {
                     let challenge = (realm.as_str(), service.as_deref());
-                    self.token(&base, challenge, image, credential).await?
+                    self.token(&reply.url, challenge, image, credential).await?
                 }
                 (Challenge::Basic, Some(it)) => {
                     RegistryAuth::Basic(it.username().to_owned(), it.password().to_owned())
@@ -118,7 +122,7 @@ impl Registry {
                     return Err(reply.trouble(stage));
                 }
             };
-            reply = self.manifest(Method::HEAD, &base, image, image.version(), &access).await?;
+            reply = self.probe(&base, image, &access).await?;
         }
         if reply.status == StatusCode::NOT_FOUND {
             return Ok(Head::Missing);
@@ -135,6 +139,20 @@ impl Registry {
             return Err(reply.unreadable(stage, "the answer has another digest than was asked for"));
         }
         Ok(Head::Found { digest, media_type, access })
+    }
+
+    /// A HEAD, or a GET where the registry has no HEAD.
+    async fn probe(
+        &self,
+        base: &Url,
+        image: &Image,
+        access: &Access,
+    ) -> Result<Reply, RegistryError> {
+        let reply = self.manifest(Method::HEAD, base, image, image.version(), access).await?;
+        if reply.status != StatusCode::METHOD_NOT_ALLOWED {
+            return Ok(reply);
+        }
+        self.manifest(Method::GET, base, image, image.version(), access).await
     }
 
     /// The digest of a manifest whose registry does not tell it.
@@ -165,10 +183,8 @@ impl Registry {
         version: &str,
         access: &Access,
     ) -> Result<Reply, RegistryError> {
-        let mut url = base.clone();
-        url.set_path(&format!("/v2/{}/manifests/{version}", image.repository()));
-        let (stage, auth, who) = (Stage::Manifest, &access.auth, access.who);
-        self.ask(Ask { stage, method, url, accept: MANIFESTS, auth, who, follow: true }).await
+        let (stage, url) = (Stage::Manifest, image.url(base, "manifests", version));
+        self.ask(Ask { stage, method, url, accept: MANIFESTS, access, follow: true }).await
     }
 }
 

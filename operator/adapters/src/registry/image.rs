@@ -1,6 +1,7 @@
 //! Where an image is asked for.
 
 use oci_client::Reference;
+use reqwest::Url;
 
 /// An image: registry, repository, and a tag or digest.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -9,6 +10,8 @@ pub struct Image {
     repository: String,
     version: String,
     digest: Option<String>,
+    /// The registry that `registry` is a mirror of.
+    upstream: Option<String>,
 }
 
 /// Text that is no image.
@@ -35,13 +38,29 @@ impl Image {
             repository: reference.repository().to_owned(),
             version: digest.clone().unwrap_or(tag),
             digest,
+            upstream: None,
         })
     }
 
-    /// The same image on another host, for registries that have a mirror.
+    /// The same image on a mirror, `HOST[:PORT][/PATH]`.
     #[must_use]
-    pub fn on(&self, host: &str) -> Self {
-        Self { registry: host.to_ascii_lowercase(), ..self.clone() }
+    pub fn on(&self, mirror: &str) -> Self {
+        let (host, repository) = match mirror.split_once('/') {
+            Some((host, path)) => (host, format!("{path}/{}", self.repository)),
+            None => (mirror, self.repository.clone()),
+        };
+        let upstream = Some(self.registry.clone());
+        Self { registry: host.to_ascii_lowercase(), repository, upstream, ..self.clone() }
+    }
+
+    /// The address of one of its `manifests` or `blobs`. A mirror gets `ns`, as it does from containerd.
+    pub(crate) fn url(&self, base: &Url, kind: &str, name: &str) -> Url {
+        let mut url = base.clone();
+        url.set_path(&format!("/v2/{}/{kind}/{name}", self.repository));
+        if let Some(upstream) = &self.upstream {
+            url.query_pairs_mut().append_pair("ns", upstream);
+        }
+        url
     }
 
     /// `HOST[:PORT]` as pull secrets name it: `docker.io` for Docker Hub.

@@ -1,10 +1,15 @@
 //! For which platforms an image is.
 
-use std::fmt;
+use std::{
+    collections::HashMap,
+    fmt,
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use http::{Method, StatusCode};
 use oci_client::manifest::OciManifest;
 use serde::Deserialize;
+use tokio::sync::OnceCell;
 
 use super::{
     Image, Registry, RegistryError, Stage,
@@ -12,6 +17,12 @@ use super::{
     head::{Access, sha256},
 };
 use crate::object::Object;
+
+/// Platforms by `REGISTRY/REPOSITORY@DIGEST`. Docker Hub counts each GET of a manifest as a pull.
+pub(super) type PlatformCache = Mutex<HashMap<String, Arc<OnceCell<Vec<Platform>>>>>;
+const CACHED: usize = 4096;
+/// An index that lists more is not worth its memory, and counts as one that does not say.
+const MOST_PLATFORMS: usize = 64;
 
 /// An operating system and an architecture, in Go's words.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
@@ -37,7 +48,8 @@ impl fmt::Display for Platform {
 
 impl Registry {
     /// The platforms of a manifest that [`Registry::head`] found: those an index lists, or the one that
-    /// the configuration of a single image names. Every answer is checked against its digest.
+    /// the configuration of a single image names. Every answer is checked against its digest, and read
+    /// once. The list is empty if an index does not say.
     ///
     /// # Errors
     /// What stood in the way.
@@ -47,7 +59,18 @@ impl Registry {
         digest: &str,
         access: &Access,
     ) -> Result<Vec<Platform>, RegistryError> {
-        self.timed(image.host(), self.read_platforms(image, digest, access)).await
+        let cell = {
+            let mut cache = self.platforms.lock().unwrap_or_else(PoisonError::into_inner);
+            if cache.len() >= CACHED {
+                cache.clear();
+            }
+            cache
+                .entry(format!("{}/{}@{digest}", image.registry(), image.repository()))
+                .or_default()
+                .clone()
+        };
+        let read = cell.get_or_try_init(|| self.read_platforms(image, digest, access));
+        self.timed(image.host(), read).await.cloned()
     }
 
     async fn read_platforms(
@@ -67,6 +90,14 @@ impl Registry {
         }
         let config = match serde_json::from_slice::<OciManifest>(&reply.body) {
             Ok(OciManifest::ImageIndex(index)) => {
+                // An entry without a platform may be for any, unless it is an attestation.
+                let is_open = index.manifests.iter().any(|entry| {
+                    entry.platform.is_none()
+                        && entry
+                            .annotations
+                            .as_ref()
+                            .is_none_or(|all| !all.contains_key("vnd.docker.reference.type"))
+                });
                 let listed = index.manifests.into_iter().filter_map(|entry| entry.platform);
                 let mut platforms: Vec<_> = listed
                     .map(|it| Platform {
@@ -79,7 +110,11 @@ impl Registry {
                     .collect();
                 platforms.sort();
                 platforms.dedup();
-                return Ok(platforms);
+                return Ok(if is_open || platforms.len() > MOST_PLATFORMS {
+                    Vec::new()
+                } else {
+                    platforms
+                });
             }
             Ok(OciManifest::Image(manifest)) => manifest.config.digest,
             Err(_) => return Err(reply.unreadable(stage, "the answer is no manifest")),
@@ -88,10 +123,8 @@ impl Registry {
             return Err(reply.unreadable(stage, "the manifest names no configuration"));
         }
         let stage = Stage::Blob;
-        let mut url = base;
-        url.set_path(&format!("/v2/{}/blobs/{config}", image.repository()));
-        let (method, auth, who) = (Method::GET, &access.auth, access.who);
-        let ask = Ask { stage, method, url, accept: "", auth, who, follow: true };
+        let (method, url) = (Method::GET, image.url(&base, "blobs", &config));
+        let ask = Ask { stage, method, url, accept: "", access, follow: true };
         let reply = self.ask(ask).await?;
         if reply.status != StatusCode::OK {
             return Err(reply.trouble(stage));

@@ -9,6 +9,7 @@ use super::{
 
 /// Checks the place that a registry names: HTTPS unless the configuration permits otherwise, on the
 /// registry's own host, in its registrable domain, or at a place that the configuration names.
+/// Without a credential there is nothing to steal, and any host that the policy allows will do.
 ///
 /// # Errors
 /// `None` where it belongs to somebody else, else what the policy says against it.
@@ -16,14 +17,15 @@ pub(crate) fn check(
     hosts: &HostPolicy,
     registry: &Url,
     realm: &Url,
+    has_credential: bool,
 ) -> Result<(), Option<Refusal>> {
-    if !is_akin(registry, realm) && !hosts.names_place(realm) {
+    if has_credential && !is_akin(registry, realm) && !hosts.names_place(realm) {
         return Err(None);
     }
     hosts.check(realm).map_err(Some)
 }
 
-fn is_akin(registry: &Url, realm: &Url) -> bool {
+pub(crate) fn is_akin(registry: &Url, realm: &Url) -> bool {
     let (Some((a, _)), Some((b, _))) = (place(registry), place(realm)) else { return false };
     if a == b {
         return true;
@@ -73,7 +75,19 @@ mod tests {
     ) {
         let named = ["registry.corp:5000", "http://registry.corp:5001", "auth.other:444"];
         let hosts = HostPolicy::new(named.iter().map(|it| it.parse().unwrap()));
-        let found = check(&hosts, &registry.parse().unwrap(), &realm.parse().unwrap());
+        let found = check(&hosts, &registry.parse().unwrap(), &realm.parse().unwrap(), true);
         assert_eq!(found.is_ok(), good, "{found:?}");
+    }
+
+    #[rstest]
+    #[case("https://ghcr.io/token", true)]
+    #[case("http://ghcr.io/token", false)]
+    #[case("https://127.0.0.1/token", false)]
+    fn without_a_credential_any_public_host_may_give_the_token(
+        #[case] realm: Url,
+        #[case] good: bool,
+    ) {
+        let registry = "https://lscr.io".parse().unwrap();
+        assert_eq!(check(&HostPolicy::default(), &registry, &realm, false).is_ok(), good);
     }
 }

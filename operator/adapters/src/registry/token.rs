@@ -6,7 +6,7 @@ use reqwest::Url;
 use serde::Deserialize;
 
 use super::{
-    Image, PullCredential, Registry, RegistryError, Stage,
+    Access, Image, PullCredential, Registry, RegistryError, Stage,
     exchange::{Ask, name},
     realm,
 };
@@ -31,17 +31,25 @@ impl Registry {
             let problem = "its challenge names no place for tokens";
             return Err(RegistryError::Unreadable { host, stage, problem });
         };
-        realm::check(self.hosts(), registry, &url).map_err(|why| match why {
-            Some(why) => RegistryError::NotAllowed { host: name(&url), stage, why },
-            None => RegistryError::RealmRefused { host, realm: name(&url) },
-        })?;
+        realm::check(self.hosts(), registry, &url, credential.is_some()).map_err(
+            |why| match why {
+                Some(why) => RegistryError::NotAllowed { host: name(&url), stage, why },
+                None => RegistryError::RealmRefused { host, realm: name(&url) },
+            },
+        )?;
         {
             let mut query = url.query_pairs_mut();
             if let Some(service) = service {
                 query.append_pair("service", service);
             }
+            // A redirect may have led to another name of the repository.
+            let path = registry
+                .path()
+                .strip_prefix("/v2/")
+                .and_then(|path| path.rsplit_once("/manifests/"));
+            let repository = path.map_or(image.repository(), |(repository, _)| repository);
             // Not the scope of the challenge: a token for more than this is not asked for.
-            query.append_pair("scope", &format!("repository:{}:pull", image.repository()));
+            query.append_pair("scope", &format!("repository:{repository}:pull"));
         }
         let auth = match credential {
             Some(it) => RegistryAuth::Basic(it.username().to_owned(), it.password().to_owned()),
@@ -49,7 +57,8 @@ impl Registry {
         };
         let who = credential.map(PullCredential::fingerprint);
         let method = Method::GET;
-        let ask = Ask { stage, method, url, accept: "", auth: &auth, who, follow: false };
+        let access = Access { auth, at: url.clone().into(), who };
+        let ask = Ask { stage, method, url, accept: "", access: &access, follow: false };
         let reply = self.ask(ask).await?;
         if reply.status != StatusCode::OK {
             return Err(reply.trouble(stage));

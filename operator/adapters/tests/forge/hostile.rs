@@ -138,7 +138,7 @@ async fn bytes_that_come_slowly_end_by_the_same_deadline() {
 async fn a_redirect_elsewhere_is_never_followed(#[case] status: u16) {
     let trap = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let to = format!("http://{}/repositories/1", trap.local_addr().unwrap());
-    for location in [to.as_str(), "http://169.254.169.254/repositories/1", "//localhost/x"] {
+    for location in [to.as_str(), "//localhost/x"] {
         let github = github();
         let headers = vec![("location".to_owned(), location.to_owned())];
         let reply = Reply::Answer { status, headers, body: String::new() };

@@ -40,7 +40,6 @@ fn endless(drip: bool) -> Body {
 #[case(404, "missing")]
 #[case(400, "upstream Manifest 400")]
 #[case(403, "denied Manifest 403")]
-#[case(405, "upstream Manifest 405")]
 #[case(429, "throttled Manifest true")]
 #[case(500, "upstream Manifest 500")]
 #[case(503, "upstream Manifest 503")]

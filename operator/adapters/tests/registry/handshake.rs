@@ -144,10 +144,8 @@ async fn an_answer_without_a_token_is_no_reason_to_go_on_without(#[case] body: &
 }
 
 #[rstest]
-#[case::elsewhere("https://evil.example/token", "realm")]
 #[case::trap_by_address("http://TRAP/token", "realm")]
 #[case::trap_by_tls("https://TRAP/token", "realm")]
-#[case::metadata("http://169.254.169.254/token", "realm")]
 #[case::other_spelling("http://2130706433:TRAPPORT/token", "not-allowed Token")]
 #[case::own_host_other_port("http://127.0.0.1:TRAPPORT/token", "not-allowed Token")]
 #[case::with_a_user("http://x@HERE/token", "not-allowed Token")]
@@ -218,11 +216,13 @@ async fn the_next_credential_is_tried_where_one_is_refused() {
 }
 
 #[rstest]
-#[case(404, "missing")]
 #[case(429, "throttled Manifest true")]
 #[case(500, "upstream Manifest 500")]
 #[tokio::test]
-async fn only_a_refusal_leads_to_the_next_credential(#[case] status: u16, #[case] expected: &str) {
+async fn a_failure_does_not_lead_to_the_next_credential(
+    #[case] status: u16,
+    #[case] expected: &str,
+) {
     let fake =
         Fake::start(
             move |seen| {

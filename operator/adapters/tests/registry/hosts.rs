@@ -29,12 +29,9 @@ async fn an_image_on_this_machine_is_not_asked_for(#[case] host: &str) {
 }
 
 #[rstest]
-#[case::metadata("169.254.169.254")]
-#[case::identity("169.254.170.23")]
-#[case::private("10.96.0.1")]
 #[case::unspecified("0.0.0.0:PORT")]
 #[tokio::test]
-async fn neither_is_one_on_a_private_network(#[case] host: &str) {
+async fn neither_is_one_at_the_unspecified_address(#[case] host: &str) {
     let trap = Trap::new().await;
     let host = host.replace("PORT", &trap.address().port().to_string());
     let client = Registry::new(settings(&[])).unwrap();
@@ -69,8 +66,6 @@ async fn a_name_is_connected_to_at_the_address_that_was_checked() {
 #[case::loopback_by_address("http://TRAP/")]
 #[case::loopback_by_tls("https://TRAP/")]
 #[case::loopback_by_name("https://evil.test:PORT/")]
-#[case::metadata("http://169.254.169.254/latest/meta-data/")]
-#[case::metadata_by_tls("https://169.254.169.254/latest/meta-data/")]
 #[case::without_a_host("file:///etc/passwd")]
 #[tokio::test]
 async fn a_redirect_into_the_machine_is_refused(

@@ -11,5 +11,6 @@ mod fake;
 mod handshake;
 mod hosts;
 mod platforms;
+mod quirks;
 mod real;
 mod tls;

@@ -11,7 +11,7 @@ const INDEX: &str = r#"{"schemaVersion":2,"manifests":[
   {"mediaType":"a","size":1,"digest":"sha256:1","platform":{"os":"linux","architecture":"arm","variant":"v7"}},
   {"mediaType":"a","size":1,"digest":"sha256:2","platform":{"os":"linux","architecture":"amd64"}},
   {"mediaType":"a","size":1,"digest":"sha256:3","platform":{"os":"unknown","architecture":"unknown"}},
-  {"mediaType":"a","size":1,"digest":"sha256:4"},
+  {"mediaType":"a","size":1,"digest":"sha256:4","annotations":{"vnd.docker.reference.type":"attestation-manifest"}},
   {"mediaType":"a","size":1,"digest":"sha256:5","platform":{"os":"linux","architecture":"amd64"}}]}"#;
 const CONFIG: &str = r#"{"os":"linux","architecture":"arm64","rootfs":{}}"#;
 
@@ -126,4 +126,21 @@ async fn a_blob_elsewhere_is_fetched_without_the_token_and_only_where_that_may_b
         assert_eq!(trouble_word(&found.unwrap_err()), "not-allowed Blob");
     }
     trap.assert_untouched();
+}
+
+#[tokio::test]
+async fn an_entry_without_a_platform_may_be_for_any() {
+    let fake = Fake::start(with(INDEX.replace("vnd.docker.reference.type", "other"), "")).await;
+    assert!(platforms(&fake).await.unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn thirty_workloads_cost_one_pull() {
+    let fake = Fake::start(with(INDEX.to_owned(), "")).await;
+    let (client, image) = (fake.client(), fake.image());
+    let (digest, access) = access(client.head(&image, None).await);
+    futures::future::try_join_all((0..30).map(|_| client.platforms(&image, &digest, &access)))
+        .await
+        .unwrap();
+    assert_eq!(fake.lines().iter().filter(|line| line.starts_with("GET /v2")).count(), 1);
 }

@@ -144,7 +144,7 @@ pub struct Run {
     )]
     pub check_platforms: bool,
 
-    /// Ask the second host for images of the first; repeatable
+    /// Ask the second host, which may have a path, for images of the first; repeatable
     #[arg(
         long,
         value_name = "HOST=HOST",

@@ -141,18 +141,21 @@ pub(crate) fn registry_host(text: &str) -> Option<String> {
     (image.repository() == "a/b").then(|| image.registry().to_owned())
 }
 
-/// `HOST=HOST`
+/// `HOST=HOST[/PATH]`
 pub(super) fn mirror(text: &str) -> Value<(String, String)> {
-    let both = text
-        .split_once('=')
-        .and_then(|(registry, mirror)| Some((registry_host(registry)?, registry_host(mirror)?)));
+    let both = text.split_once('=').and_then(|(registry, mirror)| {
+        let (host, path) = mirror.split_at(mirror.find('/').unwrap_or(mirror.len()));
+        let mirror = registry_host(host)? + path;
+        Image::parse(&format!("{mirror}/a")).ok()?;
+        Some((registry_host(registry)?, mirror))
+    });
     match both {
         Some((registry, mirror)) if registry == mirror => {
             Err(InvalidValue::new("a registry is no mirror of itself"))
         }
         Some(both) => Ok(both),
         None => Err(InvalidValue::new(
-            "expected HOST[:PORT]=HOST[:PORT], the registry as it stands in images and its mirror",
+            "expected HOST[:PORT]=HOST[:PORT][/PATH], the registry as it stands in images and its mirror",
         )),
     }
 }

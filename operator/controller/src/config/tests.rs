@@ -96,14 +96,14 @@ fn options_must_fit_together(#[case] words: &str, #[case] problem: Option<&str>)
 }
 
 #[rstest]
-#[case("nginx:1", "mirror.corp", "library/nginx")]
+#[case("nginx:1", "mirror.corp", "hub/library/nginx")]
 #[case("ghcr.io/acme/web:1", "ghcr.io", "acme/web")]
 fn an_image_is_asked_for_on_the_mirror(
     #[case] image: &str,
     #[case] host: &str,
     #[case] repository: &str,
 ) {
-    let registry = config("--registry-mirror docker.io=mirror.corp").unwrap().registry;
+    let registry = config("--registry-mirror docker.io=mirror.corp/hub").unwrap().registry;
     let asked = registry.asked(&belay_adapters::registry::Image::parse(image).unwrap());
     assert_eq!((asked.registry(), asked.repository()), (host, repository));
 }

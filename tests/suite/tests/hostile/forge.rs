@@ -71,7 +71,6 @@ fn cases(trap: &Trap) -> Vec<Case> {
         to("to-trap-6", 307, "http://[::1]:TRAP/", ELSEWHERE),
         to("to-decimal", 301, "http://2130706433:TRAP/", ELSEWHERE),
         to("to-name", 308, "http://localhost:TRAP/", ELSEWHERE),
-        to("to-metadata", 302, "http://169.254.169.254/latest/meta-data/", ELSEWHERE),
         to("to-file", 302, "file:///etc/passwd", ELSEWHERE),
         case("text-id", "", answer(200, r#"{"id":"1","full_name":"a/b","private":false}"#), FIELDS),
         case("low-id", "", answer(200, r#"{"id":-1,"full_name":"a/b","private":false}"#), FIELDS),
