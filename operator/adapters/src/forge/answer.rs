@@ -56,10 +56,19 @@ impl<T> Answer<T> {
     pub(super) fn refused(status: u16) -> Self {
         let why = match status {
             400..=499 => Unknown::Denied { status },
-            _ => Unknown::Failed { why: format!("GitHub answered {status}"), category: "upstream" },
+            _ => upstream(status),
         };
         Self::Unknown { why, asked: true }
     }
+
+    /// Whether GitHub gave up on the answer, as it does after ten seconds.
+    pub(super) fn took_too_long(&self) -> bool {
+        matches!(self, Self::Unknown { why, .. } if [502, 504].map(upstream).contains(why))
+    }
+}
+
+fn upstream(status: u16) -> Unknown {
+    Unknown::Failed { why: format!("GitHub answered {status}"), category: "upstream" }
 }
 
 impl<T> From<Result<Self, ForgeError>> for Answer<T> {

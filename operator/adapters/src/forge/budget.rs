@@ -16,6 +16,8 @@ const SECONDARY: Duration = Duration::from_mins(1);
 const SECONDARY_CEILING: Duration = Duration::from_hours(1);
 /// The wait for a primary limit that does not say when it ends.
 const PRIMARY: Duration = Duration::from_mins(1);
+/// The longest wait after 401. GitHub locks an account out after many requests with a bad token.
+const REJECTED_CEILING: Duration = Duration::from_mins(10);
 /// Below this share of the limit the budget is low.
 const LOW: u64 = 10;
 
@@ -45,6 +47,8 @@ pub struct Budget {
     quota: Option<Quota>,
     not_before: Option<Timestamp>,
     strikes: u32,
+    /// The first and the last of an unbroken series of 401s.
+    rejected: Option<(Timestamp, Timestamp)>,
 }
 
 impl Budget {
@@ -57,6 +61,14 @@ impl Budget {
             Some(until) => Err(until),
             None => Ok(()),
         }
+    }
+
+    /// Whether GitHub rejects the credential, and it is too early to try again. The wait is as long as
+    /// the rejection has lasted, so it doubles.
+    pub fn is_rejected(&self, now: Timestamp) -> bool {
+        self.rejected.is_some_and(|(first, last)| {
+            now < after(last, between(first, last).clamp(Duration::from_secs(2), REJECTED_CEILING))
+        })
     }
 
     fn closed_until(&self, now: Timestamp) -> Option<Timestamp> {
@@ -95,6 +107,8 @@ impl Budget {
         if let Some(quota) = quota {
             self.learn(quota);
         }
+        let first = self.rejected.map_or(now, |(first, _)| first);
+        self.rejected = (status == StatusCode::UNAUTHORIZED).then_some((first, now));
         let refused = matches!(status, StatusCode::FORBIDDEN | StatusCode::TOO_MANY_REQUESTS);
         if !refused {
             if !status.is_server_error() {
@@ -126,7 +140,7 @@ impl Budget {
     /// A new token has a window of its own. A wait that was asked for stays: the secondary limit
     /// belongs to whoever asks, not to the token.
     pub fn renew(&mut self) {
-        self.quota = None;
+        (self.quota, self.rejected) = (None, None);
     }
 
     /// Puts a window back: that of an answer which belonged to another bucket counts for nothing.

@@ -15,7 +15,7 @@ use tokio::sync::Semaphore;
 use super::{
     Answer, Budget, ForgeError, Page, Settings, Unknown,
     answer::{has_next, moved_to},
-    etags::Etags,
+    etags::{Etags, Validator},
     session::Session,
     wire::{WireError, says_limit},
 };
@@ -71,7 +71,7 @@ impl Client {
     }
 
     /// Reads `path`, which starts with `/` and stands below the base. An answer that was remembered
-    /// is asked for by its entity tag.
+    /// is asked for conditionally.
     ///
     /// # Errors
     /// Why there is no answer.
@@ -81,18 +81,19 @@ impl Client {
     {
         let session = self.session().await?;
         // A closed semaphore would let everybody through; nobody closes it.
-        let _slot = self.slots.acquire().await;
+        let slot = self.slots.acquire().await;
         if let Err(until) = self.budget().may_call(self.now()) {
             return Ok(Answer::throttled(until, false));
         }
+        if self.budget().is_rejected(self.now()) {
+            return Ok(Answer::Unknown { why: Unknown::Denied { status: 401 }, asked: false });
+        }
         let remembered = lock(&self.etags).get(session.serial, path);
-        let remembered = remembered.and_then(|entry| Some((entry.page::<T>()?, entry.etag)));
+        let remembered = remembered.and_then(|entry| Some((entry.page::<T>()?, entry.validator)));
         let mut headers = HeaderMap::new();
         let json = HeaderValue::from_static("application/vnd.github+json");
         headers.insert(header::ACCEPT, json);
-        if let Some((_, etag)) = &remembered {
-            headers.insert(header::IF_NONE_MATCH, etag.clone());
-        }
+        headers.extend(remembered.as_ref().map(|(_, validator)| validator.header(self.now())));
         let asked = match session.ready().await {
             Ok(crab) => crab._get_with_headers(path, Some(headers)).await,
             Err(error) => Err(error),
@@ -117,13 +118,18 @@ impl Client {
                 let value = Arc::new(decode(path, &body)?);
                 let page = Page { value, more: has_next(&head.headers) };
                 let mut etags = lock(&self.etags);
-                match head.headers.get(header::ETAG) {
-                    Some(etag) => etags.put(session.serial, path, etag.clone(), &page),
+                match Validator::of(path, &head.headers, self.now()) {
+                    Some(validator) => etags.put(session.serial, path, validator, &page),
                     None => etags.forget(session.serial, path),
                 }
                 Answer::Found { page, fresh: true }
             }
             304 => match remembered {
+                Some((_, validator)) if validator.is_contradicted(&head.headers) => {
+                    lock(&self.etags).forget(session.serial, path);
+                    drop(slot);
+                    return Box::pin(self.get(path)).await;
+                }
                 Some((page, _)) => Answer::Found { page, fresh: false },
                 None => Answer::refused(status),
             },

@@ -4,14 +4,57 @@
 //! the credential in it: GitHub's tags belong to the token, and what one credential may read is not
 //! for another.
 
-use std::{any::Any, collections::HashMap, sync::Arc};
+use std::{any::Any, collections::HashMap, sync::Arc, time::Duration};
+
+use http::{HeaderMap, HeaderName, HeaderValue, header};
+use jiff::Timestamp;
 
 use super::Page;
+use crate::clock::after;
+
+/// For how long a date is relied on. It cannot tell that an older release became the latest one.
+const DATE_HOLDS: Duration = Duration::from_hours(2);
+
+/// What makes a request conditional.
+#[derive(Clone)]
+pub(crate) struct Validator {
+    etag: HeaderValue,
+    /// `Last-Modified` of a release, and until when it is used. The entity tag of a release changes
+    /// with every download of an asset, and each change costs a request of the rate limit.
+    modified: Option<(HeaderValue, Timestamp)>,
+}
+
+impl Validator {
+    pub(crate) fn of(path: &str, headers: &HeaderMap, now: Timestamp) -> Option<Self> {
+        let modified = headers.get(header::LAST_MODIFIED).filter(|modified| {
+            // More may change within the second of the answer.
+            path.contains("/releases/") && headers.get(header::DATE) != Some(modified)
+        });
+        let modified = modified.map(|date| (date.clone(), after(now, DATE_HOLDS)));
+        Some(Self { etag: headers.get(header::ETAG)?.clone(), modified })
+    }
+
+    /// Only one header: GitHub ignores the date if it gets both.
+    pub(crate) fn header(&self, now: Timestamp) -> (HeaderName, HeaderValue) {
+        match &self.modified {
+            Some((date, until)) if now < *until => (header::IF_MODIFIED_SINCE, date.clone()),
+            _ => (header::IF_NONE_MATCH, self.etag.clone()),
+        }
+    }
+
+    /// Whether a 304 is about another release than the one that is remembered.
+    pub(crate) fn is_contradicted(&self, headers: &HeaderMap) -> bool {
+        self.modified
+            .as_ref()
+            .zip(headers.get(header::LAST_MODIFIED))
+            .is_some_and(|((known, _), told)| known != told)
+    }
+}
 
 /// What was read the last time.
 #[derive(Clone)]
 pub(crate) struct Entry {
-    pub(crate) etag: http::HeaderValue,
+    pub(crate) validator: Validator,
     value: Arc<dyn Any + Send + Sync>,
     more: bool,
     used: u64,
@@ -50,11 +93,12 @@ impl Etags {
         &mut self,
         credential: u64,
         path: &str,
-        etag: http::HeaderValue,
+        validator: Validator,
         page: &Page<T>,
     ) {
         self.uses += 1;
-        let entry = Entry { etag, value: page.value.clone(), more: page.more, used: self.uses };
+        let entry =
+            Entry { validator, value: page.value.clone(), more: page.more, used: self.uses };
         self.entries.insert((credential, path.to_owned()), entry);
         while self.entries.len() > self.limit {
             let oldest = self.entries.iter().min_by_key(|(_, entry)| entry.used);
@@ -76,9 +120,11 @@ impl Etags {
 
 #[cfg(test)]
 mod tests {
-    use http::HeaderValue;
-
     use super::*;
+
+    fn validator() -> Validator {
+        Validator { etag: HeaderValue::from_static("tag"), modified: None }
+    }
 
     fn page(value: u32) -> Page<u32> {
         Page { value: Arc::new(value), more: false }
@@ -91,10 +137,10 @@ mod tests {
     #[test]
     fn what_one_credential_read_is_not_anothers() {
         let mut etags = Etags::new(10);
-        etags.put(1, "/a", HeaderValue::from_static("\"1\""), &page(1));
+        etags.put(1, "/a", validator(), &page(1));
         assert_eq!(value(&mut etags, 1, "/a"), Some(1));
         assert_eq!(value(&mut etags, 2, "/a"), None);
-        etags.put(2, "/a", HeaderValue::from_static("\"2\""), &page(2));
+        etags.put(2, "/a", validator(), &page(2));
         etags.keep_only(2);
         assert_eq!((value(&mut etags, 1, "/a"), value(&mut etags, 2, "/a")), (None, Some(2)));
     }
@@ -103,10 +149,10 @@ mod tests {
     fn the_entry_that_was_used_longest_ago_makes_room() {
         let mut etags = Etags::new(2);
         for (path, number) in [("/a", 1), ("/b", 2)] {
-            etags.put(1, path, HeaderValue::from_static("\"x\""), &page(number));
+            etags.put(1, path, validator(), &page(number));
         }
         assert_eq!(value(&mut etags, 1, "/a"), Some(1));
-        etags.put(1, "/c", HeaderValue::from_static("\"x\""), &page(3));
+        etags.put(1, "/c", validator(), &page(3));
         let left = ["/a", "/b", "/c"].map(|path| value(&mut etags, 1, path));
         assert_eq!(left, [Some(1), None, Some(3)]);
     }
@@ -114,7 +160,7 @@ mod tests {
     #[test]
     fn a_value_of_another_type_is_none() {
         let mut etags = Etags::new(2);
-        etags.put(1, "/a", HeaderValue::from_static("\"x\""), &page(1));
+        etags.put(1, "/a", validator(), &page(1));
         assert!(etags.get(1, "/a").unwrap().page::<String>().is_none());
     }
 }

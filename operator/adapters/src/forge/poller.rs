@@ -187,10 +187,13 @@ impl Poller {
     fn record(&self, repo: &RepoSlug, wants: &Wants, reading: Reading) {
         let now = self.forge.client().now();
         let client = self.forge.client();
+        // Those that back off need little, which matters only without a token.
+        let counts = |entry: &&Entry| entry.failures == 0 || client.is_anonymous();
         let pace = |state: &State| Pace {
             interval: self.settings.interval,
             anonymous: client.is_anonymous(),
-            repositories: u32::try_from(state.repositories.len()).unwrap_or(u32::MAX),
+            repositories: u32::try_from(state.repositories.values().filter(counts).count())
+                .unwrap_or(u32::MAX),
             requests: reading.requests.all,
             quota: client.budget().quota(now),
         };
@@ -313,13 +316,13 @@ impl Totals {
 impl Entry {
     fn outcome(&mut self, reading: &Reading) -> Outcome {
         match reading.problem() {
-            // A repository that is hidden may appear at any time; that is no failure of GitHub's.
-            None | Some(Unknown::Hidden) => {
+            // After 401 the client itself sends nothing for a while, and a new token counts at once.
+            None | Some(Unknown::Denied { status: 401 }) => {
                 self.failures = 0;
                 Outcome::Read
             }
             Some(Unknown::Throttled { until }) => Outcome::Throttled { until: *until },
-            Some(Unknown::Denied { .. } | Unknown::Failed { .. }) => {
+            Some(Unknown::Hidden | Unknown::Denied { .. } | Unknown::Failed { .. }) => {
                 self.failures = self.failures.saturating_add(1);
                 Outcome::Failed { in_a_row: self.failures }
             }

@@ -5,7 +5,7 @@
 //! stranger under the id that is trusted.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::{BTreeMap, BTreeSet, HashMap},
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -21,7 +21,7 @@ use super::{
 };
 use crate::{clock::between, object::Object};
 
-/// Releases a page: the first, and what a page that is too large is asked for instead.
+/// Releases a page: the first, and what a page that is too large or too slow is asked for instead.
 const PER_PAGE: [u32; 3] = [100, 30, 10];
 /// Pages that are read at most.
 const PAGES: u32 = 10;
@@ -50,9 +50,18 @@ struct Place {
     verified: Option<Timestamp>,
     /// Index into [`PER_PAGE`].
     size: usize,
+    /// What answered 404 last time. Each 404 counts against the rate limit, so these are asked for less.
+    is_hidden: bool,
+    has_no_releases: bool,
+    missing_tags: BTreeSet<String>,
 }
 
 impl Place {
+    /// Whether nothing has changed since a recent look at the identity.
+    fn is_verified(&self, now: Timestamp) -> bool {
+        self.verified.is_some_and(|at| between(at, now) < RECHECK)
+    }
+
     /// The content of an answer, unless the repository has moved.
     fn take<T>(&mut self, answer: Answer<T>) -> Result<Part<super::Page<T>>, Stop> {
         if matches!(answer, Answer::Found { fresh: true, .. } | Answer::Missing) {
@@ -133,26 +142,40 @@ impl Attempt<'_> {
         place: &mut Place,
     ) -> Result<Reading, Stop> {
         let at = self.client.now();
+        if place.is_hidden
+            && let Err(why) = self.identity(repo, place, at).await?
+        {
+            return Ok(Reading::unknown(at, wants, &why));
+        }
         let base = match place.by_id {
             Some(id) => format!("/repositories/{id}"),
             None => format!("/repos/{repo}"),
         };
         let mut latest = None;
         if wants.latest {
-            let path = format!("{base}/releases/latest");
-            latest = Some(self.release(&path, place).await?);
+            latest = Some(self.latest(&base, place).await?);
         }
         let mut list = None;
         if wants.list {
             list = Some(self.list(&base, place).await?);
         }
+        let is_unchanged = place.is_verified(at);
+        place.missing_tags.retain(|tag| is_unchanged && wants.tags.contains(tag));
         let mut tags = BTreeMap::new();
         for tag in &wants.tags {
             let path = format!("{base}/releases/tags/{}", utf8_percent_encode(tag, SEGMENT));
-            let part = self.release(&path, place).await?;
+            let part = match &latest {
+                Some(Ok(Some(latest))) if latest.tag == *tag => Ok(Some(latest.clone())),
+                _ if place.missing_tags.contains(tag) => Ok(None),
+                _ => self.release(&path, place).await?,
+            };
+            if part == Ok(None) {
+                place.missing_tags.insert(tag.clone());
+            }
             tags.insert(tag.clone(), part);
         }
         let identity = self.identity(repo, place, at).await?;
+        place.is_hidden = identity == Err(Unknown::Hidden);
         let settle = |part: Part<GithubRelease>| match (part, &identity) {
             (_, Err(Unknown::Hidden)) => Err(Unknown::Hidden),
             // 404 means "none" only where the repository itself can be read.
@@ -165,7 +188,7 @@ impl Attempt<'_> {
             (Err(why), _) => Err(why),
             (Ok(None), Err(why)) => Err(why.clone()),
             // A repository that can be read has a list, be it empty.
-            (Ok(None), Ok(_)) => Err(failed("GitHub has the repository and not its releases")),
+            (Ok(None), Ok(_)) => Err(no_permission()),
         });
         Ok(Reading {
             at,
@@ -175,6 +198,27 @@ impl Attempt<'_> {
             identity,
             requests: Requests::default(),
         })
+    }
+
+    /// After a 404 the list tells "no releases" from "no permission", and is free to poll while it is empty.
+    async fn latest(&mut self, base: &str, place: &mut Place) -> Result<Part<GithubRelease>, Stop> {
+        let list = format!("{base}/releases?per_page=1");
+        if place.has_no_releases {
+            let page = place.take(self.get::<Vec<ReleaseBody>>(&list).await.into())?;
+            if matches!(page, Ok(Some(page)) if page.value.is_empty()) {
+                return Ok(Ok(None));
+            }
+            place.has_no_releases = false;
+        }
+        let latest = self.release(&format!("{base}/releases/latest"), place).await?;
+        if latest != Ok(None) {
+            return Ok(latest);
+        }
+        let page = place.take(self.get::<Vec<ReleaseBody>>(&list).await.into())?;
+        Ok(page.and_then(|page| page.ok_or_else(no_permission)).map(|page| {
+            place.has_no_releases = page.value.is_empty();
+            None
+        }))
     }
 
     async fn release(
@@ -187,15 +231,18 @@ impl Attempt<'_> {
     }
 
     async fn list(&mut self, base: &str, place: &mut Place) -> Result<Part<GithubReleases>, Stop> {
+        // A smaller size is remembered only if it helps: in an outage every size fails.
+        let mut size = place.size;
         'size: loop {
-            let per_page = PER_PAGE.get(place.size).copied().unwrap_or(10);
+            let per_page = PER_PAGE.get(size).copied().unwrap_or(10);
             let mut listing = GithubReleases::default();
             for number in 1..=PAGES {
                 let path = format!("{base}/releases?per_page={per_page}&page={number}");
                 let answer = self.get::<Vec<ReleaseBody>>(&path).await;
-                let too_large = matches!(answer, Err(ForgeError::TooLarge { .. }));
-                if too_large && place.size + 1 < PER_PAGE.len() {
-                    place.size += 1;
+                let too_large = matches!(answer, Err(ForgeError::TooLarge { .. }))
+                    || answer.as_ref().is_ok_and(Answer::took_too_long);
+                if too_large && size + 1 < PER_PAGE.len() {
+                    size += 1;
                     continue 'size;
                 }
                 match place.take(answer.into())? {
@@ -210,6 +257,7 @@ impl Attempt<'_> {
                     Err(why) => return Ok(Err(why)),
                 }
             }
+            place.size = size;
             return Ok(Ok(Some(listing)));
         }
     }
@@ -221,8 +269,7 @@ impl Attempt<'_> {
         place: &mut Place,
         now: Timestamp,
     ) -> Result<Result<Identity, Unknown>, Stop> {
-        let recent = place.verified.is_some_and(|at| between(at, now) < RECHECK);
-        if let (true, Some(identity)) = (recent, &place.identity) {
+        if let (true, Some(identity)) = (place.is_verified(now), &place.identity) {
             return Ok(Ok(identity.clone()));
         }
         let by_name = self.get::<Object<RepositoryBody>>(&format!("/repos/{repo}")).await.into();
@@ -292,6 +339,10 @@ fn identity(body: &RepositoryBody, moved: bool) -> Identity {
 
 fn failed(why: &str) -> Unknown {
     Unknown::Failed { why: why.to_owned(), category: "unexpected" }
+}
+
+fn no_permission() -> Unknown {
+    failed("GitHub has the repository and not its releases; give the token `Contents: read`")
 }
 
 fn elsewhere() -> Unknown {

@@ -50,7 +50,7 @@ pub struct Pace {
 
 /// When a repository is to be read again.
 ///
-/// The interval is 60 s unless set otherwise; without a credential 75 s for each repository, where
+/// The interval is 60 s unless set otherwise; without a credential 75 s for each request of a round, where
 /// that is longer; longer while less than a tenth of the budget is left, so that it lasts until the
 /// window ends; doubled for each failure in a row, up to ten minutes. It is shortened at random by up
 /// to a tenth, so that readings spread; a time that GitHub asked for is never shortened.
@@ -61,7 +61,7 @@ pub fn next_poll(now: Timestamp, outcome: Outcome, pace: &Pace, seed: u64) -> Ti
     let requests = repositories.saturating_mul(pace.requests.max(1));
     let mut interval = pace.interval;
     if pace.anonymous {
-        interval = interval.max(ANONYMOUS.saturating_mul(repositories));
+        interval = interval.max(ANONYMOUS.saturating_mul(requests));
     } else {
         interval = interval.max(SPACING.saturating_mul(requests));
     }

@@ -7,6 +7,7 @@
 
 mod app;
 mod client;
+mod costs;
 mod hostile;
 mod limits;
 mod poller;

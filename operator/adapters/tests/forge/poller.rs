@@ -254,7 +254,7 @@ async fn without_a_credential_it_asks_rarely() {
     running.follow("a", REPO, latest());
     let view = running.until("the latest", REPO, shows("v1.0.0")).await;
     let wait = view.next.duration_since(view.reading.at).as_secs();
-    assert!((60..=76).contains(&wait), "{wait}");
+    assert!(wait >= 60 * i64::from(view.reading.requests.all) && wait < 180, "{wait}");
 }
 
 #[tokio::test]
@@ -269,4 +269,21 @@ async fn a_failure_is_read_again_later_and_told_once() {
     running.until("the latest", REPO, shows("v1.0.0")).await;
     let changes = running.changes.lock().unwrap().clone();
     assert_eq!(changes.len(), 2, "{changes:?}");
+}
+
+#[tokio::test]
+async fn fifty_misspelt_repositories_back_off_and_do_not_slow_a_good_one() {
+    let github = github();
+    let (forge, _file) = with_token(&github);
+    let running = Running::with(forge);
+    let names: Vec<_> = (0..50).map(|number| format!("acme/misspelt-{number}")).collect();
+    for name in &names {
+        running.follow(name, name, latest());
+    }
+    let wait = |view: &View| view.next.duration_since(view.reading.at).as_secs();
+    for name in &names {
+        running.until("a longer wait", name, |view| wait(view) >= 1).await;
+    }
+    running.follow("good", REPO, latest());
+    running.until("the usual interval", REPO, |view| wait(view) == 0).await;
 }

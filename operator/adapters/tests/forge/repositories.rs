@@ -28,7 +28,11 @@ async fn a_reading_at_rest_is_one_request_for_each_thing() {
     let forge = forge(&github);
     let wants = Wants { list: true, ..latest_and(&["v1.0.0", "v9"]) };
     let first = forge.read(&slug(REPO), &wants).await;
-    assert_eq!((first.requests.all, first.requests.not_modified), (5, 0), "and the identity");
+    assert_eq!(
+        (first.requests.all, first.requests.not_modified),
+        (4, 0),
+        "the latest, the list, v9 and the identity"
+    );
     assert_eq!(latest(&first), Ok(Some("v1.0.0".to_owned())));
     assert_eq!(first.tags["v1.0.0"].as_ref().unwrap().as_ref().unwrap().tag, "v1.0.0");
     assert_eq!(first.tags["v9"], Ok(None));

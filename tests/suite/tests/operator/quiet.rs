@@ -19,7 +19,7 @@ use crate::support::{
 };
 
 /// How often GitHub says that nothing is new before it counts as quiet.
-const QUIET: usize = 12;
+const QUIET: usize = 8;
 
 /// What happened before it became quiet.
 #[derive(Debug, Clone, Copy)]
@@ -161,6 +161,13 @@ async fn come_to(bed: &Bed, after: After) -> Result<()> {
             polls(bed, 4).await?;
         }
         After::NoRepository => {
+            // A missing repository is asked for ever more rarely, so another one keeps the time.
+            bed.github.create_repository("acme/api")?;
+            bed.create(
+                &bed.workload("api", "1.0.0").annotation("belay.dev/repo", "acme/api"),
+                "helm",
+            )
+            .await?;
             bed.github.delete_repository(REPO)?;
             stalled(bed, "web", StalledReason::RepositoryNotFound).await?;
         }

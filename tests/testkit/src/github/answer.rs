@@ -69,17 +69,27 @@ impl Answer {
     }
 
     /// Adds a weak entity tag of the body and of whoever asks, and turns the answer into a 304
-    /// when the client named that tag.
+    /// when the client named that tag, or named none and a date that is not before `Last-Modified`.
     ///
     /// That a tag fits one token only is GitHub's behaviour (github/docs issue 34689).
-    pub(crate) fn tagged(self, fingerprint: &str, if_none_match: Option<&str>) -> Self {
+    pub(crate) fn tagged(
+        self,
+        fingerprint: &str,
+        if_none_match: Option<&str>,
+        if_modified_since: Option<&str>,
+    ) -> Self {
         let digest = Sha256::new().chain_update(fingerprint).chain_update([0]);
         let tag = format!("W/\"{}\"", hex(&digest.chain_update(&self.body).finalize()));
         let mut answer = self.with(ETAG, &tag);
         // Weak comparison, RFC 9110 section 13.1.2.
         let opaque = |tag: &str| tag.trim().trim_start_matches("W/").to_owned();
         let named = |list: &str| list.split(',').any(|it| opaque(it) == opaque(&tag));
-        if if_none_match.is_some_and(|list| list.trim() == "*" || named(list)) {
+        let date = |text: Option<&str>| jiff::fmt::rfc2822::parse(text?).ok();
+        let modified = answer.headers.get("last-modified").and_then(|value| value.to_str().ok());
+        let is_as_old = date(modified)
+            .zip(date(if_modified_since))
+            .is_some_and(|(modified, since)| modified <= since);
+        if if_none_match.map_or(is_as_old, |list| list.trim() == "*" || named(list)) {
             answer.status = StatusCode::NOT_MODIFIED;
             answer.headers.remove(CONTENT_TYPE);
             answer.body.clear();

@@ -163,7 +163,11 @@ fn real(
     let answer = answer.unwrap_or_else(|refusal| refusal.into_answer(docs));
     let method = request.head.method.as_str();
     if answer.status == StatusCode::OK && matches!(method, "GET" | "HEAD") {
-        return answer.tagged(&identity.fingerprint, request.header("if-none-match"));
+        return answer.tagged(
+            &identity.fingerprint,
+            request.header("if-none-match"),
+            request.header("if-modified-since"),
+        );
     }
     answer
 }

@@ -63,7 +63,8 @@ fn asset(state: &State, full_name: &str, of: &Release, asset: &Asset, urls: &Url
         "state": "uploaded",
         "size": name.len(),
         "digest": format!("sha256:{}", hex(&Sha256::digest(name))),
-        "download_count": 0,
+        // Somebody downloads it every second, and so its entity tag keeps changing.
+        "download_count": state.now().duration_since(of.updated_at).as_secs().max(0),
         "created_at": rfc3339(of.created_at),
         "updated_at": rfc3339(of.updated_at),
         "browser_download_url":

@@ -2,6 +2,7 @@
 
 use super::{Answer, Call, Refusal};
 use crate::github::{
+    clock::http_date,
     objects,
     repository::{Release, Repository},
 };
@@ -44,5 +45,6 @@ fn show(
     release: Option<&Release>,
 ) -> Result<Answer, Refusal> {
     let release = release.ok_or(Refusal::NotFound)?;
-    Ok(Answer::ok(&objects::release(call.state, repository, release, call.urls)))
+    Ok(Answer::ok(&objects::release(call.state, repository, release, call.urls))
+        .with(http::header::LAST_MODIFIED, &http_date(release.updated_at)))
 }

@@ -1,0 +1,117 @@
+//! What polling costs of GitHub's rate limit, on a clock that the test moves.
+
+use std::{sync::Arc, time::Duration};
+
+use belay_adapters::{
+    Clock,
+    forge::{Client, Forge, Reading, Settings, Wants},
+};
+use belay_testkit::github::{GitHub, Matching, NewRelease, Reply, Rights, Times};
+use rstest::rstest;
+
+use crate::support::{REPO, TokenFile, github, settings, slug};
+
+struct Polled {
+    github: Arc<GitHub>,
+    forge: Forge,
+    token: TokenFile,
+}
+
+impl Polled {
+    fn new() -> Self {
+        let github = Arc::new(github());
+        github.advance(Duration::from_hours(1));
+        github.publish(REPO, NewRelease::new("v1.1.0").asset("web.tgz")).unwrap();
+        github.create_repository("acme/empty").unwrap();
+        let token = TokenFile::new(&github.create_token("ci", &Rights::public()).unwrap());
+        let (settings, time) = (settings(&github, token.credential()), github.clone());
+        let client = Client::new(Settings { clock: Clock::of(move || time.now()), ..settings });
+        Self { github, forge: Forge::new(client.unwrap()), token }
+    }
+
+    async fn a_minute_later(&self, repo: &str, running: &str) -> Reading {
+        self.github.advance(Duration::from_mins(1));
+        let wants = Wants { latest: true, list: false, tags: [running.to_owned()].into() };
+        self.forge.read(&slug(repo), &wants).await
+    }
+
+    async fn latest(&self, repo: &str) -> String {
+        self.a_minute_later(repo, "v1.0.0").await.latest.unwrap().unwrap().unwrap().tag
+    }
+
+    fn answer(&self, matching: Matching, status: u16) {
+        let reply = Reply::Answer { status, headers: Vec::new(), body: String::new() };
+        self.github.script(matching, Times::Always, reply).unwrap();
+    }
+}
+
+#[rstest]
+#[case::up_to_date(REPO, "v1.1.0")]
+#[case::behind(REPO, "v1.0.0")]
+#[case::running_no_release(REPO, "edge")]
+#[case::without_releases("acme/empty", "edge")]
+#[tokio::test]
+async fn a_repository_at_rest_costs_at_most_two_requests_an_hour(
+    #[case] repo: &str,
+    #[case] running: &str,
+) {
+    let polled = Polled::new();
+    polled.a_minute_later(repo, running).await;
+    let mark = polled.github.mark();
+    for _ in 0..120 {
+        assert_eq!(polled.a_minute_later(repo, running).await.problem(), None);
+    }
+    let counted = polled.github.log().since(mark).count(|request| request.counted);
+    assert!(counted <= 4, "{counted}");
+    polled.github.publish(repo, NewRelease::new("v2.0.0")).unwrap();
+    assert_eq!(polled.latest(repo).await, "v2.0.0");
+}
+
+#[tokio::test]
+async fn a_withdrawn_release_is_noticed_although_the_one_before_is_older() {
+    let polled = Polled::new();
+    assert_eq!(polled.latest(REPO).await, "v1.1.0");
+    polled.github.withdraw(REPO, "v1.1.0").unwrap();
+    assert_eq!(polled.latest(REPO).await, "v1.0.0");
+}
+
+#[tokio::test]
+async fn a_misspelt_repository_costs_one_request_a_reading() {
+    let polled = Polled::new();
+    polled.a_minute_later("acme/wbe", "edge").await;
+    assert_eq!(polled.a_minute_later("acme/wbe", "edge").await.requests.all, 1);
+    polled.github.rename_repository(REPO, "acme/wbe").unwrap();
+    assert_eq!(polled.latest("acme/wbe").await, "v1.1.0");
+}
+
+#[tokio::test]
+async fn a_revoked_token_is_tried_rarely_and_a_new_one_at_once() {
+    let polled = Polled::new();
+    polled.github.revoke("ci").unwrap();
+    for _ in 0..60 {
+        assert!(polled.a_minute_later(REPO, "edge").await.problem().is_some());
+    }
+    assert!(polled.github.log().len() <= 12, "{}", polled.github.log().summary());
+    polled.token.write(&polled.github.create_token("new", &Rights::public()).unwrap());
+    assert_eq!(polled.latest(REPO).await, "v1.1.0");
+}
+
+#[tokio::test]
+async fn releases_that_the_token_may_not_read_are_unknown() {
+    let polled = Polled::new();
+    polled.answer(Matching::path("/repos/acme/web/releases*"), 404);
+    let reading = polled.a_minute_later(REPO, "edge").await;
+    assert!(format!("{:?}", reading.problem()).contains("Contents: read"), "{reading:?}");
+}
+
+#[tokio::test]
+async fn a_page_that_github_gives_up_on_gets_shorter_and_stays_so() {
+    let polled = Polled::new();
+    polled.answer(Matching::any().query("per_page=100"), 504);
+    for _ in 0..2 {
+        let reading =
+            polled.forge.read(&slug(REPO), &Wants { list: true, ..Wants::default() }).await;
+        assert_eq!(reading.list.unwrap().unwrap().items.len(), 2);
+    }
+    assert_eq!(polled.github.log().count(|request| request.status == Some(504)), 1);
+}
