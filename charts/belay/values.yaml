@@ -1,8 +1,8 @@
 # Values of the chart. A key that is not here is refused (values.schema.json).
 
-# The operator's image. An empty tag means the chart's appVersion; a digest pins it.
+# The operator's image. Set the repository to where you pushed it. An empty tag means the chart's appVersion; a digest pins it.
 image:
-  repository: ghcr.io/belay-dev/belay-operator
+  repository: localhost/belay-operator
   tag: ""
   digest: ""
   pullPolicy: IfNotPresent
@@ -48,6 +48,16 @@ admissionPolicy:
   # Installs policies that refuse the operator's account every change but that of images, of annotations below the
   # prefix and of KEDA's pause. null: on Kubernetes 1.33 or newer, if rbac.clusterWide is true. true: in any case.
   install: null
+  # What mutating webhooks change in the operator's requests. The policies cannot tell that from the operator's own changes.
+  allowMutations:
+    # Prefixes of annotation keys, on the object and its pod template: [autopilot.gke.io/].
+    annotations: []
+    # Prefixes of label keys, in the same places.
+    labels: []
+    # Fields of the pod's spec: [tolerations].
+    podFields: []
+    # Fields of containers: [resources].
+    containerFields: []
 
 serviceAccount:
   create: true

@@ -27,16 +27,21 @@ before 1.33 refuse.
 {{- include "belay.unchanged" (dict "of" .of "allowed" (printf "k in ['%s']" (join "', '" .keys))) -}}
 {{- end -}}
 
+{{/* That the key `k` has one of these prefixes. */}}
+{{- define "belay.hasPrefix" -}}
+{{ range . }}k.startsWith('{{ . }}') || {{ end }}false
+{{- end -}}
+
 {{/* That all annotations are as they were, but for those that are allowed. */}}
 {{- define "belay.equalAnnotations" -}}
 {{- include "belay.unchanged" (dict "of" ".metadata.?annotations.orValue({})" "allowed" .allowed) -}}
 {{- end -}}
 
-{{/* That the same containers stand in the same order, each as it was but for its image. */}}
+{{/* That the same containers stand in the same order, each as it was but for some keys. */}}
 {{- define "belay.equalContainers" -}}
-{{- $after := printf "variables.after.spec.template.spec.?%s.orValue([])" . -}}
-{{- $before := printf "variables.before.spec.template.spec.?%s.orValue([])" . -}}
-{{- $equal := include "belay.equalMaps" (dict "a" "a" "b" "b" "allowed" "k == 'image'") -}}
+{{- $after := printf "variables.after.spec.template.spec.?%s.orValue([])" .of -}}
+{{- $before := printf "variables.before.spec.template.spec.?%s.orValue([])" .of -}}
+{{- $equal := include "belay.equalMaps" (dict "a" "a" "b" "b" "allowed" (printf "k in ['%s']" (join "', '" .keys))) -}}
 {{ $after }}.map(a, a.name) == {{ $before }}.map(b, b.name) && {{ $after }}.all(a, {{ $before }}.exists(b, a.name == b.name && {{ $equal }}))
 {{- end -}}
 

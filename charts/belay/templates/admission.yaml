@@ -7,7 +7,13 @@ a later Kubernetes adds is refused as well. Nobody else is concerned.
 {{- $name := include "belay.clusterWideName" . | replace ":" "." }}
 {{- $prefix := .Values.annotationPrefix }}
 {{- $account := printf "system:serviceaccount:%s:%s" .Release.Namespace (include "belay.serviceAccountName" .) }}
-{{- $metadata := list "annotations" "managedFields" "generation" "resourceVersion" }}
+{{- $metadata := list "annotations" "labels" "managedFields" "generation" "resourceVersion" }}
+{{- $mutations := .Values.admissionPolicy.allowMutations | default dict }}
+{{- $annotations := include "belay.hasPrefix" $mutations.annotations }}
+{{- $labels := include "belay.hasPrefix" $mutations.labels }}
+{{- $podFields := concat (list "containers" "initContainers") ($mutations.podFields | default list) }}
+{{- $containerFields := concat (list "image") ($mutations.containerFields | default list) }}
+{{- $hint := "if a mutating webhook changed more, set admissionPolicy.allowMutations" }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -43,18 +49,24 @@ spec:
     expression: {{ include "belay.equalBut" (dict "of" "" "keys" (list "metadata" "spec")) | quote }}
   - message: of the metadata the operator changes annotations alone
     expression: {{ include "belay.equalBut" (dict "of" ".metadata" "keys" $metadata) | quote }}
-  - message: the operator changes annotations {{ $prefix }}/* alone
-    expression: {{ include "belay.equalAnnotations" (dict "allowed" (printf "k.startsWith('%s/')" $prefix)) | quote }}
+  - message: the operator changes no labels; {{ $hint }}
+    expression: {{ include "belay.unchanged" (dict "of" ".metadata.?labels.orValue({})" "allowed" $labels) | quote }}
+  - message: the operator changes annotations {{ $prefix }}/* alone; {{ $hint }}
+    expression: {{ include "belay.equalAnnotations" (dict "allowed" (printf "k.startsWith('%s/') || %s" $prefix $annotations)) | quote }}
   - message: of the spec the operator changes the template alone
     expression: {{ include "belay.equalBut" (dict "of" ".spec" "keys" (list "template")) | quote }}
   - message: of the template the operator changes the pod's spec alone
-    expression: {{ include "belay.equalBut" (dict "of" ".spec.template" "keys" (list "spec")) | quote }}
-  - message: of the pod's spec the operator changes containers alone
-    expression: {{ include "belay.equalBut" (dict "of" ".spec.template.spec" "keys" (list "containers" "initContainers")) | quote }}
-  - message: of containers the operator changes the image alone
-    expression: {{ include "belay.equalContainers" "containers" | quote }}
-  - message: of init containers the operator changes the image alone
-    expression: {{ include "belay.equalContainers" "initContainers" | quote }}
+    expression: {{ include "belay.equalBut" (dict "of" ".spec.template.metadata" "keys" (list "annotations" "labels")) | quote }}
+  - message: the operator changes no annotations of the template; {{ $hint }}
+    expression: {{ include "belay.unchanged" (dict "of" ".spec.template.metadata.?annotations.orValue({})" "allowed" $annotations) | quote }}
+  - message: the operator changes no labels of the template; {{ $hint }}
+    expression: {{ include "belay.unchanged" (dict "of" ".spec.template.metadata.?labels.orValue({})" "allowed" $labels) | quote }}
+  - message: of the pod's spec the operator changes containers alone; {{ $hint }}
+    expression: {{ include "belay.equalBut" (dict "of" ".spec.template.spec" "keys" $podFields) | quote }}
+  - message: of containers the operator changes the image alone; {{ $hint }}
+    expression: {{ include "belay.equalContainers" (dict "of" "containers" "keys" $containerFields) | quote }}
+  - message: of init containers the operator changes the image alone; {{ $hint }}
+    expression: {{ include "belay.equalContainers" (dict "of" "initContainers" "keys" $containerFields) | quote }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
@@ -95,8 +107,10 @@ spec:
     expression: {{ include "belay.equalBut" (dict "of" "" "keys" (list "metadata")) | quote }}
   - message: of the metadata the operator changes annotations alone
     expression: {{ include "belay.equalBut" (dict "of" ".metadata" "keys" $metadata) | quote }}
-  - message: the operator changes annotations {{ $prefix }}/* and KEDA's pause alone
-    expression: {{ include "belay.equalAnnotations" (dict "allowed" (include "belay.pauseAnnotations" .)) | quote }}
+  - message: the operator changes no labels; {{ $hint }}
+    expression: {{ include "belay.unchanged" (dict "of" ".metadata.?labels.orValue({})" "allowed" $labels) | quote }}
+  - message: the operator changes annotations {{ $prefix }}/* and KEDA's pause alone; {{ $hint }}
+    expression: {{ include "belay.equalAnnotations" (dict "allowed" (print (include "belay.pauseAnnotations" .) " || " $annotations)) | quote }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

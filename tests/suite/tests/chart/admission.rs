@@ -63,7 +63,10 @@ impl Guarded {
         let values = json!({
             "crds": { "install": false }, "scope": "namespace",
             "serviceAccount": { "create": false, "name": OPERATOR },
-            "admissionPolicy": { "install": true },
+            "admissionPolicy": { "install": true, "allowMutations": {
+                "annotations": ["hook.example/"], "labels": ["hook.example/"],
+                "podFields": ["tolerations"], "containerFields": ["workingDir"],
+            } },
             "migrateFrom": { "pauseMarks": ["old.example/paused-by"] },
         });
         let tool = cluster.tool(Binary::Helm4)?.args(["install", RELEASE]).arg(chart());
@@ -238,6 +241,12 @@ const IMAGE: &str = "registry.example/web:2.0.0";
     { "op": "replace", "path": "/spec/template/spec/containers/0/image", "value": "registry.example/web:3" },
 ])))]
 #[case::nothing(Merge(json!({})))]
+#[case::mutated_metadata(Dry(json!({
+    "metadata": { "annotations": { "hook.example/a": "b" }, "labels": { "hook.example/a": "b" } },
+    "spec": { "template": { "metadata": { "annotations": { "hook.example/a": "b" }, "labels": { "hook.example/a": "b" } } } },
+})))]
+#[case::mutated_pod(Dry(pod(json!({ "tolerations": [{ "key": "a" }] }))))]
+#[case::mutated_container(edit("add", "containers/0/workingDir", json!("/srv")))]
 #[case::apply(Apply(json!({
     "metadata": { "annotations": { "belay.dev/release": "web-applied" } },
     "spec": { "template": { "spec": { "containers": [{ "name": "app", "image": "registry.example/web:4" }] } } },

@@ -148,7 +148,7 @@ async fn the_container_is_run_and_probed_so() -> Result<()> {
     let pod = &deployment["spec"]["template"]["spec"];
     let container = &pod["containers"][0];
     let version = env!("CARGO_PKG_VERSION");
-    assert_eq!(container["image"], format!("ghcr.io/belay-dev/belay-operator:{version}"));
+    assert_eq!(container["image"], format!("localhost/belay-operator:{version}"));
     assert_eq!(container["command"], json!(["belay-operator"]));
     assert_eq!(container["ports"][0]["containerPort"], 8080);
     for (probe, path) in [("livenessProbe", "/healthz"), ("readinessProbe", "/readyz")] {
@@ -230,7 +230,7 @@ async fn every_value_becomes_an_argument() -> Result<()> {
         ]
     );
     let pod = &deployment(&objects)?["spec"]["template"]["spec"];
-    let image = format!("ghcr.io/belay-dev/belay-operator:2.0.0@sha256:{}", "a".repeat(64));
+    let image = format!("localhost/belay-operator:2.0.0@sha256:{}", "a".repeat(64));
     assert_eq!(pod["containers"][0]["image"], image);
     assert_eq!(
         pod["volumes"],

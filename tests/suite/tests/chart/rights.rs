@@ -82,7 +82,7 @@ const FOLLOWED: &str = "
     pods                                 list watch
     releases.belay.dev                   list watch create patch delete
     releases/status.belay.dev            update
-    rollbacks.belay.dev                  list watch create delete
+    rollbacks.belay.dev                  list watch create patch delete
     rollbacks/status.belay.dev           update
     releasetargets.belay.dev             list watch create patch delete
     releasetargets/status.belay.dev      update

@@ -230,7 +230,9 @@ fn compare(defaults: &Value, schema: &Value, path: &str, problems: &mut Vec<Stri
         let is_required = required.is_some_and(|all| all.contains(&json!(key)));
         // `helm upgrade --reuse-values` from the first chart lacks these.
         let is_later =
-            ["/allowDeployments", "/analysis", "/argocd"].iter().any(|one| path.starts_with(one));
+            ["/allowDeployments", "/analysis", "/argocd", "/admissionPolicy/allowMutations"]
+                .iter()
+                .any(|one| path.starts_with(one));
         if is_required == (is_later || optional.contains(&path.as_str())) {
             problems.push(format!("{path}: required is {is_required}"));
         }

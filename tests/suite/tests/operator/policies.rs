@@ -16,7 +16,7 @@ async fn the_account_of_the_operator_may_change_nothing_but_images() -> Result<(
     let label = json!({ "metadata": { "labels": { "team": "shop" } } });
     let refused = workloads.patch("web", &params, &Patch::Merge(&label)).await;
     let error = refused.err().map(|error| error.to_string()).unwrap_or_default();
-    ensure!(error.contains("of the metadata the operator changes annotations alone"), "{error}");
+    ensure!(error.contains("the operator changes no labels"), "{error}");
     let containers = json!([{ "name": "app", "image": bed.image("1.1.0") }]);
     let image = json!({ "spec": { "template": { "spec": { "containers": containers } } } });
     workloads.patch("web", &params, &Patch::Strategic(&image)).await?;

@@ -49,9 +49,9 @@ const OPERATOR: [Purpose; 25] = [
     ("releases.belay.dev", KEEPS, false, "the records of what ran; old ones are deleted"),
     (
         "rollbacks.belay.dev",
-        "list watch create delete",
+        "list watch create patch delete",
         false,
-        "people's are carried out, automatic ones are made; old ones are deleted",
+        "people's are carried out, automatic ones are made; their status is saved for backups; old ones are deleted",
     ),
     ("releasetargets.belay.dev", KEEPS, false, "the status of each workload that is followed"),
     ("releases/status.belay.dev", "update", false, "what became of a Release"),
