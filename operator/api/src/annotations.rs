@@ -97,6 +97,8 @@ impl Annotation for ReleaseAnnotation {}
 impl Annotation for NamespaceAnnotation {}
 impl Annotation for ApplicationAnnotation {}
 impl Annotation for OwnAnnotation {}
+impl Annotation for RolloutAnnotation {}
+impl Annotation for BackupAnnotation {}
 
 named_values! {
     "annotation of a workload";
@@ -117,7 +119,8 @@ named_values! {
         /// repository with several products.
         TagPattern = "tag-pattern",
         /// How the image tag is made of the release: `{version}`, or `{tag}` for the release's tag
-        /// as it is. A `+` becomes `_`.
+        /// as it is. A `+` becomes `_`. `{dashed}` is the version with `-` for `+`, and `{release}` is
+        /// the version up to the `+`.
         TagTemplate = "tag-template",
         /// A range of semantic versions; the highest release in it is followed. Without it, GitHub's
         /// latest release.
@@ -188,12 +191,31 @@ impl TargetAnnotation {
             Self::ImageCheck => Value("required"),
             Self::Pause => Derived("`scale-in` where `scaledobject` is set"),
             Self::Deadline => {
-                Derived("`progressDeadlineSeconds`, 600 seconds where the kind has none")
+                Derived("`progressDeadlineSeconds`, or 600 seconds if that is 2147483647")
             }
             Self::Bake => Value("1m"),
             Self::OnFailure => Value("rollback"),
             Self::Mode => Value("apply"),
         }
+    }
+}
+
+named_values! {
+    "annotation about rollouts";
+    /// What users write on a followed workload to change how its rollouts are judged.
+    pub enum RolloutAnnotation {
+        /// `true`: a missing image, a missing Secret or a crash loop fails the release after 30 seconds
+        /// and blocks it for good, even while the old pods keep the workload available.
+        FailFast = "fail-fast",
+    }
+}
+
+named_values! {
+    "annotation for backups";
+    /// What Belay writes on Releases and Rollbacks, because a restore drops `status`.
+    pub enum BackupAnnotation {
+        /// A copy of the status. Belay reads it only if the object has no status.
+        SavedStatus = "saved-status",
     }
 }
 

@@ -42,7 +42,7 @@ named_values! {
         RegistryDenied = "RegistryDenied" => ["check the pull secret that the message names"],
         /// The registry cannot be reached, fails, or asked for patience.
         RegistryUnavailable = "RegistryUnavailable",
-        /// The image lacks a platform that nodes of the cluster have.
+        /// The image lacks the platform of a node that the pods can run on.
         PlatformMissing = "PlatformMissing" => ["push the image for that platform too"],
         /// A Release of this tag exists, and the tag names another image now.
         TagMoved = "TagMoved" => ["publish a new release instead of moving a tag"],

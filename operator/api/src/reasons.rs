@@ -129,11 +129,11 @@ named_values! {
         /// True: a person's Rollback pre-empted its rollout.
         Superseded = "Superseded" => [ALLOW],
         /// True, for one hour and at most twice: it failed for a cause outside itself, such as an
-        /// unschedulable pod, a quota or a refused admission.
+        /// unschedulable pod, a quota, a refused admission, a pull error or a missing Secret.
         BlockedTemporarily = "BlockedTemporarily" => [ALLOW],
         /// False: `allow` named it and it may be tried once more.
         [reserved] Allowed = "Allowed",
-        /// False: its block was temporary and is over.
+        /// False: its block was temporary and is over, or the workload has recovered.
         Expired = "Expired",
         /// False: nothing blocks it.
         [reserved] NotBlocked = "NotBlocked",
@@ -396,7 +396,7 @@ named_values! {
         RollbackFailed = "RollbackFailed" => [STATUS, ROLLBACK_TO_RELEASE],
         /// A GitOps controller owns the image; Belay does not fight it.
         ManagedByGitOps = "ManagedByGitOps"
-            => ["let the GitOps controller ignore the image", "kubectl release leave {t}", OWNERS],
+            => ["take the workload out of the GitOps controller", "kubectl release leave {t}", OWNERS],
         /// Another manager put its image back each time that Belay applied its own.
         TugOfWar = "TugOfWar" => ["run Helm with --post-renderer belay", ROLLBACK_TO_TAG, OWNERS],
         /// A person changed the image, and Belay leaves it alone.

@@ -4,8 +4,8 @@ use std::fmt::Write as _;
 
 use crate::{
     annotations::{
-        ApplicationAnnotation, DEFAULT_PREFIX, DefaultValue, NamespaceAnnotation, OwnAnnotation,
-        ReleaseAnnotation, TargetAnnotation,
+        ApplicationAnnotation, BackupAnnotation, DEFAULT_PREFIX, DefaultValue, NamespaceAnnotation,
+        OwnAnnotation, ReleaseAnnotation, RolloutAnnotation, TargetAnnotation,
     },
     conditions::{
         PolicyCondition, PolicyState, ReleaseCondition, ReleaseState, RollbackCondition,
@@ -69,10 +69,12 @@ pub fn annotations_page() -> String {
             format_args!("| `{DEFAULT_PREFIX}/{annotation}` | {default} | {meaning} |"),
         );
     }
+    keys::<RolloutAnnotation>(&mut page, "On a workload, about failures");
     keys::<ReleaseAnnotation>(&mut page, "On a Release");
     keys::<ApplicationAnnotation>(&mut page, "On an Argo CD Application");
     keys::<NamespaceAnnotation>(&mut page, "On a Namespace");
     keys::<OwnAnnotation>(&mut page, "Written by Belay");
+    keys::<BackupAnnotation>(&mut page, "Written by Belay, for backups");
     page
 }
 

@@ -42,7 +42,10 @@ pub(crate) fn fact(
         Err(Unknown::Hidden) => Fact::known(Forge::NotFound, read),
         Err(Unknown::Throttled { until }) => Fact::known(Forge::Throttled { until: *until }, read),
         Err(Unknown::Denied { status }) => {
-            let why = format!("GitHub refuses the credential for {} ({status})", ask.repo);
+            let why = format!(
+                "GitHub refuses the credential for {} ({status}); check the operator's token",
+                ask.repo
+            );
             Fact::Unknown { why, read }
         }
         Err(Unknown::Failed { why, .. }) => Fact::Unknown { why: why.clone(), read },
@@ -92,6 +95,8 @@ fn read_of<'r>(
             None => return Err(&NOT_READ),
         }
     }
+    // A leftover draft can have the tag of a published release.
+    releases.items.sort_by_key(|release| release.draft);
     let mut known = std::collections::HashSet::new();
     releases.items.retain(|release| known.insert(release.tag.clone()));
     let repository_id = i64::try_from(identity.id).unwrap_or(i64::MAX);

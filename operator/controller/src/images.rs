@@ -1,6 +1,6 @@
 //! Asking a registry for an image, for one target.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use belay_adapters::{
     cluster::{ServerClock, keyring},
@@ -22,6 +22,8 @@ pub(crate) struct Images {
     pub(crate) config: RegistryConfig,
     /// What tenants may have asked.
     pub(crate) allow: Allow,
+    /// Checks of running tags go one by one: after a start, all of them are due.
+    pub(crate) running_tags: tokio::sync::Mutex<()>,
 }
 
 /// A question, with all that it depends on.
@@ -31,8 +33,8 @@ pub(crate) struct Question {
     pub(crate) image: String,
     /// What was asked for where admission stored what is live.
     pub(crate) asked_before: Vec<String>,
-    /// Platforms of the cluster's nodes.
-    pub(crate) platforms: Vec<(String, String)>,
+    /// Platforms of the nodes that its pods can run on.
+    pub(crate) platforms: BTreeSet<(String, String)>,
 }
 
 impl Images {
@@ -56,6 +58,10 @@ impl Images {
         let live: Vec<Image> = live.filter_map(|one| Image::parse(one).ok()).collect();
         let hosts = live.iter().map(Image::registry);
         if !self.allow.may_ask(image.registry(), image.repository(), hosts) {
+            tracing::warn!(
+                image = question.image,
+                "the registry is not asked: registry.allow does not list it"
+            );
             return Ok(ImageAnswer::NotAllowed);
         }
         let asked = self.config.asked(&image);
@@ -76,7 +82,14 @@ impl Images {
             }
             Ok(Head::Missing) => Ok(ImageAnswer::Missing),
             Err(RegistryError::Denied { .. }) => Ok(ImageAnswer::Denied { secret: checked.secret }),
-            Err(RegistryError::NotAllowed { .. }) => Ok(ImageAnswer::NotAllowed),
+            Err(RegistryError::NotAllowed { host, why, .. }) => {
+                // Only the administrator learns why: the reason would show a tenant the network.
+                tracing::warn!(
+                    image = question.image,
+                    "{why}; to permit that, add {host} to allowHosts"
+                );
+                Ok(ImageAnswer::NotAllowed)
+            }
             Err(RegistryError::Throttled { until, .. }) => Ok(ImageAnswer::Throttled { until }),
             Err(trouble) => Err(error_chain(&trouble)),
         }
@@ -96,7 +109,10 @@ impl Images {
         let found = self.registry.platforms(image, digest, access).await;
         let found = found.map_err(|trouble| error_chain(&trouble))?;
         let lacks = |(os, architecture): &&(String, String)| {
-            !found.iter().any(|one: &Platform| one.os == *os && one.architecture == *architecture)
+            !found.is_empty()
+                && !found
+                    .iter()
+                    .any(|one: &Platform| one.os == *os && one.architecture == *architecture)
         };
         let missing = question.platforms.iter().filter(lacks);
         Ok(missing.map(|(os, architecture)| format!("{os}/{architecture}")).collect())

@@ -16,12 +16,16 @@ use belay_api::target::TargetStatus;
 use belay_engine::{
     Timestamp,
     observed::{Fact, ImageAnswer, PauseRefused, Refused, Scaler},
+    placement::Placement,
     plan::Notice,
 };
 use jiff::SignedDuration;
 use tokio::time::Instant;
 
-use crate::{key::Key, stores::TargetId};
+use crate::{
+    key::Key,
+    stores::{TargetId, Workload},
+};
 
 /// How long an answer of a registry is kept that no pass has asked for again.
 const ANSWER_KEPT: SignedDuration = SignedDuration::from_hours(2);
@@ -57,8 +61,11 @@ pub(crate) struct OfWorkload {
     pub(crate) asking: HashSet<String>,
     /// What was read of its ScaledObject.
     pub(crate) scaling: Scaling,
-    /// The pull secrets and the ServiceAccount that registries are asked with.
-    asked_with: Option<(Vec<String>, String)>,
+    /// The last answer about the image that runs.
+    pub(crate) running_tag: Option<(String, Fact<ImageAnswer>)>,
+    pub(crate) is_asking_for_running_tag: bool,
+    /// The pull secrets, the ServiceAccount and the placement that registries are asked with.
+    asked_with: Option<(Vec<String>, String, Placement)>,
     /// The watch of its pods, while it is open, and of which pods it is.
     pub(crate) pods: Option<(PodsOf, PodWatch)>,
     /// Whether it was told that its pods cannot be watched.
@@ -168,12 +175,14 @@ impl OfWorkload {
     }
 
     /// With other credentials a registry that refused may answer otherwise: only what is there stays.
-    pub(crate) fn ask_with(&mut self, pull_secrets: &[String], service_account: &str) {
-        let new = (pull_secrets.to_vec(), service_account.to_owned());
+    pub(crate) fn ask_with(&mut self, workload: &Workload) {
+        let new = (
+            workload.pull_secrets.clone(),
+            workload.service_account.clone(),
+            workload.placement.clone(),
+        );
         if self.asked_with.as_ref() != Some(&new) {
-            let is_there = |answer: &Fact<ImageAnswer>| {
-                matches!(answer.value(), Some(ImageAnswer::Present { .. }))
-            };
+            let is_there = |answer: &Fact<ImageAnswer>| matches!(answer.value(), Some(ImageAnswer::Present { missing_platforms, .. }) if missing_platforms.is_empty());
             self.images.retain(|_, answer| is_there(answer));
             self.asked_with = Some(new);
         }

@@ -15,6 +15,7 @@ pub mod judge;
 pub mod neighbours;
 pub mod observed;
 pub mod pause;
+pub mod placement;
 pub mod plan;
 pub mod post_render;
 pub mod selection;

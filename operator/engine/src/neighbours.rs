@@ -9,7 +9,12 @@ use belay_api::{
     release::Activation,
 };
 
-use crate::{Timestamp, annotations::RepoSlug, block::Block};
+use crate::{
+    Timestamp,
+    annotations::RepoSlug,
+    block::{Block, MAX_TEMPORARY},
+    judge::is_environmental,
+};
 
 /// Whether a Release is being rolled out: active, not judged and not yet complete. One that bakes
 /// takes no place from others.
@@ -29,6 +34,11 @@ pub fn is_rolling(release: &Release) -> bool {
 /// Whether the last activation of a Release was judged healthy.
 pub fn is_healthy(release: &Release) -> bool {
     last(release).and_then(|last| last.verdict.as_ref()?.known()) == Some(Verdict::Healthy)
+}
+
+/// Whether the last activation of a Release failed.
+pub fn has_failed(release: &Release) -> bool {
+    last(release).and_then(|last| last.verdict.as_ref()?.known()) == Some(Verdict::Failed)
 }
 
 /// A failure of a release on one target of a namespace.
@@ -86,15 +96,25 @@ fn tag_of<'r>(release: &'r Release, repo: &RepoSlug) -> Option<&'r str> {
 
 /// A block for a while stands for the cluster's fault, not for the release's.
 fn failed_by_itself(release: &Release, prefix: &AnnotationPrefix) -> bool {
-    let is_failed = last(release)
-        .and_then(|last| last.verdict.as_ref()?.known())
-        .is_some_and(|verdict| verdict == Verdict::Failed);
     let block = || {
         let annotations = release.metadata.annotations.as_ref()?;
         let text = annotations.get(&prefix.key(OwnAnnotation::Blocked))?;
         Block::parse(text).ok()
     };
-    is_failed && block().is_some_and(|block| block.reason == BlockedReason::RolloutFailed)
+    has_failed(release)
+        && block().is_some_and(|block| {
+            let ran_out_of_tries =
+                block.count > MAX_TEMPORARY && failed_by_environment(release, false);
+            block.reason == BlockedReason::RolloutFailed && !ran_out_of_tries
+        })
+}
+
+/// Whether the condition `Healthy` names a cause outside the release.
+pub(crate) fn failed_by_environment(release: &Release, fail_fast: bool) -> bool {
+    let healthy = release.status.as_ref().and_then(|status| find(&status.conditions, "Healthy"));
+    healthy
+        .and_then(|one| one.reason.parse().ok())
+        .is_some_and(|reason| is_environmental(reason, fail_fast))
 }
 
 #[cfg(test)]

@@ -42,7 +42,7 @@ fn pause_field_manager() -> String {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Windows {
-    /// How long a cause that is certain to stay must have stood before it ends a rollout.
+    /// How long a pod must have been failing before that ends a rollout early.
     pub fast_failure: Duration,
     /// The first wait before an image that was put back is applied again; doubles each time.
     pub reassert: Duration,
@@ -55,6 +55,9 @@ pub struct Windows {
     pub temporary_block: Duration,
     /// For how long an answer of the registry may be used.
     pub image_answer: Duration,
+    /// How often the registry is asked whether the tag that runs has moved; never if absent.
+    #[serde(default)]
+    pub running_tag: Option<Duration>,
     /// How long a proof that a pause took hold, or that autoscaling resumed, is waited for.
     #[serde(default = "pause_proof")]
     pub pause_proof: Duration,
@@ -73,6 +76,7 @@ impl Default for Windows {
             image: Duration::from_secs(15),
             temporary_block: Duration::from_secs(3600),
             image_answer: Duration::from_secs(300),
+            running_tag: Some(Duration::from_secs(3600)),
             pause_proof: pause_proof(),
         }
     }

@@ -95,6 +95,7 @@ impl<'a> Case<'a> {
         select(
             &settings(self.annotations),
             &Context {
+                prefix: &AnnotationPrefix::default(),
                 releases: &releases(self.releases),
                 running: self.running,
                 blocks: &self.blocks,
@@ -313,7 +314,7 @@ fn without_a_range_a_missing_image_is_waited_for() {
 
 #[rstest]
 #[case::unknown_tag("v1.1.0", "main", true)]
-#[case::unknown_date_tag("2026.01.02", "2025.12.31", true)]
+#[case::dates("2026.01.02", "2025.12.31", false)]
 #[case::of_a_listed_release("v1.1.0@20 main@10", "main", false)]
 #[case::versions("v1.1.0", "1.0.0", false)]
 fn what_cannot_be_compared_is_for_a_person(

@@ -141,6 +141,7 @@ fn judge(
     let context = Context {
         releases: &releases,
         running,
+        prefix: &belay_api::AnnotationPrefix::default(),
         blocks: &[],
         allowed: None,
         missing: &BTreeMap::new(),

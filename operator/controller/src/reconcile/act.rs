@@ -74,7 +74,7 @@ impl Operator {
                     tracing::warn!(workload = %key, error = error_chain(&error), "write");
                     return Outcome::Refused;
                 }
-                return self.failed(key, kind, &error, least_wait(place));
+                return self.failed(key, kind, &error, least_wait(place, step));
             }
         };
         self.metrics.wrote(kind, if matches!(done, Done::Refused(_)) { "refused" } else { "ok" });
@@ -248,8 +248,13 @@ fn refusal(error: &WriteError) -> Option<Refusal> {
     }
 }
 
-fn least_wait(place: Place<'_>) -> Duration {
-    if place.workload.is_some() { Duration::ZERO } else { UNFOLLOWED }
+fn least_wait(place: Place<'_>, step: &Step) -> Duration {
+    // Failures of an idle step do not add up, because the pass succeeds before each.
+    if place.workload.is_some() && !matches!(step, Step::SaveStatus { .. }) {
+        Duration::ZERO
+    } else {
+        UNFOLLOWED
+    }
 }
 
 /// The ScaledObject of a step, what it was decided from, and whether a pause ends by it.
@@ -268,6 +273,7 @@ fn kind(step: &Step) -> &'static str {
         Step::CreateRelease(_) => "create-release",
         Step::ReleaseStatus { .. } => "release-status",
         Step::BlockRelease { .. } => "block-release",
+        Step::SaveStatus { .. } => "save-status",
         Step::MarkActive { .. } => "mark-active",
         Step::PolicyStatus { .. } => "policy-status",
         Step::CreateAnalysisRun(_) => "create-analysis-run",
@@ -289,6 +295,7 @@ fn what(step: &Step) -> &str {
         Step::CreateRelease(release) => release.metadata.name.as_deref().unwrap_or_default(),
         Step::CreateRollback(rollback) => rollback.metadata.name.as_deref().unwrap_or_default(),
         Step::ReleaseStatus { name, .. }
+        | Step::SaveStatus { name, .. }
         | Step::MarkActive { name, .. }
         | Step::PolicyStatus { name, .. }
         | Step::BlockRelease { name, .. }

@@ -28,7 +28,8 @@ impl Operator {
             let last = release.status.as_ref()?.activations.last()?;
             Some((last.ordinal, last.verdict.as_ref()?.known()?))
         };
-        if let Some((ordinal, verdict)) = judged(written)
+        let is_restored = before.as_ref().is_some_and(|before| before.status.is_none());
+        if let Some((ordinal, verdict)) = judged(written).filter(|_| !is_restored)
             && before.as_deref().and_then(judged) != Some((ordinal, verdict))
         {
             self.metrics.release_ended(verdict);
@@ -52,7 +53,9 @@ impl Operator {
         let took = created
             .zip(status.completion_time.as_ref().map(|time| time.0))
             .and_then(|(start, end)| Duration::try_from(end.duration_since(start)).ok());
-        let Some(reason) = reason else { return };
+        let is_restored =
+            status.start_time.is_some() && before.is_some_and(|before| before.status.is_none());
+        let Some(reason) = reason.filter(|_| !is_restored) else { return };
         self.metrics.rollback_ended(&RollbackEnded {
             status: reason,
             namespace,

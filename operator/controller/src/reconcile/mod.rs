@@ -39,7 +39,7 @@ impl Operator {
             return Outcome::NotFollowed;
         }
         let prefetched = self.prefetch(key, &seen).await;
-        let (seen, observed, plan) = {
+        let (seen, observed, mut plan) = {
             // No two targets may decide by the same count of rollouts.
             let _deciding = self.deciding.lock().unwrap_or_else(PoisonError::into_inner);
             let seen = self.stores.look(key);
@@ -55,7 +55,10 @@ impl Operator {
             Some(step) => self.act(key, place, step).await,
             None => Outcome::Nothing,
         };
-        self.report(key, place, &seen, plan, acted).await
+        match (plan.idle_step.take(), self.report(key, place, &seen, plan, acted).await) {
+            (Some(step), Outcome::Nothing) => self.act(key, place, &step).await,
+            (_, outcome) => outcome,
+        }
     }
 
     fn reserve(&self, key: &Key, seen: &CachedTarget, demand: Demand) {

@@ -143,6 +143,7 @@ impl Operator {
             releases: Fact::known(releases, now),
             rollbacks: Fact::known(rollbacks, now),
             images,
+            running_tag: self.memory.peek(key, |of| of.running_tag.clone()).flatten(),
             pods: pods.flatten().unwrap_or_else(not_watched),
             scaler,
             claims: seen.claims.iter().map(|claim| (**claim).clone()).collect(),

@@ -29,10 +29,10 @@ impl Operator {
             match look {
                 Look::Templates(queries) => self.ask_for_templates(key, id, &queries),
                 Look::Deployment(request) => self.deploy(key, id, *request),
-                Look::Image(_) | Look::Scaler => {}
+                Look::Image(_) | Look::RunningTag(_) | Look::Scaler => {}
             }
         }
-        let step = plan.step?;
+        let step = plan.step.or(plan.idle_step)?;
         let acted = match &step {
             Step::RollbackStatus { status, .. } if status.is_terminal() => {
                 self.act_if_unfollowed(key, &step).await?

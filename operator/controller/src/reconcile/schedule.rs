@@ -1,6 +1,6 @@
 //! What the next reconcile needs: polls of GitHub, watches, reads in the background, and a wake-up.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, mem, sync::Arc, time::Duration};
 
 use belay_adapters::cluster::PodWatch;
 use belay_engine::plan::{Look, Plan};
@@ -35,6 +35,7 @@ impl Operator {
         for look in &plan.look {
             match look {
                 Look::Image(image) => self.ask_for(key, seen, image),
+                Look::RunningTag(image) => self.ask_for_running_tag(key, seen, image),
                 Look::Scaler => self.look_at_scaler(key, seen),
                 Look::Templates(queries) => {
                     if let Some(id) = &seen.id {
@@ -57,8 +58,7 @@ impl Operator {
     /// Notes what to ask GitHub, and with which pull secrets to ask registries.
     pub(super) fn follow(&self, key: &Key, seen: &CachedTarget) {
         if let Some(workload) = &seen.workload {
-            self.memory
-                .of(key, |of| of.ask_with(&workload.pull_secrets, &workload.service_account));
+            self.memory.of(key, |of| of.ask_with(workload));
         }
         let followed = self.ask(seen).filter(|ask| {
             let access = self.access(key, ask);
@@ -99,13 +99,8 @@ impl Operator {
         if !self.memory.of(key, |of| of.asking.insert(image.to_owned())) {
             return;
         }
-        let question = Question {
-            namespace: key.namespace().to_owned(),
-            workload: workload.clone(),
-            image: image.to_owned(),
-            asked_before: asked_before(workload, seen),
-            platforms: self.stores.platforms(),
-        };
+        let platforms = self.stores.platforms(&workload.placement);
+        let question = Question { platforms, ..question(key, workload, seen, image) };
         let (this, key) = (Arc::downgrade(self), key.clone());
         self.spawn(async move {
             let Some(this) = this.upgrade() else { return };
@@ -114,6 +109,37 @@ impl Operator {
             this.memory.of(&key, |of| of.answer(&question.image, answer));
             this.queue.enqueue(&key);
         });
+    }
+
+    fn ask_for_running_tag(self: &Arc<Self>, key: &Key, seen: &CachedTarget, image: &str) {
+        let Some(workload) = &seen.workload else { return };
+        if self.memory.of(key, |of| mem::replace(&mut of.is_asking_for_running_tag, true)) {
+            return;
+        }
+        let question = question(key, workload, seen, image);
+        let (this, key) = (Arc::downgrade(self), key.clone());
+        self.spawn(async move {
+            let Some(this) = this.upgrade() else { return };
+            let _turn = this.images.running_tags.lock().await;
+            let answer = Box::pin(this.images.ask(&question, &this.clock)).await;
+            this.metrics.registry_asked(crate::images::category(&answer));
+            this.memory.with(&key, |of| {
+                of.is_asking_for_running_tag = false;
+                of.running_tag = Some((question.image, answer));
+            });
+            this.queue.enqueue(&key);
+        });
+    }
+}
+
+/// A question without platforms, which a HEAD can answer.
+fn question(key: &Key, workload: &Arc<Workload>, seen: &CachedTarget, image: &str) -> Question {
+    Question {
+        namespace: key.namespace().to_owned(),
+        workload: workload.clone(),
+        image: image.to_owned(),
+        asked_before: asked_before(workload, seen),
+        platforms: BTreeSet::new(),
     }
 }
 

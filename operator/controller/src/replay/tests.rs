@@ -52,6 +52,7 @@ fn file() -> DebugFile {
         scaler: None,
         claims: Vec::new(),
         pause_refused: None,
+        running_tag: None,
         pods: Fact::known(Vec::new(), now),
         neighbours: Fact::known(Neighbours::default(), now),
         refused: None,

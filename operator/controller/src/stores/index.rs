@@ -70,15 +70,24 @@ pub(super) fn concerned(inner: &Inner, changed: Option<TargetId>) -> Vec<Key> {
 pub(super) fn look(inner: &Inner, key: &Key, prefix: &AnnotationPrefix) -> CachedTarget {
     let mut seen = target(inner, key, prefix);
     let (Some(workload), Some(id)) = (seen.workload.clone(), seen.id.clone()) else { return seen };
-    let elsewhere = || inner.releases.all().filter(|(of, _)| **of != id);
+    let elsewhere = || inner.releases.notable().filter(|(of, _)| **of != id);
     seen.rolling_elsewhere = elsewhere()
         .filter(|(of, release)| neighbours::is_rolling(release) && is_followed(inner, of))
         .map(|(of, _)| of.clone())
         .collect();
     if let Some(repo) = &workload.repo {
-        let of_namespace =
-            elsewhere().filter(|(of, _)| of.0 == id.0).map(|(_, release)| &**release);
-        seen.failed_elsewhere = neighbours::failed(of_namespace, repo, prefix);
+        let is_neighbour = |(of, _): &(&TargetId, _)| of.0 == id.0 && of.1 != id.1;
+        // Only a failure makes it worth reading all Releases for a later success.
+        if !neighbours::failed(
+            elsewhere().filter(is_neighbour).map(|(_, one)| &**one),
+            repo,
+            prefix,
+        )
+        .is_empty()
+        {
+            let all = inner.releases.all().filter(is_neighbour).map(|(_, one)| &**one);
+            seen.failed_elsewhere = neighbours::failed(all, repo, prefix);
+        }
     }
     seen
 }

@@ -6,19 +6,22 @@
 
 mod claims;
 mod index;
-mod nodes;
 mod records;
 mod runs;
 mod version;
 mod workloads;
 
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
+};
 
 use belay_adapters::cluster::{PauseKeys, ScaledObject};
 use belay_api::{AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
 use belay_engine::{
     analysis::Run,
     observed::{ClaimFacts, PipelineFacts},
+    placement::{NodeFacts, Placement},
 };
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Node};
 use kube::ResourceExt as _;
@@ -26,7 +29,6 @@ use tokio::time::Instant;
 
 use self::{
     claims::Claims,
-    nodes::Nodes,
     records::{Record as _, Records},
     workloads::Workloads,
 };
@@ -71,7 +73,7 @@ struct Inner {
     targets: Records<ReleaseTarget>,
     policies: Records<AutomatedRollbackPolicy>,
     runs: runs::Runs,
-    nodes: Nodes,
+    nodes: BTreeMap<String, NodeFacts>,
     claims: Claims,
 }
 
@@ -192,9 +194,14 @@ impl Stores {
         stalled.collect()
     }
 
-    /// The platforms of the cluster's nodes, `os/architecture`.
-    pub(crate) fn platforms(&self) -> Vec<(String, String)> {
-        self.inner().nodes.platforms()
+    /// The platforms of the nodes that pods can run on.
+    pub(crate) fn platforms(&self, placement: &Placement) -> BTreeSet<(String, String)> {
+        self.inner()
+            .nodes
+            .values()
+            .filter(|node| placement.allows(node))
+            .filter_map(|node| node.platform.clone())
+            .collect()
     }
 }
 
@@ -232,6 +239,7 @@ macro_rules! record {
             fn put(mut self, stores: &Stores) {
                 // Nothing decides by it, and it is as large as the rest.
                 self.metadata.managed_fields = None;
+                self.shrink(&stores.prefix);
                 let mut inner = stores.inner();
                 let (namespace, name) = Kept::id(&self);
                 let before = inner.$records.get(&namespace, &name);
@@ -296,12 +304,7 @@ impl Kept for ScaledObject {
 
 impl Kept for Node {
     fn put(self, stores: &Stores) {
-        let mut inner = stores.inner();
-        if inner.nodes.put(&self) {
-            let keys: Vec<_> = inner.workloads.keys().cloned().collect();
-            drop(inner);
-            stores.changed(keys);
-        }
+        stores.inner().nodes.insert(self.metadata.name.clone().unwrap_or_default(), self.into());
     }
 
     fn remove(stores: &Stores, _namespace: &str, name: &str) {
@@ -309,7 +312,7 @@ impl Kept for Node {
     }
 
     fn names(stores: &Stores) -> Vec<(String, String)> {
-        stores.inner().nodes.names()
+        stores.inner().nodes.keys().map(|name| (String::new(), name.clone())).collect()
     }
 }
 

@@ -5,8 +5,8 @@ use std::{
     sync::Arc,
 };
 
-use belay_api::{AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
-use belay_engine::neighbours;
+use belay_api::{AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
+use belay_engine::{neighbours, plan::drop_saved_status};
 use kube::ResourceExt as _;
 
 use super::version::replaces;
@@ -17,6 +17,14 @@ pub(crate) type TargetId = (String, String);
 /// An object that belongs to a target.
 pub(super) trait Record: kube::Resource {
     fn target(&self) -> &str;
+
+    /// Whether it can hold other targets back.
+    fn is_notable(&self) -> bool {
+        false
+    }
+
+    /// Drops what the cache does not need.
+    fn shrink(&mut self, _prefix: &AnnotationPrefix) {}
 
     /// The name of the workload that it says it is of.
     fn workload(&self) -> Option<&str> {
@@ -30,6 +38,14 @@ pub(super) trait Record: kube::Resource {
 }
 
 impl Record for Release {
+    fn is_notable(&self) -> bool {
+        neighbours::is_rolling(self) || neighbours::has_failed(self)
+    }
+
+    fn shrink(&mut self, prefix: &AnnotationPrefix) {
+        drop_saved_status(&mut self.metadata, &self.status, prefix);
+    }
+
     fn target(&self) -> &str {
         &self.config().target_name
     }
@@ -44,6 +60,10 @@ impl Record for Release {
 }
 
 impl Record for Rollback {
+    fn shrink(&mut self, prefix: &AnnotationPrefix) {
+        drop_saved_status(&mut self.metadata, &self.status, prefix);
+    }
+
     fn target(&self) -> &str {
         &self.spec.to_release_ref.target
     }
@@ -72,11 +92,18 @@ pub(super) struct Records<T> {
     targets: HashMap<(String, String), String>,
     /// Names of those that say of which workload they are, by namespace and workload.
     by_workload: HashMap<(String, String), BTreeSet<String>>,
+    /// The few that every reconcile reads, by target and name.
+    notable: BTreeMap<(TargetId, String), Arc<T>>,
 }
 
 impl<T> Default for Records<T> {
     fn default() -> Self {
-        Self { by_target: HashMap::new(), targets: HashMap::new(), by_workload: HashMap::new() }
+        Self {
+            by_target: HashMap::new(),
+            targets: HashMap::new(),
+            by_workload: HashMap::new(),
+            notable: BTreeMap::new(),
+        }
     }
 }
 
@@ -103,6 +130,11 @@ impl<T: Record> Records<T> {
             let of_workload = self.by_workload.entry((namespace.clone(), workload.to_owned()));
             of_workload.or_default().insert(name.clone());
         }
+        if object.is_notable() {
+            self.notable.insert((id.clone(), name.clone()), object.clone());
+        } else {
+            self.notable.remove(&(id.clone(), name.clone()));
+        }
         self.targets.insert((namespace, name), id.1.clone());
         Some((id, object))
     }
@@ -112,6 +144,7 @@ impl<T: Record> Records<T> {
         let id = (namespace.to_owned(), target);
         let of_target = self.by_target.get_mut(&id)?;
         let object = of_target.remove(name)?;
+        self.notable.remove(&(id.clone(), name.to_owned()));
         if of_target.is_empty() {
             self.by_target.remove(&id);
         }
@@ -154,7 +187,11 @@ impl<T: Record> Records<T> {
         self.by_target.get(id).into_iter().flat_map(BTreeMap::values)
     }
 
-    /// Those of all targets of one namespace.
+    pub(super) fn notable(&self) -> impl Iterator<Item = (&TargetId, &Arc<T>)> {
+        self.notable.iter().map(|((id, _), one)| (id, one))
+    }
+
+    /// Those of all targets.
     pub(super) fn all(&self) -> impl Iterator<Item = (&TargetId, &Arc<T>)> {
         self.by_target.iter().flat_map(|(id, all)| all.values().map(move |one| (id, one)))
     }

@@ -13,6 +13,7 @@ use belay_api::{
 use belay_engine::{
     annotations::{RepoSlug, target_name},
     observed::WorkloadFacts,
+    placement::Placement,
 };
 use k8s_openapi::api::apps::v1::Deployment;
 
@@ -31,6 +32,7 @@ pub(crate) struct Workload {
     pub(crate) repo: Option<RepoSlug>,
     /// Its pods; `None` for a selector that nobody can ask for.
     pub(crate) pods: Option<PodsOf>,
+    pub(crate) placement: Placement,
     /// The pull secrets of its pod template.
     pub(crate) pull_secrets: Vec<String>,
     /// The ServiceAccount of its pod template.
@@ -65,6 +67,7 @@ impl Workload {
                 .cloned(),
             target: target_name(prefix, &facts.kind, &facts.name, &facts.annotations),
             pods: PodsOf::of(deployment).ok(),
+            placement: pod.map(Placement::from).unwrap_or_default(),
             pull_secrets: secrets.iter().map(|one| one.name.clone()).collect(),
             service_account: pod
                 .and_then(|pod| pod.service_account_name.clone())

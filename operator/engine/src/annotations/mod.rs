@@ -65,6 +65,8 @@ pub struct TargetSettings {
     pub deadline: Duration,
     /// How long success must hold.
     pub bake: Duration,
+    /// Whether a rollout fails early even while the workload stays available.
+    pub fail_fast: bool,
     /// What follows a failed rollout.
     pub on_failure: OnFailure,
     /// Whether workloads are written.

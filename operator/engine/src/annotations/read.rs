@@ -4,7 +4,9 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 
 use belay_api::{
     AnnotationPrefix, Duration, NamedValue as _, TargetName,
-    annotations::{DefaultValue, ImageCheck, OwnAnnotation, TargetAnnotation},
+    annotations::{
+        Annotation, DefaultValue, ImageCheck, OwnAnnotation, RolloutAnnotation, TargetAnnotation,
+    },
     limits,
 };
 
@@ -109,12 +111,12 @@ struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    fn value(&self, annotation: TargetAnnotation) -> Option<&'a str> {
+    fn value(&self, annotation: impl Annotation) -> Option<&'a str> {
         let name = annotation.as_str();
         self.ours.iter().find(|(key, _)| *key == name).map(|(_, value)| *value)
     }
 
-    fn refuse(&mut self, annotation: TargetAnnotation, problem: impl Into<String>) {
+    fn refuse(&mut self, annotation: impl Annotation, problem: impl Into<String>) {
         let key = self.prefix.key(annotation);
         self.problems.push(Problem::new(key, self.value(annotation), problem));
     }
@@ -122,7 +124,7 @@ impl<'a> Reader<'a> {
     /// The value of an annotation that was read by `read`, if it is there and can be read.
     fn with<T>(
         &mut self,
-        annotation: TargetAnnotation,
+        annotation: impl Annotation,
         read: impl FnOnce(&str) -> Result<T, String>,
     ) -> Option<T> {
         match read(self.value(annotation)?) {
@@ -156,7 +158,7 @@ impl<'a> Reader<'a> {
         })
     }
 
-    fn bool(&mut self, annotation: TargetAnnotation) -> bool {
+    fn bool(&mut self, annotation: impl Annotation) -> bool {
         self.with(annotation, |text| match text {
             "true" => Ok(true),
             "false" => Ok(false),
@@ -223,6 +225,7 @@ impl<'a> Reader<'a> {
         let allow = self.tag(Key::Allow);
         let take_over = self.with(Key::TakeOver, managers::take_over).unwrap_or_default();
         let adopt = self.with(Key::Adopt, managers::adopt);
+        let fail_fast = self.bool(RolloutAnnotation::FailFast);
         let Followed { containers, left_out } = followed?;
         Some(TargetSettings {
             repo: repo?,
@@ -242,6 +245,7 @@ impl<'a> Reader<'a> {
             pause,
             deadline,
             bake,
+            fail_fast,
             on_failure,
             mode,
             hold,
@@ -307,13 +311,17 @@ impl<'a> Reader<'a> {
                 Ok(_) => Err("it must be at least 1s".to_owned()),
                 Err(_) => Err(duration_problem()),
             });
-        let own = progress_deadline.and_then(|seconds| u64::try_from(seconds).ok());
+        // Kubernetes reads the highest number as "no deadline".
+        let own = progress_deadline
+            .filter(|seconds| *seconds < i32::MAX)
+            .and_then(|seconds| u64::try_from(seconds).ok());
         deadline.or(own.filter(|own| *own > 0).map(Duration::from_secs)).unwrap_or(DEFAULT_DEADLINE)
     }
 
     fn unknown(&self) -> Vec<String> {
         let is_known = |name: &str| {
             TargetAnnotation::ALL.iter().any(|one| one.as_str() == name)
+                || RolloutAnnotation::ALL.iter().any(|one| one.as_str() == name)
                 || OwnAnnotation::ALL.iter().any(|one| one.as_str() == name)
         };
         self.ours

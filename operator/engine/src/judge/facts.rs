@@ -25,6 +25,8 @@ pub struct Facts {
     pub updated: i32,
     /// `status.availableReplicas`, old ones included.
     pub available: i32,
+    /// How many of the wanted pods the strategy lets be unavailable; none for `Recreate`.
+    pub max_unavailable: i32,
     /// The condition `Progressing`.
     pub progressing: Option<ProgressingFacts>,
     /// `spec.progressDeadlineSeconds`.

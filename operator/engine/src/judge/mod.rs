@@ -31,8 +31,10 @@ pub struct Terms {
     pub deadline: Duration,
     /// How long success must hold.
     pub bake: Duration,
-    /// How long a cause that is certain to stay must have stood.
+    /// How long a pod must have been failing before that ends a rollout early.
     pub fast: Duration,
+    /// Whether it does so even while the workload is as available as it promises.
+    pub fail_fast: bool,
     /// The followed containers.
     pub followed: Vec<ContainerName>,
     /// Whether the bake does not start yet, because autoscaling has not been seen to resume.
@@ -77,7 +79,7 @@ pub enum RolloutState {
     Failed(Failure),
 }
 
-/// What hinders new pods, for a cause outside the release.
+/// What hinders new pods.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trouble {
     /// Which.
@@ -86,11 +88,15 @@ pub struct Trouble {
     pub message: String,
 }
 
-/// Causes that may pass; they wait for the deadline, and then block for a while only.
+/// Causes that may pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TroubleKind {
-    /// A pull error that does not say that there is no such image.
+    /// A pull error.
     ImagePull,
+    /// A Secret or ConfigMap is missing.
+    Config,
+    /// A container crashes.
+    Crash,
     /// No node takes the pod.
     Unschedulable,
     /// A quota refuses the pod.
@@ -105,6 +111,8 @@ impl TroubleKind {
         match self {
             Self::ImagePull => HealthyReason::ImagePullTimedOut,
             Self::Unschedulable => HealthyReason::Unschedulable,
+            Self::Config => HealthyReason::CreateContainerConfigError,
+            Self::Crash => HealthyReason::CrashLoopBackOff,
             Self::Quota => HealthyReason::QuotaExceeded,
             Self::Admission => HealthyReason::AdmissionDenied,
         }
@@ -115,6 +123,7 @@ impl TroubleKind {
         match self {
             Self::ImagePull => ProgressingReason::ImagePullFailed,
             Self::Unschedulable => ProgressingReason::Unschedulable,
+            Self::Config | Self::Crash => ProgressingReason::Rolling,
             Self::Quota => ProgressingReason::QuotaExceeded,
             Self::Admission => ProgressingReason::AdmissionDenied,
         }
@@ -128,6 +137,16 @@ pub struct Failure {
     pub reason: HealthyReason,
     /// In words for people.
     pub message: String,
-    /// Whether the cause is outside the release, so that it may be tried again.
-    pub is_temporary: bool,
+}
+
+/// Whether a failure is the environment's fault, so that the release may be tried again.
+pub fn is_environmental(reason: HealthyReason, fail_fast: bool) -> bool {
+    match reason {
+        HealthyReason::ImagePullTimedOut
+        | HealthyReason::Unschedulable
+        | HealthyReason::QuotaExceeded
+        | HealthyReason::AdmissionDenied => true,
+        HealthyReason::ImagePullFailed | HealthyReason::CreateContainerConfigError => !fail_fast,
+        _ => false,
+    }
 }

@@ -4,29 +4,30 @@ use belay_api::{limits, reasons::HealthyReason};
 use jiff::Timestamp;
 
 use super::{ContainerFacts, Facts, Failure, PodFacts, Terms, Trouble, TroubleKind};
-use crate::time;
 
 /// From so many restarts on a crash loop is certain.
 const CRASHES: i32 = 3;
 /// The longest part of a message of others that is repeated.
 const MAX_MESSAGE: usize = 500;
 
-/// A cause that ends a rollout before its deadline, and when it may.
+/// A cause that can end a rollout before its deadline, and since when it stands.
 pub(super) struct Certain {
     pub(super) since: Timestamp,
     pub(super) failure: Failure,
 }
 
-/// The certain cause that has stood longest.
-pub(super) fn certain(pods: &[PodFacts], terms: &Terms) -> Option<Certain> {
+/// The cause that has stood longest. While the workload is degraded, every pull error is one.
+pub(super) fn certain(pods: &[PodFacts], terms: &Terms, is_degraded: bool) -> Option<Certain> {
     new(pods)
         .flat_map(|pod| pod.containers.iter().map(move |container| (pod, container)))
         .filter_map(|(pod, container)| {
-            let reason = certain_reason(pods, pod, container, terms)?;
+            let reason = certain_reason(pods, pod, container, terms)
+                .or((is_degraded && is_pull_error(container))
+                    .then_some(HealthyReason::ImagePullTimedOut))?;
             // A pod that waited for a node has not tried anything yet.
             let since = pod.started.unwrap_or(pod.created).max(terms.applied);
             let message = describe(pod, container);
-            let failure = Failure { reason, message, is_temporary: false };
+            let failure = Failure { reason, message };
             Some(Certain { since, failure })
         })
         .min_by_key(|certain| certain.since)
@@ -96,7 +97,7 @@ pub(super) fn trouble(facts: &Facts) -> Option<Trouble> {
         let kind = if says(&["exceeded quota", "limitrange"]) {
             Some(TroubleKind::Quota)
         } else {
-            says(&["denied", "forbidden", "admission"]).then_some(TroubleKind::Admission)
+            (failure.reason == "FailedCreate").then_some(TroubleKind::Admission)
         };
         if let Some(kind) = kind {
             return Some(Trouble { kind, message: limits::clip(&failure.message, MAX_MESSAGE) });
@@ -108,8 +109,15 @@ pub(super) fn trouble(facts: &Facts) -> Option<Trouble> {
             let message = format!("pod {}: {}", pod.name, limits::clip(message, MAX_MESSAGE));
             return Some(Trouble { kind: TroubleKind::Unschedulable, message });
         }
-        let container = pod.containers.iter().find(|one| is_pull_error(one))?;
-        Some(Trouble { kind: TroubleKind::ImagePull, message: describe(pod, container) })
+        pod.containers.iter().find_map(|container| {
+            let kind = match container.waiting.as_deref()? {
+                "CreateContainerConfigError" => TroubleKind::Config,
+                "CrashLoopBackOff" => TroubleKind::Crash,
+                _ if is_pull_error(container) => TroubleKind::ImagePull,
+                _ => return None,
+            };
+            Some(Trouble { kind, message: describe(pod, container) })
+        })
     })
 }
 
@@ -148,9 +156,4 @@ fn describe(pod: &PodFacts, container: &ContainerFacts) -> String {
         Some(message) => format!("{text}: {}", limits::clip(message, MAX_MESSAGE)),
         None => text,
     }
-}
-
-/// When a certain cause ends the rollout.
-pub(super) fn ends(certain: &Certain, terms: &Terms) -> Timestamp {
-    time::after(certain.since, terms.fast)
 }

@@ -81,17 +81,23 @@ impl Judge<'_> {
         self.mark(&mut progress);
         let since = progress.last_progress_time.get_or_insert(Time(self.now)).0;
         let deadline = time::after(since, self.terms.deadline);
+        let promised = self.needed(&progress).saturating_sub(self.facts.max_unavailable);
+        let is_degraded = self.facts.available < promised.max(1);
         let certain = self
             .facts
             .pods
             .as_deref()
             .filter(|_| self.is_current())
-            .and_then(|pods| pods::certain(pods, self.terms));
+            .and_then(|pods| pods::certain(pods, self.terms, is_degraded));
         let is_late = self.now >= deadline || self.kubernetes_gave_up();
         let mut wake = deadline;
         if let Some(certain) = certain {
-            let ends = pods::ends(&certain, self.terms);
-            // A cause that is certain to stay does not become less so when time is over before.
+            // Registries replicate, Secrets arrive and migrations end, but a name stays invalid.
+            let is_urgent = is_degraded
+                || self.terms.fail_fast
+                || certain.failure.reason == HealthyReason::InvalidImageName;
+            let ends =
+                if is_urgent { time::after(certain.since, self.terms.fast) } else { deadline };
             if is_late || self.now >= ends {
                 return failed(progress, certain.failure);
             }
@@ -124,11 +130,9 @@ impl Judge<'_> {
 
     fn out_of_time(&self, trouble: Option<Trouble>) -> Failure {
         match trouble {
-            Some(trouble) => Failure {
-                reason: trouble.kind.healthy_reason(),
-                message: trouble.message,
-                is_temporary: true,
-            },
+            Some(trouble) => {
+                Failure { reason: trouble.kind.healthy_reason(), message: trouble.message }
+            }
             None => Failure {
                 reason: HealthyReason::DeadlineExceeded,
                 message: format!(
@@ -138,7 +142,6 @@ impl Judge<'_> {
                     self.facts.wanted,
                     self.facts.available
                 ),
-                is_temporary: false,
             },
         }
     }
@@ -199,8 +202,7 @@ impl Judge<'_> {
         if let Some(message) = evidence {
             let since = progress.broken_since.get_or_insert(Time(self.now)).0;
             if self.now >= time::after(since, self.terms.fast) {
-                let failure =
-                    Failure { reason: HealthyReason::BakeFailed, message, is_temporary: false };
+                let failure = Failure { reason: HealthyReason::BakeFailed, message };
                 return failed(progress, failure);
             }
         }
@@ -235,7 +237,7 @@ impl Judge<'_> {
         if self.now >= unstable && self.is_current() && !is_late_bake {
             let message = format!("success came and went; it never held for {bake}");
             let reason = HealthyReason::BakeUnstable;
-            let failure = Failure { reason, message, is_temporary: false };
+            let failure = Failure { reason, message };
             return failed(progress, failure);
         }
         let broken =

@@ -45,6 +45,9 @@ pub struct Observed {
     /// The registry's answers, by image string.
     #[serde(default)]
     pub images: BTreeMap<String, Fact<ImageAnswer>>,
+    /// The image that runs, and the registry's last answer about it, without platforms.
+    #[serde(default)]
+    pub running_tag: Option<(String, Fact<ImageAnswer>)>,
     /// The workload's pods; needed only while a rollout is under way.
     pub pods: Fact<Vec<PodFacts>>,
     /// The target's ScaledObject and its HPA, read afresh; absent where no pass has asked for it
@@ -150,7 +153,7 @@ pub enum ImageAnswer {
         /// Its digest, where the registry gave one.
         #[serde(default)]
         digest: Option<String>,
-        /// Platforms of the cluster's nodes that it lacks.
+        /// Platforms that it lacks, of the nodes that the workload's pods can run on.
         #[serde(default)]
         missing_platforms: Vec<String>,
     },

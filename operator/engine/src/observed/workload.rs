@@ -8,6 +8,7 @@ use k8s_openapi::api::{
     apps::v1::{Deployment, DeploymentCondition},
     core::v1::Container,
 };
+use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -153,6 +154,20 @@ fn held_by(ownership: &Ownership, path: &FieldPath) -> Vec<HeldBy> {
         .collect()
 }
 
+/// As the Deployment controller computes it: rounded down, but 1 if no surge is allowed either.
+fn max_unavailable(deployment: &Deployment) -> Option<i32> {
+    let spec = deployment.spec.as_ref()?;
+    let update = spec.strategy.as_ref()?.rolling_update.as_ref()?;
+    let hundredths = |value: Option<&IntOrString>| match value? {
+        IntOrString::Int(pods) => pods.checked_mul(100),
+        IntOrString::String(text) => {
+            text.strip_suffix('%')?.parse::<i32>().ok()?.checked_mul(spec.replicas?)
+        }
+    };
+    let least = i32::from(hundredths(update.max_surge.as_ref()) == Some(0));
+    Some((hundredths(update.max_unavailable.as_ref())? / 100).max(least))
+}
+
 fn facts(deployment: &Deployment) -> Facts {
     let spec = deployment.spec.as_ref();
     let status = deployment.status.as_ref();
@@ -173,6 +188,7 @@ fn facts(deployment: &Deployment) -> Facts {
         replicas: number(|status| status.replicas),
         updated: number(|status| status.updated_replicas),
         available: number(|status| status.available_replicas),
+        max_unavailable: max_unavailable(deployment).unwrap_or_default(),
         progressing: condition("Progressing").map(|condition| ProgressingFacts {
             reason: text(&condition.reason),
             last_update: condition.last_update_time.as_ref().map(|time| time.0),

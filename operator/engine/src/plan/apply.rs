@@ -189,7 +189,9 @@ impl<'a> Planner<'a> {
     fn is_taken_over_by_name(&self, manager: &str) -> bool {
         let owners = self.others().into_iter().chain(&self.workload.annotation_held_by);
         let mut named = owners.filter(|owner| owner.manager == manager).peekable();
-        named.peek().is_some() && named.all(|owner| self.is_taken_over(owner))
+        // The API server's name for the owner of everything after `managedFields` were cleared.
+        manager == "before-first-apply"
+            || named.peek().is_some() && named.all(|owner| self.is_taken_over(owner))
     }
 
     /// A person's leave to take over once counts while that manager holds that value.
@@ -206,6 +208,21 @@ impl<'a> Planner<'a> {
         let mut held = self.wants.containers.iter().filter(is_holder);
         let has_value = held.all(|one| self.live(one) == value);
         if holds && has_value && !is_gitops(manager) {
+            // Whoever owns the same value would conflict just as well.
+            let containers =
+                self.wants.containers.iter().filter_map(|name| self.workload.container(name));
+            let (same, different): (Vec<_>, Vec<_>) =
+                containers.partition(|one| one.live.image == *value);
+            let holds_another = |owner: &&HeldBy| {
+                different
+                    .iter()
+                    .flat_map(|one| &one.held_by)
+                    .any(|one| one.manager == owner.manager)
+            };
+            let owners =
+                same.iter().flat_map(|one| &one.held_by).chain(&self.workload.annotation_held_by);
+            self.leave
+                .extend(owners.filter(|one| !holds_another(one)).map(|one| one.manager.clone()));
             self.leave.push(manager.clone());
         }
     }

@@ -38,6 +38,15 @@ impl<'a> Planner<'a> {
         if self.active.is_some() || self.is_known() {
             return Flow::Continue(());
         }
+        // A Release that Belay creates now would keep the restore from creating it.
+        if let Some(until) = self.restore_ends().filter(|_| self.named().is_none()) {
+            self.frozen = true;
+            let message =
+                format!("it comes from a backup; Belay waits for its Releases until {until}");
+            self.draft.busy(ProgressingReason::FirstSight, message);
+            self.draft.wake(until);
+            return Flow::Continue(());
+        }
         let terms = self.terms(self.workload.created);
         let judgement = judge(&self.rollout(), &terms, &Progress::default(), self.now);
         let is_complete = matches!(
@@ -165,6 +174,11 @@ impl<'a> Planner<'a> {
     /// A workload that came with a lower version than the one before it gets the good one back first.
     pub(super) fn restore(&mut self) -> Flow {
         let Some(good) = self.to_restore() else { return Flow::Continue(()) };
+        if let Some(until) = self.restore_ends() {
+            // The Release whose block covers it may not have arrived yet.
+            self.draft.wake(until);
+            return Flow::Continue(());
+        }
         if self.frozen || self.wants.hold.is_some() || self.pending().next().is_some() {
             return Flow::Continue(());
         }

@@ -150,10 +150,15 @@ impl<'a> Inputs<'a> {
         planner.end_pause();
         let status = planner.target_status();
         let (pods, demand) = (planner.needs_pods(), planner.draft.demand());
+        let is_idle = planner.draft.step.is_none()
+            && wants.mode == Mode::Apply
+            && !planner.draft.is_foreign
+            && self.old() == Some(&status);
+        let idle_step = is_idle.then(|| planner.history().save_status()).flatten();
         let Draft { step, wake, look, notices, is_undecided, is_foreign, .. } = planner.draft;
         let has_status = !is_undecided && !is_foreign;
         let status: Option<Box<TargetStatus>> = has_status.then(|| Box::new(status));
-        Plan { step, status, wake, look, notices, pods, demand }
+        Plan { step, idle_step, status, wake, look, notices, pods, demand }
     }
 
     fn planner<'b>(
@@ -206,8 +211,10 @@ impl Planner<'_> {
         if self.wants.mode == Mode::Observe {
             return self.only_report();
         }
+        self.restore_status()?;
         self.record_activity()?;
         self.judge_active()?;
+        self.check_running_tag();
         self.mind_pause()?;
         self.record_analysis()?;
         self.block_failure()?;

@@ -2,9 +2,8 @@
 
 use belay_api::{
     Release,
-    conditions::{ConditionStatus, ReleaseCondition, ReleaseState, find, status},
-    reasons::{BlockedReason, HealthyReason},
-    values::parse,
+    conditions::{ConditionStatus, ReleaseState},
+    reasons::BlockedReason,
 };
 
 use super::{
@@ -15,6 +14,7 @@ use super::{
 };
 use crate::{
     block::{Allowed, Block, MAX_TEMPORARY},
+    neighbours::{failed_by_environment, is_healthy},
     time,
 };
 
@@ -72,7 +72,7 @@ impl<'a> Planner<'a> {
         if self.block(active).is_some_and(|block| block.ordinal == open.ordinal) {
             return Flow::Continue(());
         }
-        let reason = reason_of_failure(active);
+        let reason = reason_of_failure(active, self.wants.fail_fast);
         let step = self.block_step(active, None, reason, open.ordinal);
         self.draft.step(step)
     }
@@ -91,11 +91,16 @@ impl<'a> Planner<'a> {
             }
             // A block that was written while GitHub was not known lacks times, and what has no version
             // could not be compared with it: nothing newer would ever be free.
-            let known = Block {
+            let mut known = Block {
                 from: self.completed(&block.from),
                 to: block.to.as_ref().map(|to| self.completed(to)),
                 ..block.clone()
             };
+            let has_recovered = is_healthy(release)
+                && open_activation(release).is_some_and(|open| open.ordinal > block.ordinal);
+            if has_recovered && block.to.is_none() && block.counts_at(self.now) {
+                known.until = Some(self.now);
+            }
             if known != block {
                 let step = write_block(release, &known);
                 return self.draft.step(step);
@@ -168,30 +173,12 @@ impl<'a> Planner<'a> {
 }
 
 /// Why a Release that failed is refused.
-pub(super) fn reason_of_failure(release: &Release) -> BlockedReason {
-    if is_outside_cause(release) {
+pub(super) fn reason_of_failure(release: &Release, fail_fast: bool) -> BlockedReason {
+    if failed_by_environment(release, fail_fast) {
         BlockedReason::BlockedTemporarily
     } else {
         BlockedReason::RolloutFailed
     }
-}
-
-/// Whether a Release failed for a cause outside itself, by the condition that says why.
-fn is_outside_cause(release: &Release) -> bool {
-    let conditions = release.status.as_ref().map(|status| status.conditions.as_slice());
-    let conditions = conditions.unwrap_or_default();
-    let healthy = belay_api::NamedValue::as_str(ReleaseCondition::Healthy);
-    if status(conditions, healthy) != ConditionStatus::False {
-        return false;
-    }
-    let Some(condition) = find(conditions, healthy) else { return false };
-    matches!(
-        parse::<HealthyReason>(&condition.reason),
-        Ok(HealthyReason::ImagePullTimedOut
-            | HealthyReason::Unschedulable
-            | HealthyReason::QuotaExceeded
-            | HealthyReason::AdmissionDenied)
-    )
 }
 
 fn write_block(release: &Release, block: &Block) -> Step {

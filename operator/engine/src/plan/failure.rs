@@ -5,19 +5,27 @@ use belay_api::{
     annotations::OnFailure,
     conditions::find,
     gates::Verdict,
-    reasons::{ActiveReason, StalledReason, SucceededReason},
+    reasons::{ActiveReason, HealthyReason, StalledReason, SucceededReason},
+    release::Progress,
     rollback::InitiatorType,
     values::parse,
 };
 use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
     Flow, Step,
     analysis::{analysis_failure, failed_by},
+    history::condition,
+    objects::update_release,
     resolve::Resolved,
     view::{Planner, last_activation, name, open_activation, rollback_name, tag},
 };
-use crate::{judge::RolloutState, time};
+use crate::{
+    judge::{RolloutState, judge},
+    neighbours::failed_by_environment,
+    time,
+};
 
 const DAY: SignedDuration = SignedDuration::from_hours(24);
 /// After so many system Rollbacks within a day no forward move starts.
@@ -67,6 +75,7 @@ impl<'a> Planner<'a> {
             let rollback = self.history().new_rollback(active, open.ordinal, &reason);
             return self.draft.step(Step::CreateRollback(Box::new(rollback)));
         }
+        self.recover(active)?;
         let message = if goes_back {
             format!("{} failed and there is no Release to go back to: {message}", tag(active))
         } else {
@@ -74,6 +83,31 @@ impl<'a> Planner<'a> {
         };
         self.draft.stalled.get_or_insert((StalledReason::Broken, message));
         Flow::Continue(())
+    }
+
+    /// A failed rollout that stayed in place and is complete now gets a new activation, and so a new verdict.
+    fn recover(&mut self, active: &Release) -> Flow {
+        let Some(healthy) = condition(active, "Healthy").filter(|one| one.status == "False") else {
+            return Flow::Continue(());
+        };
+        let state =
+            judge(&self.rollout(), &self.terms(self.now), &Progress::default(), self.now).state;
+        if analysis_failure(active).is_some()
+            || !matches!(state, RolloutState::Baking { .. } | RolloutState::Healthy)
+        {
+            return Flow::Continue(());
+        }
+        // Pods that come and go are often all ready at the moment of the verdict.
+        let again = time::after(healthy.last_transition_time.0, self.wants.deadline);
+        if healthy.reason.parse().ok() == Some(HealthyReason::BakeUnstable) && self.now < again {
+            self.draft.wake(again);
+            return Flow::Continue(());
+        }
+        self.draft.offer(update_release(active, |status| {
+            if let Some(last) = status.activations.last_mut() {
+                last.end_time = Some(Time(self.now));
+            }
+        }))
     }
 
     /// A Rollback that failed is said as long as nothing has moved since.
@@ -112,11 +146,23 @@ impl<'a> Planner<'a> {
         (has_failed && !has_moved && !is_there).then_some(last)
     }
 
+    /// Belay's own retries after a fault of the environment count as one rollback, the last.
+    fn was_retried(&self, rollback: &Rollback) -> bool {
+        let from = rollback
+            .status
+            .as_ref()
+            .and_then(|status| self.release(&status.from_release_ref.as_ref()?.name));
+        let from = from.filter(|from| failed_by_environment(from, self.wants.fail_fast));
+        from.and_then(|from| self.history().system_rollback(from))
+            .is_some_and(|last| rollback_name(last) != rollback_name(rollback))
+    }
+
     /// Until when the breaker keeps forward moves back.
     pub(super) fn breaker(&self) -> Option<Timestamp> {
         let mut times: Vec<Timestamp> = self
             .rollbacks
             .iter()
+            .filter(|rollback| !self.was_retried(rollback))
             .filter_map(|rollback| counts_for_breaker(rollback))
             .filter(|started| time::plus(*started, DAY) > self.now)
             .collect();

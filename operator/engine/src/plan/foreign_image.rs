@@ -71,7 +71,7 @@ impl<'a> Planner<'a> {
         if verdict != Some(Verdict::Failed) || is_noted {
             return Flow::Continue(());
         }
-        let reason = super::blocks::reason_of_failure(lost.release);
+        let reason = super::blocks::reason_of_failure(lost.release, self.wants.fail_fast);
         let step = self.block_step(lost.release, None, reason, lost.last.ordinal);
         self.draft.step(step)
     }
@@ -90,7 +90,7 @@ impl<'a> Planner<'a> {
     /// A tool whose images are replaced put its own in place.
     fn answer_tool(&mut self, lost: &Lost<'a>, manager: &str) -> Flow {
         if let Some(active) = self.active
-            && self.rank(active).is_below(&self.rank(lost.release))
+            && self.rank(active).is_back_from(&self.rank(lost.release))
             && self.is_taken_back_by_hand(lost)
         {
             return self.block_lost(lost, tag(active), BlockedReason::RolledBackByHelm);
@@ -187,7 +187,9 @@ impl<'a> Planner<'a> {
             Some(active) => (tag(active).to_owned(), self.rank(active)),
             None => self.live_version(),
         };
-        if rank.is_below(&self.rank(lost.release)) {
+        let from = self.rank(lost.release);
+        // An image without a version is a step back only if it ran before.
+        if rank.is_below(&from) || self.active.is_some() && rank.is_back_from(&from) {
             self.block_lost(lost, &to, BlockedReason::RolledBackByPerson)?;
         }
         if undone.is_some() {

@@ -139,6 +139,7 @@ impl Planner<'_> {
         };
         let context = Context {
             releases,
+            prefix: &self.settings.prefix,
             running,
             blocks: &blocks,
             allowed: self.allowed(),
@@ -252,6 +253,16 @@ impl Planner<'_> {
         }
         if let Some(message) = &self.draft.others_rollout {
             return Some((Gate::InFlight, message.clone()));
+        }
+        // The block of a release from before the backup may not have arrived yet.
+        if let Some(until) = self.restore_ends()
+            && candidate.rank.published.is_none_or(|published| published <= self.workload.created)
+        {
+            self.draft.wake(until);
+            return Some((
+                Gate::InFlight,
+                format!("a restore from backup may go on until {until}"),
+            ));
         }
         let allow = self.allowed();
         let is_allowed =

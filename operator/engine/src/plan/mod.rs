@@ -8,6 +8,7 @@
 
 mod analysis;
 mod apply;
+mod backup;
 mod baseline;
 mod begin;
 mod blocks;
@@ -44,6 +45,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     analysis::analysis_failure,
+    backup::drop_saved_status,
     begin::delete_target,
     foresee::{Foreseen, foresee_rollback},
     pause::end_unfollowed_claim,
@@ -60,6 +62,9 @@ use crate::{
 pub struct Plan {
     /// The one mutation.
     pub step: Option<Step>,
+    /// A mutation that can wait. It is made only if the pass writes nothing else, so its failure holds nothing up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle_step: Option<Step>,
     /// The whole status of the ReleaseTarget; absent where it must stay as it is, or go.
     pub status: Option<Box<TargetStatus>>,
     /// When to look again if nothing happens before.
@@ -104,6 +109,8 @@ pub enum Slot {
 pub enum Look {
     /// Ask the registry for this image.
     Image(String),
+    /// Ask the registry for the digest of the image that runs.
+    RunningTag(String),
     /// Read the target's ScaledObject, and then the HPA that it names, afresh; if they are what was
     /// read last, again and again for a while, until they are not.
     Scaler,
@@ -123,6 +130,15 @@ pub struct Precondition {
     pub resource_version: String,
 }
 
+/// The kinds whose status is saved for backups.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RecordKind {
+    /// A Release.
+    Release,
+    /// A Rollback.
+    Rollback,
+}
+
 /// One mutation.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -140,6 +156,17 @@ pub enum Step {
     },
     /// Write a Release's annotation `blocked`.
     BlockRelease {
+        /// Its name.
+        name: String,
+        /// What it was decided from.
+        from: Precondition,
+        /// The annotation's value.
+        value: String,
+    },
+    /// Write the annotation `saved-status`.
+    SaveStatus {
+        /// The object's kind.
+        kind: RecordKind,
         /// Its name.
         name: String,
         /// What it was decided from.

@@ -3,13 +3,21 @@
 use std::{collections::BTreeMap, ops::ControlFlow};
 
 use belay_api::{
+    annotations::{ImageCheck, TargetAnnotation},
+    conditions::find,
     gates::{Gate, WaitReason},
-    reasons::StalledReason,
+    reasons::{Note, StalledReason},
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Look, view::Planner};
+use super::{
+    Look,
+    rollback::image_of,
+    view::{Planner, images},
+};
 use crate::{
+    image::ImageRef,
+    neighbours::is_healthy,
     observed::{Fact, ImageAnswer},
     selection::{Candidate, Missing},
     time,
@@ -102,6 +110,77 @@ impl Planner<'_> {
         Some(answer.clone())
     }
 
+    /// The image that runs, under the name that Belay asked for.
+    fn running_image(&self) -> String {
+        self.active.and_then(image_of).unwrap_or_else(|| self.live_image().to_owned())
+    }
+
+    /// The platforms that a candidate lacks and the running image does not.
+    fn lost_platforms(&mut self, missing: &[String]) -> ControlFlow<(), Vec<String>> {
+        let mut lost = missing.to_vec();
+        if !lost.is_empty() {
+            let Some(running) = self.answer(&self.running_image(), None) else {
+                self.draft.is_undecided = true;
+                return ControlFlow::Break(());
+            };
+            if let Some(ImageAnswer::Present { missing_platforms, .. }) = running.value() {
+                lost.retain(|platform| !missing_platforms.contains(platform));
+            }
+        }
+        ControlFlow::Continue(lost)
+    }
+
+    /// Names the template that may find a missing image.
+    fn template_hint(&self, candidate: &Candidate) -> String {
+        let live = self.live_image().parse::<ImageRef>().ok();
+        let is_plain = |tag: &str| tag.starts_with(|one: char| one.is_ascii_digit());
+        let runs_plain = live.as_ref().and_then(ImageRef::tag).is_some_and(is_plain);
+        let (spelling, template) =
+            if candidate.tag.contains('+') && candidate.image_tag.contains('_') {
+                ("has '-' for '+' or ends before it", "{dashed} or {release}")
+            } else if is_plain(&candidate.image_tag) && !runs_plain {
+                ("begins with 'v'", "v{version}")
+            } else {
+                return String::new();
+            };
+        let key = self.settings.prefix.key(TargetAnnotation::TagTemplate);
+        format!("; if the image's tag {spelling}, set {key} to {template}")
+    }
+
+    /// Notes if the tag that runs names another image than when Belay rolled it out.
+    pub(super) fn check_running_tag(&mut self) {
+        let Some(interval) = self.settings.windows.running_tag else { return };
+        let Some(image) =
+            self.active.filter(|one| is_healthy(one)).and_then(|one| images(one).first())
+        else {
+            return;
+        };
+        let is_checked =
+            self.wants.image_check == ImageCheck::Required && !image.asked.contains('@');
+        let Some(before) = image.digest.as_ref().filter(|_| is_checked) else { return };
+        let answer = self.observed.running_tag.as_ref().filter(|(of, _)| *of == image.asked);
+        match answer.map(|(_, answer)| time::after(answer.read(), interval)) {
+            Some(due) if self.now < due => self.draft.wake(due),
+            _ => self.draft.look.push(Look::RunningTag(image.asked.clone())),
+        }
+        let named = format!("{} named {before} before", image.asked);
+        let message = match answer.and_then(|(_, answer)| answer.value()) {
+            Some(ImageAnswer::Present { digest: Some(now), .. }) => {
+                (now != before).then(|| format!("{named}, and names {now} now"))
+            }
+            // While the registry does not tell, the last note stays.
+            _ => self
+                .record
+                .and_then(|record| {
+                    Some(find(&record.status.conditions, "TagMoved")?.message.clone())
+                })
+                .filter(|old| old.starts_with(&named)),
+        };
+        if let Some(message) = message {
+            self.draft.note(Note::TagMoved, message);
+        }
+    }
+
     /// The digest, if the registry has the image; else the gate is set.
     pub(super) fn check_image(
         &mut self,
@@ -118,15 +197,20 @@ impl Planner<'_> {
         };
         let (gate, message) = match answer.get() {
             Ok(ImageAnswer::Present { digest, missing_platforms }) => {
+                let missing_platforms = self.lost_platforms(missing_platforms)?;
                 if missing_platforms.is_empty() {
                     return Continue(Checked::There(digest.clone()));
                 }
+                self.draft.wake(time::after(answer.read(), self.settings.windows.image_answer));
                 let message = format!("{image} lacks {}", missing_platforms.join(", "));
                 (Gate::PlatformMissing, message)
             }
             Ok(ImageAnswer::Missing) => {
                 self.draft.waiting = Some((WaitReason::ImageBackoff, None));
-                (Gate::WaitingForImage, format!("the registry does not have {image}"))
+                (
+                    Gate::WaitingForImage,
+                    format!("the registry does not have {image}{}", self.template_hint(candidate)),
+                )
             }
             Ok(ImageAnswer::Denied { secret: Some(secret) }) => {
                 (Gate::RegistryDenied, format!("{image} is denied with the pull secret {secret}"))

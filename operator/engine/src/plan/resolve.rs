@@ -112,7 +112,7 @@ impl<'a> Planner<'a> {
 
     /// Whether the target runs images of this registry, or was asked to: by its own annotation, or by
     /// what was applied last and put elsewhere by admission.
-    fn runs_from(&self, host: &str) -> bool {
+    pub(super) fn runs_from(&self, host: &str) -> bool {
         let is_of = |image: &str| {
             image.parse::<ImageRef>().is_ok_and(|image| image.repository().host() == host)
         };

@@ -156,7 +156,7 @@ impl<'a> Planner<'a> {
         let Some(from) = from.and_then(|from| self.release(&from.name)) else {
             return Flow::Continue(());
         };
-        if !self.rank(to).is_below(&self.rank(from)) {
+        if !self.rank(to).is_back_from(&self.rank(from)) {
             return Flow::Continue(());
         }
         let Some(last) = last_activation(from) else { return Flow::Continue(()) };

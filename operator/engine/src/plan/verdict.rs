@@ -38,6 +38,7 @@ impl Planner<'_> {
             deadline: self.wants.deadline,
             bake: self.wants.bake,
             fast: self.settings.windows.fast_failure,
+            fail_fast: self.wants.fail_fast,
             followed: self.wants.containers.clone(),
         }
     }
@@ -51,7 +52,6 @@ impl Planner<'_> {
                 _ => RolloutState::Failed(Failure {
                     reason: HealthyReason::DeadlineExceeded,
                     message: open.message.clone().unwrap_or_default(),
-                    is_temporary: false,
                 }),
             });
             return Flow::Continue(());

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use belay_api::{
+    AnnotationPrefix,
+    annotations::TargetAnnotation,
     gates::{Gate, WaitReason},
     limits,
 };
@@ -13,7 +15,7 @@ use crate::{
     annotations::{Hold, TargetSettings},
     block::Block,
     text, time,
-    version::{Rank, parse_version},
+    version::{Rank, parse_version, product},
 };
 
 /// How long an image may be missing before, with a range, the next lower candidate is taken.
@@ -24,6 +26,8 @@ pub(crate) const YIELD_AFTER: SignedDuration = SignedDuration::from_hours(1);
 pub struct Context<'a> {
     /// The repository's releases.
     pub releases: &'a GithubReleases,
+    /// For messages that name an annotation.
+    pub prefix: &'a AnnotationPrefix,
     /// What runs.
     pub running: Running<'a>,
     /// What is refused, expired blocks included.
@@ -154,6 +158,13 @@ impl Gates<'_> {
             let pattern = &self.settings.tag_pattern;
             return gated(Gate::Pattern, format!("the tag does not match {pattern}"));
         }
+        if self.is_other_product(one) {
+            let key = self.context.prefix.key(TargetAnnotation::TagPattern);
+            let message = format!(
+                "the tag does not match that of the product that runs; set {key} to follow only this product's tags"
+            );
+            return gated(Gate::Pattern, message);
+        }
         if one.image_tag.is_none() || one.release.tag.chars().count() > limits::TAG {
             let template = &self.settings.tag_template;
             return gated(Gate::InvalidTag, format!("{template} makes no valid image tag of it"));
@@ -181,6 +192,17 @@ impl Gates<'_> {
             return gated(Gate::Hold, message);
         }
         self.given_up(one).and_then(|message| gated(Gate::WaitingForImage, message))
+    }
+
+    /// Tags without a version are compared by date, which would make `cli-v3.0.0` follow `v1.0.0`.
+    fn is_other_product(&self, one: &Ranked<'_>) -> bool {
+        let of = |tag| product(self.settings.tag_pattern.version_of(tag)?);
+        let running = match self.running.rank.version {
+            Some(_) => Some(""),
+            None => self.running.tag.as_deref().and_then(of),
+        };
+        self.settings.range.is_none()
+            && running.zip(of(&one.release.tag)).is_some_and(|(running, own)| running != own)
     }
 
     fn prerelease(&self, one: &Ranked<'_>) -> Option<String> {

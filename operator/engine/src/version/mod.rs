@@ -8,6 +8,7 @@ mod template;
 
 pub use semver::Version;
 
+pub(crate) use self::order::product;
 pub use self::{
     order::{Rank, parse_version},
     pattern::TagPattern,

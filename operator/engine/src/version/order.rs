@@ -34,6 +34,14 @@ impl Rank {
         self.compare(other) == Some(Ordering::Less)
     }
 
+    /// Whether a move from `from` to this is a step back. From a version to `latest`, a branch or a digest
+    /// it always is.
+    pub fn is_back_from(&self, from: &Self) -> bool {
+        self.is_below(from)
+            || self.version.is_none() && from.version.is_some()
+            || self.compare(from).is_none() && from.published.is_some()
+    }
+
     /// The order in which candidates are listed, best last: those with a version above those
     /// without. Unlike [`Self::compare`] it orders any two.
     pub fn order(&self, other: &Self) -> Ordering {
@@ -41,21 +49,51 @@ impl Rank {
     }
 }
 
-/// Reads a version: a semantic one, also with one or two of its three numbers (`1.2` is `1.2.0`)
-/// and with a leading `v`. Anything else (`2026.01.02`, `1.2.3.4`, `nightly`) is none.
+/// Reads a version: a semantic one, also with a leading `v`, with fewer numbers (`1.2` is `1.2.0`), with
+/// more (`1.2.3.4` is `1.2.3+4`), or a date (`2026.01.02`, `2026-01-02`).
 pub fn parse_version(text: &str) -> Option<Version> {
     let text = text.strip_prefix(['v', 'V']).unwrap_or(text);
     if let Ok(version) = Version::parse(text) {
         return Some(version);
     }
-    let end = text.find(['-', '+']).unwrap_or(text.len());
-    let (numbers, rest) = text.split_at(end);
-    let zeros = match numbers.split('.').count() {
-        1 => ".0.0",
-        2 => ".0",
-        _ => return None,
+    let is_date = text.get(..10).is_some_and(|day| day.parse::<jiff::civil::Date>().is_ok());
+    let text = without_padding(&text.replacen('-', ".", if is_date { 2 } else { 0 }));
+    let (numbers, rest) = text.split_at(text.find(['-', '+']).unwrap_or(text.len()));
+    let whole = match numbers.split('.').collect::<Vec<_>>()[..] {
+        [_] => format!("{numbers}.0.0{rest}"),
+        [_, _] => format!("{numbers}.0{rest}"),
+        [major, minor, patch, more] if more.parse::<u64>().is_ok() => {
+            format!("{major}.{minor}.{patch}{rest}+{more}")
+        }
+        _ => text,
     };
-    Version::parse(&format!("{numbers}{zeros}{rest}")).ok()
+    Version::parse(&whole).ok()
+}
+
+/// `2026.09.5` as `2026.9.5`. A single number keeps its zeros: it may be a commit.
+pub(super) fn without_padding(text: &str) -> String {
+    let (numbers, rest) = text.split_at(text.find(['-', '+']).unwrap_or(text.len()));
+    if !numbers.contains('.') {
+        return text.to_owned();
+    }
+    let plain = |part: &str| {
+        part.parse::<u64>().map_or_else(|_| part.to_owned(), |number| number.to_string())
+    };
+    numbers.split('.').map(plain).collect::<Vec<_>>().join(".") + rest
+}
+
+/// The name before the version in a tag: `cli` in `cli-v3.0.0`, nothing in `3.0.0`. `None` without a version.
+pub(crate) fn product(tag: &str) -> Option<&str> {
+    const SEPARATORS: [char; 5] = ['-', '_', '/', '@', '.'];
+    tag.char_indices()
+        .find_map(|(at, _)| {
+            let (name, version) = tag.split_at(at);
+            let is_apart = name.is_empty() || name.ends_with(SEPARATORS) || version.contains('.');
+            (is_apart && parse_version(version).is_some())
+                .then(|| name.trim_end_matches(SEPARATORS))
+        })
+        // In `1.2.3_b4` the version does not begin later.
+        .map(|name| if name.starts_with(|one: char| one.is_ascii_digit()) { "" } else { name })
 }
 
 #[cfg(test)]
@@ -72,9 +110,11 @@ mod tests {
     #[case("1", Some("1.0.0"))]
     #[case("1.2-rc.1", Some("1.2.0-rc.1"))]
     #[case("1.2+b1", Some("1.2.0+b1"))]
-    #[case("1.2.3.4", None)]
-    #[case("2026.01.02", None)]
-    #[case("01.2.3", None)]
+    #[case("1.2.3.4", Some("1.2.3+4"))]
+    #[case("2026.01.02", Some("2026.1.2"))]
+    #[case("2026-01-02", Some("2026.1.2"))]
+    #[case("v26.04-rc.1", Some("26.4.0-rc.1"))]
+    #[case("0123456", None)]
     #[case("latest", None)]
     #[case("", None)]
     #[case("v", None)]

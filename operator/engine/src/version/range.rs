@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use semver::{Comparator, Prerelease, Version, VersionReq};
 
-use super::{InvalidRule, MAX_RULE, text_rule};
+use super::{InvalidRule, MAX_RULE, order::without_padding, text_rule};
 
 const WHAT: &str = "a range of versions";
 const OPERATORS: [char; 5] = ['=', '<', '>', '~', '^'];
@@ -71,7 +71,7 @@ fn alternative(text: &str) -> Result<VersionReq, String> {
         operator.push_str(word);
         // `>= 1.2` is one comparator.
         if !word.ends_with(OPERATORS) {
-            comparators.push(std::mem::take(&mut operator));
+            comparators.push(without_padding(&std::mem::take(&mut operator)));
         }
     }
     if !operator.is_empty() {
@@ -103,6 +103,7 @@ mod tests {
     #[case("^1.9", "2.0.0", false)]
     #[case("^1.9", "2.0.0-rc.1", false)]
     #[case("^1.9", "1.10.0-rc.1", true)]
+    #[case(">=2026.09.01 <2027.02", "2027.1.0", true)]
     #[case("^0.3", "0.4.0", false)]
     #[case("~1.2", "1.2.9", true)]
     #[case("~1.2", "1.3.0", false)]

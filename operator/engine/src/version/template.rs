@@ -21,17 +21,32 @@ pub struct TagTemplate {
 enum Piece {
     Text(String),
     Version,
+    /// The version without build metadata.
+    Release,
+    /// The version with `-` for `+`.
+    Dashed,
     Tag,
+}
+
+impl Piece {
+    /// `text` with the `+` that this piece may have replaced.
+    fn with_plus(&self, text: &str) -> String {
+        let parts =
+            if *self == Self::Dashed { text.rsplit_once('-') } else { text.split_once('_') };
+        parts.map_or_else(|| text.to_owned(), |(release, build)| format!("{release}+{build}"))
+    }
 }
 
 impl TagTemplate {
     /// The image tag of a release; `None` if what comes out is no valid image tag.
     pub fn render(&self, tag: &str, version: &str) -> Option<String> {
-        let mut out = String::new();
+        let (mut out, dashed) = (String::new(), version.replace('+', "-"));
         for piece in &self.pieces {
             out.push_str(match piece {
                 Piece::Text(text) => text,
                 Piece::Version => version,
+                Piece::Release => version.split_once('+').map_or(version, |(release, _)| release),
+                Piece::Dashed => &dashed,
                 Piece::Tag => tag,
             });
             if out.len() > MAX_RULE {
@@ -46,11 +61,10 @@ impl TagTemplate {
     /// where it holds one thing in braces. Without a guess, `None`.
     pub fn version_in(&self, image_tag: &str, pattern: &TagPattern) -> Option<String> {
         let (piece, middle) = self.middle(image_tag)?;
-        // The first one only: build metadata is the last part of a version.
-        let middle = middle.replacen('_', "+", 1);
+        let middle = piece.with_plus(middle);
         let version = match piece {
             Piece::Tag => pattern.version_of(&middle)?.to_owned(),
-            Piece::Version | Piece::Text(_) => middle,
+            _ => middle,
         };
         (!version.is_empty()).then_some(version)
     }
@@ -81,15 +95,14 @@ pub fn possible_tags(
     template: &TagTemplate,
 ) -> BTreeSet<String> {
     let Some((piece, middle)) = template.middle(image_tag) else { return BTreeSet::new() };
-    // A `_` may have been a `+`.
-    let spellings = [middle.to_owned(), middle.replacen('_', "+", 1)];
+    let spellings = [middle.to_owned(), piece.with_plus(middle)];
     let made_it = |tag: &String| {
         let version = pattern.version_of(tag);
         version.and_then(|version| template.render(tag, version)).as_deref() == Some(image_tag)
     };
     let tags = spellings.into_iter().flat_map(|text| match piece {
         Piece::Tag => vec![text],
-        Piece::Version | Piece::Text(_) => pattern.tags_of(&text),
+        _ => pattern.tags_of(&text),
     });
     let mut possible = BTreeSet::new();
     for tag in tags.filter(made_it) {
@@ -121,11 +134,17 @@ impl FromStr for TagTemplate {
                 (Piece::Version, tail)
             } else if let Some(tail) = rest.strip_prefix("{tag}") {
                 (Piece::Tag, tail)
+            } else if let Some(tail) = rest.strip_prefix("{release}") {
+                (Piece::Release, tail)
+            } else if let Some(tail) = rest.strip_prefix("{dashed}") {
+                (Piece::Dashed, tail)
             } else {
                 let end = rest.find('{').unwrap_or(rest.len());
                 let (literal, tail) = rest.split_at(end);
                 if literal.is_empty() {
-                    return Err(invalid("only {version} and {tag} may stand in braces"));
+                    return Err(invalid(
+                        "only {version}, {tag}, {release} and {dashed} may stand in braces",
+                    ));
                 }
                 (Piece::Text(literal.to_owned()), tail)
             };

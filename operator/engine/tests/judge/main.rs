@@ -8,7 +8,9 @@ mod samples;
 use belay_api::{Duration, reasons::HealthyReason, release::Progress};
 use belay_engine::{
     Timestamp,
-    judge::{Facts, PodFacts, ReplicaFailure, RolloutState, Terms, TroubleKind, judge},
+    judge::{
+        Facts, PodFacts, ReplicaFailure, RolloutState, Terms, TroubleKind, is_environmental, judge,
+    },
 };
 use rstest::rstest;
 
@@ -244,16 +246,28 @@ fn the_image_of_another_is_no_success() {
 )]
 #[case::crashes(crashing(pod("a", 1), "app", 3), HealthyReason::CrashLoopBackOff)]
 #[case::a_side_car_crashes(crashing(pod("a", 1), "proxy", 7), HealthyReason::CrashLoopBackOff)]
-fn a_certain_cause_ends_it_after_30_seconds(
+fn a_failing_pod_gets_the_deadline_only_while_nobody_is_hurt(
     #[case] pod: PodFacts,
     #[case] expected: HealthyReason,
 ) {
-    let stuck = |second| (second, with_pods(numbers(3, 4, 1, 3), std::slice::from_ref(&pod)));
-    let (words, last) = replay(&terms(), &[stuck(5), stuck(30), stuck(31)]);
-    assert!(words[1].starts_with("rolling"), "{words:?}");
-    assert_eq!(words[2], format!("failed {expected}"));
-    let RolloutState::Failed(failure) = last.state else { panic!("{words:?}") };
-    assert!(!failure.is_temporary && failure.message.contains("pod a"), "{failure:?}");
+    let late = if expected == HealthyReason::InvalidImageName { 31 } else { 605 };
+    for (fail_fast, available, max_unavailable, end) in [
+        (false, 3, 0, late),
+        (false, 2, 1, late),
+        (false, 2, 0, 31),
+        (false, 0, 3, 31),
+        (true, 3, 0, 31),
+    ] {
+        let facts =
+            Facts { max_unavailable, pods: Some(vec![pod.clone()]), ..numbers(3, 4, 1, available) };
+        let (words, last) = replay(
+            &Terms { fail_fast, ..terms() },
+            &[5, end - 1, end].map(|second| (second, facts.clone())),
+        );
+        assert!(words[1].starts_with("rolling"), "{words:?}");
+        let RolloutState::Failed(failure) = last.state else { panic!("{words:?}") };
+        assert!(failure.reason == expected && failure.message.contains("pod a"), "{failure:?}");
+    }
 }
 
 #[rstest]
@@ -279,14 +293,14 @@ fn a_cause_that_may_pass_waits_for_the_deadline(
     let rolling = format!("rolling {expected:?}");
     assert_eq!(words, [rolling.clone(), rolling, format!("failed {}", expected.healthy_reason())]);
     let RolloutState::Failed(failure) = last.state else { panic!("{words:?}") };
-    assert!(failure.is_temporary);
+    assert!(is_environmental(failure.reason, true));
 }
 
 #[rstest]
 #[case("pods \"a\" is forbidden: exceeded quota: q", Some(TroubleKind::Quota))]
 #[case("admission webhook \"x\" denied the request", Some(TroubleKind::Admission))]
 #[case("pods \"a\" is forbidden: error looking up service account", Some(TroubleKind::Admission))]
-#[case("internal error", None)]
+#[case("Internal error occurred: failed calling webhook", Some(TroubleKind::Admission))]
 fn pods_that_cannot_be_made_are_seen(#[case] message: &str, #[case] expected: Option<TroubleKind>) {
     let failure = ReplicaFailure { reason: "FailedCreate".to_owned(), message: message.to_owned() };
     let facts = Facts { replica_failure: Some(failure), ..numbers(3, 3, 0, 3) };
@@ -302,7 +316,8 @@ fn pods_that_cannot_be_made_are_seen(#[case] message: &str, #[case] expected: Op
 #[case::crashed_before_us(crashing(pod("a", -500), "app", 40))]
 fn what_is_no_certain_cause_does_not_end_it(#[case] pod: PodFacts) {
     let stuck = |second| (second, with_pods(numbers(3, 4, 1, 3), std::slice::from_ref(&pod)));
-    assert_eq!(replay(&terms(), &[stuck(1), stuck(300)]).0, ["rolling", "rolling"]);
+    let (words, _) = replay(&Terms { fail_fast: true, ..terms() }, &[stuck(1), stuck(300)]);
+    assert!(words[1].starts_with("rolling"), "{words:?}");
 }
 
 #[test]
@@ -312,7 +327,7 @@ fn an_image_that_one_new_pod_pulled_exists() {
     other.containers[0].pulled = true;
     let pods = [waiting(pod("a", 1), "app", "ErrImagePull", "not found"), other];
     let stuck = (300, with_pods(numbers(3, 4, 2, 3), &pods));
-    assert_eq!(replay(&terms(), &[stuck]).0, ["rolling ImagePull"]);
+    assert_eq!(replay(&Terms { fail_fast: true, ..terms() }, &[stuck]).0, ["rolling ImagePull"]);
 }
 
 #[test]
@@ -320,7 +335,7 @@ fn a_pod_that_waited_for_a_node_has_its_30_seconds() {
     let mut late = waiting(pod("a", 1), "app", "ErrImagePull", "not found");
     late.started = Some(at(300));
     let stuck = |second| (second, with_pods(numbers(3, 4, 1, 3), std::slice::from_ref(&late)));
-    let (words, _) = replay(&terms(), &[stuck(329), stuck(330)]);
+    let (words, _) = replay(&Terms { fail_fast: true, ..terms() }, &[stuck(329), stuck(330)]);
     assert_eq!(words, ["rolling ImagePull", "failed ImagePullFailed"]);
 }
 
@@ -401,6 +416,7 @@ fn absurd_numbers_are_survived() {
                         bake: Duration::from_secs(u64::MAX),
                         fast: Duration::from_secs(u64::MAX),
                         followed: Vec::new(),
+                        fail_fast: true,
                         awaits_resume: false,
                         resume: Duration::from_secs(u64::MAX),
                     };

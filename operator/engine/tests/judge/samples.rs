@@ -25,6 +25,7 @@ pub(crate) fn terms() -> Terms {
         deadline: Duration::from_secs(600),
         bake: Duration::from_secs(60),
         fast: Duration::from_secs(30),
+        fail_fast: false,
         followed: vec!["app".parse().unwrap()],
     }
 }

@@ -133,6 +133,7 @@ impl Deployment {
             annotation_held_by: self.release_by.iter().map(|manager| held(manager, 0)).collect(),
             containers: self.containers.iter().map(state).collect(),
             rollout: Facts {
+                max_unavailable: 0,
                 generation: self.generation,
                 observed_generation: self.observed_generation,
                 images_are_stored: false,

@@ -29,7 +29,7 @@ use std::{
 
 use belay_engine::{
     plan::{IntendedImage, Intent, Precondition},
-    settings::Settings,
+    settings::{Settings, Windows},
 };
 use world::World;
 
@@ -93,6 +93,10 @@ fn number(name: &str) -> Option<u64> {
 fn run(seed: u64, is_shown: bool, settings: &Settings) -> (World, Result<(), String>) {
     let mut world = World::new(seed, is_shown);
     world.settings = Settings { scaled_objects: true, ..settings.clone() };
+    world
+        .deployment
+        .annotations
+        .insert("belay.dev/fail-fast".to_owned(), seed.is_multiple_of(2).to_string());
     let result =
         (0..MOVES).try_for_each(|_| world.random_move()).and_then(|()| world.come_to_rest());
     (world, result)
@@ -146,7 +150,14 @@ fn whatever_happens_the_rules_hold_and_the_world_comes_to_rest() {
     let sequences = number("BELAY_MODEL_SEQUENCES").unwrap_or(SEQUENCES);
     let first = number("BELAY_MODEL_FIRST").unwrap_or(1);
     let seeds = one.map_or(first..=first + (sequences - 1), |seed| seed..=seed);
-    let sum = run_all(seeds, one.is_some(), &Settings::default());
+    let sum = run_all(
+        seeds,
+        one.is_some(),
+        &Settings {
+            windows: Windows { running_tag: None, ..Windows::default() },
+            ..Settings::default()
+        },
+    );
     println!("{sequences} sequences, {} passes; {:#?}", sum.passes, sum.met);
     assert!(sum.broken.is_empty(), "{}", sum.broken.join("\n"));
     // Rules that are never put to the test say nothing.

@@ -198,7 +198,10 @@ impl World {
                 all.retain(|one| one.metadata.name.as_ref() != Some(name));
             }
             Step::DeleteTarget { .. } => *value_mut(&mut self.seen.target) = None,
-            Step::MarkActive { .. } | Step::PolicyStatus { .. } | Step::CreateAnalysisRun(_) => {
+            Step::SaveStatus { .. }
+            | Step::MarkActive { .. }
+            | Step::PolicyStatus { .. }
+            | Step::CreateAnalysisRun(_) => {
                 return Err(format!("nothing in this world asks for {step:?}"));
             }
         }
@@ -311,9 +314,10 @@ pub(crate) fn kind(step: &Step) -> &'static str {
         Step::DeleteRelease { .. } => "step DeleteRelease",
         Step::DeleteRollback { .. } => "step DeleteRollback",
         Step::DeleteTarget { .. } => "step DeleteTarget",
-        Step::MarkActive { .. } | Step::PolicyStatus { .. } | Step::CreateAnalysisRun(_) => {
-            "another step"
-        }
+        Step::SaveStatus { .. }
+        | Step::MarkActive { .. }
+        | Step::PolicyStatus { .. }
+        | Step::CreateAnalysisRun(_) => "another step",
     }
 }
 

@@ -137,8 +137,9 @@ fn a_release_that_fails_is_taken_back_once_and_blocked(#[case] version: &str) {
 }
 
 #[test]
-fn an_image_that_is_not_there_never_costs_more_than_45_seconds() {
+fn with_fail_fast_a_missing_image_never_costs_more_than_45_seconds() {
     let mut world = world(&[]);
+    world.annotate("fail-fast", Some("true"));
     work(&mut world, 100);
     let start = world.now;
     world.publish("1.1.3", true);

@@ -11,7 +11,7 @@ use belay_engine::{
         Automation, Fact, Forge, HeldBy, Limitations, Neighbours, Observed, Refusal, TargetRecord,
     },
     selection::{GithubRelease, GithubReleases},
-    settings::Settings,
+    settings::{Settings, Windows},
 };
 
 use crate::{
@@ -121,6 +121,7 @@ impl World {
             neighbours: known(Neighbours::default()),
             refused: None,
             pause_refused: None,
+            running_tag: None,
             scaler: None,
             claims: Vec::new(),
             limitations: Limitations::default(),
@@ -131,7 +132,10 @@ impl World {
             is_shown,
             now: START,
             version: 1,
-            settings: Settings::default(),
+            settings: Settings {
+                windows: Windows { running_tag: None, ..Windows::default() },
+                ..Settings::default()
+            },
             deployment,
             keda: Keda::default(),
             seen,
@@ -244,8 +248,7 @@ impl World {
     }
 
     pub(crate) fn annotate(&mut self, name: &str, value: Option<&str>) {
-        let key = AnnotationPrefix::default()
-            .key(name.parse::<belay_api::annotations::TargetAnnotation>().unwrap());
+        let key = format!("{}/{name}", AnnotationPrefix::default());
         match value {
             Some(value) => self.deployment.annotations.insert(key, value.to_owned()),
             None => self.deployment.annotations.remove(&key),

@@ -3,7 +3,7 @@
 use belay_api::{Release, Rollback};
 use belay_engine::{
     observed::{Fact, Refusal, Refused, TargetRecord},
-    plan::{Intent, Look, Plan, Step, plan},
+    plan::{Intent, Look, Plan, RecordKind, Step, plan},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
@@ -20,13 +20,17 @@ impl Case {
         let decided = self.plan();
         let mut moved = false;
         for look in &decided.look {
-            let Look::Image(image) = look else {
+            let (Look::Image(image) | Look::RunningTag(image)) = look else {
                 moved |= self.ask_outside(look) || self.look_at_scaler();
                 continue;
             };
             let answer = self.registry.get(image).cloned();
             let answer = answer.unwrap_or(belay_engine::observed::ImageAnswer::Missing);
             let fact = Fact::known(answer, at(self.now));
+            if matches!(look, Look::RunningTag(_)) {
+                (self.observed.running_tag, moved) = (Some((image.clone(), fact)), true);
+                continue;
+            }
             moved |= self.observed.images.insert(image.clone(), fact.clone()) != Some(fact);
         }
         if let Some(step) = &decided.step {
@@ -95,7 +99,7 @@ impl Case {
         all.iter_mut().find(|one| one.metadata.name.as_deref() == Some(wanted)).unwrap()
     }
 
-    fn act(&mut self, step: &Step) {
+    pub(crate) fn act(&mut self, step: &Step) {
         self.version += 1;
         let version = self.version.to_string();
         match step {
@@ -116,6 +120,18 @@ impl Case {
                 let annotations = release.metadata.annotations.get_or_insert_default();
                 annotations.insert("belay.dev/blocked".to_owned(), value.clone());
                 release.metadata.resource_version = Some(version);
+            }
+            Step::SaveStatus { kind, name, value, .. } => {
+                let metadata = match kind {
+                    RecordKind::Release => &mut Self::named(self.releases(), name).metadata,
+                    RecordKind::Rollback => {
+                        &mut Self::named_rollback(self.rollbacks(), name).metadata
+                    }
+                };
+                metadata
+                    .annotations
+                    .get_or_insert_default()
+                    .insert("belay.dev/saved-status".to_owned(), value.clone());
             }
             Step::MarkActive { name, active, .. } => {
                 let annotations =

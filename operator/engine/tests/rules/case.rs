@@ -24,7 +24,7 @@ use belay_engine::{
         Observed, WorkloadFacts,
     },
     selection::{GithubRelease, GithubReleases},
-    settings::Settings,
+    settings::{Settings, Windows},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 
@@ -159,13 +159,17 @@ impl Case {
             neighbours: Fact::known(Neighbours::default(), read),
             refused: None,
             pause_refused: None,
+            running_tag: None,
             scaler: None,
             claims: Vec::new(),
             limitations: Limitations::default(),
             automation: Automation::default(),
         };
         let mut case = Self {
-            settings: Settings::default(),
+            settings: Settings {
+                windows: Windows { running_tag: None, ..Windows::default() },
+                ..Settings::default()
+            },
             observed,
             now,
             fate: Fate::Succeeds,

@@ -125,8 +125,6 @@ fn a_cause_outside_the_release_blocks_for_an_hour_and_twice_at_most() {
     for _ in 0..3 {
         case.fate = Fate::Hangs;
         while case.live() != image("1.1.0") {
-            // The breaker is not what is looked at here.
-            case.rollbacks().clear();
             case.work(10);
         }
         case.fate = Fate::Succeeds;
@@ -166,11 +164,12 @@ fn a_cause_outside_the_release_blocks_for_an_hour_and_twice_at_most() {
     BlockedReason::RolloutFailed
 )]
 #[case::may_pass("i/o timeout", BlockedReason::BlockedTemporarily)]
-fn a_cause_that_is_certain_blocks_for_good_whatever_ends_the_rollout(
+fn with_fail_fast_a_missing_image_blocks_for_good_whatever_ends_the_rollout(
     #[case] message: &str,
     #[case] expected: BlockedReason,
 ) {
     let mut case = Case::new();
+    case.workload().annotations.insert("belay.dev/fail-fast".to_owned(), "true".to_owned());
     case.annotate(TargetAnnotation::Deadline, "10s");
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");

@@ -232,3 +232,30 @@ fn without_a_digest_none_is_written() {
     assert!(!writes_workload(&case.work(100)));
     assert_eq!(case.gate("v1.1.0"), Some(Gate::RegistryUnavailable));
 }
+
+#[test]
+fn a_platform_that_the_running_image_lacks_too_is_no_reason_to_wait() {
+    let mut case = Case::new();
+    case.publish("v1.1.0");
+    case.registry.insert(image("1.0.0"), lacking(&["windows/amd64"]));
+    case.registry.insert(image("1.1.0"), lacking(&["linux/arm64", "windows/amd64"]));
+    assert!(!writes_workload(&case.work(HOUR)));
+    case.registry.insert(image("1.1.0"), lacking(&["windows/amd64"]));
+    assert!(writes_workload(&case.work(300)));
+}
+
+#[test]
+fn a_running_tag_that_moves_is_noted_until_it_moves_back() {
+    let mut case = Case::new();
+    case.settings = belay_engine::settings::Settings::default();
+    for (served, is_noted) in
+        [(Some('a'), false), (Some('b'), true), (None, true), (Some('a'), false)]
+    {
+        case.registry.clear();
+        if let Some(letter) = served {
+            case.serve("1.0.0", letter);
+        }
+        assert_eq!(case.work(HOUR), []);
+        assert_eq!(case.message("TagMoved").contains(&digest('b')), is_noted);
+    }
+}

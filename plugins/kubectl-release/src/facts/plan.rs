@@ -258,6 +258,7 @@ fn observe(
         scaler: None,
         claims: Vec::new(),
         pause_refused: None,
+        running_tag: None,
         neighbours: Told::known(Neighbours::default(), now),
         refused: None,
         limitations: Limitations::default(),
@@ -384,7 +385,7 @@ fn next(
         version: pattern.version_of(tag).and_then(parse_version),
         published: None,
     };
-    if rank(to_tag).is_below(&rank(from_tag)) {
+    if rank(to_tag).is_back_from(&rank(from_tag)) {
         format!(
             "releases above {to_tag} up to {from_tag} are blocked; the next one above {from_tag} \
              will be applied; --hold to stay"
@@ -396,8 +397,7 @@ fn next(
 
 fn ownership(snapshot: &Snapshot, live: &Live, prefix: &AnnotationPrefix) -> String {
     if !live.has_owners {
-        return "the workload does not say who wrote its fields: the operator may conflict with \
-                before-first-apply"
+        return "the workload does not say who wrote its fields: the operator takes the image over"
             .to_owned();
     }
     let mut others: Vec<_> = Vec::new();

@@ -7,7 +7,7 @@
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _, ReleaseTarget,
-    annotations::{OwnAnnotation, TargetAnnotation},
+    annotations::{OwnAnnotation, RolloutAnnotation, TargetAnnotation},
 };
 use belay_ownership::{FieldPath, Identity, Ownership};
 use json_patch::{PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf};
@@ -100,7 +100,7 @@ async fn read(
 
 /// The keys of Belay on a workload.
 fn keys(live: &Live, prefix: &AnnotationPrefix) -> Vec<String> {
-    let own = [OwnAnnotation::Release].into_iter().map(|one| prefix.key(one));
+    let own = [prefix.key(RolloutAnnotation::FailFast), prefix.key(OwnAnnotation::Release)];
     let all = TargetAnnotation::ALL.iter().map(|one| prefix.key(*one)).chain(own);
     all.filter(|key| live.annotations.contains_key(key)).collect()
 }

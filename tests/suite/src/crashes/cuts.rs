@@ -56,7 +56,14 @@ impl Writes {
             let step = Calls::any().writes().verb(call.id.verb.clone()).resource(&resource);
             let nth = *steps.entry(step.to_string()).and_modify(|nth| *nth += 1).or_insert(1);
             let reported = reported(call, &resource);
-            writes.cuts.push(Cut { step, nth, is_certain: reported.is_none() || nth == 1 });
+            // A run may be over before the operator is idle enough to save a status.
+            let is_saved =
+                reported.as_ref().is_some_and(|one| one.get("belay.dev/saved-status").is_some());
+            writes.cuts.push(Cut {
+                step,
+                nth,
+                is_certain: reported.is_none() || nth == 1 && !is_saved,
+            });
             let object = format!("{}/{}", target.resource, call.object_name().unwrap_or_default());
             let place = (object.clone(), resource);
             if reported.is_none_or(|value| reports.insert(place, value.clone()) == Some(value)) {
@@ -77,12 +84,12 @@ impl Writes {
     }
 }
 
-/// What a write reports, if it is a status or the block of a Release. How many of these there are depends
+/// What a write reports, if it is a status, its saved copy or a block. How many of these there are depends
 /// on when facts arrive: a block gets its times once GitHub has answered.
 fn reported(call: &Call, resource: &str) -> Option<Value> {
     let mut body: Value = serde_json::from_slice(call.body.as_ref()?).ok()?;
     let pointer = match resource {
-        "releases" if body.get("spec").is_none() => "/metadata/annotations",
+        "releases" | "rollbacks" if body.get("spec").is_none() => "/metadata/annotations",
         _ if resource.ends_with("/status") => "/status",
         _ => return None,
     };

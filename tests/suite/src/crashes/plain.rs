@@ -3,7 +3,8 @@
 use serde_json::{Map, Value};
 
 /// Fields that hold times, identities and counts that the API server or the clock makes.
-const BY_CHANCE: [&str; 17] = [
+const BY_CHANCE: [&str; 18] = [
+    "belay.dev/saved-status",
     "uid",
     "resourceVersion",
     "creationTimestamp",

@@ -217,6 +217,7 @@ impl Scene {
             .replicas(1)
             .image(CONTAINER, &self.image(tag))
             .annotation("belay.dev/repo", "acme/web")
+            .annotation("belay.dev/fail-fast", "true")
             .annotation("belay.dev/bake", "1s")
             .annotation("belay.dev/deadline", "60s")
     }

@@ -44,7 +44,7 @@ pub(super) const ACTS: [Act; 8] = [
 async fn install(stage: &Stage) -> Result<String> {
     tell::say(
         "The chart has a Deployment, annotated with the repository that it follows. To keep the demo short \
-         it also sets belay.dev/bake=2s and belay.dev/deadline=60s.",
+         it also sets belay.dev/bake=2s, belay.dev/fail-fast=true and belay.dev/deadline=60s.",
     );
     if stage.with_keda {
         tell::say("It has a ScaledObject too: KEDA owns the number of replicas.");

@@ -56,6 +56,7 @@ impl Target<'_> {
             .image(CONTAINER, &self.image("1.0.0"))
             .annotation("belay.dev/repo", &Self::repo(&self.name))
             .annotation("belay.dev/scaledobject", &self.name)
+            .annotation("belay.dev/fail-fast", "true")
             .annotation("belay.dev/bake", "1s")
             // Nothing here fails for want of time, however busy the machine is.
             .annotation("belay.dev/deadline", "2m");

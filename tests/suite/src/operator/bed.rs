@@ -176,6 +176,7 @@ impl Bed {
             .replicas(1)
             .image(CONTAINER, &self.image(tag))
             .annotation("belay.dev/repo", REPO)
+            .annotation("belay.dev/fail-fast", "true")
             .annotation("belay.dev/bake", "1s")
             .annotation("belay.dev/deadline", "20s")
     }

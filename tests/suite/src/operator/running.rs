@@ -68,6 +68,7 @@ impl Default for Wiring {
                     reassert: seconds(1),
                     attempt: seconds(1),
                     image: seconds(1),
+                    running_tag: None,
                     ..Windows::default()
                 },
                 ..Settings::default()

@@ -70,7 +70,7 @@ async fn deployments_of_odd_shapes_are_moved_or_said_why_not() -> Result<()> {
     let image = bed.image("1.1.0");
     ensure!(pod.containers.iter().all(|one| one.image.as_ref() == Some(&image)), "not all moved");
     bed.wait_for_condition("which", "Stalled", "InvalidConfig").await?;
-    bed.wait_for_condition("ownerless", "Stalled", "FieldConflict").await?;
+    targets.healthy("ownerless", "1.1.0").await?;
     let events: Api<Event> = Api::namespaced(bed.client.clone(), &bed.namespace);
     bed.wait("a word about the second of one target", || async {
         let all = events.list(&ListParams::default()).await?.items;
@@ -80,7 +80,7 @@ async fn deployments_of_odd_shapes_are_moved_or_said_why_not() -> Result<()> {
     })
     .await?;
     neighbours.roll(&bed, &targets).await?;
-    for name in ["which", "ownerless", "second"] {
+    for name in ["which", "second"] {
         let live = bed.deployments().get(name).await?;
         let text = serde_json::to_string(&live.spec)?;
         ensure!(!text.contains(&image), "{name} was moved");

@@ -135,7 +135,15 @@ async fn a_pull_secret_of_another_namespace_is_never_used() -> Result<()> {
 #[tokio::test]
 async fn an_image_for_other_nodes_is_not_gone_to() -> Result<()> {
     let bed = Bed::new("platform").await?;
-    let registry = ScriptedRegistry::start(|_| Reply::Image("linux", "arm64")).await?;
+    let is_new = AtomicBool::new(false);
+    let registry = ScriptedRegistry::start(move |asked| {
+        // Each GET by digest follows the HEAD of its tag.
+        if asked.method == "HEAD" {
+            is_new.store(asked.path.ends_with("1.1.0"), Ordering::Relaxed);
+        }
+        Reply::Image("linux", if is_new.load(Ordering::Relaxed) { "arm64" } else { "amd64" })
+    })
+    .await?;
     let operator = following(&bed, &registry, &web(&registry)).await?;
     bed.publish("v1.1.0")?;
     let missing = gated(&bed, "web", "v1.1.0", Gate::PlatformMissing).await?;

@@ -3,6 +3,7 @@
 mod admission;
 mod argo;
 mod automation;
+mod backup;
 mod columns;
 mod containers;
 mod debug;

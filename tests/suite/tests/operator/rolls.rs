@@ -37,3 +37,23 @@ async fn a_release_that_cannot_be_pulled_is_taken_back() -> Result<()> {
     bed.wait_for_image("web", &bed.image("1.0.0")).await?;
     operator.stop().await
 }
+
+#[tokio::test]
+async fn a_release_rolls_past_a_leftover_draft_and_a_moved_tag_is_noted() -> Result<()> {
+    use belay_testkit::github::{NewRelease, Rights};
+
+    use crate::support::{REPO, retag, wired};
+
+    let bed = Bed::new("draft").await?;
+    std::fs::write(bed.token.path(), bed.github.create_token("bot", &Rights::write([REPO]))?)?;
+    bed.release("v1.0.0").await?;
+    bed.release("v1.1.0").await?;
+    bed.github.publish(REPO, NewRelease::new("v1.1.0").draft())?;
+    bed.create(&bed.web("1.0.0").annotation("belay.dev/range", "^1"), "Go-http-client").await?;
+    let wiring = wired(|settings| settings.windows.running_tag = Some(settings.windows.image));
+    let operator = belay_suite::operator::Running::start(&bed, wiring)?;
+    bed.wait_for_healthy("web", "v1.1.0").await?;
+    retag(&bed, "1.0.0", "1.1.0").await?;
+    bed.wait_for_condition("web", "TagMoved", "TagMoved").await?;
+    operator.stop().await
+}

@@ -33,7 +33,7 @@ pub(crate) const EXPECTED: &[(&str, &[Expected])] = &[
     ("annotated-in-mid-rollout", &[LEFT, GOOD]),
     ("bad-image-1", &[LEFT, BAD_IMAGE]),
     ("bad-image-3", &[LEFT, BAD_IMAGE]),
-    ("crash-loop", &[LEFT, both("rolling > failed CrashLoopBackOff")]),
+    ("crash-loop", &[LEFT, both("rolling > rolling Crash > failed CrashLoopBackOff")]),
     ("never-given-up", &[LEFT, BAD_IMAGE]),
     ("flapping", &[LEFT, both("rolling > failed DeadlineExceeded")]),
     ("flapping-availability", &[LEFT, both("rolling > failed DeadlineExceeded")]),

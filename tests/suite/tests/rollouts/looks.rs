@@ -4,7 +4,7 @@
 use belay_api::{Duration, reasons::HealthyReason, release::Progress};
 use belay_engine::{
     annotations::ContainerName,
-    judge::{Facts, Failure, Judgement, RolloutState, Terms, judge},
+    judge::{Facts, Failure, Judgement, RolloutState, Terms, is_environmental, judge},
 };
 use belay_suite::rollouts::replay::{LAG, Rollout, Truth};
 use jiff::{SignedDuration, Timestamp};
@@ -22,8 +22,10 @@ pub(crate) enum Patience {
     /// The default: the deadline of the Deployment itself, and 30 s for what is certain, which is
     /// longer here.
     OfKubernetes,
-    /// A deadline that is longer than Kubernetes' own, and 3 s for what is certain.
+    /// A deadline that is longer than Kubernetes' own, and `fail-fast` after 3 s.
     Long,
+    /// The same without `fail-fast`.
+    WhileAvailable,
 }
 
 impl Patience {
@@ -37,6 +39,7 @@ impl Patience {
             bake: Duration::from_secs(60),
             fast: Duration::from_secs(fast),
             followed: vec![ContainerName { is_init: false, name: "app".to_owned() }],
+            fail_fast: self == Self::Long,
             awaits_resume: false,
             resume: Duration::from_secs(0),
         }
@@ -45,7 +48,7 @@ impl Patience {
     fn seconds(self) -> (u64, u64) {
         match self {
             Self::OfKubernetes => (10, 30),
-            Self::Long => (600, 3),
+            Self::Long | Self::WhileAvailable => (600, 3),
         }
     }
 
@@ -58,7 +61,7 @@ impl Patience {
             // Three bakes and a deadline after the success, which is not when it broke.
             HealthyReason::BakeUnstable => 0,
             HealthyReason::DeadlineExceeded => deadline,
-            _ if failure.is_temporary => deadline,
+            _ if is_environmental(failure.reason, true) => deadline,
             _ => fast.min(deadline),
         };
         SignedDuration::from_secs(seconds)

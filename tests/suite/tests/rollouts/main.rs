@@ -227,6 +227,29 @@ fn whatever_is_seen_of_it_the_end_is_the_same() -> Result<()> {
     Ok(())
 }
 
+#[rstest::rstest]
+#[case("bad-image-1", true)]
+#[case("bad-image-3", true)]
+#[case("crash-loop", true)]
+#[case("rollback-without-surge", false)]
+#[case("rollback-recreate", false)]
+#[case("never-given-up", false)]
+#[case("zero-then-one-bad", false)]
+fn a_failing_rollout_gets_its_deadline_while_old_pods_keep_the_promise(
+    #[case] name: &str,
+    #[case] waits: bool,
+) -> Result<()> {
+    let recorded =
+        recorded()?.iter().find(|one| one.scenario.name == name).context("no recording")?;
+    let rollout = Rollout { is_superseded: false, ..recorded.rollouts[1].clone() };
+    let last =
+        looks(&rollout, Patience::WhileAvailable, View::Everything).pop().context("no look")?;
+    assert!(matches!(last.state, RolloutState::Failed(_)), "{last:?}");
+    let took = last.at.duration_since(rollout.applied.time).as_secs();
+    assert!(if waits { took >= 600 } else { took < 45 }, "{took} s");
+    Ok(())
+}
+
 /// Without pods there is no fast failure and no cause, and all that was so is found all the same.
 #[test]
 fn without_pods_the_deadline_decides() -> Result<()> {

@@ -13,12 +13,12 @@ use std::time::Duration;
 
 use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, Release, Rollback,
-    annotations::{OwnAnnotation, ReleaseAnnotation},
+    annotations::{BackupAnnotation::SavedStatus, OwnAnnotation, ReleaseAnnotation},
     names,
 };
 use belay_engine::{
     observed::{Refusal, WorkloadFacts},
-    plan::Step,
+    plan::{RecordKind, Step},
     settings::Settings,
 };
 use k8s_openapi::api::apps::v1::Deployment;
@@ -131,19 +131,20 @@ impl Writer {
                     self.write_status::<Rollback, _>(place, name, from, &**status).await?;
                 Ok(Done::Rollback(Box::new(written)))
             }
-            Step::BlockRelease { name, from, value } => {
-                self.annotate_release(place, name, from, OwnAnnotation::Blocked, Some(value)).await
-            }
-            Step::MarkActive { name, from, active } => {
-                self.annotate_release(
-                    place,
-                    name,
-                    from,
-                    ReleaseAnnotation::Active,
-                    active.then_some("true"),
-                )
+            Step::BlockRelease { name, from, value } => self
+                .annotate(place, name, from, OwnAnnotation::Blocked, Some(value))
                 .await
+                .map(Done::Release),
+            Step::SaveStatus { kind: RecordKind::Release, name, from, value } => {
+                self.annotate(place, name, from, SavedStatus, Some(value)).await.map(Done::Release)
             }
+            Step::SaveStatus { kind: RecordKind::Rollback, name, from, value } => {
+                self.annotate(place, name, from, SavedStatus, Some(value)).await.map(Done::Rollback)
+            }
+            Step::MarkActive { name, from, active } => self
+                .annotate(place, name, from, ReleaseAnnotation::Active, active.then_some("true"))
+                .await
+                .map(Done::Release),
             Step::PolicyStatus { name, from, status } => {
                 Ok(Done::Policy(Box::new(self.write_status(place, name, from, &**status).await?)))
             }

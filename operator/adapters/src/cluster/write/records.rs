@@ -105,21 +105,21 @@ impl Writer {
     }
 
     /// Sets or removes one annotation.
-    pub(super) async fn annotate_release(
+    pub(super) async fn annotate<K: Record>(
         &self,
         place: Place<'_>,
         name: &str,
         from: &Precondition,
         key: impl Annotation,
         value: Option<&str>,
-    ) -> Result<Done, WriteError> {
+    ) -> Result<Box<K>, WriteError> {
         let key = self.settings.prefix.key(key);
         let patch = json!({ "metadata": {
             "uid": from.uid,
             "resourceVersion": from.resource_version,
             "annotations": { key: value },
         } });
-        Ok(Done::Release(Box::new(self.merge("annotate", place, name, &patch).await?)))
+        self.merge("annotate", place, name, &patch).await.map(Box::new)
     }
 
     /// Sends a merge patch, which names uid and resourceVersion itself.

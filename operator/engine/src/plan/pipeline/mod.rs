@@ -48,8 +48,17 @@ pub fn plan_pipeline(
     now: Timestamp,
 ) -> Plan {
     let mut draft = Draft::default();
-    let step = Pipeline::with(target, facts, settings, now, |pipeline| pipeline.step(&mut draft));
-    Plan { step, wake: draft.wake, look: draft.look, notices: draft.notices, ..Plan::default() }
+    let (step, idle_step) = Pipeline::with(target, facts, settings, now, |pipeline| {
+        (pipeline.step(&mut draft), pipeline.history.save_status())
+    });
+    Plan {
+        step,
+        idle_step,
+        wake: draft.wake,
+        look: draft.look,
+        notices: draft.notices,
+        ..Plan::default()
+    }
 }
 
 /// Says where a user's Rollback of such a target would go.
@@ -117,7 +126,10 @@ impl<'a> Pipeline<'_, 'a> {
         let policies = history.policy_steps(&facts.automation.policies, |_| {
             way_back.is_none().then_some(NO_WAY_BACK)
         });
-        self.mirror(draft)
+        // Only the Releases of a workload have images.
+        history
+            .restore_status(|status| status.images.clear())
+            .or_else(|| self.mirror(draft))
             .or_else(|| history.record_analysis(analysis?, Deployer::Pipeline, draft))
             .or_else(|| self.roll_back(draft))
             .or(policies.rollback)

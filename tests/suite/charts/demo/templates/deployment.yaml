@@ -9,6 +9,7 @@ metadata:
     belay.dev/scaledobject: {{ .Release.Name }}
     {{- end }}
     belay.dev/bake: 2s
+    belay.dev/fail-fast: "true"
     belay.dev/deadline: 60s
 spec:
   {{- if not .Values.keda }}

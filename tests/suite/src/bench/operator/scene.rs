@@ -121,6 +121,7 @@ impl Scene {
             .replicas(1)
             .image("app", &image)
             .annotation("belay.dev/repo", &repo)
+            .annotation("belay.dev/fail-fast", "true")
             .annotation("belay.dev/bake", &format!("{}s", self.size.bake));
         let deployment: Deployment = serde_json::from_value(workload.json().clone())?;
         // Whom the operator may take the image from without being asked.

@@ -1,0 +1,170 @@
+//! Backup and restore. A restore drops `status`, so Releases and Rollbacks keep a copy in an annotation.
+
+use belay_api::{
+    AnnotationPrefix, Release, Rollback, annotations::BackupAnnotation::SavedStatus,
+    release::ReleaseStatus,
+};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use super::{
+    Flow, RecordKind, Step,
+    history::{History, condition, has_ended},
+    objects::write_release,
+    rollback_status::{End, has_started, write_rollback},
+    view::{Planner, activations, precondition},
+};
+use crate::{image::ImageRef, observed::Registries, time};
+
+/// How long after a workload its Releases may still arrive.
+const RESTORE: SignedDuration = SignedDuration::from_mins(10);
+/// Stands in the cache for a copy that equals the status.
+const UP_TO_DATE: &str = "(up to date)";
+
+/// The annotation. The name tells a restored object from one that somebody copied under a new name.
+#[derive(Serialize, Deserialize)]
+struct Saved<S> {
+    name: Option<String>,
+    status: S,
+}
+
+fn copy(metadata: &ObjectMeta, status: &impl Serialize) -> Option<String> {
+    serde_json::to_string(&Saved { name: metadata.name.clone(), status }).ok()
+}
+
+/// Makes a cached object smaller by dropping a copy that equals its status.
+pub fn drop_saved_status(
+    metadata: &mut ObjectMeta,
+    status: &impl Serialize,
+    prefix: &AnnotationPrefix,
+) {
+    let current = copy(metadata, status);
+    let saved = metadata.annotations.as_mut().and_then(|all| all.get_mut(&prefix.key(SavedStatus)));
+    if let Some(saved) = saved.filter(|saved| current.as_ref() == Some(&**saved)) {
+        UP_TO_DATE.clone_into(saved);
+        saved.shrink_to_fit();
+    }
+}
+
+impl History<'_, '_> {
+    fn saved<'m>(&self, metadata: &'m ObjectMeta) -> Option<&'m str> {
+        Some(metadata.annotations.as_ref()?.get(&self.settings.prefix.key(SavedStatus))?)
+    }
+
+    fn read_saved<S: DeserializeOwned>(
+        &self,
+        metadata: &ObjectMeta,
+    ) -> Option<serde_json::Result<S>> {
+        match serde_json::from_str::<Saved<S>>(self.saved(metadata)?) {
+            Ok(saved) => (saved.name == metadata.name).then_some(Ok(saved.status)),
+            Err(error) => Some(Err(error)),
+        }
+    }
+
+    /// Saves one status that differs from its copy: of a Rollback at its start and its end, and of a
+    /// Release unless its rollout is under way.
+    pub(super) fn save_status(&self) -> Option<Step> {
+        let is_due = |one: &&&Rollback| {
+            has_ended(one) || has_started(one) && self.saved(&one.metadata).is_none()
+        };
+        let is_settled = |one: &&&Release| {
+            !activations(one).is_empty()
+                && condition(one, "Ready")
+                    .is_none_or(|ready| !matches!(&*ready.reason, "Rolling" | "Baking" | "Pausing"))
+        };
+        let rollback = self
+            .rollbacks
+            .iter()
+            .filter(is_due)
+            .find_map(|one| self.save(RecordKind::Rollback, &one.metadata, &one.status));
+        rollback.or_else(|| {
+            self.releases
+                .iter()
+                .filter(is_settled)
+                .find_map(|one| self.save(RecordKind::Release, &one.metadata, &one.status))
+        })
+    }
+
+    fn save(
+        &self,
+        kind: RecordKind,
+        metadata: &ObjectMeta,
+        status: &impl Serialize,
+    ) -> Option<Step> {
+        let saved = self.saved(metadata);
+        if saved == Some(UP_TO_DATE) {
+            return None;
+        }
+        let value = copy(metadata, status).filter(|value| saved != Some(value))?;
+        Some(Step::SaveStatus {
+            kind,
+            name: metadata.name.clone()?,
+            from: precondition(metadata),
+            value,
+        })
+    }
+
+    /// Gives one restored object its status back. `check` may take out what it does not trust.
+    pub(super) fn restore_status(&self, check: impl Fn(&mut ReleaseStatus)) -> Option<Step> {
+        let rollback = self.rollbacks.iter().filter(|one| one.status.is_none()).find_map(|one| {
+            Some(self.read_saved(&one.metadata)?.map_or_else(
+                |_| {
+                    End::failed("it ran before a restore, and its saved status cannot be read")
+                        .step(one, self.namespace, self.now)
+                },
+                |status| write_rollback(one, status),
+            ))
+        });
+        rollback.or_else(|| {
+            self.releases.iter().filter(|one| one.status.is_none()).find_map(|one| {
+                let mut status = self.read_saved(&one.metadata)?.ok()?;
+                check(&mut status);
+                Some(write_release(one, status))
+            })
+        })
+    }
+}
+
+impl Planner<'_> {
+    /// Whoever may create a Release can write its annotation, so that must not bring in a new registry.
+    pub(super) fn restore_status(&mut self) -> Flow {
+        let is_trusted = |image: &str| {
+            self.neighbours.registries != Registries::OfLiveImages
+                || image
+                    .parse::<ImageRef>()
+                    .is_ok_and(|image| self.runs_from(image.repository().host()))
+        };
+        let step = self.history().restore_status(|status| {
+            status.images.retain_mut(|image| {
+                // Admission may have moved it to the registry that the workload runs from.
+                if let Some(stored) = image.stored.as_ref().filter(|_| !is_trusted(&image.asked)) {
+                    image.asked.clone_from(stored);
+                }
+                is_trusted(&image.asked)
+            });
+        });
+        self.draft.offer(step)
+    }
+
+    /// Until when more Releases may arrive, if the workload was created with our annotation on it.
+    pub(super) fn restore_ends(&self) -> Option<Timestamp> {
+        self.annotated()?;
+        let created = self.workload.created;
+        let was_applied_here = self
+            .workload
+            .annotation_held_by
+            .iter()
+            .any(|owner| self.is_our_entry(owner) && owner.time >= Some(created));
+        let is_from_elsewhere = self.named().is_none_or(|named| {
+            self.releases
+                .iter()
+                .copied()
+                .flat_map(activations)
+                .any(|one| !self.is_of_this_workload(one))
+                || named.status.is_none()
+        });
+        Some(time::plus(created, RESTORE))
+            .filter(|end| self.now < *end && is_from_elsewhere && !was_applied_here)
+    }
+}

@@ -1,0 +1,152 @@
+//! What an earlier version stored, and what comes back from a backup.
+
+use std::mem::take;
+
+use belay_api::{Release, ReleaseTarget, gates::Gate, rollback::InitiatorType};
+use belay_engine::{
+    Timestamp,
+    observed::{Fact, Forge, TargetRecord, WorkloadFacts},
+};
+use rstest::rstest;
+use serde_json::{Value, from_value};
+
+use crate::{
+    act::applies,
+    case::{Case, DAY, HOUR, at, held_by, image, name_of},
+};
+
+#[rstest]
+fn objects_of_the_first_version_keep_history_blocks_and_holds(
+    #[values(0, 1, 2, 3, 4)] number: usize,
+) {
+    let text = include_str!("stored-0.1.0.json").replace("{REGISTRY}", "registry.example");
+    let stored: Value = serde_json::from_str(&text).unwrap();
+    let mut case = Case::bare("any");
+    case.now = from_value::<Timestamp>(stored["saved"].clone()).unwrap().as_second();
+    *case.workload() = WorkloadFacts::of(
+        &from_value(stored["deployments"][number].clone()).unwrap(),
+        "belay.dev/release",
+    );
+    *case.releases() = from_value(stored["releases"].clone()).unwrap();
+    *case.rollbacks() = from_value(stored["rollbacks"].clone()).unwrap();
+    let status = from_value::<ReleaseTarget>(stored["releasetargets"][number].clone())
+        .unwrap()
+        .status
+        .unwrap();
+    case.settings.instance = status.instance.clone().unwrap();
+    case.observed.target = Fact::known(
+        Some(TargetRecord { uid: String::new(), status: status.clone() }),
+        at(case.now),
+    );
+    for release in stored["github"][&case.workload().annotations["belay.dev/repo"]]
+        .as_array()
+        .unwrap()
+        .iter()
+        .rev()
+    {
+        case.publish(release["tag_name"].as_str().unwrap());
+    }
+    let active = case.releases().iter().find(|one| one.metadata.name == status.active).cloned();
+    let Fact::Known { value: Forge::Found { repository_id, .. }, .. } = &mut case.observed.forge
+    else {
+        panic!()
+    };
+    *repository_id = active.unwrap().status.unwrap().repository_id.unwrap();
+
+    assert_eq!(case.work(DAY), []);
+    let now = case.status();
+    assert_eq!(
+        (&now.active, &now.blocked, &now.hold, &now.conditions),
+        (&status.active, &status.blocked, &status.hold, &status.conditions)
+    );
+}
+
+/// Saves all statuses, and then drops them as a restore does.
+fn back_up(case: &mut Case) {
+    for _ in 0..20 {
+        if let Some(step) = case.plan().idle_step {
+            case.act(&step);
+        }
+    }
+    assert_eq!(case.plan().idle_step, None);
+    case.releases().iter_mut().for_each(|one| one.status = None);
+    case.rollbacks().iter_mut().for_each(|one| one.status = None);
+    case.wait(DAY);
+    let now = case.now;
+    case.observed.target = Fact::known(None, at(now));
+    let workload = case.workload();
+    (workload.uid, workload.created) = ("restored".to_owned(), at(now));
+}
+
+/// It ran 1.0.0 to 1.3.0, and a person went back to 1.1.0.
+fn rolled_back() -> Case {
+    let mut case = Case::new();
+    for tag in ["v1.1.0", "v1.2.0", "v1.3.0"] {
+        case.publish(tag);
+        case.work(HOUR);
+    }
+    for (name, to) in [("first", "v1.0.0"), ("second", "v1.1.0")] {
+        case.ask_back(name, &name_of(to), InitiatorType::User).force = true;
+        case.work(HOUR);
+    }
+    back_up(&mut case);
+    case
+}
+
+#[rstest]
+fn a_restore_in_any_order_moves_nothing_and_leaves_a_way_back(
+    #[values(true, false)] keeps_owners: bool,
+    #[values([0, 1, 2, 3, 4], [4, 3, 2, 1, 0], [1, 4, 2, 0, 3])] order: [usize; 5],
+) {
+    let mut case = rolled_back();
+    if !keeps_owners {
+        let owner = vec![held_by("velero", false, case.now)];
+        case.workload().annotation_held_by.clone_from(&owner);
+        case.workload().containers[0].held_by = owner;
+    }
+    let (releases, mut rollbacks) = (take(case.releases()), take(case.rollbacks()));
+    for next in order {
+        assert_eq!(applies(&case.work(90)), []);
+        match releases.get(next) {
+            Some(release) => case.releases().push(release.clone()),
+            None => case.rollbacks().append(&mut rollbacks),
+        }
+    }
+    assert_eq!(applies(&case.work(DAY)), []);
+    assert_eq!((case.gate("v1.3.0"), case.releases().len()), (Some(Gate::Blocked), 4));
+    assert_eq!(case.outcome("first"), "DeploymentSucceeded");
+    case.ask_back("new", "", InitiatorType::User);
+    case.work(HOUR);
+    assert_eq!(case.live(), image("1.0.0"));
+}
+
+#[test]
+fn a_saved_status_that_is_damaged_or_forged_deploys_nothing() {
+    let mut case = rolled_back();
+    let Release { metadata, .. } = case.release_mut("v1.0.0");
+    let saved = metadata.annotations.as_mut().unwrap().get_mut("belay.dev/saved-status").unwrap();
+    *saved = saved.replace("ghcr.io", "other.example");
+    case.rollbacks()[0]
+        .metadata
+        .annotations
+        .as_mut()
+        .unwrap()
+        .values_mut()
+        .for_each(|text| text.truncate(20));
+    case.ask_back("new", "", InitiatorType::User);
+    assert_eq!(applies(&case.work(DAY)), []);
+    assert_eq!([case.outcome("first"), case.outcome("new")], ["DeploymentFailed", "Rejected"]);
+}
+
+#[test]
+fn a_restored_rollback_of_a_pipeline_does_not_deploy_again() {
+    let mut case = Case::pipeline(&["a", "b", "c"]);
+    case.outside.state = Some(belay_engine::driver::State::Succeeded);
+    case.ask_back("back", "", InitiatorType::User).driver = belay_api::rollback::Driver::Github;
+    case.work(HOUR);
+    let before = (case.outside.requests.len(), case.says("c", "Active"));
+    assert_eq!(before.1.0, "False/RolledBack");
+    back_up(&mut case);
+    case.work(HOUR);
+    assert_eq!((case.outside.requests.len(), case.says("c", "Active")), before);
+}

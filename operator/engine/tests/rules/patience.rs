@@ -1,0 +1,77 @@
+//! Failures that pass by themselves.
+
+use belay_api::{annotations::TargetAnnotation, gates::Verdict};
+use belay_engine::{neighbours, observed::Fact};
+use rstest::rstest;
+use serde_json::{from_value, json};
+
+use crate::{
+    act::applies,
+    case::{Case, Fate, HOUR, at, image},
+};
+
+/// Lets the rollout of 1.1.0 begin, with a pod that waits for `reason`.
+fn fail_with(case: &mut Case, reason: &str) {
+    let container = json!({ "name": "app".parse::<belay_engine::annotations::ContainerName>().unwrap(), "waiting": reason, "message": "not found", "restarts": 4 });
+    let pods = json!([{ "name": "new", "isNew": true, "created": at(case.now), "ready": false, "containers": [container] }]);
+    case.observed.pods = Fact::known(from_value(pods).unwrap(), at(case.now));
+    case.fate = Fate::Hangs;
+    case.passes();
+    case.fate = Fate::Succeeds;
+}
+
+#[rstest]
+fn a_release_that_heals_within_the_deadline_is_healthy(
+    #[values("ErrImagePull", "CreateContainerConfigError", "CrashLoopBackOff")] reason: &str,
+) {
+    let mut case = Case::new();
+    case.publish("v1.1.0");
+    fail_with(&mut case, reason);
+    case.work(500);
+    assert!(case.message("Progressing").contains(reason));
+    case.complete();
+    case.work(100);
+    assert_eq!(case.verdict("v1.1.0"), Some(Verdict::Healthy));
+}
+
+#[rstest]
+#[case("ErrImagePull", false, 3)]
+#[case("CreateContainerConfigError", false, 3)]
+#[case("CrashLoopBackOff", false, 1)]
+#[case("ErrImagePull", true, 1)]
+fn a_fault_of_the_environment_gets_three_tries_and_holds_no_other_target_back(
+    #[case] reason: &str,
+    #[case] fail_fast: bool,
+    #[case] tries: i64,
+) {
+    let mut case = Case::new();
+    case.workload().annotations.insert("belay.dev/fail-fast".to_owned(), fail_fast.to_string());
+    case.workload().rollout.progress_deadline = Some(i32::MAX);
+    case.publish("v1.1.0");
+    for _ in 0..5 {
+        fail_with(&mut case, reason);
+        case.work(700);
+        assert_eq!(case.live(), image("1.0.0"));
+        let failed = neighbours::failed(
+            &case.releases().clone(),
+            &"acme/web".parse().unwrap(),
+            &case.settings.prefix,
+        );
+        assert_eq!(failed.is_empty(), tries > 1);
+        case.wait(HOUR);
+    }
+    assert_eq!(case.last("v1.1.0").ordinal, tries);
+}
+
+#[test]
+fn a_workload_that_recovers_is_no_longer_broken() {
+    let mut case = Case::new();
+    case.annotate(TargetAnnotation::OnFailure, "stop");
+    case.publish("v1.1.0");
+    fail_with(&mut case, "CrashLoopBackOff");
+    case.work(HOUR);
+    assert_eq!(case.stalled().as_deref(), Some("Broken"));
+    case.complete();
+    assert_eq!(applies(&case.work(100)), []);
+    assert_eq!((case.reason("Ready").as_deref(), case.status().blocked.len()), (Some("Ready"), 0));
+}

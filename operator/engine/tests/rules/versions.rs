@@ -1,0 +1,76 @@
+//! Which release is newer, whose it is, and what counts as a step back.
+
+use belay_api::{annotations::TargetAnnotation, gates::Gate, rollback::InitiatorType};
+use rstest::rstest;
+
+use crate::case::{Case, HOUR, digest, image};
+
+#[rstest]
+#[case("2026.10.0", "2026.09.5", Some(Gate::Lower))]
+#[case("2026.10.0", "2027.01.0", None)]
+#[case("2026.10.01", "2026.09.30.1", Some(Gate::Lower))]
+#[case("2026-10-01", "2026-09-30", Some(Gate::Lower))]
+#[case("2026-09-30", "2026-10-01", None)]
+#[case("1.1.0", "cli-v3.0.0", Some(Gate::Pattern))]
+#[case("1.1.0", "k8s-chart_3.0", Some(Gate::Pattern))]
+#[case("1.1.0", "sdk/v3", Some(Gate::Pattern))]
+#[case("web-v1.1.0", "cli-v3.0.0", Some(Gate::Pattern))]
+#[case("web-v1.1.0", "web-v1.2.0", None)]
+#[case("abc1234", "fed4321", None)]
+fn the_latest_release_runs_only_if_it_is_a_higher_one_of_this_product(
+    #[case] running: &str,
+    #[case] latest: &str,
+    #[case] gate: Option<Gate>,
+) {
+    let mut case = Case::bare(running);
+    case.publish(running);
+    case.publish(latest);
+    case.work(HOUR);
+    assert_eq!(case.live(), image(if gate.is_some() { running } else { latest }));
+    assert_eq!(case.gate(latest), gate.or(Some(Gate::Lower)));
+}
+
+#[rstest]
+fn a_rollback_to_an_image_without_a_version_stays(
+    #[values(":latest", ":main", "", &format!("@{}", digest('c')))] suffix: &str,
+    #[values(None, Some("helm"))] manager: Option<&str>,
+) {
+    let (mut case, first) = (Case::bare("any"), format!("ghcr.io/acme/web{suffix}"));
+    case.workload().containers[0].live.image.clone_from(&first);
+    case.annotate(TargetAnnotation::Range, "^1");
+    case.publish("v1.1.0");
+    case.work(300);
+    assert_eq!(case.live(), image("1.1.0"));
+    if let Some(manager) = manager {
+        case.write(manager, false, &first);
+    } else {
+        case.ask_back("back", "", InitiatorType::User);
+    }
+    case.work(HOUR);
+    assert_eq!(case.live(), first);
+    case.publish("v1.2.0");
+    case.work(300);
+    assert_eq!(case.live(), image("1.2.0"));
+}
+
+#[rstest]
+#[case("v1.0.0", "v1.1.0", "v{version}", "v1.1.0")]
+#[case("1.0.0", "v1.1.0+k3s1", "{dashed}", "1.1.0-k3s1")]
+#[case("1.0.0", "v1.1.0+b4", "{release}", "1.1.0")]
+fn the_status_names_the_template_that_finds_the_image(
+    #[case] running: &str,
+    #[case] release: &str,
+    #[case] template: &str,
+    #[case] pushed: &str,
+) {
+    let mut case = Case::bare(running);
+    case.publish(release);
+    case.registry.clear();
+    case.serve(pushed, 'a');
+    case.work(100);
+    let message = case.status().candidates[0].message.clone().unwrap();
+    assert!(message.contains("belay.dev/tag-template") && message.contains(template), "{message}");
+    case.annotate(TargetAnnotation::TagTemplate, template);
+    case.work(100);
+    assert_eq!(case.live(), image(pushed));
+}
