@@ -90,7 +90,7 @@ async fn dispatch(verb: &Verb, session: &mut Session<'_>) -> Result<Exit, Error>
         Verb::Rollback(args) => Box::pin(verbs::rollback::run(args, session)).await,
         Verb::Hold(args) => verbs::hold::run(args, session).await,
         Verb::Resume(args) => Box::pin(verbs::resume::run(args, session)).await,
-        Verb::Adopt(args) => verbs::adopt::run(args, session).await,
+        Verb::Adopt(args) => Box::pin(verbs::adopt::run(args, session)).await,
         Verb::Leave(args) => Box::pin(verbs::leave::run(args, session)).await,
         Verb::Record(args) => verbs::record::run(args, session).await,
         Verb::Owners(args) => verbs::owners::run(args, session).await,

@@ -8,6 +8,7 @@ pub mod explanation;
 pub mod helm;
 pub mod history;
 pub mod live;
+pub mod obstacle;
 pub mod pause;
 pub mod pipeline;
 pub mod plan;

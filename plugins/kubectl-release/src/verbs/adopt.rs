@@ -1,16 +1,19 @@
 //! `adopt`: lets the operator take the image over, once, from the manager that holds it now.
 
-use belay_api::annotations::TargetAnnotation;
-use belay_engine::annotations::is_gitops;
+use belay_api::{ReleaseTarget, annotations::TargetAnnotation};
+use belay_engine::{annotations::is_gitops, post_render::is_helm};
+use kube::{Api, runtime::wait::await_condition};
 
-use super::change::{Target, agreed, say};
+use super::change::{OPERATOR_PATIENCE, Target, agreed, say};
 use crate::{
     Error, Exit, Session,
-    cli::adopt::AdoptArgs,
+    cli::{adopt::AdoptArgs, change::DryRun},
+    error::Class,
     facts::{
         helm::{Forecast, Source},
         live::owner,
         plan::followed,
+        summary::Summary,
     },
     print::{Line, Paint},
     read::Parts,
@@ -41,6 +44,9 @@ pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Er
             args.change.dry_run,
         )
         .await?;
+    if args.change.dry_run == DryRun::None {
+        await_operator(&target).await?;
+    }
     let exit = say(&object, "adopted", &args.change, session)?;
     session.out.note(format!("hint: kubectl release status {} -w", target.subject().said()))?;
     Ok(exit)
@@ -50,7 +56,7 @@ pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Er
 pub(super) struct Adoption {
     /// The manager.
     pub(super) manager: String,
-    /// The manager, with how it writes.
+    /// All owners, with how they write.
     pub(super) said: String,
     /// The live image.
     pub(super) image: String,
@@ -73,30 +79,64 @@ pub(super) fn adoption(target: &Target) -> Result<Option<Adoption>, Error> {
             .hint(format!("kubectl release why {}", target.subject().said())));
     }
     let operator = target.live.operator.as_str();
-    for container in &containers {
-        let other = container.owners.iter().find(|one| one.manager() != operator);
-        let (manager, said) = match other {
-            Some(other) if is_gitops(other.manager()) => {
-                return Err(Error::other(format!(
-                    "{} owns the image of {}, and puts its own back",
-                    owner(other),
-                    container.name
-                ))
-                .cause("Belay does not fight a GitOps controller")
-                .hint("let the GitOps controller ignore the image"));
-            }
-            Some(other) => (other.manager().to_owned(), owner(other)),
-            None if container.owners.is_empty() => (NOBODY.to_owned(), "nobody".to_owned()),
-            None => continue,
-        };
-        return Ok(Some(Adoption {
-            manager,
-            said,
+    let others = || {
+        containers.iter().flat_map(|container| {
+            container
+                .owners
+                .iter()
+                .filter(|one| one.manager() != operator)
+                .map(move |one| (*container, one))
+        })
+    };
+    if let Some((container, gitops)) = others().find(|(_, one)| is_gitops(one.manager())) {
+        return Err(Error::other(format!(
+            "{} owns the image of {}, and puts its own back",
+            owner(gitops),
+            container.name
+        ))
+        .cause("Belay does not fight a GitOps controller")
+        .hint("take the workload out of the GitOps controller"));
+    }
+    // The operator takes the image from Helm without being asked, so another owner matters more.
+    let first = others().min_by_key(|(_, one)| is_helm(one.manager()));
+    let first = first.map(|(container, one)| (container, one.manager()));
+    let unowned = || containers.iter().find(|one| one.owners.is_empty()).map(|one| (*one, NOBODY));
+    Ok(first.or_else(unowned).map(|(container, manager)| {
+        let owners: Vec<_> = others()
+            .filter(|(of, _)| of.name == container.name)
+            .map(|(_, one)| owner(one))
+            .collect();
+        Adoption {
+            manager: manager.to_owned(),
+            said: if owners.is_empty() { "nobody".to_owned() } else { owners.join(", ") },
             image: container.image.clone(),
             container: container.name.to_string(),
-        }));
-    }
-    Ok(None)
+        }
+    }))
+}
+
+/// Waits until the operator no longer reports a stall.
+async fn await_operator(target: &Target) -> Result<(), Error> {
+    let stall = |record: Option<&ReleaseTarget>| Summary::of(record?.status.as_ref()).stalled;
+    let Some(before) = stall(target.snapshot.target()) else { return Ok(()) };
+    let api = Api::namespaced(target.reader.cluster.client.clone(), &target.snapshot.namespace);
+    let goes_on = await_condition(api, &target.snapshot.name, |record: Option<&ReleaseTarget>| {
+        stall(record).is_none()
+    });
+    let error = match tokio::time::timeout(OPERATOR_PATIENCE, goes_on).await {
+        Ok(Ok(_)) => return Ok(()),
+        Ok(Err(error)) => Error::other(format!(
+            "the annotation is written, but the result cannot be watched: {error}"
+        )),
+        Err(_) => Error::new(
+            Class::Timeout,
+            format!(
+                "the annotation is written, but the target is still Stalled (it was {})",
+                before.word
+            ),
+        ),
+    };
+    Err(error.hint(format!("kubectl release why {}", target.subject().said())))
 }
 
 fn plan(target: &Target, adoption: &Adoption) -> Vec<Line> {

@@ -120,3 +120,32 @@ async fn adopt_asks_and_names_the_manager_and_its_value() -> Result<()> {
     has(&unchanged.stderr, &["belay-operator owns the image of web alone"])?;
     operator.stop().await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn releases_roll_after_adopt_from_several_owners_and_after_cleared_owners() -> Result<()> {
+    use kube::api::{Patch, PatchParams};
+
+    let bed = Bed::new("adopt-all").await?;
+    let operator = bed.following(Wiring::default()).await?;
+    let pod = serde_json::json!({ "containers": [{ "name": "app", "image": bed.image("1.0.0") }] });
+    let body = serde_json::json!({ "apiVersion": "apps/v1", "kind": "Deployment", "spec": { "template": { "spec": pod } } });
+    for manager in ["pulumi", "terraform"] {
+        bed.deployments().patch("web", &PatchParams::apply(manager), &Patch::Apply(&body)).await?;
+    }
+    bed.release("v1.1.0").await?;
+    bed.wait_for_condition("web", "Stalled", "FieldConflict").await?;
+    has(
+        &cli(&bed, &["adopt", "web", "--yes"]).run().await.ok()?,
+        &["pulumi", "terraform", "adopted"],
+    )?;
+    bed.wait_for_healthy("web", "v1.1.0").await?;
+    bed.patch(
+        "web",
+        "kubectl-patch",
+        &serde_json::json!({ "metadata": { "managedFields": [{}] } }),
+    )
+    .await?;
+    bed.release("v1.2.0").await?;
+    bed.wait_for_image("web", &bed.image("1.2.0")).await?;
+    operator.stop().await
+}

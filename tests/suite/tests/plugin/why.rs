@@ -58,3 +58,40 @@ async fn an_annotation_that_cannot_be_followed_breaks_the_policy() -> Result<()>
     has(&why, &["InvalidConfig", "belay.dev/range", "correct what the message names"])?;
     operator.stop().await
 }
+
+/// Waits until `status`, `doctor` and `why` all tell of a problem.
+async fn shown(bed: &Bed, problem: &str, next: &str) -> Result<()> {
+    bed.wait(problem, || async {
+        has(&cli(bed, &["status", "web"]).run().await.stdout, &[problem])?;
+        has(&cli(bed, &["why", "web"]).run().await.stdout, &[next])?;
+        let report: Value =
+            serde_json::from_str(&cli(bed, &["doctor", "web", "-o", "json"]).run().await.stdout)?;
+        let mut findings = report.as_array().into_iter().flatten();
+        ensure!(
+            findings.any(|one| one["level"] == "warning" && one.to_string().contains(problem)),
+            "{report:#}"
+        );
+        Ok(())
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn whatever_keeps_a_release_back_shows_in_status_doctor_and_why() -> Result<()> {
+    let bed = Bed::new("on-call").await?;
+    let operator = bed.following(Wiring::default()).await?;
+    bed.release("cli-v3.0.0").await?;
+    shown(&bed, "cli-v3.0.0 Pattern", "belay.dev/tag-pattern").await?;
+    bed.annotate("web", "fail-fast", Value::Null).await?;
+    bed.annotate("web", "deadline", "10m".into()).await?;
+    bed.publish("v1.1.0+crash-loop")?;
+    shown(&bed, "WaitingForImage: the registry does not have", "check that the build").await?;
+    has(&cli(&bed, &["status"]).run().await.stderr, &["/web: v1.1.0+crash-loop WaitingForImage"])?;
+    bed.push("v1.1.0+crash-loop").await?;
+    shown(&bed, "app CrashLoopBackOff", "kubectl logs").await?;
+    bed.annotate("web", "deadline", "8s".into()).await?;
+    shown(&bed, "Blocked: its rollout failed", "--allow v1.1.0+crash-loop").await?;
+    bed.github.revoke("test")?;
+    shown(&bed, "GitHub refuses the credential", "check the operator's token").await?;
+    operator.stop().await
+}

@@ -15,6 +15,7 @@ use self::links::{of_gate, of_progressing, of_stalled};
 use super::{
     explanation::{Explanation, explain},
     live::{Live, LiveContainer},
+    obstacle::{Stuck, trouble},
     summary::Summary,
 };
 use crate::print::Icon;
@@ -156,7 +157,7 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
     let tag = selected.tag().or_else(|| status.wanted.as_ref()?.tag.as_deref()).unwrap_or("TAG");
     let commands = broken.as_ref().and_then(|broken| broken.explanation);
     let commands = commands.map(|explanation| explanation.commands(ground.name, namespace));
-    Chain {
+    let mut chain = Chain {
         title: title(ground, &standing, &selected, broken.as_ref(), now),
         links,
         cause: broken.as_ref().map(|broken| cause(broken, status, now)),
@@ -168,7 +169,10 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
                 None => command,
             })
             .collect(),
-    }
+    };
+    let unstick = Stuck::of(status).and_then(|stuck| stuck.command(ground.name, namespace));
+    chain.next.extend(unstick.filter(|command| !chain.next.contains(command)));
+    chain
 }
 
 fn first_break(ground: &Ground<'_>, standing: &Summary, selected: &Selected<'_>) -> Option<Break> {
@@ -186,24 +190,13 @@ fn first_break(ground: &Ground<'_>, standing: &Summary, selected: &Selected<'_>)
     if let Some(cause) = &standing.progressing
         && let Some(step) = cause.reason.and_then(of_progressing)
     {
-        let is_trouble = matches!(
-            cause.reason,
-            Some(
-                ProgressingReason::ImagePullFailed
-                    | ProgressingReason::Unschedulable
-                    | ProgressingReason::QuotaExceeded
-                    | ProgressingReason::AdmissionDenied
-                    | ProgressingReason::ImageReverted
-                    | ProgressingReason::CouldNotFreeze
-                    | ProgressingReason::TargetPaused
-            )
-        );
+        let trouble = trouble(standing).map(|(_, explanation)| explanation);
         return Some(Break {
             step,
-            icon: if is_trouble { Icon::Bad } else { Icon::Busy },
+            icon: if trouble.is_some() { Icon::Bad } else { Icon::Busy },
             word: cause.word.clone(),
             message: cause.message.clone(),
-            explanation: explain::<ProgressingReason>(&cause.word),
+            explanation: trouble.or_else(|| explain::<ProgressingReason>(&cause.word)),
         });
     }
     if let Some(held) = find(&status.conditions, "Held").filter(|one| one.status == "True") {
@@ -243,7 +236,8 @@ fn first_break(ground: &Ground<'_>, standing: &Summary, selected: &Selected<'_>)
         )
         | None => {}
     }
-    let candidate = selected.candidate?;
+    let candidate =
+        selected.candidate.or_else(|| Stuck::of(status).and(status.candidates.first()))?;
     let gate = candidate.gate.as_ref()?;
     let step = gate.known().map_or(Some(Step::Release), of_gate)?;
     Some(Break {

@@ -96,6 +96,8 @@ checks! {
     Notes = "RL111",
     /// No pause of a ScaledObject is older than it may be.
     Pause = "RL112",
+    /// No newer release is blocked, or stuck at the registry.
+    Stuck = "RL113",
     /// Every workload that asks to be followed is followed.
     Unfollowed = "RL201",
 }
@@ -181,7 +183,7 @@ mod tests {
             ids,
             [
                 "RL001", "RL002", "RL003", "RL004", "RL005", "RL101", "RL102", "RL103", "RL104",
-                "RL105", "RL106", "RL110", "RL111", "RL112", "RL201"
+                "RL105", "RL106", "RL110", "RL111", "RL112", "RL113", "RL201"
             ]
         );
         for check in Check::ALL {

@@ -18,6 +18,7 @@ use crate::{
         explanation::Explanation,
         helm::{Forecast, MANAGER, Outcome, Source},
         live::{Live, LiveContainer, owner},
+        obstacle::{Stuck, trouble},
         plan::followed,
         summary::Summary,
     },
@@ -56,6 +57,12 @@ pub fn examine(target: &Examined<'_>, now: Timestamp) -> Vec<Finding> {
     let mut findings = Vec::new();
     let status = target.snapshot.target().and_then(|one| one.status.clone()).unwrap_or_default();
     findings.push(standing(target, &status));
+    findings.extend(Stuck::of(&status).map(|stuck| {
+        let fix = stuck.command(&target.snapshot.name, target.namespace);
+        target
+            .finding(Check::Stuck, Level::Warning, stuck.line)
+            .fix(fix.unwrap_or_else(|| target.command("why", "")))
+    }));
     findings.extend(notes(target, &status));
     findings.extend(pause(target, &status, now));
     let workload = match &target.snapshot.workload {
@@ -90,6 +97,7 @@ pub fn examine(target: &Examined<'_>, now: Timestamp) -> Vec<Finding> {
 fn standing(target: &Examined<'_>, status: &TargetStatus) -> Finding {
     let standing = Summary::of(Some(status));
     let level = match standing.reason {
+        Some(TargetReadyReason::Progressing) if trouble(&standing).is_some() => Level::Warning,
         Some(
             TargetReadyReason::Ready | TargetReadyReason::Progressing | TargetReadyReason::Held,
         ) => Level::Ok,
@@ -174,6 +182,7 @@ fn owners(target: &Examined<'_>, live: &Live, container: &LiveContainer) -> Opti
     let is_taken = |manager: &str, operation| {
         belay_engine::post_render::is_helm(manager)
             || (manager == "kubectl-client-side-apply" && operation == Operation::Update)
+            || manager == "before-first-apply"
             || take_over.split(',').any(|one| one.trim() == manager)
     };
     let person = others.iter().find(|one| !is_taken(one.manager(), one.operation()));

@@ -1,13 +1,17 @@
 //! What stands in the way, what to do about it, and what else is worth a look.
 
 use belay_api::{
-    reasons::{Note, ProgressingReason, TargetReadyReason},
+    gates::Gate,
+    reasons::{Note, TargetReadyReason},
     values::parse,
 };
 
 use super::view::{Options, Seen, unknown};
 use crate::{
-    facts::explanation::{Explanation, explain},
+    facts::{
+        explanation::{Explanation, explain},
+        obstacle::{Stuck, trouble},
+    },
     print::{Line, Paint},
 };
 
@@ -51,13 +55,10 @@ impl Seen<'_> {
                 Some(Explanation::of(reason))
             }
             (None, Some(TargetReadyReason::Progressing)) => {
-                let cause = standing.progressing.as_ref();
-                let trouble =
-                    cause.and_then(|cause| cause.reason).filter(|reason| is_trouble(*reason));
-                if trouble.is_some() {
-                    say("Cause", cause.map(|cause| cause.message.as_str()).unwrap_or_default());
-                }
-                trouble.map(Explanation::of)
+                trouble(standing).map(|(cause, explanation)| {
+                    say("Cause", &cause.message);
+                    explanation
+                })
             }
             (None, Some(TargetReadyReason::Ready | TargetReadyReason::Stalled) | None) => None,
         };
@@ -71,6 +72,16 @@ impl Seen<'_> {
         // Whoever reads this has run it.
         let own = format!("kubectl release status {target}");
         commands.retain(|command| *command != own);
+        if let Some(stuck) = Stuck::of(&self.status).filter(|_| standing.stalled.is_none()) {
+            say("Newer", &stuck.line);
+            match stuck.command(name, namespace) {
+                // A block is meant, so lifting it is no fix.
+                Some(allow) if matches!(stuck.gate, Gate::Blocked | Gate::FailedElsewhere) => {
+                    say("To retry", &allow);
+                }
+                fix => commands.extend(fix),
+            }
+        }
         let mut label = "Fix";
         for command in commands.iter().take(3) {
             say(label, command);
@@ -137,25 +148,5 @@ fn sentence(explanation: &str) -> String {
     match chars.next() {
         Some(first) => format!("{}{}.", first.to_uppercase(), chars.as_str()),
         None => String::new(),
-    }
-}
-
-fn is_trouble(reason: ProgressingReason) -> bool {
-    match reason {
-        ProgressingReason::CouldNotFreeze
-        | ProgressingReason::TargetPaused
-        | ProgressingReason::ImagePullFailed
-        | ProgressingReason::Unschedulable
-        | ProgressingReason::QuotaExceeded
-        | ProgressingReason::AdmissionDenied
-        | ProgressingReason::ImageReverted => true,
-        ProgressingReason::Idle
-        | ProgressingReason::FirstSight
-        | ProgressingReason::Pausing
-        | ProgressingReason::Rolling
-        | ProgressingReason::Resuming
-        | ProgressingReason::Baking
-        | ProgressingReason::RollingBack
-        | ProgressingReason::Restoring => false,
     }
 }

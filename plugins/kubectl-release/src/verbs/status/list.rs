@@ -9,6 +9,7 @@ use crate::{
     Error,
     facts::{
         live::{Live, LiveContainer, short},
+        obstacle::Stuck,
         summary::Summary,
     },
     print::{Column, Line, Paint, Table},
@@ -91,6 +92,15 @@ pub(super) fn table(fleet: &Fleet, with_namespace: bool, options: &Options) -> T
         table.row(row(member, options).into_iter().skip(skip));
     }
     table
+}
+
+/// A line for each target with a newer release that is stuck.
+pub(super) fn stuck(fleet: &Fleet) -> impl Iterator<Item = String> {
+    fleet.members.iter().filter_map(|member| {
+        let target = &member.target.value;
+        let stuck = Stuck::of(target.status.as_ref()?)?;
+        Some(format!("note: {}/{}: {}", target.namespace()?, target.name_any(), stuck.line))
+    })
 }
 
 /// All cells of a Target.

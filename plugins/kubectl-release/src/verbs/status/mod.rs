@@ -130,6 +130,7 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
     } else if !fleet.members.is_empty() {
         let options = options(args, session);
         list::table(&fleet, args.all_namespaces, &options).print(session.out, !args.no_headers)?;
+        list::stuck(&fleet).try_for_each(|line| session.out.note(line))?;
     }
     if !pipelines.is_empty() {
         if !fleet.members.is_empty() {

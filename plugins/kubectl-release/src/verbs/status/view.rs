@@ -232,7 +232,7 @@ impl<'s> Seen<'s> {
             .and_then(|live| live.annotation(&self.prefix, TargetAnnotation::Deadline))
             .and_then(|text| text.parse::<Duration>().ok())
             .and_then(|duration| i64::try_from(duration.as_secs()).ok());
-        let own = live.and_then(|live| live.progress_deadline);
+        let own = live.and_then(|live| live.progress_deadline).filter(|own| *own < i32::MAX.into());
         SignedDuration::from_secs(annotated.or(own).unwrap_or(600))
     }
 
