@@ -20,7 +20,7 @@ annotationPrefix: belay.dev
 # cluster: workloads of every namespace. namespace: those of the release's namespace alone.
 scope: cluster
 
-# Name under which the operator owns the fields that it applies.
+# Name under which the operator owns images. Pauses always belong to belay-operator-pause.
 fieldManager: belay-operator
 
 # An operator that Belay replaces: Belay takes over the images that this field manager owns, and removes pauses of
@@ -88,7 +88,7 @@ registry:
   # Hosts to ask in place of those that stand in image names: {docker.io: mirror.example.com}. For checks alone;
   # images keep their names.
   mirrors: {}
-  # Registries that may be asked, HOST or HOST/PATH. Empty: the hosts of the images that run.
+  # Registries that Belay may check and deploy from, HOST or HOST/PATH. Empty: the hosts of the images that run.
   allow: []
 
 # Private repositories that the workloads of a namespace may follow, NAMESPACE=OWNER/NAME; * stands for any text, ? for any
@@ -123,7 +123,7 @@ allowHosts: []
 # Lets workloads set the annotation image-check: skip.
 allowImageCheckSkip: false
 
-# How often each repository is asked for releases; at least. Durations are written like 90s, 30m, 1h30m.
+# The shortest interval between two polls of a repository. Durations are written like 90s, 30m, 1h30m.
 pollInterval: 60s
 
 # Helm's return to an earlier image within this time after a Release became healthy is taken for a rollback by hand.
