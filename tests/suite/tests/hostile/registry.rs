@@ -35,6 +35,7 @@ const TOO_SLOW: &str = "no whole answer within 3 s";
 const TOO_LARGE: &str = "the answer is too large";
 /// The same words for what is forbidden and for what is not there.
 const NOT_PERMITTED: &str = "is not permitted, or does not exist";
+const NOT_ITS_PLACE: &str = "that is not the registry's own place";
 
 type Script = Arc<dyn Fn(&str) -> Answer + Send + Sync>;
 
@@ -127,8 +128,8 @@ fn cases(trap: &Trap) -> Vec<Case> {
         redirect(trap, "to-file", "302 Elsewhere", "file:///etc/passwd"),
         realm(trap, "realm-trap", "http://127.0.0.1:TRAP/token", NOT_PERMITTED),
         realm(trap, "realm-decimal", "https://2130706433:TRAP/token", NOT_PERMITTED),
-        realm(trap, "realm-trap-6", "https://[::1]:TRAP/token", NOT_PERMITTED),
-        realm(trap, "realm-name", "http://localhost:TRAP/token", NOT_PERMITTED),
+        realm(trap, "realm-trap-6", "https://[::1]:TRAP/token", NOT_ITS_PLACE),
+        realm(trap, "realm-name", "http://localhost:TRAP/token", NOT_ITS_PLACE),
         realm(trap, "realm-nowhere", "token", "names no place for tokens"),
     ]
 }

@@ -156,7 +156,11 @@ async fn argo_cd_syncs_once_with_consent_although_the_operator_dies() -> Result<
     )
     .await?;
     // Its start, its attempt, and then the driver's answer.
-    plan.inject(Calls::any().writes().name("back"), Nth::Only(3), Fault::CrashBefore);
+    plan.inject(
+        Calls::any().writes().resource("rollbacks/status").name("back"),
+        Nth::Only(3),
+        Fault::CrashBefore,
+    );
     ask_for(&bed, rollback("back", ""), |spec| spec.driver = Driver::Argocd).await?;
     bed.wait("the crash", || async { plan.has_crashed().then_some(()).context("not yet") }).await?;
     first.kill().await;
