@@ -3,8 +3,9 @@
 use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
-use belay_api::{events::EventReason, gates::*, reasons::*, values::NamedValue};
+use belay_api::{AnnotationPrefix, events::EventReason, gates::*, reasons::*, values::NamedValue};
 use belay_components::{Component, Components};
+use belay_engine::plan::pipeline_label;
 
 use super::session::top;
 
@@ -123,7 +124,8 @@ fn every_annotation_that_a_page_names_exists() -> Result<()> {
             let is_known = reference.contains(&format!("`{name}`"));
             let is_object = text[..at].ends_with(['.', '/', '"']);
             let is_api = name.starts_with("belay.dev/v1");
-            ensure!(is_known || is_object || is_api, "{} names {name}", page.display());
+            let is_label = name == pipeline_label(&AnnotationPrefix::default());
+            ensure!(is_known || is_label || is_object || is_api, "{} names {name}", page.display());
         }
     }
     Ok(())
