@@ -7,7 +7,7 @@ use belay_api::events::EventReason;
 use belay_connect::error_chain;
 use belay_engine::{
     observed::{PauseRefused, Refusal, Refused},
-    plan::{Intent, Notice, PauseIntent, Precondition, Step},
+    plan::{Intent, Notice, PauseIntent, Precondition, RecordKind, Step, refuse_saved_status},
 };
 
 use crate::{key::Key, memory::wait_until, operator::Operator};
@@ -67,6 +67,12 @@ impl Operator {
         let done = match done {
             Ok(done) => done,
             Err(error) => {
+                if error.class() == Class::Invalid
+                    && let Some(mark) = self.refused_restore(place.namespace, step)
+                {
+                    tracing::warn!(workload = %key, error = error_chain(&error), "the saved status cannot be restored");
+                    return Box::pin(self.act(key, place, &mark)).await;
+                }
                 if let Some(cause) = refusal(&error)
                     && self.is_refused(key, place, step, cause)
                 {
@@ -138,6 +144,25 @@ impl Operator {
         }
         self.queue.enqueue(key);
         Outcome::Written
+    }
+
+    /// The step that follows if this one, which the API server found invalid, restored a saved status.
+    fn refused_restore(&self, namespace: &str, step: &Step) -> Option<Step> {
+        let refuse =
+            |kind, metadata: &_| refuse_saved_status(kind, metadata, &self.settings.prefix);
+        match step {
+            Step::ReleaseStatus { name, .. } => {
+                let release =
+                    self.stores.release(namespace, name).filter(|one| one.status.is_none())?;
+                refuse(RecordKind::Release, &release.metadata)
+            }
+            Step::RollbackStatus { name, .. } => {
+                let rollback =
+                    self.stores.rollback(namespace, name).filter(|one| one.status.is_none())?;
+                refuse(RecordKind::Rollback, &rollback.metadata)
+            }
+            _ => None,
+        }
     }
 
     fn deleted(&self, key: &Key, place: Place<'_>, step: &Step) {

@@ -190,7 +190,7 @@ impl<'a> Planner<'a> {
         let owners = self.others().into_iter().chain(&self.workload.annotation_held_by);
         let mut named = owners.filter(|owner| owner.manager == manager).peekable();
         // The API server's name for the owner of everything after `managedFields` were cleared.
-        manager == "before-first-apply"
+        manager == belay_ownership::BEFORE_FIRST_APPLY
             || named.peek().is_some() && named.all(|owner| self.is_taken_over(owner))
     }
 

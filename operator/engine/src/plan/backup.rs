@@ -1,8 +1,11 @@
 //! Backup and restore. A restore drops `status`, so Releases and Rollbacks keep a copy in an annotation.
 
 use belay_api::{
-    AnnotationPrefix, Release, Rollback, annotations::BackupAnnotation::SavedStatus,
+    AnnotationPrefix, Release, Rollback,
+    annotations::BackupAnnotation::SavedStatus,
+    reasons::ReleaseReadyReason::{Baking, Pausing, Rolling},
     release::ReleaseStatus,
+    rollback::RollbackStatus,
 };
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
@@ -21,6 +24,7 @@ use crate::{image::ImageRef, observed::Registries, time};
 const RESTORE: SignedDuration = SignedDuration::from_mins(10);
 /// Stands in the cache for a copy that equals the status.
 const UP_TO_DATE: &str = "(up to date)";
+const REFUSED: &str = "(refused) ";
 
 /// The annotation. The name tells a restored object from one that somebody copied under a new name.
 #[derive(Serialize, Deserialize)]
@@ -39,12 +43,32 @@ pub fn drop_saved_status(
     status: &impl Serialize,
     prefix: &AnnotationPrefix,
 ) {
-    let current = copy(metadata, status);
-    let saved = metadata.annotations.as_mut().and_then(|all| all.get_mut(&prefix.key(SavedStatus)));
-    if let Some(saved) = saved.filter(|saved| current.as_ref() == Some(&**saved)) {
-        UP_TO_DATE.clone_into(saved);
-        saved.shrink_to_fit();
+    let key = prefix.key(SavedStatus);
+    let saved = metadata.annotations.as_ref().and_then(|all| all.get(&key));
+    if saved.is_some() && saved == copy(metadata, status).as_ref() {
+        metadata.annotations.get_or_insert_default().insert(key, UP_TO_DATE.to_owned());
     }
+}
+
+/// Marks a copy that the API server refuses as a status. From then on it counts as unreadable, and no longer
+/// holds up its target.
+pub fn refuse_saved_status(
+    kind: RecordKind,
+    metadata: &ObjectMeta,
+    prefix: &AnnotationPrefix,
+) -> Option<Step> {
+    let saved = metadata
+        .annotations
+        .as_ref()?
+        .get(&prefix.key(SavedStatus))
+        .filter(|saved| !saved.starts_with(REFUSED))?;
+    let value = format!("{REFUSED}{saved}");
+    Some(Step::SaveStatus {
+        kind,
+        name: metadata.name.clone()?,
+        from: precondition(metadata),
+        value,
+    })
 }
 
 impl History<'_, '_> {
@@ -70,8 +94,9 @@ impl History<'_, '_> {
         };
         let is_settled = |one: &&&Release| {
             !activations(one).is_empty()
-                && condition(one, "Ready")
-                    .is_none_or(|ready| !matches!(&*ready.reason, "Rolling" | "Baking" | "Pausing"))
+                && condition(one, "Ready").is_none_or(|ready| {
+                    !matches!(ready.reason.parse(), Ok(Rolling | Baking | Pausing))
+                })
         };
         let rollback = self
             .rollbacks
@@ -108,13 +133,13 @@ impl History<'_, '_> {
     /// Gives one restored object its status back. `check` may take out what it does not trust.
     pub(super) fn restore_status(&self, check: impl Fn(&mut ReleaseStatus)) -> Option<Step> {
         let rollback = self.rollbacks.iter().filter(|one| one.status.is_none()).find_map(|one| {
-            Some(self.read_saved(&one.metadata)?.map_or_else(
-                |_| {
-                    End::failed("it ran before a restore, and its saved status cannot be read")
-                        .step(one, self.namespace, self.now)
-                },
-                |status| write_rollback(one, status),
-            ))
+            let why = match self.read_saved::<RollbackStatus>(&one.metadata)? {
+                Ok(status) if status.is_terminal() => return Some(write_rollback(one, status)),
+                // It may have ended since. And anybody can write the annotation, to skip the checks of a start.
+                Ok(_) => "it was under way when the backup was made; if it is still needed, roll back again",
+                Err(_) => "it ran before a restore, and its saved status cannot be read",
+            };
+            Some(End::failed(why).step(one, self.namespace, self.now))
         });
         rollback.or_else(|| {
             self.releases.iter().filter(|one| one.status.is_none()).find_map(|one| {

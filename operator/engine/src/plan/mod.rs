@@ -45,7 +45,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     analysis::analysis_failure,
-    backup::drop_saved_status,
+    backup::{drop_saved_status, refuse_saved_status},
     begin::delete_target,
     foresee::{Foreseen, foresee_rollback},
     pause::end_unfollowed_claim,

@@ -150,3 +150,15 @@ fn a_restored_rollback_of_a_pipeline_does_not_deploy_again() {
     case.work(HOUR);
     assert_eq!((case.outside.requests.len(), case.says("c", "Active")), before);
 }
+
+#[test]
+fn a_rollback_that_claims_to_have_started_does_not_run() {
+    let mut case = rolled_back();
+    case.ask_back("forged", "", InitiatorType::User);
+    let to = serde_json::json!({ "target": "web", "name": name_of("v1.3.0") });
+    let saved = serde_json::json!({ "name": "forged", "status": { "startTime": at(case.now + 600), "toReleaseRef": to } });
+    case.rollbacks().last_mut().unwrap().metadata.annotations =
+        Some([("belay.dev/saved-status".to_owned(), saved.to_string())].into());
+    assert_eq!(applies(&case.work(DAY)), []);
+    assert_eq!(case.outcome("forged"), "DeploymentFailed");
+}

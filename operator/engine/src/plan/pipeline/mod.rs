@@ -48,9 +48,11 @@ pub fn plan_pipeline(
     now: Timestamp,
 ) -> Plan {
     let mut draft = Draft::default();
-    let (step, idle_step) = Pipeline::with(target, facts, settings, now, |pipeline| {
-        (pipeline.step(&mut draft), pipeline.history.save_status())
-    });
+    let (step, idle_step) =
+        Pipeline::with(target, facts, settings, now, |pipeline| match pipeline.step(&mut draft) {
+            None => (None, pipeline.history.save_status()),
+            step => (step, None),
+        });
     Plan {
         step,
         idle_step,
