@@ -1,6 +1,9 @@
 //! Asking a registry for an image, for one target.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use belay_adapters::{
     cluster::{ServerClock, keyring},
@@ -22,8 +25,8 @@ pub(crate) struct Images {
     pub(crate) config: RegistryConfig,
     /// What tenants may have asked.
     pub(crate) allow: Allow,
-    /// Checks of running tags go one by one: after a start, all of them are due.
-    pub(crate) running_tags: tokio::sync::Mutex<()>,
+    /// See [`Images::line`].
+    pub(crate) lines: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
 }
 
 /// A question, with all that it depends on.
@@ -38,6 +41,15 @@ pub(crate) struct Question {
 }
 
 impl Images {
+    /// Checks of running tags go one by one, because all of them are due after a start. Each registry has
+    /// its own line, so that one which hangs holds up no other.
+    pub(crate) fn line(&self, image: &str) -> Arc<tokio::sync::Mutex<()>> {
+        let registry = Image::parse(image).map(|image| image.registry().to_owned());
+        let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
+        lines.retain(|_, line| Arc::strong_count(line) > 1);
+        lines.entry(registry.unwrap_or_default()).or_default().clone()
+    }
+
     /// What the registry says.
     pub(crate) async fn ask(&self, question: &Question, clock: &ServerClock) -> Fact<ImageAnswer> {
         let answer = self.answer(question).await;

@@ -16,8 +16,8 @@ const NAMESPACE_KEPT: Duration = Duration::from_mins(5);
 pub(crate) struct Namespaces(Mutex<HashMap<String, (Instant, Option<String>)>>);
 
 impl Namespaces {
-    /// What the namespace says about how many Releases are kept. Where it cannot be read, the default
-    /// counts.
+    /// What the namespace says about how many Releases are kept. Without the permission to read it, the
+    /// default counts. After any other failure the limit is unknown, so all are kept.
     pub(crate) async fn release_limit(
         &self,
         client: &Client,
@@ -40,9 +40,14 @@ impl Namespaces {
                 let key = prefix.key(NamespaceAnnotation::ReleaseLimit);
                 found.and_then(|found| found.metadata.annotations?.remove(&key))
             }
+            Err(kube::Error::Api(status)) if status.code == 403 => None,
             Err(error) => {
-                tracing::debug!(namespace, error = error_chain(&error), "read a namespace");
-                None
+                tracing::warn!(
+                    namespace,
+                    error = error_chain(&error),
+                    "read the release limit; no Release is deleted for now"
+                );
+                Some(usize::MAX.to_string())
             }
         };
         let mut known = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);

@@ -189,7 +189,7 @@ pub async fn operate(
         client: client.clone(),
         registry,
         config: options.registry,
-        running_tags: tokio::sync::Mutex::default(),
+        lines: Mutex::default(),
         allow: options.allow.clone(),
     };
     let operator = Arc::new(Operator {

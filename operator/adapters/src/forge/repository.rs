@@ -48,8 +48,8 @@ struct Place {
     identity: Option<Identity>,
     /// When the identity was looked up; none while content was read that it does not cover.
     verified: Option<Timestamp>,
-    /// Index into [`PER_PAGE`].
-    size: usize,
+    /// Index into [`PER_PAGE`], and since when it is used.
+    size: Option<(usize, Timestamp)>,
     /// What answered 404 last time. Each 404 counts against the rate limit, so these are asked for less.
     is_hidden: bool,
     has_no_releases: bool,
@@ -231,8 +231,11 @@ impl Attempt<'_> {
     }
 
     async fn list(&mut self, base: &str, place: &mut Place) -> Result<Part<GithubReleases>, Stop> {
-        // A smaller size is remembered only if it helps: in an outage every size fails.
-        let mut size = place.size;
+        // A smaller size is remembered only if it helps: in an outage every size fails. It is tried again
+        // later, because short pages show fewer releases.
+        let now = self.client.now();
+        place.size.take_if(|(_, since)| between(*since, now) >= RECHECK);
+        let (mut size, since) = place.size.unwrap_or((0, now));
         'size: loop {
             let per_page = PER_PAGE.get(size).copied().unwrap_or(10);
             let mut listing = GithubReleases::default();
@@ -257,7 +260,7 @@ impl Attempt<'_> {
                     Err(why) => return Ok(Err(why)),
                 }
             }
-            place.size = size;
+            place.size = (size > 0).then_some((size, since));
             return Ok(Ok(Some(listing)));
         }
     }

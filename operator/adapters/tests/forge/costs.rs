@@ -105,7 +105,7 @@ async fn releases_that_the_token_may_not_read_are_unknown() {
 }
 
 #[tokio::test]
-async fn a_page_that_github_gives_up_on_gets_shorter_and_stays_so() {
+async fn a_page_that_github_gives_up_on_gets_shorter_for_an_hour() {
     let polled = Polled::new();
     polled.answer(Matching::any().query("per_page=100"), 504);
     for _ in 0..2 {
@@ -114,4 +114,7 @@ async fn a_page_that_github_gives_up_on_gets_shorter_and_stays_so() {
         assert_eq!(reading.list.unwrap().unwrap().items.len(), 2);
     }
     assert_eq!(polled.github.log().count(|request| request.status == Some(504)), 1);
+    polled.github.advance(Duration::from_hours(1));
+    polled.forge.read(&slug(REPO), &Wants { list: true, ..Wants::default() }).await;
+    assert_eq!(polled.github.log().count(|request| request.status == Some(504)), 2);
 }

@@ -120,7 +120,7 @@ impl Operator {
         let (this, key) = (Arc::downgrade(self), key.clone());
         self.spawn(async move {
             let Some(this) = this.upgrade() else { return };
-            let _turn = this.images.running_tags.lock().await;
+            let _turn = this.images.line(&question.image).lock_owned().await;
             let answer = Box::pin(this.images.ask(&question, &this.clock)).await;
             this.metrics.registry_asked(crate::images::category(&answer));
             this.memory.with(&key, |of| {
