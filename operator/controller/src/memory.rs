@@ -159,6 +159,11 @@ impl Memory {
         }
     }
 
+    /// For how many workloads pods are watched.
+    pub(crate) fn pod_watches(&self) -> usize {
+        self.all().workloads.values().filter(|of| of.pods.is_some()).count()
+    }
+
     /// Those that wait for what others do.
     pub(crate) fn waiting(&self) -> Vec<Key> {
         self.all().waiting_for_others.iter().cloned().collect()

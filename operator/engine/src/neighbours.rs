@@ -41,57 +41,45 @@ pub fn has_failed(release: &Release) -> bool {
     last(release).and_then(|last| last.verdict.as_ref()?.known()) == Some(Verdict::Failed)
 }
 
-/// A failure of a release on one target of a namespace.
-#[derive(Debug, Clone, PartialEq, Eq)]
-struct Failure<'r> {
-    tag: &'r str,
-    at: Option<Timestamp>,
+/// What one target has found out about a GitHub release.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Trial {
+    /// It failed by its own fault, and ended then.
+    Failed(Option<Timestamp>),
+    /// It was healthy, last in the activation that started then.
+    Healthy(Timestamp),
 }
 
-/// The tags of `repo` that failed for their own fault on these Releases, and succeeded on none of
-/// them since.
-pub fn failed<'r>(
-    releases: impl IntoIterator<Item = &'r Release>,
-    repo: &RepoSlug,
-    prefix: &AnnotationPrefix,
-) -> Vec<String> {
-    let mut failures: Vec<Failure<'r>> = Vec::new();
-    let mut others: Vec<(&str, &Release)> = Vec::new();
-    for release in releases {
-        let Some(tag) = tag_of(release, repo) else { continue };
-        if failed_by_itself(release, prefix) {
-            let at = last(release).and_then(|last| last.end_time.as_ref()).map(|time| time.0);
-            failures.push(Failure { tag, at });
+impl Trial {
+    /// The repository, the tag and the result of a Release that has one.
+    pub fn of<'r>(
+        release: &'r Release,
+        prefix: &AnnotationPrefix,
+    ) -> Option<(RepoSlug, &'r str, Self)> {
+        let revision = release.config().revisions.first()?;
+        let trial = if failed_by_itself(release, prefix) {
+            Self::Failed(last(release)?.end_time.as_ref().map(|time| time.0))
         } else {
-            others.push((tag, release));
-        }
+            let healthy = release.status.as_ref()?.activations.iter().filter(|one| {
+                one.verdict.as_ref().and_then(belay_api::Open::known) == Some(Verdict::Healthy)
+            });
+            Self::Healthy(healthy.map(|one| one.start_time.0).max()?)
+        };
+        Some((revision.source.as_deref()?.parse().ok()?, &revision.id, trial))
     }
-    if failures.is_empty() {
-        return Vec::new();
-    }
-    for (tag, release) in others {
-        let healthy = release.status.iter().flat_map(|status| &status.activations).filter(|one| {
-            one.verdict.as_ref().and_then(belay_api::Open::known) == Some(Verdict::Healthy)
-        });
-        for activation in healthy {
-            let started = activation.start_time.0;
-            failures.retain(|one| one.tag != tag || one.at.is_some_and(|at| at > started));
-        }
-    }
-    let mut tags: Vec<String> = failures.into_iter().map(|one| one.tag.to_owned()).collect();
-    tags.sort();
-    tags.dedup();
-    tags
+}
+
+/// Whether a release failed in one of these trials, and succeeded in none since.
+pub fn still_fails(trials: impl IntoIterator<Item = Trial>) -> bool {
+    let latest = trials.into_iter().max_by_key(|trial| match *trial {
+        Trial::Failed(end) => (end, false),
+        Trial::Healthy(start) => (Some(start), true),
+    });
+    matches!(latest, Some(Trial::Failed(_)))
 }
 
 fn last(release: &Release) -> Option<&Activation> {
     release.status.as_ref()?.activations.last()
-}
-
-fn tag_of<'r>(release: &'r Release, repo: &RepoSlug) -> Option<&'r str> {
-    let revision = release.config().revisions.first()?;
-    let source: RepoSlug = revision.source.as_deref()?.parse().ok()?;
-    (source == *repo).then_some(revision.id.as_str())
 }
 
 /// A block for a while stands for the cluster's fault, not for the release's.
@@ -177,24 +165,24 @@ mod tests {
     }
 
     #[rstest]
-    #[case::own_fault(Some("Failed"), Some("RolloutFailed"), None, &["v2"])]
-    #[case::clusters_fault(Some("Failed"), Some("BlockedTemporarily"), None, &[])]
-    #[case::no_block(Some("Failed"), None, None, &[])]
-    #[case::superseded(Some("Superseded"), Some("RolloutFailed"), None, &[])]
-    #[case::succeeded_since(Some("Failed"), Some("RolloutFailed"), Some(9), &[])]
-    #[case::succeeded_before(Some("Failed"), Some("RolloutFailed"), Some(1), &["v2"])]
-    fn a_release_that_failed_elsewhere_is_known_by_its_tag(
+    #[case::own_fault(Some("Failed"), Some("RolloutFailed"), None, true)]
+    #[case::clusters_fault(Some("Failed"), Some("BlockedTemporarily"), None, false)]
+    #[case::no_block(Some("Failed"), None, None, false)]
+    #[case::superseded(Some("Superseded"), Some("RolloutFailed"), None, false)]
+    #[case::succeeded_since(Some("Failed"), Some("RolloutFailed"), Some(9), false)]
+    #[case::succeeded_before(Some("Failed"), Some("RolloutFailed"), Some(1), true)]
+    fn a_failure_counts_until_the_release_succeeds_elsewhere(
         #[case] verdict: Option<&str>,
         #[case] reason: Option<&str>,
         #[case] healthy_from: Option<u32>,
-        #[case] expected: &[&str],
+        #[case] expected: bool,
     ) {
         let mut all = vec![release("a", "v2", &activation(verdict, 3, Some(5)), reason)];
         if let Some(start) = healthy_from {
             all.push(release("b", "v2", &activation(Some("Healthy"), start, None), None));
         }
         let prefix = AnnotationPrefix::default();
-        assert_eq!(failed(all.iter(), &"acme/web".parse().unwrap(), &prefix), expected);
-        assert!(failed(all.iter(), &"acme/api".parse().unwrap(), &prefix).is_empty());
+        let trials = all.iter().filter_map(|one| Some(Trial::of(one, &prefix)?.2));
+        assert_eq!(still_fails(trials), expected);
     }
 }

@@ -11,7 +11,7 @@ mod unfollowed;
 
 use std::{
     sync::{Arc, PoisonError},
-    time::Instant,
+    time::{Duration, Instant},
 };
 
 use belay_adapters::cluster::Place;
@@ -19,6 +19,11 @@ use belay_engine::plan::{Demand, Slot, plan};
 
 use self::act::Outcome;
 use crate::{key::Key, operator::Operator, stores::CachedTarget};
+
+/// Workloads that are adopted at a time. The watch of each one's pods takes two connections and about 90 KiB.
+const ADOPTIONS: usize = 400;
+/// How soon a reconcile that was put off is tried again.
+const LATER: Duration = Duration::from_secs(5);
 
 impl Operator {
     /// Makes at most one write: for the workload, or else for what has its name and no workload.
@@ -37,6 +42,10 @@ impl Operator {
         if seen.workload.is_none() && seen.former.is_empty() {
             self.memory.forget(key);
             return Outcome::NotFollowed;
+        }
+        if seen.target.is_none() && seen.workload.is_some() && self.is_crowded(key) {
+            self.queue.enqueue_after(key, LATER);
+            return Outcome::Nothing;
         }
         let prefetched = self.prefetch(key, &seen).await;
         let (seen, observed, mut plan) = {
@@ -59,6 +68,11 @@ impl Operator {
             (Some(step), Outcome::Nothing) => self.act(key, place, &step).await,
             (_, outcome) => outcome,
         }
+    }
+
+    /// Whether a workload that is seen for the first time must wait for room to watch its pods.
+    fn is_crowded(&self, key: &Key) -> bool {
+        self.memory.of(key, |of| of.pods.is_none()) && self.memory.pod_watches() >= ADOPTIONS
     }
 
     fn reserve(&self, key: &Key, seen: &CachedTarget, demand: Demand) {

@@ -6,13 +6,12 @@ use std::{
 };
 
 use belay_api::{AnnotationPrefix, Release, ReleaseTarget, Rollback, TargetName};
-use belay_engine::neighbours;
 use belay_engine::observed::{ClaimFacts, PipelineFacts};
 
 use super::{
     Inner,
     claims::{Changed, ObjectId, Whose},
-    records::{Record, TargetId},
+    records::TargetId,
     workloads::Workload,
 };
 use crate::key::Key;
@@ -70,24 +69,14 @@ pub(super) fn concerned(inner: &Inner, changed: Option<TargetId>) -> Vec<Key> {
 pub(super) fn look(inner: &Inner, key: &Key, prefix: &AnnotationPrefix) -> CachedTarget {
     let mut seen = target(inner, key, prefix);
     let (Some(workload), Some(id)) = (seen.workload.clone(), seen.id.clone()) else { return seen };
-    let elsewhere = || inner.releases.notable().filter(|(of, _)| **of != id);
-    seen.rolling_elsewhere = elsewhere()
-        .filter(|(of, release)| neighbours::is_rolling(release) && is_followed(inner, of))
-        .map(|(of, _)| of.clone())
+    seen.rolling_elsewhere = inner
+        .releases
+        .rolling()
+        .filter(|of| **of != id && is_followed(inner, of))
+        .cloned()
         .collect();
     if let Some(repo) = &workload.repo {
-        let is_neighbour = |(of, _): &(&TargetId, _)| of.0 == id.0 && of.1 != id.1;
-        // Only a failure makes it worth reading all Releases for a later success.
-        if !neighbours::failed(
-            elsewhere().filter(is_neighbour).map(|(_, one)| &**one),
-            repo,
-            prefix,
-        )
-        .is_empty()
-        {
-            let all = inner.releases.all().filter(is_neighbour).map(|(_, one)| &**one);
-            seen.failed_elsewhere = neighbours::failed(all, repo, prefix);
-        }
+        seen.failed_elsewhere = inner.releases.failed_elsewhere(&id, repo);
     }
     seen
 }
@@ -115,7 +104,7 @@ pub(super) fn target(inner: &Inner, key: &Key, prefix: &AnnotationPrefix) -> Cac
     let (Some(workload), Some(target)) = (seen.workload.clone(), target) else { return seen };
     let id = (key.namespace().to_owned(), target.as_str().to_owned());
     seen.id = Some(id.clone());
-    seen.releases = inner.releases.of(&id).cloned().collect();
+    seen.releases = inner.releases.of(&id);
     seen.rollbacks = inner.rollbacks.of(&id).cloned().collect();
     seen.duplicate_of = older(inner, &workload, inner.workloads.of(key.namespace(), &target));
     // Else they are the older one's business.
@@ -126,7 +115,7 @@ pub(super) fn target(inner: &Inner, key: &Key, prefix: &AnnotationPrefix) -> Cac
     let named = seen.rollbacks.iter().map(|rollback| &*rollback.spec.to_release_ref.name);
     let others: BTreeMap<_, _> = named
         .filter_map(|name| inner.releases.get(&id.0, name))
-        .filter(|release| release.target() != target.as_str())
+        .filter(|release| release.config().target_name != target.as_str())
         .map(|release| (release.metadata.name.clone(), release))
         .collect();
     seen.releases.extend(others.into_values());
@@ -214,7 +203,7 @@ pub(super) fn unfollowed_claims(inner: &Inner, id: &TargetId) -> Vec<Arc<ClaimFa
 pub(super) fn unfollowed(inner: &Inner, id: &TargetId) -> Option<PipelineFacts> {
     (!is_followed(inner, id) && inner.targets.of(id).next().is_none()).then(|| PipelineFacts {
         namespace: id.0.clone(),
-        releases: inner.releases.of(id).map(|one| (**one).clone()).collect(),
+        releases: inner.releases.of(id).iter().map(|one| (**one).clone()).collect(),
         rollbacks: inner.rollbacks.of(id).map(|one| (**one).clone()).collect(),
         ..PipelineFacts::default()
     })

@@ -6,7 +6,9 @@
 
 mod claims;
 mod index;
+mod packed;
 mod records;
+mod releases;
 mod runs;
 mod version;
 mod workloads;
@@ -68,7 +70,7 @@ pub(crate) struct Stores {
 #[derive(Default)]
 struct Inner {
     workloads: Workloads,
-    releases: Records<Release>,
+    releases: releases::Releases,
     rollbacks: Records<Rollback>,
     targets: Records<ReleaseTarget>,
     policies: Records<AutomatedRollbackPolicy>,
@@ -97,9 +99,9 @@ impl Stores {
         }
     }
 
-    /// Workloads changed, or one of them is followed no more, whose rollout then takes no place.
-    fn gone(&self, goes: bool, keys: Vec<Key>) {
-        let frees = goes && !keys.is_empty();
+    /// The same, and with `frees` the targets that wait for others may go on.
+    fn changed_and_freed(&self, frees: bool, keys: Vec<Key>) {
+        let frees = frees && !keys.is_empty();
         self.changed(keys);
         if frees && let Some(freed) = self.freed.get() {
             freed();
@@ -212,13 +214,13 @@ impl Kept for Deployment {
         let key = Key::new(&namespace, &name);
         let goes = workload.is_none();
         let keys = index::put_workload(&mut stores.inner(), &key, workload);
-        stores.gone(goes, keys);
+        stores.changed_and_freed(goes, keys);
     }
 
     fn remove(stores: &Stores, namespace: &str, name: &str) {
         let key = Key::new(namespace, name);
         let keys = index::put_workload(&mut stores.inner(), &key, None);
-        stores.gone(true, keys);
+        stores.changed_and_freed(true, keys);
     }
 
     fn names(stores: &Stores) -> Vec<(String, String)> {
@@ -241,25 +243,16 @@ macro_rules! record {
                 self.metadata.managed_fields = None;
                 self.shrink(&stores.prefix);
                 let mut inner = stores.inner();
-                let (namespace, name) = Kept::id(&self);
-                let before = inner.$records.get(&namespace, &name);
                 let concerned = inner.$records.put(self);
-                let after = concerned.as_ref().map(|(_, object)| object.clone());
-                let keys = index::concerned(&inner, concerned.map(|(target, _)| target));
+                let keys = index::concerned(&inner, concerned);
                 drop(inner);
                 stores.changed(keys);
-                if let Some(after) = after
-                    && after.frees(before.as_deref())
-                    && let Some(freed) = stores.freed.get()
-                {
-                    freed();
-                }
             }
 
             fn remove(stores: &Stores, namespace: &str, name: &str) {
                 let mut inner = stores.inner();
                 let concerned = inner.$records.remove(namespace, name);
-                let keys = index::concerned(&inner, concerned.map(|(target, _)| target));
+                let keys = index::concerned(&inner, concerned);
                 drop(inner);
                 stores.changed(keys);
             }
@@ -271,7 +264,6 @@ macro_rules! record {
     };
 }
 
-record!(Release, releases);
 record!(Rollback, rollbacks);
 record!(ReleaseTarget, targets);
 record!(AutomatedRollbackPolicy, policies, "no policy acts");

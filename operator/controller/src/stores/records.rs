@@ -1,12 +1,12 @@
-//! Belay's own objects, by namespace and target.
+//! Rollbacks, policies and ReleaseTargets, by namespace and target.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     sync::Arc,
 };
 
-use belay_api::{AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
-use belay_engine::{neighbours, plan::drop_saved_status};
+use belay_api::{AnnotationPrefix, AutomatedRollbackPolicy, ReleaseTarget, Rollback};
+use belay_engine::plan::drop_saved_status;
 use kube::ResourceExt as _;
 
 use super::version::replaces;
@@ -18,44 +18,12 @@ pub(crate) type TargetId = (String, String);
 pub(super) trait Record: kube::Resource {
     fn target(&self) -> &str;
 
-    /// Whether it can hold other targets back.
-    fn is_notable(&self) -> bool {
-        false
-    }
-
     /// Drops what the cache does not need.
     fn shrink(&mut self, _prefix: &AnnotationPrefix) {}
 
     /// The name of the workload that it says it is of.
     fn workload(&self) -> Option<&str> {
         None
-    }
-
-    /// Whether others may go on that waited, now that it took the place of `before`.
-    fn frees(&self, _before: Option<&Self>) -> bool {
-        false
-    }
-}
-
-impl Record for Release {
-    fn is_notable(&self) -> bool {
-        neighbours::is_rolling(self) || neighbours::has_failed(self)
-    }
-
-    fn shrink(&mut self, prefix: &AnnotationPrefix) {
-        drop_saved_status(&mut self.metadata, &self.status, prefix);
-    }
-
-    fn target(&self) -> &str {
-        &self.config().target_name
-    }
-
-    fn frees(&self, before: Option<&Self>) -> bool {
-        before.is_some_and(|before| {
-            let ended = neighbours::is_rolling(before) && !neighbours::is_rolling(self);
-            let succeeded = neighbours::is_healthy(self) && !neighbours::is_healthy(before);
-            ended || succeeded
-        })
     }
 }
 
@@ -92,24 +60,17 @@ pub(super) struct Records<T> {
     targets: HashMap<(String, String), String>,
     /// Names of those that say of which workload they are, by namespace and workload.
     by_workload: HashMap<(String, String), BTreeSet<String>>,
-    /// The few that every reconcile reads, by target and name.
-    notable: BTreeMap<(TargetId, String), Arc<T>>,
 }
 
 impl<T> Default for Records<T> {
     fn default() -> Self {
-        Self {
-            by_target: HashMap::new(),
-            targets: HashMap::new(),
-            by_workload: HashMap::new(),
-            notable: BTreeMap::new(),
-        }
+        Self { by_target: HashMap::new(), targets: HashMap::new(), by_workload: HashMap::new() }
     }
 }
 
 impl<T: Record> Records<T> {
     /// Returns the target that it concerns, unless nothing is new.
-    pub(super) fn put(&mut self, object: T) -> Option<(TargetId, Arc<T>)> {
+    pub(super) fn put(&mut self, object: T) -> Option<TargetId> {
         let namespace = object.namespace().unwrap_or_default();
         let name = object.name_any();
         let id = (namespace.clone(), object.target().to_owned());
@@ -130,26 +91,20 @@ impl<T: Record> Records<T> {
             let of_workload = self.by_workload.entry((namespace.clone(), workload.to_owned()));
             of_workload.or_default().insert(name.clone());
         }
-        if object.is_notable() {
-            self.notable.insert((id.clone(), name.clone()), object.clone());
-        } else {
-            self.notable.remove(&(id.clone(), name.clone()));
-        }
         self.targets.insert((namespace, name), id.1.clone());
-        Some((id, object))
+        Some(id)
     }
 
-    pub(super) fn remove(&mut self, namespace: &str, name: &str) -> Option<(TargetId, Arc<T>)> {
+    pub(super) fn remove(&mut self, namespace: &str, name: &str) -> Option<TargetId> {
         let target = self.targets.remove(&(namespace.to_owned(), name.to_owned()))?;
         let id = (namespace.to_owned(), target);
         let of_target = self.by_target.get_mut(&id)?;
         let object = of_target.remove(name)?;
-        self.notable.remove(&(id.clone(), name.to_owned()));
         if of_target.is_empty() {
             self.by_target.remove(&id);
         }
         self.forget_workload(namespace, name, object.workload());
-        Some((id, object))
+        Some(id)
     }
 
     fn forget_workload(&mut self, namespace: &str, name: &str, workload: Option<&str>) {
@@ -185,10 +140,6 @@ impl<T: Record> Records<T> {
     /// Those of one target, by name.
     pub(super) fn of(&self, id: &TargetId) -> impl Iterator<Item = &Arc<T>> {
         self.by_target.get(id).into_iter().flat_map(BTreeMap::values)
-    }
-
-    pub(super) fn notable(&self) -> impl Iterator<Item = (&TargetId, &Arc<T>)> {
-        self.notable.iter().map(|((id, _), one)| (id, one))
     }
 
     /// Those of all targets.

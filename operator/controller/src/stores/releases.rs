@@ -1,0 +1,181 @@
+//! Releases. They are most of what the operator keeps, so they stay packed, and a reconcile unpacks only those
+//! of its own target. What it must know of other targets is in two small indexes.
+
+use std::{
+    cell::RefCell,
+    collections::{BTreeMap, BTreeSet, HashMap, VecDeque},
+    sync::Arc,
+};
+
+use belay_api::{AnnotationPrefix, Release};
+use belay_engine::{
+    annotations::RepoSlug,
+    neighbours::{Trial, is_healthy, is_rolling, still_fails},
+    plan::drop_saved_status,
+};
+
+use super::{
+    Kept, Stores, TargetId, index,
+    packed::{Packed, Packer},
+    version::replaces,
+};
+
+/// Targets whose Releases stay unpacked: reconciles come in bursts.
+const RECENT: usize = 16;
+
+/// By tag, each with the name of its Release.
+type Trials = BTreeMap<String, Vec<(Arc<str>, Trial)>>;
+
+#[derive(Default)]
+pub(super) struct Releases {
+    by_target: HashMap<TargetId, BTreeMap<Arc<str>, Packed>>,
+    packer: Packer,
+    recent: RefCell<VecDeque<(TargetId, Vec<Arc<Release>>)>>,
+    rolling: BTreeSet<(TargetId, Arc<str>)>,
+    /// By namespace and repository.
+    trials: HashMap<(String, RepoSlug), Trials>,
+}
+
+/// The CRD allows only the name `TARGET-HASH`.
+fn target_of(name: &str) -> &str {
+    name.rsplit_once('-').map_or(name, |(target, _)| target)
+}
+
+fn id_of(namespace: &str, name: &str) -> TargetId {
+    (namespace.to_owned(), target_of(name).to_owned())
+}
+
+impl Releases {
+    pub(super) fn get(&self, namespace: &str, name: &str) -> Option<Arc<Release>> {
+        self.by_target.get(&id_of(namespace, name))?.get(name)?.unpack()
+    }
+
+    /// Those of one target, by name.
+    pub(super) fn of(&self, id: &TargetId) -> Vec<Arc<Release>> {
+        let Some(packed) = self.by_target.get(id) else { return Vec::new() };
+        let mut recent = self.recent.borrow_mut();
+        if let Some((_, releases)) = recent.iter().find(|(of, _)| of == id) {
+            return releases.clone();
+        }
+        let releases: Vec<_> = packed.values().filter_map(Packed::unpack).collect();
+        recent.push_front((id.clone(), releases.clone()));
+        recent.truncate(RECENT);
+        releases
+    }
+
+    /// The targets whose rollouts are under way.
+    pub(super) fn rolling(&self) -> impl Iterator<Item = &TargetId> {
+        self.rolling.iter().map(|(id, _)| id)
+    }
+
+    /// The tags of a repository that fail on the other targets of a namespace.
+    pub(super) fn failed_elsewhere(
+        &self,
+        (namespace, target): &TargetId,
+        repo: &RepoSlug,
+    ) -> Vec<String> {
+        let tags = self.trials.get(&(namespace.clone(), repo.clone())).into_iter().flatten();
+        // Failures stand first, so a tag without any costs one comparison.
+        tags.filter(|(_, trials)| matches!(trials.first(), Some((_, Trial::Failed(_)))))
+            .filter(|(_, trials)| {
+                still_fails(
+                    trials
+                        .iter()
+                        .filter(|(name, _)| target_of(name) != target)
+                        .map(|(_, trial)| *trial),
+                )
+            })
+            .map(|(tag, _)| tag.clone())
+            .collect()
+    }
+
+    fn insert(
+        &mut self,
+        id: &TargetId,
+        name: Arc<str>,
+        release: &Arc<Release>,
+        prefix: &AnnotationPrefix,
+    ) {
+        self.recent.get_mut().retain(|(of, _)| of != id);
+        if is_rolling(release) {
+            self.rolling.insert((id.clone(), name.clone()));
+        }
+        if let Some((repo, tag, trial)) = Trial::of(release, prefix) {
+            let tags = self.trials.entry((id.0.clone(), repo)).or_default();
+            let trials = tags.entry(tag.to_owned()).or_insert_with(|| Vec::with_capacity(1));
+            trials.insert(
+                if matches!(trial, Trial::Failed(_)) { 0 } else { trials.len() },
+                (name.clone(), trial),
+            );
+        }
+        self.by_target.entry(id.clone()).or_default().insert(name, self.packer.pack(release));
+    }
+
+    fn remove(
+        &mut self,
+        id: &TargetId,
+        name: &str,
+        prefix: &AnnotationPrefix,
+    ) -> Option<Arc<Release>> {
+        let of_target = self.by_target.get_mut(id)?;
+        let release = of_target.remove(name)?.unpack()?;
+        if of_target.is_empty() {
+            self.by_target.remove(id);
+        }
+        self.recent.get_mut().retain(|(of, _)| of != id);
+        self.rolling.remove(&(id.clone(), name.into()));
+        if let Some((repo, tag, _)) = Trial::of(&release, prefix) {
+            let key = (id.0.clone(), repo);
+            let tags = self.trials.get_mut(&key)?;
+            tags.get_mut(tag)?.retain(|(of, _)| **of != *name);
+            tags.retain(|_, trials| !trials.is_empty());
+            if tags.is_empty() {
+                self.trials.remove(&key);
+            }
+        }
+        Some(release)
+    }
+}
+
+impl Kept for Release {
+    fn put(mut self, stores: &Stores) {
+        self.metadata.managed_fields = None;
+        drop_saved_status(&mut self.metadata, &self.status, &stores.prefix);
+        let (namespace, name) = self.id();
+        let (id, new) = (id_of(&namespace, &name), Arc::new(self));
+        let mut inner = stores.inner();
+        if let Some(old) = inner.releases.get(&namespace, &name)
+            && old.metadata.uid == new.metadata.uid
+            && !replaces(
+                old.metadata.resource_version.as_deref(),
+                new.metadata.resource_version.as_deref(),
+            )
+        {
+            return;
+        }
+        let old = inner.releases.remove(&id, &name, &stores.prefix);
+        inner.releases.insert(&id, name.into(), &new, &stores.prefix);
+        let keys = index::concerned(&inner, Some(id));
+        drop(inner);
+        let frees = old.is_some_and(|old| {
+            is_rolling(&old) && !is_rolling(&new) || is_healthy(&new) && !is_healthy(&old)
+        });
+        stores.changed_and_freed(frees, keys);
+    }
+
+    fn remove(stores: &Stores, namespace: &str, name: &str) {
+        let (id, mut inner) = (id_of(namespace, name), stores.inner());
+        let Some(old) = inner.releases.remove(&id, name, &stores.prefix) else { return };
+        let keys = index::concerned(&inner, Some(id));
+        drop(inner);
+        stores.changed_and_freed(is_rolling(&old), keys);
+    }
+
+    fn names(stores: &Stores) -> Vec<(String, String)> {
+        let inner = stores.inner();
+        let targets = inner.releases.by_target.iter();
+        targets
+            .flat_map(|(id, all)| all.keys().map(|name| (id.0.clone(), name.to_string())))
+            .collect()
+    }
+}
