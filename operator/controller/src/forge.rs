@@ -39,11 +39,13 @@ pub(crate) fn fact(
             Fact::known(Forge::Found { repository_id, releases, is_anonymous, is_low }, read)
         }
         Ok(forge) => Fact::known(forge, read),
+        // Other words would tell a tenant which private repositories exist.
+        Err(Unknown::Hidden) if !access.private => Fact::known(Forge::NotAllowed, read),
         Err(Unknown::Hidden) => Fact::known(Forge::NotFound, read),
         Err(Unknown::Throttled { until }) => Fact::known(Forge::Throttled { until: *until }, read),
         Err(Unknown::Denied { status }) => {
             let why = format!(
-                "GitHub refuses the credential for {} ({status}); check the operator's token",
+                "GitHub refuses the credential for {} ({status}); check the operator's token or App",
                 ask.repo
             );
             Fact::Unknown { why, read }

@@ -22,7 +22,7 @@ use super::{
 
 /// Asks GitHub with one credential.
 pub struct Client {
-    settings: Settings,
+    pub(super) settings: Settings,
     base: http::Uri,
     user_agent: HeaderValue,
     session: tokio::sync::Mutex<Option<Arc<Session>>>,

@@ -19,7 +19,7 @@ pub enum Credential {
     Anonymous,
     /// A token in a file.
     TokenFile(PathBuf),
-    /// An App's installation.
+    /// A GitHub App.
     App(AppKey),
 }
 
@@ -35,8 +35,9 @@ impl Credential {
 pub struct AppKey {
     /// The App's id.
     pub app: u64,
-    /// The installation's id.
-    pub installation: u64,
+    /// The installation's id. Without one, a client speaks as the App itself, and a forge finds each
+    /// owner's installation.
+    pub installation: Option<u64>,
     /// The file.
     pub key_file: PathBuf,
 }
@@ -50,7 +51,7 @@ pub(crate) struct Loaded {
 pub(crate) enum Secret {
     None,
     Token(SecretString),
-    Key { app: u64, installation: u64, key: EncodingKey },
+    Key { app: u64, installation: Option<u64>, key: EncodingKey },
 }
 
 impl Credential {
@@ -85,7 +86,7 @@ async fn read(path: &Path) -> Result<String, ForgeError> {
         .await
         .map_err(|source| ForgeError::Credential { path: path.to_owned(), source })?;
     match String::from_utf8(bytes) {
-        Ok(text) if text.len() <= LONGEST => Ok(text),
+        Ok(text) if text.len() <= LONGEST => Ok(text.trim_start_matches('\u{feff}').to_owned()),
         Ok(_) => Err(form(path, "it is too long")),
         Err(_) => Err(form(path, "it is no text")),
     }

@@ -6,24 +6,37 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use super::Client;
+use super::{Client, Forge};
 
-impl Client {
+impl Forge {
     /// Creates the deployment unless GitHub has it, and says how it goes. `id` is its id, if known.
     pub async fn deploy(&self, deployment: &Deployment, id: Option<&str>) -> Answer {
         let path = format!("/repos/{}/deployments", deployment.repo);
+        let Ok(client) =
+            self.client_of(deployment.repo.split('/').next().unwrap_or_default()).await
+        else {
+            return Answer::new(
+                State::Pending,
+                format!(
+                    "no installation of the operator's GitHub App is known for {}; Belay tries again",
+                    deployment.repo
+                ),
+            );
+        };
         let answer = async {
             let id = match id.and_then(|id| id.parse().ok()) {
                 Some(id) => id,
-                None => self.find_or_create(&path, deployment).await?,
+                None => client.find_or_create(&path, deployment).await?,
             };
             let statuses: Vec<_> =
-                self.call(&format!("{path}/{id}/statuses?per_page=100"), None).await?;
+                client.call(&format!("{path}/{id}/statuses?per_page=100"), None).await?;
             Ok(deployment.answer(id, &statuses))
         };
         answer.await.unwrap_or_else(|answer| answer)
     }
+}
 
+impl Client {
     /// The list comes first, because the answer to an earlier POST may have been lost.
     async fn find_or_create(&self, path: &str, deployment: &Deployment) -> Result<u64, Answer> {
         let reference = utf8_percent_encode(

@@ -15,6 +15,7 @@ mod credential;
 mod deployments;
 mod error;
 mod etags;
+mod installations;
 mod poller;
 mod reading;
 mod repository;

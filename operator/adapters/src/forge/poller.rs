@@ -187,6 +187,7 @@ impl Poller {
     fn record(&self, repo: &RepoSlug, wants: &Wants, reading: Reading) {
         let now = self.forge.client().now();
         let client = self.forge.client();
+        let budget = self.forge.budget(repo);
         // Those that back off need little, which matters only without a token.
         let counts = |entry: &&Entry| entry.failures == 0 || client.is_anonymous();
         let pace = |state: &State| Pace {
@@ -195,9 +196,9 @@ impl Poller {
             repositories: u32::try_from(state.repositories.values().filter(counts).count())
                 .unwrap_or(u32::MAX),
             requests: reading.requests.all,
-            quota: client.budget().quota(now),
+            quota: budget.quota(now),
         };
-        let is_low = client.budget().level(now).0 == ForgeBudget::Low;
+        let is_low = budget.level(now).0 == ForgeBudget::Low;
         let mut state = self.state();
         state.totals.add(&reading);
         let pace = pace(&state);

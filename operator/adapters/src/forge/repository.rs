@@ -6,7 +6,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -16,7 +16,9 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 
 use super::{
-    Answer, Client, ForgeError, Identity, Reading, ReleaseBody, RepoSlug, Unknown, Wants,
+    Answer, AppKey, Budget, Client, Credential, ForgeError, Identity, Quota, Reading, ReleaseBody,
+    RepoSlug, Unknown, Wants,
+    installations::Installations,
     reading::{RepositoryBody, Requests},
 };
 use crate::{clock::between, object::Object};
@@ -33,10 +35,11 @@ const ATTEMPTS: u32 = 3;
 /// What stands for itself in a path.
 const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// Reads repositories with one [`Client`], and remembers where they went.
+/// Reads repositories with one credential, and remembers where they went.
 #[derive(Debug)]
 pub struct Forge {
-    client: Client,
+    client: Arc<Client>,
+    installations: Installations,
     places: Mutex<HashMap<RepoSlug, Place>>,
 }
 
@@ -90,7 +93,11 @@ enum Stop {
 impl Forge {
     /// A forge that has read nothing yet.
     pub fn new(client: Client) -> Self {
-        Self { client, places: Mutex::default() }
+        Self {
+            client: Arc::new(client),
+            installations: Installations::default(),
+            places: Mutex::default(),
+        }
     }
 
     /// What it asks with.
@@ -98,12 +105,39 @@ impl Forge {
         &self.client
     }
 
+    /// The client for an owner's repositories.
+    pub(super) async fn client_of(&self, owner: &str) -> Result<Arc<Client>, Unknown> {
+        let Credential::App(key @ AppKey { installation: None, .. }) =
+            &self.client.settings.credential
+        else {
+            return Ok(self.client.clone());
+        };
+        let problem = self.installations.refresh(&self.client, key).await.err();
+        self.installations.of(owner).ok_or_else(|| problem.unwrap_or_else(|| failed("the operator's GitHub App is installed nowhere; install it for the repository's owner")))
+    }
+
+    /// The rate limit that a repository's requests count against.
+    pub(super) fn budget(&self, repo: &RepoSlug) -> Budget {
+        self.installations.of(repo.owner()).as_ref().unwrap_or(&self.client).budget()
+    }
+
+    /// The rate limit of which least is left.
+    pub fn lowest_quota(&self, now: Timestamp) -> Option<Quota> {
+        let clients = self.installations.clients();
+        let quotas = clients.iter().chain([&self.client]).filter_map(|one| one.budget().quota(now));
+        quotas.min_by_key(|quota| quota.remaining)
+    }
+
     /// Reads what is wanted of a repository. What could not be read is in the answer, as such.
     pub async fn read(&self, repo: &RepoSlug, wants: &Wants) -> Reading {
+        let client = match self.client_of(repo.owner()).await {
+            Ok(client) => client,
+            Err(why) => return Reading::unknown(self.client.now(), wants, &why),
+        };
         let mut place = self.places().get(repo).cloned().unwrap_or_default();
         let mut requests = Requests::default();
         for _ in 0..ATTEMPTS {
-            let mut attempt = Attempt { client: &self.client, requests };
+            let mut attempt = Attempt { client: &client, requests };
             let done = attempt.read(repo, wants, &mut place).await;
             requests = attempt.requests;
             if let Ok(mut reading) = done {

@@ -2,6 +2,8 @@
 //!
 //! Its own builder sends two `User-Agent`s; its retries, redirects, cache and TLS are not compiled.
 
+use std::sync::Arc;
+
 use http::HeaderValue;
 use octocrab::{
     AuthState, Octocrab, OctocrabBuilder,
@@ -14,7 +16,7 @@ use tokio::sync::Mutex;
 use super::{
     Settings,
     credential::{Loaded, Secret},
-    wire::Wire,
+    wire::{Signer, Wire},
 };
 
 /// A credential in use.
@@ -39,12 +41,13 @@ impl Session {
         serial: u64,
     ) -> Result<Self, octocrab::Error> {
         let Loaded { secret, fingerprint } = loaded;
-        let build = |auth: AuthState| {
+        let build = |auth: AuthState, signer: Option<Arc<Signer>>| {
             let wire = Wire {
                 inner: ReqwestConnector::new(settings.http.clone()),
                 user_agent: user_agent.clone(),
                 within: settings.within,
                 limit: settings.limit,
+                signer,
             };
             let built = OctocrabBuilder::new_empty()
                 .with_service(wire)
@@ -57,13 +60,19 @@ impl Session {
             }
         };
         let (crab, minting) = match secret {
-            Secret::None => (build(AuthState::None), None),
-            Secret::Token(token) => (build(AuthState::AccessToken { token }), None),
+            Secret::None => (build(AuthState::None, None), None),
+            Secret::Token(token) => (build(AuthState::AccessToken { token }, None), None),
             Secret::Key { app, installation, key } => {
-                let auth = AppAuth { app_id: AppId(app), key };
-                let crab =
-                    build(AuthState::App(auth)).installation(InstallationId(installation))?;
-                (crab, Some(Mutex::new(())))
+                let signer =
+                    Some(Arc::new(Signer { app, key: key.clone(), clock: settings.clock.clone() }));
+                match installation {
+                    None => (build(AuthState::None, signer), None),
+                    Some(id) => {
+                        let crab =
+                            build(AuthState::App(AppAuth { app_id: AppId(app), key }), signer);
+                        (crab.installation(InstallationId(id))?, Some(Mutex::new(())))
+                    }
+                }
             }
         };
         Ok(Self { crab, fingerprint, serial, minting })

@@ -5,23 +5,43 @@
 
 use std::{
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll},
     time::Duration,
 };
 
 use bytes::Bytes;
-use http::{HeaderMap, HeaderValue, Request, Response, StatusCode, header};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 use http_body_util::Full;
+use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use octocrab::{OctoBody, service::middleware::reqwest_connector::ReqwestConnector};
-use tower::Service;
+use serde_json::json;
+use tower::{BoxError, Service};
 
 use crate::{
+    Clock,
     body::{self, BodyError},
     object::Object,
 };
 
-/// Paths of the requests that octocrab sends by itself.
-const TOKENS: &str = "/app/installations/";
+/// Signs requests as the App. octocrab signs by the node's clock, and GitHub refuses that if it is a minute ahead.
+pub(crate) struct Signer {
+    pub(crate) app: u64,
+    pub(crate) key: EncodingKey,
+    pub(crate) clock: Clock,
+}
+
+impl Signer {
+    /// Dated a minute back, as GitHub advises, and within its limit of ten minutes.
+    fn bearer(&self) -> Result<HeaderValue, BoxError> {
+        let now = self.clock.now().as_second();
+        let claims = json!({ "iss": self.app, "iat": now - 60, "exp": now + 540 });
+        let jwt = jsonwebtoken::encode(&Header::new(Algorithm::RS256), &claims, &self.key)?;
+        let mut value = HeaderValue::try_from(format!("Bearer {jwt}"))?;
+        value.set_sensitive(true);
+        Ok(value)
+    }
+}
 
 /// Why there is no answer.
 #[derive(Debug, thiserror::Error)]
@@ -44,6 +64,7 @@ pub(crate) struct Wire {
     pub(crate) user_agent: HeaderValue,
     pub(crate) within: Duration,
     pub(crate) limit: usize,
+    pub(crate) signer: Option<Arc<Signer>>,
 }
 
 impl Service<Request<OctoBody>> for Wire {
@@ -57,9 +78,19 @@ impl Service<Request<OctoBody>> for Wire {
 
     fn call(&mut self, mut request: Request<OctoBody>) -> Self::Future {
         request.headers_mut().insert(header::USER_AGENT, self.user_agent.clone());
-        let is_token = request.uri().path().contains(TOKENS);
+        let is_token =
+            request.method() == Method::POST && request.uri().path().ends_with("/access_tokens");
+        let signer = self
+            .signer
+            .clone()
+            .filter(|_| is_token || !request.headers().contains_key(header::AUTHORIZATION));
         let (mut inner, within, limit) = (self.inner.clone(), self.within, self.limit);
         Box::pin(async move {
+            if let Some(signer) = signer {
+                request
+                    .headers_mut()
+                    .insert(header::AUTHORIZATION, signer.bearer().map_err(WireError::Transport)?);
+            }
             let exchange = async {
                 let answer = inner.call(request).await.map_err(transport)?;
                 let (head, body) = answer.into_parts();

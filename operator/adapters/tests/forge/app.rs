@@ -26,7 +26,8 @@ impl World {
         let folder = tempfile::tempdir().unwrap();
         let key_file = folder.path().join("key.pem");
         std::fs::write(&key_file, app.private_key.pem()).unwrap();
-        let credential = Credential::App(AppKey { app: app.id, installation, key_file });
+        let credential =
+            Credential::App(AppKey { app: app.id, installation: Some(installation), key_file });
         Self { github, installation, credential, folder }
     }
 

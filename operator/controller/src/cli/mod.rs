@@ -90,6 +90,34 @@ pub struct GithubArguments {
     #[arg(long, value_name = "FILE", env = "BELAY_GITHUB_TOKEN_FILE")]
     pub github_token_file: Option<PathBuf>,
 
+    /// The id of a GitHub App to sign in as, instead of a token
+    #[arg(
+        long,
+        value_name = "ID",
+        requires = "github_app_key_file",
+        conflicts_with = "github_token_file",
+        env = "BELAY_GITHUB_APP_ID"
+    )]
+    pub github_app_id: Option<u64>,
+
+    /// A file with the App's private key (PEM), read again before each use
+    #[arg(
+        long,
+        value_name = "FILE",
+        requires = "github_app_id",
+        env = "BELAY_GITHUB_APP_KEY_FILE"
+    )]
+    pub github_app_key_file: Option<PathBuf>,
+
+    /// Use only this installation of the App. Without it: that of each repository's owner
+    #[arg(
+        long,
+        value_name = "ID",
+        requires = "github_app_id",
+        env = "BELAY_GITHUB_APP_INSTALLATION_ID"
+    )]
+    pub github_app_installation_id: Option<u64>,
+
     /// Certificates (PEM) of authorities that are trusted for GitHub, beside the system's
     #[arg(long, value_name = "FILE", env = "BELAY_GITHUB_CA_FILE")]
     pub github_ca_file: Option<PathBuf>,

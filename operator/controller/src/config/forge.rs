@@ -7,7 +7,7 @@ use std::{
 
 use belay_adapters::{
     Clock,
-    forge::{Client, Credential, Settings, http_client},
+    forge::{AppKey, Client, Credential, Settings, http_client},
     registry::HostPolicy,
 };
 use belay_api::Duration;
@@ -21,8 +21,8 @@ use crate::cli::GithubArguments;
 pub struct ForgeConfig {
     /// The base of its API.
     pub base: Url,
-    /// The file with a token; without one GitHub is asked anonymously.
-    pub token_file: Option<PathBuf>,
+    /// How the operator signs in.
+    pub credential: Credential,
     /// Certificates that are trusted beside the system's.
     pub ca_file: Option<PathBuf>,
     /// The shortest time between two readings of a repository.
@@ -44,20 +44,18 @@ impl ForgeConfig {
         if base.scheme() != "https" && !is_loopback(&base) && hosts.check(&base).is_err() {
             return Err(ConfigError::PlainForge { url: base.to_string() });
         }
-        Ok(Self {
-            base,
-            token_file: github.github_token_file.clone(),
-            ca_file: github.github_ca_file.clone(),
-            interval,
-        })
-    }
-
-    /// The credential.
-    pub fn credential(&self) -> Credential {
-        match &self.token_file {
-            Some(file) => Credential::TokenFile(file.clone()),
-            None => Credential::Anonymous,
-        }
+        let credential = match github.github_app_id.zip(github.github_app_key_file.clone()) {
+            Some((app, key_file)) => Credential::App(AppKey {
+                app,
+                installation: github.github_app_installation_id,
+                key_file,
+            }),
+            None => github
+                .github_token_file
+                .clone()
+                .map_or(Credential::Anonymous, Credential::TokenFile),
+        };
+        Ok(Self { base, credential, ca_file: github.github_ca_file.clone(), interval })
     }
 
     /// A client that has asked nothing yet.
@@ -68,7 +66,7 @@ impl ForgeConfig {
         let tls = |source| ConfigError::Tls { what: "GitHub", source };
         let ca = certificates("--github-ca-file", self.ca_file.as_deref())?;
         let http = http_client(ca).map_err(|error| tls(error.into()))?;
-        let settings = Settings::new(self.base.clone(), self.credential(), http);
+        let settings = Settings::new(self.base.clone(), self.credential.clone(), http);
         Client::new(Settings { clock, ..settings }).map_err(|error| tls(error.into()))
     }
 }

@@ -94,7 +94,7 @@ impl Config {
         let hosts = HostPolicy::new(run.allow_host.iter().cloned());
         let forge = ForgeConfig::of(&run.github, run.poll_interval, &hosts)?;
         let allow = Allow::new(
-            matches!(scope, Scope::Cluster) && forge.token_file.is_some(),
+            matches!(scope, Scope::Cluster) && !forge.credential.is_anonymous(),
             run.allow_repo.clone(),
             run.allow_registry.clone(),
         )

@@ -55,6 +55,8 @@ fn the_scope_is_the_cluster_or_the_own_namespace(
 #[rstest]
 #[case("", true)]
 #[case("--github-token-file /token", false)]
+#[case("--github-app-id 7 --github-app-key-file /key", false)]
+#[case("--github-app-id 7 --github-app-key-file /key --allow-repo shop=acme/*", true)]
 #[case("--github-token-file /token --allow-repo shop=acme/*", true)]
 #[case("--github-token-file /token --allow-repo blog=acme/*", false)]
 #[case("--github-token-file /token --scope namespace", true)]

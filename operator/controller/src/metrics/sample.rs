@@ -58,7 +58,7 @@ impl ForgeSample {
             polls: totals.readings,
             requests: totals.requests,
             not_modified: totals.not_modified,
-            quota: poller.forge().client().budget().quota(now),
+            quota: poller.forge().lowest_quota(now),
             last_success: totals.last_success,
         }
     }

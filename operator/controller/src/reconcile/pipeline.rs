@@ -90,7 +90,7 @@ impl Operator {
         self.spawn(async move {
             let answer = match (&request.deployment, argocd) {
                 (Deployment::Github(one), _) => {
-                    poller.forge().client().deploy(one, request.id.as_deref()).await
+                    poller.forge().deploy(one, request.id.as_deref()).await
                 }
                 (Deployment::Argocd(one), Some(argocd)) => {
                     argocd.deploy(one, request.id.is_some()).await
