@@ -86,14 +86,25 @@ impl Images {
         } else {
             Vec::new()
         };
-        let checked = self.registry.check(&asked, &credentials).await;
-        match checked.head {
+        let checked = if self.allow.shares_credentials(&question.namespace, &asked) {
+            self.registry.check_as_operator(&asked, credentials).await?
+        } else {
+            self.registry.check(&asked, &credentials).await
+        };
+        let answer = match checked.head {
             Ok(Head::Found { digest, access, .. }) => {
-                let missing = self.missing(question, &asked, &digest, &access).await?;
-                Ok(ImageAnswer::Present { digest: Some(digest), missing_platforms: missing })
+                let missing = self.missing(question, &asked, &digest, &access).await;
+                missing.map(|missing_platforms| ImageAnswer::Present {
+                    digest: Some(digest),
+                    missing_platforms,
+                })
             }
             Ok(Head::Missing) => Ok(ImageAnswer::Missing),
             Err(RegistryError::Denied { .. }) => Ok(ImageAnswer::Denied { secret: checked.secret }),
+            Err(trouble) => Err(trouble),
+        };
+        match answer {
+            Ok(answer) => Ok(answer),
             Err(RegistryError::NotAllowed { host, why, .. }) => {
                 // Only the administrator learns why: the reason would show a tenant the network.
                 tracing::warn!(
@@ -114,12 +125,11 @@ impl Images {
         image: &Image,
         digest: &str,
         access: &Access,
-    ) -> Result<Vec<String>, String> {
+    ) -> Result<Vec<String>, RegistryError> {
         if !self.config.check_platforms || question.platforms.is_empty() {
             return Ok(Vec::new());
         }
-        let found = self.registry.platforms(image, digest, access).await;
-        let found = found.map_err(|trouble| error_chain(&trouble))?;
+        let found = self.registry.platforms(image, digest, access).await?;
         let lacks = |(os, architecture): &&(String, String)| {
             !found.is_empty()
                 && !found

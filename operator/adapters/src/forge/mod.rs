@@ -39,5 +39,5 @@ pub use self::{
     reading::{Identity, Reading, ReleaseBody, Requests, Unknown},
     repository::Forge,
     schedule::{Outcome, Pace, next_poll},
-    settings::{Settings, http_client},
+    settings::Settings,
 };

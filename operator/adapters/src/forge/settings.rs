@@ -22,7 +22,7 @@ pub struct Settings {
     pub at_once: usize,
     /// How many answers are remembered by their entity tag.
     pub remembered: usize,
-    /// What the requests go through, see [`http_client`].
+    /// What the requests go through, see [`crate::egress`].
     pub http: reqwest::Client,
     /// The time.
     pub clock: Clock,
@@ -52,21 +52,4 @@ impl fmt::Debug for Settings {
             .field("credential", &self.credential)
             .finish_non_exhaustive()
     }
-}
-
-/// The HTTP client for GitHub: no redirect is followed, nothing is sent twice. `ca` are trusted
-/// beside the system's.
-///
-/// # Errors
-/// When TLS cannot be set up.
-pub fn http_client(
-    ca: impl IntoIterator<Item = reqwest::Certificate>,
-) -> Result<reqwest::Client, reqwest::Error> {
-    reqwest::Client::builder()
-        .redirect(reqwest::redirect::Policy::none())
-        .retry(reqwest::retry::never())
-        .referer(false)
-        .connect_timeout(Duration::from_secs(10))
-        .tls_certs_merge(ca)
-        .build()
 }

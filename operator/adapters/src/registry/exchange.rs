@@ -3,6 +3,7 @@
 
 use std::{
     fmt,
+    path::PathBuf,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
@@ -14,12 +15,13 @@ use oci_client::secrets::RegistryAuth;
 use reqwest::Url;
 
 use super::{
-    Access, HostPolicy, Lookup, Refusal, RegistryError, Stage, hosts::place, patience::Patience,
-    platforms::PlatformCache, resolver::CheckedResolver,
+    Access, HostPolicy, Identity, Lookup, Refusal, RegistryError, Stage, hosts::place,
+    identity::Tokens, patience::Patience, platforms::PlatformCache, resolver::CheckedResolver,
 };
 use crate::{
     body::{self, BodyError},
     clock::{Clock, after},
+    egress::{self, Proxy},
     retry_after,
 };
 
@@ -45,6 +47,12 @@ pub struct Settings {
     pub lookup: Lookup,
     /// The time.
     pub clock: Clock,
+    /// The proxy. With one, `hosts` must be [closed](HostPolicy::closed).
+    pub proxy: Option<Proxy>,
+    /// The operator's own `dockerconfigjson`.
+    pub credentials_file: Option<PathBuf>,
+    /// The operator's identity in its cloud.
+    pub identity: Option<Identity>,
 }
 
 impl Settings {
@@ -58,13 +66,18 @@ impl Settings {
             limit: 4 << 20,
             lookup: Lookup::system(),
             clock: Clock::machine(),
+            proxy: None,
+            credentials_file: None,
+            identity: None,
         }
     }
 }
 
 /// Asks registries.
 pub struct Registry {
-    http: reqwest::Client,
+    pub(super) http: reqwest::Client,
+    pub(super) credentials_file: Option<PathBuf>,
+    pub(super) tokens: Option<Tokens>,
     hosts: Arc<HostPolicy>,
     patience: Mutex<Patience>,
     pub(super) platforms: PlatformCache,
@@ -96,28 +109,43 @@ pub(crate) struct Reply {
 }
 
 impl Registry {
-    /// A client that has asked nothing yet. It goes through no proxy: the addresses behind a name
-    /// could not be checked there.
+    /// A client that has asked nothing yet. It ignores the proxy variables: the addresses behind a name
+    /// cannot be checked there.
     ///
     /// # Errors
     /// When TLS cannot be set up.
     pub fn new(settings: Settings) -> Result<Self, reqwest::Error> {
-        let Settings { hosts, ca, user_agent, within, limit, lookup, clock } = settings;
+        let tokens = settings
+            .identity
+            .as_ref()
+            .map(|identity| Tokens::new(identity, &settings))
+            .transpose()?;
+        let Settings {
+            hosts,
+            ca,
+            user_agent,
+            within,
+            limit,
+            lookup,
+            clock,
+            proxy,
+            credentials_file,
+            ..
+        } = settings;
         let hosts = Arc::new(hosts);
-        let resolver = CheckedResolver { hosts: hosts.clone(), lookup };
-        let http = reqwest::Client::builder()
-            .redirect(reqwest::redirect::Policy::none())
-            .retry(reqwest::retry::never())
-            .referer(false)
-            .no_proxy()
+        let http = egress::builder(ca, proxy.as_ref());
+        let http = if proxy.is_some() { http } else { http.no_proxy() };
+        let resolver =
+            CheckedResolver { hosts: hosts.clone(), proxy: proxy.map(|proxy| proxy.host), lookup };
+        let http = http
             .user_agent(user_agent)
-            .connect_timeout(Duration::from_secs(10))
             .pool_max_idle_per_host(2)
-            .tls_certs_merge(ca)
             .dns_resolver(Arc::new(resolver))
             .build()?;
         Ok(Self {
             http,
+            credentials_file,
+            tokens,
             hosts,
             patience: Mutex::default(),
             platforms: Mutex::default(),
@@ -138,7 +166,11 @@ impl Registry {
             format!("{}://{registry}", self.hosts.scheme(registry)).parse().map_err(|_| {
                 RegistryError::NotAllowed { host: host.clone(), stage, why: Refusal::Form }
             })?;
-        self.hosts.check(&url).map_err(|why| RegistryError::NotAllowed { host, stage, why })?;
+        self.hosts.check_at(&url, Stage::Manifest).map_err(|why| RegistryError::NotAllowed {
+            host,
+            stage,
+            why,
+        })?;
         Ok(url)
     }
 
@@ -159,7 +191,7 @@ impl Registry {
         let who = access.who;
         for hop in 0..=REDIRECTS {
             let host = name(&url);
-            self.hosts.check(&url).map_err(|why| RegistryError::NotAllowed {
+            self.hosts.check_at(&url, stage).map_err(|why| RegistryError::NotAllowed {
                 host: host.clone(),
                 stage,
                 why,

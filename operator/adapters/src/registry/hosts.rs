@@ -9,6 +9,8 @@ use std::{
 
 use reqwest::Url;
 
+use super::Stage;
+
 /// A host that the operator's configuration names: `HOST[:PORT]`, port 443 unless said otherwise.
 /// With `http://` before it, it may be asked without TLS, by default on port 80.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -66,6 +68,12 @@ pub enum Refusal {
         /// The host.
         host: String,
     },
+    /// Only named hosts are asked.
+    #[error("behind the proxy only named hosts are asked, and {host} is not named")]
+    Unnamed {
+        /// The host.
+        host: String,
+    },
     /// The address is none of HTTP, or carries a user.
     #[error("the address is not one that Belay asks")]
     Form,
@@ -75,12 +83,35 @@ pub enum Refusal {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HostPolicy {
     allowed: Vec<AllowedHost>,
+    /// If given, the only other hosts that are asked.
+    only: Option<Vec<AllowedHost>>,
 }
 
 impl HostPolicy {
     /// With these hosts named.
     pub fn new(allowed: impl IntoIterator<Item = AllowedHost>) -> Self {
-        Self { allowed: allowed.into_iter().collect() }
+        Self { allowed: allowed.into_iter().collect(), only: None }
+    }
+
+    /// Refuses all hosts but the named ones and these. A proxy resolves names itself, so behind one the list
+    /// replaces the check of addresses.
+    #[must_use]
+    pub fn closed(self, registries: Vec<AllowedHost>) -> Self {
+        Self { only: Some(registries), ..self }
+    }
+
+    /// [`HostPolicy::check`], and the list of a closed policy. A token may also come from the domain of a
+    /// listed registry: only such a registry can have named the place.
+    pub(crate) fn check_at(&self, url: &Url, stage: Stage) -> Result<(), Refusal> {
+        self.check(url)?;
+        let (Some(only), Some((host, port))) = (&self.only, place(url)) else { return Ok(()) };
+        let is_listed = only.iter().chain(&self.allowed).any(|one| {
+            let is_hub = one.host == "docker.io"
+                && ["index.docker.io", "registry-1.docker.io"].contains(&&*host);
+            (one.host == host || is_hub) && one.port == port
+                || stage == Stage::Token && same_owner(&one.host, &host)
+        });
+        if is_listed { Ok(()) } else { Err(Refusal::Unnamed { host }) }
     }
 
     /// Whether a request to this address may be made. The addresses behind a name are checked when it
@@ -159,6 +190,12 @@ impl HostPolicy {
 pub(crate) fn place(url: &Url) -> Option<(String, u16)> {
     let host = url.host_str().filter(|host| !host.is_empty())?;
     Some((canonical(host), url.port_or_known_default()?))
+}
+
+/// Whether two hosts are the same, or in one registrable domain. An address belongs to no domain.
+pub(crate) fn same_owner(one: &str, other: &str) -> bool {
+    let domain = |host| psl::domain_str(host).filter(|_| address(host).is_none());
+    one == other || domain(one).is_some() && domain(one) == domain(other)
 }
 
 /// One spelling for each name.

@@ -4,7 +4,7 @@
 //! * [`HostPolicy`] says which hosts may be asked; names are resolved once, and only the addresses
 //!   that were checked are connected to.
 //! * [`Registry`] sends a HEAD for one image with one credential, and fetches a token where the
-//!   registry demands one. It keeps nothing of a credential: no token and no answer of one tenant can
+//!   registry demands one. It keeps nothing of a pod's credential: no token and no answer of one tenant can
 //!   reach another.
 //!
 //! `oci-client` parses references and manifests. Its own client is not used: it resolves names and
@@ -16,8 +16,10 @@ mod error;
 mod exchange;
 mod head;
 mod hosts;
+mod identity;
 mod image;
 mod keyring;
+mod own;
 mod patience;
 mod platforms;
 mod pull_secret;
@@ -31,6 +33,7 @@ pub use self::{
     exchange::{Registry, Settings},
     head::{Access, Checked, Head},
     hosts::{AllowedHost, HostPolicy, InvalidHost, Refusal},
+    identity::{Cloud, Identity},
     image::{Image, InvalidImage},
     keyring::Keyring,
     platforms::Platform,

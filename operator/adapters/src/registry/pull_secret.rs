@@ -30,7 +30,7 @@ pub struct PullSecret {
 #[error("read the pull secret {secret:?}: {problem}")]
 pub struct UnreadableSecret {
     secret: String,
-    problem: &'static str,
+    pub(super) problem: &'static str,
 }
 
 impl UnreadableSecret {
@@ -56,12 +56,24 @@ impl PullSecret {
             "kubernetes.io/dockercfg" => data(".dockercfg").map(|bytes| config(bytes)),
             _ => None,
         };
-        let unreadable = |problem| UnreadableSecret { secret: name.clone(), problem };
-        let entries = entries.unwrap_or_else(|| Ok(Map::new())).map_err(unreadable)?;
+        Self::of(&name, entries.unwrap_or_else(|| Ok(Map::new())))
+    }
+
+    /// Reads a `dockerconfigjson` file.
+    pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<Self, UnreadableSecret> {
+        Self::of(name, config_json(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes)))
+    }
+
+    fn of(
+        name: &str,
+        entries: Result<Map<String, Value>, &'static str>,
+    ) -> Result<Self, UnreadableSecret> {
+        let unreadable = |problem| UnreadableSecret { secret: name.to_owned(), problem };
+        let entries = entries.map_err(unreadable)?;
         let mut found = Vec::new();
         for (key, entry) in entries {
             if let Some((username, password)) = self::entry(entry).map_err(unreadable)? {
-                found.push((key, PullCredential::new(&*name, username, password)));
+                found.push((key, PullCredential::new(name, username, password)));
             }
         }
         Ok(Self { entries: found })

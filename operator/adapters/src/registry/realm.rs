@@ -4,7 +4,7 @@ use reqwest::Url;
 
 use super::{
     HostPolicy, Refusal,
-    hosts::{address, place},
+    hosts::{place, same_owner},
 };
 
 /// Checks the place that a registry names: HTTPS unless the configuration permits otherwise, on the
@@ -26,18 +26,7 @@ pub(crate) fn check(
 }
 
 pub(crate) fn is_akin(registry: &Url, realm: &Url) -> bool {
-    let (Some((a, _)), Some((b, _))) = (place(registry), place(realm)) else { return false };
-    if a == b {
-        return true;
-    }
-    // An address belongs to no domain.
-    if address(&a).is_some() || address(&b).is_some() {
-        return false;
-    }
-    match (psl::domain_str(&a), psl::domain_str(&b)) {
-        (Some(a), Some(b)) => a == b,
-        _ => false,
-    }
+    place(registry).zip(place(realm)).is_some_and(|(one, other)| same_owner(&one.0, &other.0))
 }
 
 #[cfg(test)]

@@ -45,17 +45,22 @@ impl fmt::Debug for Lookup {
 /// A resolver that gives out no address which the policy refuses.
 pub(crate) struct CheckedResolver {
     pub(crate) hosts: Arc<HostPolicy>,
+    /// The name of the proxy, which may have any address.
+    pub(crate) proxy: Option<String>,
     pub(crate) lookup: Lookup,
 }
 
 impl Resolve for CheckedResolver {
     fn resolve(&self, name: Name) -> Resolving {
         let (hosts, found) = (self.hosts.clone(), (self.lookup.0)(name.as_str().to_owned()));
+        let is_proxy = self.proxy.as_deref() == Some(name.as_str());
         Box::pin(async move {
             let mut addresses = Vec::new();
             for address in found.await? {
                 // One bad address spoils the name: which of them is used is not ours to choose.
-                hosts.check_address(name.as_str(), address)?;
+                if !is_proxy {
+                    hosts.check_address(name.as_str(), address)?;
+                }
                 addresses.push(SocketAddr::new(address, 0));
             }
             Ok(Box::new(addresses.into_iter()) as Addrs)

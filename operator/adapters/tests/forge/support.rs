@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use belay_adapters::forge::{
     Answer, Client, Credential, Forge, ForgeError, ReleaseBody, RepoSlug, Settings, Unknown,
-    http_client,
 };
 use belay_testkit::github::{GitHub, NewRelease, Request};
 
@@ -21,7 +20,7 @@ pub(crate) fn github() -> GitHub {
 
 pub(crate) fn settings(github: &GitHub, credential: Credential) -> Settings {
     let base = github.base_url().parse().unwrap();
-    Settings::new(base, credential, http_client([]).unwrap())
+    Settings::new(base, credential, belay_adapters::egress::builder([], None).build().unwrap())
 }
 
 pub(crate) fn anonymous(github: &GitHub) -> Client {

@@ -26,7 +26,7 @@ pub use self::{
     annotations::AnnotationFlags,
     explain::{Explain, Output},
     release_pauses::ReleasePauses,
-    run::{LogArguments, LogFormat, Run, ScopeKind},
+    run::{IdentityKind, LogArguments, LogFormat, Run, ScopeKind},
     values::InvalidValue,
 };
 

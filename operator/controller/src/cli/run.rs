@@ -10,7 +10,7 @@ use belay_api::{AnnotationPrefix, Duration, names};
 use clap::{ArgAction, Args, ValueEnum};
 
 use super::{GithubArguments, values};
-use crate::config::{RegistryRule, RepoRule};
+use crate::config::{CredentialRule, RegistryRule, RepoRule};
 
 /// `run`
 #[derive(Debug, Args)]
@@ -75,6 +75,43 @@ pub struct Run {
     /// Certificates (PEM) of authorities that are trusted for registries, beside the system's
     #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CA_FILE")]
     pub registry_ca_file: Option<PathBuf>,
+
+    /// A dockerconfigjson file with the operator's own registry credentials, read again before each use
+    #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CREDENTIALS_FILE")]
+    pub registry_credentials_file: Option<PathBuf>,
+
+    /// Sign in to this cloud's registry with the pod's identity
+    #[arg(long, value_enum, default_value_t = IdentityKind::None, env = "BELAY_REGISTRY_IDENTITY")]
+    pub registry_identity: IdentityKind,
+
+    /// The namespaces, with * and ?, and the images that the operator's own credentials and identity are
+    /// used for; repeatable. Without any: all with --scope namespace, none with --scope cluster
+    #[arg(
+        long,
+        value_name = "NS=HOST[/PATH]",
+        value_delimiter = ',',
+        env = "BELAY_REGISTRY_CREDENTIALS_FOR"
+    )]
+    pub registry_credentials_for: Vec<CredentialRule>,
+
+    /// The HTTP proxy for GitHub, registries, Argo CD and the cloud's APIs. With it, only registries that
+    /// another option names are asked
+    #[arg(long, value_name = "URL", env = "BELAY_PROXY", hide_env_values = true)]
+    pub proxy: Option<String>,
+
+    /// Hosts, domains and networks that are reached without the proxy; repeatable
+    #[arg(
+        long,
+        value_name = "HOST",
+        value_delimiter = ',',
+        requires = "proxy",
+        env = "BELAY_NO_PROXY"
+    )]
+    pub no_proxy: Vec<String>,
+
+    /// A file with USER:PASSWORD for the proxy, read at the start
+    #[arg(long, value_name = "FILE", requires = "proxy", env = "BELAY_PROXY_CREDENTIALS_FILE")]
+    pub proxy_credentials_file: Option<PathBuf>,
 
     /// The shortest time between two looks at a repository; longer where GitHub's limits ask for it
     #[arg(
@@ -253,6 +290,19 @@ pub enum ScopeKind {
     Cluster,
     /// Those of the operator's own namespace.
     Namespace,
+}
+
+/// `--registry-identity`
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum IdentityKind {
+    /// No cloud is contacted.
+    None,
+    /// ECR, by IRSA or EKS Pod Identity.
+    Aws,
+    /// Artifact Registry, by Workload Identity Federation for GKE.
+    Google,
+    /// Azure Container Registry, by Microsoft Entra Workload ID.
+    Azure,
 }
 
 /// `--log-format`

@@ -15,6 +15,8 @@ pub struct Allow {
     repos: Vec<RepoRule>,
     registries: Vec<RegistryRule>,
     deployments: Vec<RepoRule>,
+    /// For whom the operator's own registry credentials are used; for everybody if absent.
+    credentials: Option<Vec<CredentialRule>>,
 }
 
 impl Allow {
@@ -31,6 +33,7 @@ impl Allow {
             repos,
             registries,
             deployments: Vec::new(),
+            credentials: None,
         }
     }
 
@@ -38,6 +41,21 @@ impl Allow {
     #[must_use]
     pub fn with_deployments(self, deployments: Vec<RepoRule>) -> Self {
         Self { deployments, ..self }
+    }
+
+    /// The same, with the operator's own registry credentials used only where a rule says so.
+    #[must_use]
+    pub fn with_credentials_for(self, rules: Vec<CredentialRule>) -> Self {
+        Self { credentials: Some(rules), ..self }
+    }
+
+    /// Whether the operator's own registry credentials are used to check an image for a namespace.
+    pub(crate) fn shares_credentials(&self, namespace: &str, image: &Image) -> bool {
+        let covers = |rule: &CredentialRule| {
+            rule.namespace.matches(namespace)
+                && rule.images.covers(image.registry(), image.repository())
+        };
+        self.credentials.as_ref().is_none_or(|rules| rules.iter().any(covers))
     }
 
     /// Those of `repos` that a namespace may deploy; `None` if nobody may deploy any.
@@ -116,12 +134,7 @@ impl FromStr for RepoRule {
                  character",
             )
         };
-        let part = |text: &str| {
-            let is_known = |c: char| c.is_ascii_alphanumeric() || "-_.*?".contains(c);
-            // Two stars mean folders to the library, and here they mean no more than one.
-            let good = !text.is_empty() && text.chars().all(is_known) && !text.contains("**");
-            Pattern::new(text).ok().filter(|_| good).ok_or_else(invalid)
-        };
+        let part = |text| pattern(text).ok_or_else(invalid);
         let (namespace, repo) = text.split_once('=').ok_or_else(invalid)?;
         let (owner, name) = repo.split_once('/').ok_or_else(invalid)?;
         Ok(Self { namespace: part(namespace)?, owner: part(owner)?, name: part(name)? })
@@ -134,10 +147,42 @@ impl fmt::Display for RepoRule {
     }
 }
 
+/// A name in which `*` stands for any text and `?` for any character.
+fn pattern(text: &str) -> Option<Pattern> {
+    let is_known = |c: char| c.is_ascii_alphanumeric() || "-_.*?".contains(c);
+    // Two stars mean folders to the library, and here they mean no more than one.
+    let good = !text.is_empty() && text.chars().all(is_known) && !text.contains("**");
+    Pattern::new(text).ok().filter(|_| good)
+}
+
+/// A rule of `--registry-credentials-for`. Its host has no wildcard, because anybody can create a registry in
+/// a cloud's domain.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CredentialRule {
+    namespace: Pattern,
+    pub(super) images: RegistryRule,
+}
+
+impl FromStr for CredentialRule {
+    type Err = InvalidValue;
+
+    fn from_str(text: &str) -> Result<Self, InvalidValue> {
+        let rule = text.split_once('=').and_then(|(namespace, images)| {
+            Some(Self {
+                namespace: pattern(namespace)?,
+                images: images.strip_suffix("/*").unwrap_or(images).parse().ok()?,
+            })
+        });
+        rule.ok_or_else(|| {
+            InvalidValue::new("expected NAMESPACE=HOST[/PATH]; only the namespace may have * and ?")
+        })
+    }
+}
+
 /// A rule of `--allow-registry`: a registry, or what is below a path on it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegistryRule {
-    registry: String,
+    pub(super) registry: String,
     path: Option<String>,
 }
 

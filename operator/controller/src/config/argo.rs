@@ -1,6 +1,10 @@
 //! Argo Rollouts and Argo CD.
 
-use belay_adapters::{argocd::ArgoCd, forge::http_client, registry::HostPolicy};
+use belay_adapters::{
+    argocd::ArgoCd,
+    egress::{self, Proxy},
+    registry::HostPolicy,
+};
 
 use super::{
     ConfigError,
@@ -15,14 +19,20 @@ pub struct AnalysisConfig {
     pub instance_id: Option<String>,
 }
 
-pub(super) fn argocd(run: &Run, hosts: &HostPolicy) -> Result<Option<ArgoCd>, ConfigError> {
+pub(super) fn argocd(
+    run: &Run,
+    hosts: &HostPolicy,
+    proxy: Option<&Proxy>,
+) -> Result<Option<ArgoCd>, ConfigError> {
     let (Some(url), Some(token_file)) = (&run.argocd_url, run.argocd_token_file.clone()) else {
         return Ok(None);
     };
     if url.scheme() != "https" && !is_loopback(url) && hosts.check(url).is_err() {
         return Err(ConfigError::PlainArgoCd);
     }
-    let http = http_client(certificates("--argocd-ca-file", run.argocd_ca_file.as_deref())?);
+    let http =
+        egress::builder(certificates("--argocd-ca-file", run.argocd_ca_file.as_deref())?, proxy)
+            .build();
     let http = http.map_err(|error| ConfigError::Tls { what: "Argo CD", source: error.into() })?;
     // It appears in the status of Rollbacks, so it must hold no password.
     let url = url.origin().ascii_serialization() + url.path().trim_end_matches('/');

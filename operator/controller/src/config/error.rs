@@ -8,6 +8,19 @@ pub enum ConfigError {
     /// Argo CD's token would be sent without TLS.
     #[error("--argocd-url has no TLS: use https, or name it in --allow-host as http://HOST:PORT")]
     PlainArgoCd,
+    /// The proxy's address cannot be used.
+    #[error(
+        "--proxy: expected http://HOST:PORT or https://HOST:PORT; a user and password belong in --proxy-credentials-file"
+    )]
+    ProxyUrl,
+    /// Its credentials cannot be used.
+    #[error("read --proxy-credentials-file: {0}")]
+    ProxyLogin(String),
+    /// No registry could be asked.
+    #[error(
+        "--proxy: only named registries are asked through a proxy; name them with --allow-registry"
+    )]
+    ProxyWithoutHosts,
     /// The debug pages would be open to the network.
     #[error(
         "--admin-bind {bind}: the debug pages would be open to everybody who reaches it; \

@@ -7,7 +7,8 @@ use std::{
 
 use belay_adapters::{
     Clock,
-    forge::{AppKey, Client, Credential, Settings, http_client},
+    egress::{self, Proxy},
+    forge::{AppKey, Client, Credential, Settings},
     registry::HostPolicy,
 };
 use belay_api::Duration;
@@ -27,6 +28,8 @@ pub struct ForgeConfig {
     pub ca_file: Option<PathBuf>,
     /// The shortest time between two readings of a repository.
     pub interval: Duration,
+    /// The proxy; without one, that of the environment.
+    pub proxy: Option<Proxy>,
 }
 
 impl ForgeConfig {
@@ -65,7 +68,8 @@ impl ForgeConfig {
     pub fn client(&self, clock: Clock) -> Result<Client, ConfigError> {
         let tls = |source| ConfigError::Tls { what: "GitHub", source };
         let ca = certificates("--github-ca-file", self.ca_file.as_deref())?;
-        let http = http_client(ca).map_err(|error| tls(error.into()))?;
+        let http =
+            egress::builder(ca, self.proxy.as_ref()).build().map_err(|error| tls(error.into()))?;
         let settings = Settings::new(self.base.clone(), self.credential.clone(), http);
         Client::new(Settings { clock, ..settings }).map_err(|error| tls(error.into()))
     }

@@ -4,6 +4,7 @@ mod allow;
 mod argo;
 mod error;
 mod forge;
+mod proxy;
 mod registry;
 
 use std::{net::SocketAddr, path::PathBuf};
@@ -12,7 +13,7 @@ use belay_adapters::{argocd::ArgoCd, registry::HostPolicy};
 use belay_engine::settings::Settings;
 
 pub use self::{
-    allow::{Allow, RegistryRule, RepoRule},
+    allow::{Allow, CredentialRule, RegistryRule, RepoRule},
     argo::AnalysisConfig,
     error::ConfigError,
     forge::ForgeConfig,
@@ -92,13 +93,20 @@ impl Config {
             return Err(ConfigError::SameBind { bind: run.admin_bind });
         }
         let hosts = HostPolicy::new(run.allow_host.iter().cloned());
-        let forge = ForgeConfig::of(&run.github, run.poll_interval, &hosts)?;
-        let allow = Allow::new(
+        let proxy = proxy::proxy(run)?;
+        let forge = ForgeConfig {
+            proxy: proxy.clone(),
+            ..ForgeConfig::of(&run.github, run.poll_interval, &hosts)?
+        };
+        let mut allow = Allow::new(
             matches!(scope, Scope::Cluster) && !forge.credential.is_anonymous(),
             run.allow_repo.clone(),
             run.allow_registry.clone(),
         )
         .with_deployments(run.allow_deployment.clone());
+        if scope == Scope::Cluster || !run.registry_credentials_for.is_empty() {
+            allow = allow.with_credentials_for(run.registry_credentials_for.clone());
+        }
         let engine = Settings {
             prefix: run.annotation_prefix.clone(),
             instance: format!("{}/{}", run.namespace, run.lease_name),
@@ -120,8 +128,8 @@ impl Config {
             analysis: run
                 .analysis
                 .then(|| AnalysisConfig { instance_id: run.analysis_instance_id.clone() }),
-            argocd: argo::argocd(run, &hosts)?,
-            registry: RegistryConfig::of(run, hosts)?,
+            argocd: argo::argocd(run, &hosts, proxy.as_ref())?,
+            registry: RegistryConfig::of(run, proxy)?,
             allow,
             health_bind: run.health_bind,
             admin_bind: run.admin_bind,

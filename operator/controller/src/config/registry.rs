@@ -4,14 +4,15 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use belay_adapters::{
     Clock,
-    registry::{HostPolicy, Image, Registry, Settings},
+    egress::Proxy,
+    registry::{Cloud, HostPolicy, Identity, Image, Registry, Settings},
 };
 
 use super::{ConfigError, forge::certificates};
-use crate::cli::Run;
+use crate::cli::{IdentityKind, Run};
 
 /// How registries are asked.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct RegistryConfig {
     /// Certificates that are trusted beside the system's.
     pub ca_file: Option<PathBuf>,
@@ -24,10 +25,16 @@ pub struct RegistryConfig {
     pub check_platforms: bool,
     /// Which hosts may be asked at all.
     pub hosts: HostPolicy,
+    /// The proxy.
+    pub proxy: Option<Proxy>,
+    /// The operator's own `dockerconfigjson`.
+    pub credentials_file: Option<PathBuf>,
+    /// The operator's identity in its cloud.
+    pub identity: Option<Identity>,
 }
 
 impl RegistryConfig {
-    pub(super) fn of(run: &Run, hosts: HostPolicy) -> Result<Self, ConfigError> {
+    pub(super) fn of(run: &Run, proxy: Option<Proxy>) -> Result<Self, ConfigError> {
         let mut mirrors = BTreeMap::new();
         for (registry, mirror) in &run.registry_mirror {
             let before = mirrors.insert(registry.clone(), mirror.clone());
@@ -39,12 +46,22 @@ impl RegistryConfig {
                 });
             }
         }
+        let cloud = match run.registry_identity {
+            IdentityKind::None => None,
+            IdentityKind::Aws => Some(Cloud::Aws),
+            IdentityKind::Google => Some(Cloud::Google),
+            IdentityKind::Azure => Some(Cloud::Azure),
+        };
         Ok(Self {
             ca_file: run.registry_ca_file.clone(),
             mirrors,
             read_pull_secrets: run.read_pull_secrets,
             check_platforms: run.check_platforms,
-            hosts,
+            hosts: hosts(run)?,
+            proxy,
+            credentials_file: run.registry_credentials_file.clone(),
+            identity: cloud
+                .map(|cloud| Identity { cloud, environment: belay_connect::environment() }),
         })
     }
 
@@ -62,9 +79,29 @@ impl RegistryConfig {
     /// [`ConfigError`], when the certificates cannot be used.
     pub fn client(&self, clock: Clock) -> Result<Registry, ConfigError> {
         let ca = certificates("--registry-ca-file", self.ca_file.as_deref())?;
-        let settings = Settings { ca, clock, ..Settings::new(self.hosts.clone()) };
+        let Self { hosts, proxy, credentials_file, identity, .. } = self.clone();
+        let settings =
+            Settings { ca, clock, proxy, credentials_file, identity, ..Settings::new(hosts) };
         let tls =
             |source: reqwest::Error| ConfigError::Tls { what: "registries", source: source.into() };
         Registry::new(settings).map_err(tls)
     }
+}
+
+/// The administrator has named a registry that gets the operator's credentials, so it may have a private
+/// address, as it has behind a private endpoint.
+fn hosts(run: &Run) -> Result<HostPolicy, ConfigError> {
+    let trusted =
+        run.registry_credentials_for.iter().filter_map(|rule| rule.images.registry.parse().ok());
+    let hosts = HostPolicy::new(run.allow_host.iter().cloned().chain(trusted));
+    if run.proxy.is_none() {
+        return Ok(hosts);
+    }
+    let mirrors = run.registry_mirror.iter().filter_map(|(_, mirror)| mirror.split('/').next());
+    let named = run.allow_registry.iter().map(|rule| rule.registry.as_str()).chain(mirrors);
+    let named: Vec<_> = named.filter_map(|host| host.parse().ok()).collect();
+    if named.is_empty() && hosts == HostPolicy::default() {
+        return Err(ConfigError::ProxyWithoutHosts);
+    }
+    Ok(hosts.closed(named))
 }

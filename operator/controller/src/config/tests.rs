@@ -88,6 +88,14 @@ fn a_private_repository_may_be_followed(#[case] words: &str, #[case] expected: b
 #[case::not_loopback("--github-url http://127.0.0.1.evil.example", Some("TLS"))]
 #[case::mirrors("--registry-mirror a.io=b.io --registry-mirror a.io=c.io", Some("b.io"))]
 #[case::mirror_twice("--registry-mirror a.io=b.io --registry-mirror a.io=b.io", None)]
+#[case::proxy_to_anywhere("--proxy http://proxy:3128", Some("--allow-registry"))]
+#[case::proxy("--proxy http://proxy:3128 --allow-registry ghcr.io", None)]
+#[case::proxy_without_scheme("--proxy proxy:3128", Some("expected http://"))]
+#[case::proxy_with_password("--proxy http://a:b@proxy", Some("--proxy-credentials-file"))]
+#[case::proxy_login_gone(
+    "--proxy http://proxy --proxy-credentials-file /gone",
+    Some("read --proxy-")
+)]
 fn options_must_fit_together(#[case] words: &str, #[case] problem: Option<&str>) {
     let error = config(words).err().map(|error| error.to_string());
     match (&error, problem) {
@@ -133,4 +141,25 @@ fn who_may_see_the_debug_pages_follows_from_the_token() {
     assert_eq!(config("").unwrap().admin_access(), Access::Loopback);
     let access = config("--admin-token-file /token").unwrap().admin_access();
     assert_eq!(access, Access::Token("/token".into()));
+}
+
+#[rstest]
+#[case("", false)]
+#[case("--scope namespace", true)]
+#[case("--scope namespace --registry-credentials-for *=ghcr.io/other", false)]
+#[case("--registry-credentials-for sh*=ghcr.io", true)]
+#[case("--registry-credentials-for shop=ghcr.io/acme/*", true)]
+#[case("--registry-credentials-for shop=ghcr.io/ac", false)]
+#[case("--registry-credentials-for shop=ghcr.io:444", false)]
+#[case("--registry-credentials-for blog=ghcr.io", false)]
+fn the_operators_registry_credentials_need_a_rule(#[case] words: &str, #[case] expected: bool) {
+    let image = belay_adapters::registry::Image::parse("ghcr.io/acme/web:1").unwrap();
+    assert_eq!(config(words).unwrap().allow.shares_credentials("shop", &image), expected);
+}
+
+#[test]
+fn a_registry_with_the_operators_credentials_may_be_behind_a_private_endpoint() {
+    let hosts = config("--registry-credentials-for shop=acme.azurecr.io").unwrap().registry.hosts;
+    let allows = |host| hosts.check_address(host, [10, 0, 0, 7].into()).is_ok();
+    assert_eq!(["acme.azurecr.io", "other.azurecr.io"].map(allows), [true, false]);
 }

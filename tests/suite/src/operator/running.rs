@@ -6,10 +6,7 @@ use anyhow::Result;
 use belay_adapters::{
     argocd::ArgoCd,
     cluster::{self, ServerClock},
-    forge::{
-        Client as ForgeClient, Credential, Forge, PollerSettings, Settings as ForgeSettings,
-        http_client,
-    },
+    forge::{Client as ForgeClient, Credential, Forge, PollerSettings, Settings as ForgeSettings},
     registry::{HostPolicy, Registry, Settings as RegistrySettings},
 };
 use belay_engine::settings::{Settings, Windows};
@@ -187,7 +184,11 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
     let token = Credential::TokenFile(bed.token.path().to_owned());
     let forge = ForgeClient::new(ForgeSettings {
         within: github_patience,
-        ..ForgeSettings::new(base.parse()?, token, http_client([])?)
+        ..ForgeSettings::new(
+            base.parse()?,
+            token,
+            belay_adapters::egress::builder([], None).build()?,
+        )
     })?;
     let own = format!("http://{}", bed.world.registry.host());
     let hosts = std::iter::once(own).chain(registries).map(|host| host.parse());

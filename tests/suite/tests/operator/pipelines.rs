@@ -1,7 +1,7 @@
 //! Targets that a pipeline deploys, as the plugin shows them, and the drivers' side of HTTP.
 
 use anyhow::{Context as _, Result, ensure};
-use belay_adapters::{argocd::ArgoCd, forge::http_client};
+use belay_adapters::argocd::ArgoCd;
 use belay_api::rollback::Driver;
 use belay_operator::config::Allow;
 use belay_suite::operator::{Bed, Running, Wiring};
@@ -42,7 +42,7 @@ pub(crate) fn drivers(bed: &Bed, argocd: &str) -> Result<Wiring> {
     let argocd = ArgoCd {
         url: argocd.to_owned(),
         token_file: bed.token.path().to_owned(),
-        http: http_client([])?,
+        http: belay_adapters::egress::builder([], None).build()?,
     };
     let allow =
         Allow::default().with_deployments(vec![format!("{}={REPO}", bed.namespace).parse()?]);

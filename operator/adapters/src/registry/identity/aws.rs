@@ -1,0 +1,190 @@
+//! STS or the Pod Identity agent gives the pod keys, and a request signed with them gets ECR's password.
+
+use std::time::Duration;
+
+use aws_credential_types::Credentials;
+use aws_sigv4::{
+    http_request::{SignableBody, SignableRequest, SigningSettings, sign},
+    sign::v4::SigningParams,
+};
+use data_encoding::BASE64;
+use http::{HeaderMap, HeaderValue, header::AUTHORIZATION};
+use jiff::Timestamp;
+use serde_json::Value;
+use tower::BoxError;
+
+use super::{
+    Token,
+    call::{Calls, element, form, no_token},
+};
+use crate::clock::after;
+
+const STS: &str = "AWS STS";
+const AGENT: &str = "the EKS Pod Identity agent";
+const ECR: &str = "ECR's API";
+const HEADERS: [(&str, &str); 2] = [
+    ("content-type", "application/x-amz-json-1.1"),
+    ("x-amz-target", "AmazonEC2ContainerRegistry_V20150921.GetAuthorizationToken"),
+];
+const BODY: &str = "{}";
+
+/// One token serves the registries of all accounts in a region.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) struct Region {
+    name: String,
+    /// The address of ECR's API.
+    api: String,
+}
+
+impl Region {
+    pub(super) fn of(host: &str) -> Option<Self> {
+        let (account, name, api) = match host.split('.').collect::<Vec<_>>()[..] {
+            [account, "dkr", ecr @ ("ecr" | "ecr-fips"), name, "amazonaws", "com"]
+            | [account, "dkr", ecr @ "ecr", name, "amazonaws", "com", "cn"] => {
+                (account, name, format!("https://api.{ecr}.{name}.{}", domain(name)))
+            }
+            [account, ecr @ ("dkr-ecr" | "dkr-ecr-fips"), name, "on", "aws"] => (
+                account,
+                name,
+                format!("https://{}.{name}.api.aws", ecr.trim_start_matches("dkr-")),
+            ),
+            _ => return None,
+        };
+        // Anybody can have a bucket below `s3.amazonaws.com`.
+        let is_region = matches!(name.as_bytes(), [b'a'..=b'z', b'a'..=b'z', b'-', ..]);
+        let is_account = account.len() == 12 && account.bytes().all(|one| one.is_ascii_digit());
+        (is_region && is_account).then(|| Self { name: name.to_owned(), api })
+    }
+}
+
+fn domain(region: &str) -> &'static str {
+    if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" }
+}
+
+pub(super) async fn token(calls: &Calls, region: &Region) -> Result<Token, String> {
+    // IRSA comes first, as in AWS's SDKs.
+    let keys = match calls.variable("AWS_CONTAINER_CREDENTIALS_FULL_URI") {
+        Ok(agent) if calls.variable("AWS_WEB_IDENTITY_TOKEN_FILE").is_err() => {
+            from_agent(calls, agent).await?
+        }
+        _ => from_sts(calls, region).await?,
+    };
+    let url = calls.variable("AWS_ENDPOINT_URL_ECR").unwrap_or(&region.api);
+    let headers = signed(url, &region.name, keys, calls.clock.now())
+        .map_err(|error| format!("sign the request to {ECR}: {error}"))?;
+    let answer: Value = calls.json(ECR, calls.remote.post(url).headers(headers).body(BODY)).await?;
+    read(&answer["authorizationData"][0]).ok_or_else(|| no_token(ECR))
+}
+
+fn read(data: &Value) -> Option<Token> {
+    let login =
+        String::from_utf8(BASE64.decode(data["authorizationToken"].as_str()?.as_bytes()).ok()?)
+            .ok()?;
+    let (username, password) = login.split_once(':')?;
+    let expires = Duration::try_from_secs_f64(data["expiresAt"].as_f64()?).ok()?;
+    Some(Token::new(username, password, after(Timestamp::UNIX_EPOCH, expires)))
+}
+
+async fn from_sts(calls: &Calls, registry: &Region) -> Result<Credentials, String> {
+    // A closed network has a private endpoint only in the cluster's own region.
+    let region = calls.variable("AWS_REGION").unwrap_or(&registry.name);
+    let regional = format!("https://sts.{region}.{}", domain(region));
+    let token = calls.token_in("AWS_WEB_IDENTITY_TOKEN_FILE").await?;
+    let request = form(
+        calls.remote.post(calls.variable("AWS_ENDPOINT_URL_STS").unwrap_or(&regional)),
+        &[
+            ("Action", "AssumeRoleWithWebIdentity"),
+            ("Version", "2011-06-15"),
+            ("RoleArn", calls.variable("AWS_ROLE_ARN")?),
+            ("RoleSessionName", "belay-operator"),
+            ("WebIdentityToken", &token),
+        ],
+    );
+    let xml = calls.text(STS, request).await?;
+    keys(["AccessKeyId", "SecretAccessKey", "SessionToken"].map(|name| element(&xml, name)), STS)
+}
+
+async fn from_agent(calls: &Calls, url: &str) -> Result<Credentials, String> {
+    let token = calls.token_in("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE").await?;
+    let mut token = HeaderValue::try_from(token)
+        .map_err(|_| format!("the pod's token for {AGENT} is not one line of text"))?;
+    token.set_sensitive(true);
+    let answer: Value =
+        calls.json(AGENT, calls.local.get(url).header(AUTHORIZATION, token)).await?;
+    keys(["AccessKeyId", "SecretAccessKey", "Token"].map(|name| answer[name].as_str()), AGENT)
+}
+
+fn keys(parts: [Option<&str>; 3], service: &'static str) -> Result<Credentials, String> {
+    // The signing crate panics on text that does not fit into a header.
+    let parts =
+        parts.map(|part| part.filter(|text| text.bytes().all(|one| one.is_ascii_graphic())));
+    let [Some(id), Some(secret), Some(session)] = parts else { return Err(no_token(service)) };
+    Ok(Credentials::new(id, secret, Some(session.to_owned()), None, service))
+}
+
+fn signed(
+    url: &str,
+    region: &str,
+    keys: Credentials,
+    now: Timestamp,
+) -> Result<HeaderMap, BoxError> {
+    let url = url
+        .parse::<reqwest::Url>()
+        .ok()
+        .filter(reqwest::Url::has_host)
+        .ok_or("AWS_ENDPOINT_URL_ECR is no URL")?;
+    let identity = keys.into();
+    let params = SigningParams::builder()
+        .identity(&identity)
+        .region(region)
+        .name("ecr")
+        .time(now.into())
+        .settings(SigningSettings::default())
+        .build()?;
+    let signable = SignableRequest::new(
+        "POST",
+        url.as_str(),
+        HEADERS.into_iter(),
+        SignableBody::Bytes(BODY.as_bytes()),
+    )?;
+    let mut request = HEADERS
+        .into_iter()
+        .fold(http::Request::builder(), |request, (name, value)| request.header(name, value))
+        .body(())?;
+    sign(signable, &params.into())?.into_parts().0.apply_to_request_http1x(&mut request);
+    Ok(request.into_parts().0.headers)
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    /// The expected header was computed by botocore, AWS's SDK for Python.
+    #[test]
+    fn the_signature_is_that_of_another_sdk() {
+        let keys = keys([Some("id"), Some("secret"), Some("session")], STS).unwrap();
+        let now = "2026-03-01T12:00:00Z".parse().unwrap();
+        let headers =
+            signed("https://api.ecr.eu-west-1.amazonaws.com", "eu-west-1", keys, now).unwrap();
+        assert_eq!(
+            headers[AUTHORIZATION],
+            "AWS4-HMAC-SHA256 Credential=id/20260301/eu-west-1/ecr/aws4_request, \
+             SignedHeaders=content-type;host;x-amz-date;x-amz-security-token;x-amz-target, \
+             Signature=924e9effdfaf0121f840779bd7a8859c63bfd3946501fcec24497d4cc271dc97"
+        );
+    }
+
+    #[rstest]
+    #[case("dkr.ecr.eu-west-1.amazonaws.com", "api.ecr.eu-west-1.amazonaws.com")]
+    #[case("dkr.ecr-fips.us-gov-west-1.amazonaws.com", "api.ecr-fips.us-gov-west-1.amazonaws.com")]
+    #[case("dkr.ecr.cn-north-1.amazonaws.com.cn", "api.ecr.cn-north-1.amazonaws.com.cn")]
+    #[case("dkr-ecr.us-east-1.on.aws", "ecr.us-east-1.api.aws")]
+    fn the_registry_names_its_api(#[case] registry: &str, #[case] api: &str) {
+        assert_eq!(
+            Region::of(&format!("123456789012.{registry}")).unwrap().api,
+            format!("https://{api}")
+        );
+    }
+}

@@ -1,0 +1,106 @@
+//! One request to a token service. No error quotes a token.
+
+use std::time::Duration;
+
+use belay_connect::{Environment, error_chain};
+use http::header::CONTENT_TYPE;
+use reqwest::{Client, RequestBuilder};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+
+use crate::{Clock, body, egress, registry::Settings};
+
+const MAX_BYTES: usize = 256 << 10;
+
+pub(super) struct Calls {
+    /// For the agent or metadata server on the node, which no proxy can reach.
+    pub(super) local: Client,
+    /// For the cloud's APIs. Behind a private endpoint they have private addresses.
+    pub(super) remote: Client,
+    pub(super) clock: Clock,
+    environment: Environment,
+    within: Duration,
+}
+
+impl Calls {
+    pub(super) fn new(environment: Environment, settings: &Settings) -> reqwest::Result<Self> {
+        Ok(Self {
+            local: egress::builder(settings.ca.clone(), None).no_proxy().build()?,
+            remote: egress::builder(settings.ca.clone(), settings.proxy.as_ref()).build()?,
+            clock: settings.clock.clone(),
+            environment,
+            within: settings.within / 3,
+        })
+    }
+
+    pub(super) fn variable(&self, name: &str) -> Result<&str, String> {
+        let value = self.environment.get(name).filter(|value| !value.is_empty());
+        value.map(String::as_str).ok_or_else(|| {
+            format!(
+                "the pod has no {name}; bind an identity to its ServiceAccount, then restart it"
+            )
+        })
+    }
+
+    /// The token in the file that a variable names. The kubelet renews it.
+    pub(super) async fn token_in(&self, variable: &str) -> Result<String, String> {
+        let path = self.variable(variable)?;
+        match tokio::fs::read_to_string(path).await {
+            Ok(text) if text.trim().is_empty() => {
+                Err(format!("{variable} names the empty file {path}"))
+            }
+            Ok(text) => Ok(text.trim().to_owned()),
+            Err(error) => Err(format!("read {path}, which {variable} names: {error}")),
+        }
+    }
+
+    pub(super) async fn text(
+        &self,
+        service: &str,
+        request: RequestBuilder,
+    ) -> Result<String, String> {
+        let answer = request.timeout(self.within).send().await;
+        let answer = answer
+            .map_err(|error| format!("ask {service}: {}", error_chain(&error.without_url())))?;
+        let (head, body) = http::Response::from(answer).into_parts();
+        let bytes = body::read(body, MAX_BYTES).await.unwrap_or_default();
+        let text = String::from_utf8_lossy(&bytes).into_owned();
+        if head.status.is_success() {
+            return Ok(text);
+        }
+        let code = error_code(&text).map(|code| format!(" ({code})")).unwrap_or_default();
+        Err(format!("{service} answered {}{code}", head.status.as_u16()))
+    }
+
+    pub(super) async fn json<T: DeserializeOwned>(
+        &self,
+        service: &str,
+        request: RequestBuilder,
+    ) -> Result<T, String> {
+        serde_json::from_str(&self.text(service, request).await?).map_err(|_| no_token(service))
+    }
+}
+
+pub(super) fn no_token(service: &str) -> String {
+    format!("the answer of {service} holds no token")
+}
+
+pub(super) fn form(request: RequestBuilder, pairs: &[(&str, &str)]) -> RequestBuilder {
+    let body = form_urlencoded::Serializer::new(String::new()).extend_pairs(pairs).finish();
+    request.header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(body)
+}
+
+/// The text of an XML element. Those that are read hold only letters or base64, so nothing is escaped.
+pub(super) fn element<'x>(xml: &'x str, name: &str) -> Option<&'x str> {
+    Some(xml.split_once(&format!("<{name}>"))?.1.split_once(&format!("</{name}>"))?.0.trim())
+}
+
+/// The one word by which a refusal names its cause, such as `AccessDenied`.
+fn error_code(text: &str) -> Option<String> {
+    let json: Value = serde_json::from_str(text).unwrap_or_default();
+    let named =
+        ["/__type", "/error", "/errors/0/code"].iter().find_map(|at| json.pointer(at)?.as_str());
+    let code = named.or_else(|| element(text, "Code"))?.rsplit('#').next()?;
+    (code.len() < 50 && code.bytes().all(|one| one.is_ascii_alphabetic() || one == b'_'))
+        .then(|| code.to_owned())
+}

@@ -1,0 +1,208 @@
+//! The pod's identity in its cloud, exchanged for a password of that cloud's registry.
+//!
+//! The variables are those of each cloud's own SDK. They come from the pod, never from a tenant.
+
+mod aws;
+mod azure;
+mod call;
+mod google;
+
+use std::{
+    collections::HashMap,
+    fmt,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use belay_connect::Environment;
+use jiff::Timestamp;
+
+use self::call::Calls;
+use super::{Image, PullCredential, Registry, Settings};
+use crate::clock::{after, between};
+
+/// The longest wait after a failed exchange. The first is a second, and each doubles it.
+const LONGEST_WAIT: Duration = Duration::from_mins(1);
+/// A token that expires sooner might not last for a check.
+const MARGIN: Duration = Duration::from_secs(30);
+const MOST_TOKENS: usize = 256;
+
+/// A cloud.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cloud {
+    /// ECR, by IRSA or EKS Pod Identity.
+    Aws,
+    /// Artifact Registry, by the metadata server.
+    Google,
+    /// Azure Container Registry, by workload identity.
+    Azure,
+}
+
+/// Which identity the operator has.
+#[derive(Clone)]
+pub struct Identity {
+    /// Its cloud.
+    pub cloud: Cloud,
+    /// The pod's variables.
+    pub environment: Environment,
+}
+
+impl fmt::Debug for Identity {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.cloud.fmt(f)
+    }
+}
+
+/// What one token is good for.
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Audience {
+    Ecr(aws::Region),
+    Google,
+    Acr(String),
+}
+
+impl Audience {
+    /// `None` for a registry that is not the cloud's own: it must never get a token.
+    fn of(cloud: Cloud, registry: &str) -> Option<Self> {
+        let host = registry.split(':').next()?;
+        match cloud {
+            Cloud::Aws => aws::Region::of(host).map(Self::Ecr),
+            Cloud::Google => google::owns(host).then_some(Self::Google),
+            Cloud::Azure => azure::owns(host).then(|| Self::Acr(registry.to_owned())),
+        }
+    }
+}
+
+struct Token {
+    credential: PullCredential,
+    expires: Timestamp,
+}
+
+impl Token {
+    fn new(username: &str, password: &str, expires: Timestamp) -> Self {
+        Self {
+            credential: PullCredential::new(
+                "of the operator (registry.identity)",
+                username,
+                password,
+            ),
+            expires,
+        }
+    }
+}
+
+#[derive(Default)]
+struct Cached {
+    token: Option<Token>,
+    /// When the next exchange is due.
+    renew: Timestamp,
+    wait: Duration,
+    problem: String,
+}
+
+/// Gets tokens and keeps them.
+pub(super) struct Tokens {
+    cloud: Cloud,
+    calls: Calls,
+    cached: Mutex<HashMap<Audience, Arc<tokio::sync::Mutex<Cached>>>>,
+}
+
+impl Tokens {
+    pub(super) fn new(identity: &Identity, settings: &Settings) -> reqwest::Result<Self> {
+        Ok(Self {
+            cloud: identity.cloud,
+            calls: Calls::new(identity.environment.clone(), settings)?,
+            cached: Mutex::default(),
+        })
+    }
+
+    /// A token is renewed at half its life, by one caller. If that fails, the old one serves until it expires.
+    pub(super) async fn credential(
+        &self,
+        registry: &Registry,
+        image: &Image,
+    ) -> Result<Option<PullCredential>, String> {
+        let Some(audience) = Audience::of(self.cloud, image.registry()) else { return Ok(None) };
+        let mut cached = self.entry(&audience).lock_owned().await;
+        let now = || self.calls.clock.now();
+        if now() >= cached.renew {
+            match self.exchange(registry, &audience).await {
+                Ok(token) => {
+                    let renew = after(now(), between(now(), token.expires) / 2);
+                    *cached = Cached { token: Some(token), renew, ..Cached::default() };
+                }
+                Err(problem) => {
+                    tracing::warn!(
+                        problem,
+                        registry = image.registry(),
+                        "get a token with the operator's cloud identity"
+                    );
+                    cached.wait = (cached.wait * 2).clamp(Duration::from_secs(1), LONGEST_WAIT);
+                    (cached.renew, cached.problem) = (after(now(), cached.wait), problem);
+                }
+            }
+        }
+        match &cached.token {
+            Some(token) if after(now(), MARGIN) < token.expires => {
+                Ok(Some(token.credential.clone()))
+            }
+            _ => Err(format!(
+                "the operator's cloud identity (registry.identity) gets no token: {}",
+                cached.problem
+            )),
+        }
+    }
+
+    fn entry(&self, audience: &Audience) -> Arc<tokio::sync::Mutex<Cached>> {
+        let mut all = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        if all.len() >= MOST_TOKENS {
+            all.clear();
+        }
+        all.entry(audience.clone()).or_default().clone()
+    }
+
+    async fn exchange(&self, registry: &Registry, audience: &Audience) -> Result<Token, String> {
+        let token = match audience {
+            Audience::Ecr(region) => aws::token(&self.calls, region).await,
+            Audience::Google => google::token(&self.calls).await,
+            Audience::Acr(host) => azure::token(&self.calls, registry, host).await,
+        }?;
+        if token.expires <= after(self.calls.clock.now(), 2 * MARGIN) {
+            return Err(format!(
+                "the new token lasts only until {:.0}; check the API server's clock",
+                token.expires
+            ));
+        }
+        Ok(token)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case("123456789012.dkr.ecr.eu-west-1.amazonaws.com", Some(Cloud::Aws))]
+    #[case("europe-west3-docker.pkg.dev", Some(Cloud::Google))]
+    #[case("gcr.io", Some(Cloud::Google))]
+    #[case("eu.gcr.io", Some(Cloud::Google))]
+    #[case("acme.azurecr.io", Some(Cloud::Azure))]
+    #[case("acme.azurecr.cn", Some(Cloud::Azure))]
+    #[case("123456789012.dkr.ecr.eu-west-1.amazonaws.com.example", None)]
+    #[case::a_bucket("123456789012.dkr.ecr.s3.amazonaws.com", None)]
+    #[case::a_regional_bucket("123456789012.dkr.ecr.s3-eu-west-1.amazonaws.com", None)]
+    #[case("public.ecr.aws", None)]
+    #[case("notgcr.io", None)]
+    #[case("acme.azurecr.io.example", None)]
+    #[case("notazurecr.io", None)]
+    fn a_token_is_only_for_the_registries_of_its_cloud(
+        #[case] host: &str,
+        #[case] owner: Option<Cloud>,
+    ) {
+        for cloud in [Cloud::Aws, Cloud::Google, Cloud::Azure] {
+            assert_eq!(Audience::of(cloud, host).is_some(), owner == Some(cloud));
+        }
+    }
+}

@@ -1,0 +1,23 @@
+//! The egress proxy.
+
+use belay_adapters::egress::Proxy;
+
+use super::ConfigError;
+use crate::cli::Run;
+
+/// The URL is read here and not by clap, which would print a password in it.
+pub(super) fn proxy(run: &Run) -> Result<Option<Proxy>, ConfigError> {
+    let Some(url) = &run.proxy else { return Ok(None) };
+    let url = url
+        .parse::<reqwest::Url>()
+        .ok()
+        .filter(|url| matches!(url.scheme(), "http" | "https") && !url.authority().contains('@'));
+    let url = url.ok_or(ConfigError::ProxyUrl)?;
+    let text = run.proxy_credentials_file.as_ref().map(std::fs::read_to_string).transpose();
+    let text = text.map_err(|error| ConfigError::ProxyLogin(error.to_string()))?;
+    let login = text.as_ref().map(|text| {
+        let login = text.trim_start_matches('\u{feff}').trim().split_once(':');
+        login.ok_or_else(|| ConfigError::ProxyLogin("expected USER:PASSWORD".to_owned()))
+    });
+    Proxy::new(&url, &run.no_proxy, login.transpose()?).map(Some).map_err(|_| ConfigError::ProxyUrl)
+}
