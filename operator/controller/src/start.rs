@@ -9,10 +9,11 @@ use belay_adapters::{
 };
 use belay_api::reasons::StalledReason;
 use belay_engine::settings::Settings;
+use futures::future::OptionFuture;
 use tokio::{net::TcpListener, sync::watch};
 
 use crate::{
-    admin::{Bounds, serve_admin, serve_health},
+    admin::{Bounds, serve_admin, serve_health, serve_webhook},
     cli::ReleasePauses,
     config::Config,
     metrics::{ForgeSample, Metrics, Sample},
@@ -33,6 +34,10 @@ const AT_ONCE: usize = 16;
 pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Result<()> {
     let health = bind("--health-bind", config.health_bind).await?;
     let admin = bind("--admin-bind", config.admin_bind).await?;
+    let webhook = match config.webhook.clone() {
+        Some((address, secrets)) => Some((bind("--webhook-bind", address).await?, secrets)),
+        None => None,
+    };
     tracing::info!(
         health = %health.local_addr()?, admin = %admin.local_addr()?,
         version = env!("CARGO_PKG_VERSION"), "serving",
@@ -47,6 +52,13 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
         // The sender is dropped once the operator has ended.
         let _ = end.changed().await;
     };
+    let webhook = OptionFuture::from(webhook.map(|(listener, secrets)| {
+        let handle = handle.clone();
+        let hint = move |repo: &_| {
+            handle.operator().iter().for_each(|operator| operator.poller.hint(repo))
+        };
+        serve_webhook(listener, secrets, hint, over(end.clone()))
+    }));
     let inspect = Arc::new(handle.clone());
     let health =
         serve_health(health, inspect.clone(), metrics, Bounds::default(), over(end.clone()));
@@ -56,7 +68,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
         drop(ended);
         outcome
     };
-    let (outcome, (), ()) = tokio::join!(operator, health, admin);
+    let (outcome, ..) = tokio::join!(operator, health, admin, webhook);
     outcome
 }
 

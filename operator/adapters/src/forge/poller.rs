@@ -15,10 +15,13 @@ use tokio::sync::Notify;
 use super::{
     Forge, ForgeAsk, Outcome, Pace, Reading, RepoSlug, Unknown, Wants, next_poll, reading::Requests,
 };
-use crate::clock::between;
+use crate::clock::{after, between};
 
 /// The longest sleep: a clock that is set ahead is noticed within it.
 const NAP: Duration = Duration::from_mins(1);
+
+/// The least time between two polls of a repository that hints ask for.
+const HINTS: Duration = Duration::from_secs(5);
 
 /// How a [`Poller`] works.
 #[derive(Debug, Clone, Copy)]
@@ -87,6 +90,8 @@ struct Entry {
     due: Option<Timestamp>,
     /// More is wanted than the reading under way will say.
     again: bool,
+    /// When the poll for the last hint is, or was, due.
+    hinted: Option<Timestamp>,
     failures: u32,
     readings: u64,
     view: Option<Arc<View>>,
@@ -134,6 +139,18 @@ impl Poller {
         let gone = state.settle(before.map(|before| before.repo), now);
         drop(state);
         self.leave(gone);
+    }
+
+    /// Polls a repository now, if anybody follows it. Hints that come too soon share one later poll.
+    pub fn hint(&self, repo: &RepoSlug) {
+        let now = self.forge.client().now();
+        if let Some(entry) = self.state().repositories.get_mut(repo)
+            && entry.hinted.is_none_or(|due| due <= now)
+        {
+            let soon = entry.hinted.map_or(now, |last| after(last, HINTS).max(now));
+            (entry.hinted, entry.due) = (Some(soon), entry.due.map(|due| due.min(soon)));
+            self.wake.notify_one();
+        }
     }
 
     fn leave(&self, gone: Option<RepoSlug>) {
@@ -215,6 +232,7 @@ impl Poller {
         let more =
             std::mem::take(&mut entry.again) && !matches!(outcome, Outcome::Throttled { .. });
         let next = if more { now } else { next };
+        let next = entry.hinted.filter(|due| *due > reading.at).map_or(next, |due| due.min(next));
         entry.due = Some(next);
         let changed = match &entry.view {
             Some(view) => view.is_low != is_low || !view.reading.says_the_same(&reading),
@@ -263,6 +281,7 @@ impl State {
             wants: Wants::default(),
             due: Some(now),
             again: false,
+            hinted: None,
             failures: 0,
             readings: 0,
             view: None,
@@ -284,6 +303,12 @@ impl State {
 
     /// Takes up to `free` repositories that are due; also says when the next one is.
     fn take(&mut self, now: Timestamp, free: usize) -> (Vec<(RepoSlug, Wants)>, Option<Timestamp>) {
+        for entry in self.repositories.values_mut() {
+            // After the clock was set back, the next poll would be as far away.
+            if entry.view.as_ref().is_some_and(|view| between(now, view.reading.at) > NAP) {
+                (entry.due, entry.hinted) = (entry.due.map(|_| now), None);
+            }
+        }
         let mut order: Vec<_> = self
             .repositories
             .iter()

@@ -1,6 +1,6 @@
-//! Two small HTTP servers: health and metrics for the cluster, debug pages for people.
+//! Three small HTTP servers: health and metrics, debug pages, and GitHub's webhook.
 //!
-//! Both answer `GET` alone, read no body, and bound what a client can hold: the size of a request,
+//! They bound what a client can hold: the size of a request,
 //! the time for it and for its answer, and the number of connections, of which the oldest makes room.
 
 mod access;
@@ -8,9 +8,11 @@ mod answer;
 mod debug;
 mod health;
 mod server;
+mod webhook;
 
-use std::{future::Future, sync::Arc};
+use std::{future::Future, path::PathBuf, sync::Arc};
 
+use belay_adapters::forge::RepoSlug;
 use serde_json::Value;
 use tokio::net::TcpListener;
 
@@ -58,4 +60,16 @@ pub async fn serve_admin(
     stop: impl Future<Output = ()>,
 ) {
     server::serve(listener, debug::Pages { inspect, access }, bounds, stop).await;
+}
+
+/// Receives GitHub's webhook until `stop` ends, and calls `hint` for each signed delivery about a release.
+pub async fn serve_webhook(
+    listener: TcpListener,
+    secret_file: PathBuf,
+    hint: impl Fn(&RepoSlug) + Send + Sync + 'static,
+    stop: impl Future<Output = ()>,
+) {
+    // Each connection may hold a body of 1 MiB.
+    let bounds = Bounds { connections: 16, ..Bounds::default() };
+    server::serve(listener, webhook::Receiver { secret_file, hint }, bounds, stop).await;
 }

@@ -1,4 +1,4 @@
-//! The server under both: HTTP/1.1, one request to a connection, everything bounded.
+//! The server under all three: HTTP/1.1, one request to a connection, everything bounded.
 
 use std::{
     collections::VecDeque, convert::Infallible, future::Future, pin::pin, sync::Arc, time::Duration,
@@ -40,14 +40,18 @@ impl Default for Bounds {
     }
 }
 
-/// What is served.
+/// What answers requests.
+pub(super) trait Handler: Send + Sync + 'static {
+    fn answer(&self, request: Request<Incoming>) -> impl Future<Output = Sent> + Send;
+}
+
+/// A handler that only answers `GET`, and reads no body.
 pub(super) trait Pages: Send + Sync + 'static {
-    /// The answer to a `GET`.
     fn get(&self, request: &Parts) -> impl Future<Output = Sent> + Send;
 }
 
 /// Serves until `stop` ends.
-pub(super) async fn serve<P: Pages>(
+pub(super) async fn serve<P: Handler>(
     listener: TcpListener,
     pages: P,
     bounds: Bounds,
@@ -84,16 +88,12 @@ pub(super) async fn serve<P: Pages>(
     }
 }
 
-async fn connection<P: Pages>(stream: TcpStream, pages: Arc<P>, bounds: Bounds) {
+async fn connection<P: Handler>(stream: TcpStream, pages: Arc<P>, bounds: Bounds) {
     // A small answer must not wait for an acknowledgement.
     let _ = stream.set_nodelay(true);
     let service = service_fn(move |request: Request<Incoming>| {
         let pages = Arc::clone(&pages);
-        async move {
-            // The body is dropped unread.
-            let (head, _) = request.into_parts();
-            Ok::<_, Infallible>(respond(&*pages, &head).await)
-        }
+        async move { Ok::<_, Infallible>(pages.answer(request).await) }
     });
     let served = http1::Builder::new()
         .timer(TokioTimer::new())
@@ -109,10 +109,13 @@ async fn connection<P: Pages>(stream: TcpStream, pages: Arc<P>, bounds: Bounds) 
     }
 }
 
-async fn respond<P: Pages>(pages: &P, head: &Parts) -> Sent {
-    if head.method == Method::GET || head.method == Method::HEAD {
-        return pages.get(head).await;
+impl<P: Pages> Handler for P {
+    async fn answer(&self, request: Request<Incoming>) -> Sent {
+        let (head, _) = request.into_parts();
+        if head.method == Method::GET || head.method == Method::HEAD {
+            return self.get(&head).await;
+        }
+        let refused = answer::line(StatusCode::METHOD_NOT_ALLOWED, "only GET is served here");
+        answer::with(refused, header::ALLOW, "GET, HEAD")
     }
-    let refused = answer::line(StatusCode::METHOD_NOT_ALLOWED, "only GET is served here");
-    answer::with(refused, header::ALLOW, "GET, HEAD")
 }

@@ -260,6 +260,14 @@ pub struct Run {
     #[arg(long, value_name = "FILE", env = "BELAY_ADMIN_TOKEN_FILE")]
     pub admin_token_file: Option<PathBuf>,
 
+    /// A file with the secrets of GitHub's webhook, one on each line. Without it, no webhook is received
+    #[arg(long, value_name = "FILE", env = "BELAY_WEBHOOK_SECRET_FILE")]
+    pub webhook_secret_file: Option<PathBuf>,
+
+    /// Where GitHub's webhook is received
+    #[arg(long, value_name = "IP:PORT", default_value_t = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 8082)), env = "BELAY_WEBHOOK_BIND")]
+    pub webhook_bind: SocketAddr,
+
     /// How it logs.
     #[command(flatten)]
     pub log: LogArguments,

@@ -51,6 +51,8 @@ pub struct Config {
     pub admin_bind: SocketAddr,
     /// The file of the token that the debug pages demand.
     pub admin_token_file: Option<PathBuf>,
+    /// Where GitHub's webhook is received, and the file of its secrets.
+    pub webhook: Option<(SocketAddr, PathBuf)>,
 }
 
 /// Whose workloads are followed.
@@ -131,6 +133,7 @@ impl Config {
             argocd: argo::argocd(run, &hosts, proxy.as_ref())?,
             registry: RegistryConfig::of(run, proxy)?,
             allow,
+            webhook: run.webhook_secret_file.clone().map(|file| (run.webhook_bind, file)),
             health_bind: run.health_bind,
             admin_bind: run.admin_bind,
             admin_token_file: run.admin_token_file.clone(),
