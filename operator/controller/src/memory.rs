@@ -9,7 +9,7 @@ use std::{
 };
 
 use belay_adapters::{
-    cluster::{PodWatch, PodsOf},
+    cluster::{PodWatch, PodsOf, Steady},
     forge::ForgeAsk,
 };
 use belay_api::target::TargetStatus;
@@ -66,8 +66,8 @@ pub(crate) struct OfWorkload {
     pub(crate) is_asking_for_running_tag: bool,
     /// The pull secrets, the ServiceAccount and the placement that registries are asked with.
     asked_with: Option<(Vec<String>, String, Placement)>,
-    /// The watch of its pods, while it is open, and of which pods it is.
-    pub(crate) pods: Option<(PodsOf, PodWatch)>,
+    /// The watch of its pods, while it is open, and of which pods it is. Meanwhile the clock does not jump.
+    pub(crate) pods: Option<(PodsOf, PodWatch, Steady)>,
     /// Whether it was told that its pods cannot be watched.
     pub(crate) limitation_recorded: bool,
     /// Since when the pause was claimed that was proven last, so that it counts once.

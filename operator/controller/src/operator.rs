@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use belay_adapters::{
     argocd::ArgoCd,
-    cluster::{Events, LeaseObserver, PauseKeys, Scalers, ServerClock, Writer},
+    cluster::{Events, Lead, LeaseObserver, PauseKeys, Scalers, ServerClock, Writer},
     forge::Poller,
 };
 use belay_engine::settings::Settings;
@@ -40,6 +40,7 @@ pub(crate) struct Operator {
     pub(crate) argocd: Option<ArgoCd>,
     pub(crate) calls: Calls,
     pub(crate) namespaces: Namespaces,
+    pub(crate) lead: Lead,
     pub(crate) leases: LeaseObserver,
     /// Held from the facts to the decision, so that two targets never take the same place among the
     /// rollouts that may be under way.

@@ -181,9 +181,9 @@ fn failure(round: &Round) -> anyhow::Error {
 
 /// Has an operator stop, and waits until it has.
 async fn stop(stopper: &Stopper, namespace: &str, name: &str, end: Instant) -> Result<()> {
-    loop {
+    let pods = loop {
         match stopper.scale_to_none(namespace, name).await {
-            Ok(()) => break,
+            Ok(pods) => break pods,
             Err(error) if Instant::now() + ROUND >= end => {
                 bail!("stop the operator before its pauses are dropped: {}", error_chain(&error));
             }
@@ -192,12 +192,19 @@ async fn stop(stopper: &Stopper, namespace: &str, name: &str, end: Instant) -> R
                 tokio::time::sleep_until(Instant::now() + ROUND).await;
             }
         }
-    }
+    };
+    // A standby that is stopped a little later takes the Lease over first.
+    let grace = if pods > 1 { 2 * belay_adapters::cluster::LEASE_RETRY } else { Duration::ZERO };
+    let mut held = Instant::now();
     let patience = (Instant::now() + STOPPING).min(end - ROUND);
     loop {
         let said = match stopper.is_held(namespace, name).await {
-            Ok(false) => return Ok(()),
-            Ok(true) => "it holds its Lease".to_owned(),
+            Ok(false) if held.elapsed() >= grace => return Ok(()),
+            Ok(false) => "a standby may still take over".to_owned(),
+            Ok(true) => {
+                held = Instant::now();
+                "it holds its Lease".to_owned()
+            }
             Err(error) => error_chain(&error),
         };
         if Instant::now() >= patience {

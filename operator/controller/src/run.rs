@@ -6,11 +6,12 @@ use std::{
     time::Duration,
 };
 
+use anyhow::anyhow;
 use belay_adapters::{
     argocd::ArgoCd,
     cluster::{
-        AnalysisRun, Events, Heartbeat, HeartbeatTerms, LeaseObserver, PauseKeys, ScaledObject,
-        Scalers, ServerClock, Writer, WriterSettings, check_crds,
+        AnalysisRun, Election, Events, Lead, LeaseObserver, LeaseTerms, PauseKeys, Role,
+        ScaledObject, Scalers, ServerClock, Writer, WriterSettings, check_crds,
     },
     forge::{Forge, Poller, PollerSettings},
     registry::Registry,
@@ -72,10 +73,12 @@ pub struct Options {
     pub analysis: Option<AnalysisConfig>,
     /// The server of the driver `argocd`.
     pub argocd: Option<ArgoCd>,
-    /// Who holds the Lease that marks the instance: the name of the pod.
+    /// Who holds the Lease: the name of the pod.
     pub holder: String,
-    /// How long the Lease that marks the instance counts after it was renewed.
+    /// How long the Lease holds after it was renewed.
     pub lease: Duration,
+    /// How long another installation must be silent before this one takes its targets over.
+    pub absence: Duration,
     /// How many workloads are looked at at a time.
     pub at_once: usize,
     /// Where counts go.
@@ -145,26 +148,67 @@ impl Inspect for Handle {
 /// Dropping the future ends everything at once, as a crash would.
 ///
 /// # Errors
-/// When the Lease belongs to another operator that lives, or cannot be written at all.
+/// When another replica has taken the lead, or a task that must never end has ended.
 pub async fn operate(
     parts: Parts,
     handle: Handle,
     stop: impl Future<Output = ()>,
 ) -> anyhow::Result<()> {
-    let Parts { client, clock, forge, poll, registry, settings, options } = parts;
     let mut stop = std::pin::pin!(stop);
     tokio::select! {
         () = &mut stop => return Ok(()),
-        () = until_the_schema_fits(&client, &settings, &handle) => {}
+        () = until_the_schema_fits(&parts.client, &parts.settings, &handle) => {}
     }
-    let (namespace, name) = settings.instance.split_once('/').unwrap_or_default();
-    let terms = HeartbeatTerms {
+    let instance = parts.settings.instance.clone();
+    let (namespace, name) = instance.split_once('/').unwrap_or_default();
+    let terms = LeaseTerms {
         namespace: namespace.to_owned(),
         name: name.to_owned(),
-        holder: options.holder,
-        duration: options.lease,
+        holder: parts.options.holder.clone(),
+        duration: parts.options.lease,
     };
-    let heartbeat = Heartbeat::start(client.clone(), clock.clock(), terms);
+    let election = Election::start(parts.client.clone(), parts.clock.clock(), terms);
+    let lead = election.lead();
+    handle.unready(Some(format!("reading the Lease {instance}")));
+    let work = async {
+        tokio::select! {
+            () = &mut stop => Ok(()),
+            Some(_) = stand_by(&lead, &handle) => follow(parts, lead.clone(), &handle, stop).await,
+        }
+    };
+    let outcome = tokio::select! {
+        outcome = work => outcome,
+        role = lead.until(|role| matches!(role, Role::Replaced { .. })) => Err(match role {
+            Some(Role::Replaced { by }) => anyhow!("{by} has taken the Lease {instance}; after a restart this replica stands by"),
+            _ => anyhow!("the leader election ended, which it never should"),
+        }),
+    };
+    handle.unready(Some("shutting down".to_owned()));
+    *handle.0.operator.lock().unwrap_or_else(PoisonError::into_inner) = None;
+    if let Err(error) = election.release().await {
+        tracing::warn!(error = error_chain(&error), "give the Lease back; it expires by itself");
+    }
+    outcome
+}
+
+/// Waits for the lead. A standby watches and polls nothing, but is ready: otherwise no upgrade would complete.
+async fn stand_by(lead: &Lead, handle: &Handle) -> Option<Role> {
+    if lead.until(|role| *role != Role::Unknown).await? == Role::Standby {
+        tracing::info!("another replica leads; standing by");
+        handle.unready(None);
+    }
+    lead.until(|role| matches!(role, Role::Leader { .. })).await
+}
+
+/// The leader's work.
+async fn follow(
+    parts: Parts,
+    lead: Lead,
+    handle: &Handle,
+    mut stop: impl Future<Output = ()> + Unpin,
+) -> anyhow::Result<()> {
+    let Parts { client, clock, forge, poll, registry, settings, options } = parts;
+    let client = lead.fence(client);
     let (queue, requests) = queue::channel();
     let stores = stores(&settings, &queue);
     let poller = {
@@ -194,7 +238,8 @@ pub async fn operate(
     };
     let operator = Arc::new(Operator {
         events: Events::new(client.clone(), &settings.field_manager, &settings.instance),
-        leases: LeaseObserver::new(client.clone()),
+        leases: LeaseObserver::new(client.clone()).at_least(options.absence),
+        lead,
         scalers: Scalers::new(client.clone(), clock.clock(), PauseKeys::of(&settings)),
         pause: PauseKeys::of(&settings),
         settings,
@@ -243,11 +288,6 @@ pub async fn operate(
                 }
             }
         }
-    }
-    handle.unready(Some("shutting down".to_owned()));
-    *handle.0.operator.lock().unwrap_or_else(PoisonError::into_inner) = None;
-    if let Err(error) = heartbeat.release().await {
-        tracing::warn!(error = error_chain(&error), "give the Lease back; it expires by itself");
     }
     Ok(())
 }

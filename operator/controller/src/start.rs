@@ -21,9 +21,10 @@ use crate::{
     run::{Handle, Options, Parts, operate},
 };
 
-/// How long the Lease that marks the instance counts after it was renewed. It decides nothing but
-/// when another instance may take targets over, so it is renewed seldom.
-const LEASE: Duration = Duration::from_mins(5);
+/// How long a standby waits for a leader that is gone.
+const LEASE: Duration = Duration::from_secs(15);
+/// Longer than another installation needs to come back from a lost node.
+const ABSENCE: Duration = Duration::from_mins(5);
 /// Passes at a time. Each waits for one answer of the API server at most.
 const AT_ONCE: usize = 16;
 
@@ -139,6 +140,7 @@ fn parts(config: &Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
             // In a pod the host's name is the pod's.
             holder: std::env::var("HOSTNAME").unwrap_or_else(|_| "belay-operator".to_owned()),
             lease: LEASE,
+            absence: ABSENCE,
             at_once: AT_ONCE,
             metrics,
         },
@@ -151,6 +153,7 @@ impl Handle {
     fn sample(&self) -> Sample {
         let Some(operator) = self.operator() else { return Sample::default() };
         let mut sample = Sample {
+            leads: operator.lead.holds(),
             targets: u64::try_from(operator.stores.keys().len()).unwrap_or(u64::MAX),
             forge: ForgeSample::of(&operator.poller, operator.clock.now()),
             ..Sample::default()

@@ -1,7 +1,7 @@
 //! The API server's time.
 
 use std::{
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::{Duration, Instant},
 };
 
@@ -13,13 +13,31 @@ use crate::clock::{self, Clock};
 /// and was written before the answer travelled.
 const SLACK: Duration = Duration::from_secs(2);
 
+/// A larger correction is a jump.
+const JUMP: SignedDuration = SignedDuration::from_mins(1);
+/// A jump is followed after so long, even if there is always a rollout under way.
+const LONGEST_STEADY: Duration = Duration::from_hours(1);
+
 /// The API server's clock, known from the `Date` of its answers and carried on by the machine's
 /// monotonic one. What is compared with times that the server wrote must be told by its clock, not by
 /// that of this machine.
 ///
 /// Before the first answer it is the machine's. A clone is the same clock.
 #[derive(Debug, Clone, Default)]
-pub struct ServerClock(Arc<Mutex<Option<Anchor>>>);
+pub struct ServerClock(Arc<Mutex<State>>);
+
+#[derive(Debug, Default)]
+struct State {
+    anchor: Option<Anchor>,
+    /// Since when the server has told a time that is not followed.
+    jumped: Option<Instant>,
+    steady: Steady,
+}
+
+/// While one exists, the clock does not follow a jump: that would end a deadline or a bake early, or put it
+/// off for long.
+#[derive(Debug, Clone, Default)]
+pub struct Steady(Arc<()>);
 
 /// A moment of both clocks.
 #[derive(Debug, Clone, Copy)]
@@ -61,13 +79,34 @@ impl ServerClock {
 
     /// Takes note of the `Date` of an answer that was asked for at `asked`.
     pub fn note(&self, date: Timestamp, asked: Instant) {
-        let mut anchor = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        *anchor = Some(Anchor::noted(*anchor, date, asked, Instant::now()));
+        let (mut state, now) = (self.state(), Instant::now());
+        let new = Anchor::noted(state.anchor, date, asked, now);
+        let is_jump =
+            state.anchor.is_some_and(|old| old.at(now).duration_since(new.at(now)).abs() > JUMP);
+        if is_jump
+            && Arc::strong_count(&state.steady.0) > 1
+            && state.jumped.get_or_insert(now).elapsed() < LONGEST_STEADY
+        {
+            return;
+        }
+        if is_jump {
+            tracing::warn!(%date, "the API server's clock has jumped");
+        }
+        (state.anchor, state.jumped) = (Some(new), None);
+    }
+
+    /// Keeps the clock from jumping while a rollout is judged.
+    pub fn steady(&self) -> Steady {
+        self.state().steady.clone()
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The server's time.
     pub fn now(&self) -> Timestamp {
-        let anchor = *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let anchor = self.state().anchor;
         anchor.map_or_else(Timestamp::now, |anchor| anchor.at(Instant::now()))
     }
 

@@ -7,7 +7,7 @@
 //! * [`Scalers`] reads a ScaledObject and its HPA, [`PauseKeys`] tells whose pause it has.
 //! * [`PodWatch`] watches the pods of one workload while that is needed.
 //! * [`keyring`] reads pull secrets, [`check_crds`] the version of the CRDs.
-//! * [`Heartbeat`] marks this operator's instance by a Lease, [`LeaseObserver`] looks at those of others.
+//! * [`Election`] elects this operator's leader by a Lease, [`LeaseObserver`] looks at those of others.
 //! * [`Stopper`] stops another operator.
 //! * [`Events`] tells users what was done.
 //!
@@ -33,10 +33,10 @@ mod write;
 pub use self::{
     analysis::{AnalysisRun, analysis_templates},
     client::{client, over, transport},
-    clock::ServerClock,
+    clock::{ServerClock, Steady},
     error::{Class, WriteError},
     events::Events,
-    lease::{Heartbeat, HeartbeatTerms, LeaseObserver, LeaseState},
+    lease::{Election, LEASE_RETRY, Lead, LeaseObserver, LeaseState, LeaseTerms, Role},
     pods::{NoSelector, PodWatch, PodsOf},
     scaler::{Found, PauseKeys, ScaledObject, Scalers},
     schema::{SchemaProblem, check_crds},

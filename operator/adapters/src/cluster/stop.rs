@@ -7,8 +7,7 @@ use kube::{
     Client, Resource as _,
     api::{Patch, PatchParams, Request},
 };
-use serde::de::IgnoredAny;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{WriteError, lease, send::Sender};
 use crate::clock::Clock;
@@ -28,18 +27,18 @@ impl Stopper {
         Self { sender: Sender::new(client, clock, PATIENCE) }
     }
 
-    /// Scales the operator's own Deployment to none; one that is gone runs no more.
+    /// Scales the operator's own Deployment to none; returns how many pods it has.
     ///
     /// # Errors
     /// [`WriteError`].
-    pub async fn scale_to_none(&self, namespace: &str, name: &str) -> Result<(), WriteError> {
+    pub async fn scale_to_none(&self, namespace: &str, name: &str) -> Result<u64, WriteError> {
         let attempt = format!("scale Deployment {namespace}/{name} to none");
         let path = Request::new(Deployment::url_path(&(), Some(namespace)));
         let patch = Patch::Merge(json!({ "spec": { "replicas": 0 } }));
         let request = path.patch_subresource("scale", name, &PatchParams::default(), &patch);
-        match self.sender.send::<IgnoredAny>(&attempt, request).await {
-            Ok(_) => Ok(()),
-            Err(error) if error.status().is_some_and(|status| status.code == 404) => Ok(()),
+        match self.sender.send::<Value>(&attempt, request).await {
+            Ok(scale) => Ok(scale["status"]["replicas"].as_u64().unwrap_or(0)),
+            Err(error) if error.status().is_some_and(|status| status.code == 404) => Ok(0),
             Err(error) => Err(error),
         }
     }

@@ -5,15 +5,15 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use belay_adapters::{
     Clock,
-    cluster::{Heartbeat, HeartbeatTerms, LeaseObserver, LeaseState},
+    cluster::{Election, LeaseObserver, LeaseState, LeaseTerms, Role},
 };
 use belay_testkit::wait;
 use k8s_openapi::api::coordination::v1::Lease;
 
 use crate::bed::{Bed, client};
 
-fn terms(bed: &Bed, holder: &str, duration: Duration) -> HeartbeatTerms {
-    HeartbeatTerms {
+fn terms(bed: &Bed, holder: &str, duration: Duration) -> LeaseTerms {
+    LeaseTerms {
         namespace: bed.namespace.clone(),
         name: "op".to_owned(),
         holder: holder.to_owned(),
@@ -21,8 +21,8 @@ fn terms(bed: &Bed, holder: &str, duration: Duration) -> HeartbeatTerms {
     }
 }
 
-fn start(bed: &Bed, holder: &str, duration: Duration) -> Heartbeat {
-    Heartbeat::start(bed.client.clone(), Clock::machine(), terms(bed, holder, duration))
+fn start(bed: &Bed, holder: &str, duration: Duration) -> Election {
+    Election::start(bed.client.clone(), Clock::machine(), terms(bed, holder, duration))
 }
 
 async fn held_by(bed: &Bed, holder: Option<&str>) -> Result<Lease> {
@@ -43,27 +43,26 @@ async fn an_instance_is_seen_from_its_start_to_its_release() -> Result<()> {
     let instance = format!("{}/op", bed.namespace);
     let leases = LeaseObserver::new(bed.client.clone());
     assert_eq!(leases.look(&instance).await, LeaseState::NotHeld);
-    let heartbeat = start(&bed, "pod-1", MINUTE);
+    let election = start(&bed, "pod-1", MINUTE);
     held_by(&bed, Some("pod-1")).await?;
     assert!(matches!(leases.look(&instance).await, LeaseState::Held { .. }));
-    heartbeat.release().await?;
+    election.release().await?;
     held_by(&bed, None).await?;
     assert_eq!(leases.look(&instance).await, LeaseState::NotHeld);
     Ok(())
 }
 
 #[tokio::test]
-async fn a_successor_takes_the_lease_over_and_keeps_it() -> Result<()> {
+async fn a_standby_takes_the_lease_once_it_is_given_back() -> Result<()> {
     let bed = Bed::new().await?;
     let first = start(&bed, "pod-1", MINUTE);
     held_by(&bed, Some("pod-1")).await?;
     let second = start(&bed, "pod-2", MINUTE);
+    assert_eq!(second.lead().until(|role| *role != Role::Unknown).await, Some(Role::Standby));
+    first.release().await?;
     let lease = held_by(&bed, Some("pod-2")).await?;
     let spec = lease.spec.context("no spec")?;
     assert_eq!((spec.lease_transitions, spec.lease_duration_seconds), (Some(1), Some(60)));
-    // One that ends late does not let go what is not its own.
-    first.release().await?;
-    held_by(&bed, Some("pod-2")).await?;
     second.release().await?;
     Ok(())
 }
@@ -73,7 +72,7 @@ async fn an_instance_that_ends_without_a_word_is_held_until_its_lease_has_not_ch
 -> Result<()> {
     let bed = Bed::new().await?;
     let instance = format!("{}/op", bed.namespace);
-    let heartbeat = start(&bed, "pod-1", Duration::from_secs(1));
+    let election = start(&bed, "pod-1", Duration::from_secs(1));
     let before = held_by(&bed, Some("pod-1")).await?;
     // It is renewed while it lives.
     let api = bed.api::<Lease>();
@@ -83,7 +82,7 @@ async fn an_instance_that_ends_without_a_word_is_held_until_its_lease_has_not_ch
         if renewed(&lease) > renewed(&before) { Ok(()) } else { Err(format!("{lease:?}")) }
     };
     wait::until("a renewal", wait::SOON, look).await?;
-    drop(heartbeat);
+    drop(election);
     let leases = LeaseObserver::new(bed.client.clone());
     assert!(leases.look(&instance).await.is_held());
     let look = || async {

@@ -38,7 +38,7 @@ pub struct Run {
     )]
     pub field_manager: String,
 
-    /// The Lease that marks this instance
+    /// The Lease that names this installation and elects its leader
     #[arg(
         long,
         value_name = "NAME",

@@ -128,6 +128,8 @@ pub(super) const PAUSE_PROOF_SECONDS: Definition = histogram(
 );
 pub(super) const BUILD: Definition =
     gauge("belay_build_info", &["version"], "Version of the operator; always 1");
+pub(super) const LEADER: Definition =
+    gauge("belay_leader", &[], "1 while this replica holds the Lease and may write, otherwise 0");
 pub(super) const TARGETS: Definition = gauge("belay_targets", &[], "Targets that are followed");
 pub(super) const STALLED: Definition =
     gauge("belay_targets_stalled", &["reason"], "Targets that are stalled, by the reason");
@@ -162,7 +164,7 @@ pub(super) const FORGE_SUCCESS: Definition = gauge(
 );
 
 /// All metrics, in the order of the reference.
-pub const ALL: [&Definition; 23] = [
+pub const ALL: [&Definition; 24] = [
     &RELEASES,
     &ROLLBACKS,
     &ROLLBACK_DURATION,
@@ -185,5 +187,6 @@ pub const ALL: [&Definition; 23] = [
     &FORGE_RESET,
     &FORGE_SUCCESS,
     &REGISTRY_REQUESTS,
+    &LEADER,
     &BUILD,
 ];

@@ -23,6 +23,8 @@ use super::{
 /// How things are at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sample {
+    /// Whether this replica may write.
+    pub leads: bool,
     /// Targets that are followed.
     pub targets: u64,
     /// Targets that are stalled. Reasons that are not here have none.
@@ -92,8 +94,9 @@ impl Collected {
 impl Collector for Collected {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let Some(Sampler(sample)) = self.0.get() else { return Ok(()) };
-        let Sample { targets, stalled, pauses, pauses_overdue, forge } = sample();
+        let Sample { leads, targets, stalled, pauses, pauses_overdue, forge } = sample();
         let mut out = Out(&mut encoder);
+        out.gauge(&definitions::LEADER, leads.into())?;
         out.gauge(&definitions::TARGETS, targets)?;
         out.stalled(&stalled)?;
         out.gauge(&definitions::PAUSES, pauses)?;

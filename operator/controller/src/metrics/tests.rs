@@ -26,6 +26,7 @@ fn full() -> Metrics {
     metrics.pause_proof(PauseProof::Resumed);
     metrics.pause_proven_after(Duration::from_millis(200));
     metrics.sample_with(|| Sample {
+        leads: true,
         targets: 7,
         stalled: BTreeMap::from([(StalledReason::TugOfWar, 3)]),
         pauses: 2,

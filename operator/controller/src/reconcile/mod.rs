@@ -14,7 +14,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use belay_adapters::cluster::Place;
+use belay_adapters::cluster::{LEASE_RETRY, Place};
 use belay_engine::plan::{Demand, Slot, plan};
 
 use self::act::Outcome;
@@ -28,6 +28,9 @@ const LATER: Duration = Duration::from_secs(5);
 impl Operator {
     /// Makes at most one write: for the workload, or else for what has its name and no workload.
     pub(crate) async fn reconcile(self: Arc<Self>, key: Key) {
+        if !self.lead.holds() {
+            return self.queue.enqueue_after(&key, LEASE_RETRY);
+        }
         let begun = Instant::now();
         let mut outcome = self.reconcile_workload(&key).await;
         if matches!(outcome, Outcome::Nothing | Outcome::NotFollowed) {

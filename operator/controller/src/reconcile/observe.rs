@@ -115,14 +115,14 @@ impl Operator {
         let rollbacks: Vec<Rollback> = seen.rollbacks.iter().map(|one| (**one).clone()).collect();
         let pods = self.memory.peek(key, |of| {
             let workload = &seen.workload.as_ref()?.facts;
-            of.pods.as_ref().map(|(_, watch)| watch.facts(workload))
+            of.pods.as_ref().map(|(_, watch, _)| watch.facts(workload))
         });
         let not_watched =
             || Fact::Unknown { why: "the pods are not watched".to_owned(), read: now };
         let limitations = Limitations {
             pods_listed: self
                 .memory
-                .peek(key, |of| of.pods.as_ref().and_then(|(_, watch)| watch.limitation()))
+                .peek(key, |of| of.pods.as_ref().and_then(|(_, watch, _)| watch.limitation()))
                 .flatten(),
             no_platforms: !self.images.config.check_platforms,
         };

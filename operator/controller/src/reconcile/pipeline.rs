@@ -86,20 +86,20 @@ impl Operator {
             return;
         }
         let (this, key, id) = (Arc::downgrade(self), key.clone(), id.clone());
-        let (poller, argocd) = (self.poller.clone(), self.argocd.clone());
+        let (poller, argocd, lead) = (self.poller.clone(), self.argocd.clone(), self.lead.clone());
         self.spawn(async move {
             let answer = match (&request.deployment, argocd) {
                 (Deployment::Github(one), _) => {
-                    poller.forge().deploy(one, request.id.as_deref()).await
+                    lead.during(poller.forge().deploy(one, request.id.as_deref())).await
                 }
                 (Deployment::Argocd(one), Some(argocd)) => {
-                    argocd.deploy(one, request.id.is_some()).await
+                    lead.during(argocd.deploy(one, request.id.is_some())).await
                 }
                 // The plan asks only a driver that is configured.
                 (Deployment::Argocd(_), None) => return,
             };
             let Some(this) = this.upgrade() else { return };
-            let answer = Some((request, answer, this.clock.now()));
+            let answer = answer.map(|answer| (request, answer, this.clock.now()));
             this.calls.of(&id, |calls| (calls.is_deploying, calls.deployment) = (false, answer));
             this.queue.enqueue(&key);
         });

@@ -53,7 +53,7 @@ impl Operator {
     /// Says, once, that the pods can only be listed from time to time.
     async fn record_limitation(&self, key: &Key, workload: Option<&WorkloadFacts>) {
         let limitation = self.memory.of(key, |of| {
-            let limitation = of.pods.as_ref().and_then(|(_, watch)| watch.limitation());
+            let limitation = of.pods.as_ref().and_then(|(_, watch, _)| watch.limitation());
             let is_new = limitation.is_some() && !of.limitation_recorded;
             of.limitation_recorded |= is_new;
             limitation.filter(|_| is_new)

@@ -84,11 +84,11 @@ impl Operator {
             return;
         };
         self.memory.of(key, |of| {
-            if of.pods.as_ref().is_none_or(|(watched, _)| watched != pods) {
+            if of.pods.as_ref().is_none_or(|(watched, ..)| watched != pods) {
                 let (queue, workload_key) = (self.queue.clone(), key.clone());
                 let enqueue = move || queue.enqueue(&workload_key);
                 let watch = PodWatch::open(&self.client, self.clock.clock(), pods, enqueue);
-                of.pods = Some((pods.clone(), watch));
+                of.pods = Some((pods.clone(), watch, self.clock.steady()));
             }
         });
     }

@@ -27,7 +27,7 @@ pub struct Wiring {
     pub settings: Settings,
     /// How often GitHub is asked.
     pub interval: Duration,
-    /// How long the Lease that marks the instance counts; it is renewed every third of that.
+    /// How long the Lease holds; it is renewed every third of that.
     pub lease: Duration,
     /// The client of the API server; by default one with all rights, under the chart's policies.
     pub client: Option<kube::Client>,
@@ -206,17 +206,17 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
         options: Options {
             only: only.unwrap_or_else(|| Some(bed.namespace.clone())),
             registry: RegistryConfig {
-                ca_file: None,
-                mirrors: std::collections::BTreeMap::new(),
                 read_pull_secrets: true,
                 check_platforms: true,
                 hosts,
+                ..RegistryConfig::default()
             },
             allow,
             analysis,
             argocd,
             holder: "belay-operator-test".to_owned(),
             lease,
+            absence: Duration::ZERO,
             at_once,
             metrics,
         },

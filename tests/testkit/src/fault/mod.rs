@@ -160,6 +160,26 @@ impl Answer {
 }
 
 impl Fault {
+    /// The ways in which a call fails without a crash, each once and for good.
+    pub fn matrix() -> Vec<(Self, Nth)> {
+        let answer = |status, reason| Answer::kubernetes(status, reason, "injected");
+        let throttled = answer(StatusCode::TOO_MANY_REQUESTS, "TooManyRequests");
+        let faults = [
+            Self::Answer(answer(StatusCode::CONFLICT, "Conflict")),
+            Self::Answer(throttled.header(http::header::RETRY_AFTER, HeaderValue::from(1))),
+            Self::Answer(answer(StatusCode::INTERNAL_SERVER_ERROR, "InternalError")),
+            Self::AnswerAfter(answer(StatusCode::GATEWAY_TIMEOUT, "Timeout")),
+            Self::Answer(answer(StatusCode::FORBIDDEN, "Forbidden")),
+            Self::Hang,
+            Self::Reset,
+            Self::Truncate { after_bytes: 10, end: End::Error },
+        ];
+        faults
+            .into_iter()
+            .flat_map(|fault| [(fault.clone(), Nth::Only(1)), (fault, Nth::Every)])
+            .collect()
+    }
+
     /// Whether the server gets the request.
     pub fn sends(&self) -> bool {
         match self {

@@ -1,11 +1,15 @@
-//! Leases: this operator's own, which marks its instance and decides nothing, and those of others,
+//! Leases: this operator's own, which elects its leader, and those of other installations,
 //! which tell whether they live.
 
-mod heartbeat;
+mod election;
+mod lead;
 mod observer;
+#[cfg(test)]
+mod tests;
 
 pub use self::{
-    heartbeat::{Heartbeat, HeartbeatTerms},
+    election::{Election, LEASE_RETRY, LeaseTerms},
+    lead::{Lead, Role},
     observer::{LeaseObserver, LeaseState},
 };
 

@@ -49,6 +49,7 @@ impl LeaseState {
 pub struct LeaseObserver {
     sender: Sender,
     seen: Arc<Mutex<BTreeMap<String, Seen>>>,
+    least: Duration,
 }
 
 /// A Lease as it was seen.
@@ -71,7 +72,13 @@ impl LeaseObserver {
     /// It has seen no Lease yet.
     pub fn new(client: Client) -> Self {
         let sender = Sender::new(client, Clock::machine(), PATIENCE);
-        Self { sender, seen: Arc::default() }
+        Self { sender, seen: Arc::default(), least: Duration::ZERO }
+    }
+
+    /// Counts each Lease as held for at least so long, whatever its own duration.
+    #[must_use]
+    pub fn at_least(self, least: Duration) -> Self {
+        Self { least, ..self }
     }
 
     /// Looks at the Lease of an instance, `NAMESPACE/NAME`.
@@ -103,7 +110,7 @@ impl LeaseObserver {
             *seen = fresh;
         }
         let age = now.saturating_duration_since(seen.since);
-        match seen.record.duration.checked_sub(age) {
+        match seen.record.duration.max(self.least).checked_sub(age) {
             Some(wait) if !wait.is_zero() => LeaseState::Held { wait },
             _ => LeaseState::NotHeld,
         }
@@ -168,6 +175,8 @@ mod tests {
         assert_eq!(see(Some(&held("00:00:20")), 91), wait(30), "its holder has come back");
         assert_eq!(see(None, 92), LeaseState::NotHeld);
         assert_eq!(see(Some(&held("00:00:20")), 93), wait(30), "another one of the name");
+        let patient = leases.at_least(Duration::from_mins(5));
+        assert_eq!(patient.see("a/c", Some(&held("00:00:00")), start), wait(300));
     }
 
     #[rstest]

@@ -1,0 +1,260 @@
+//! Leader election on the operator's Lease, by compare-and-swap and the monotonic clock.
+//!
+//! A leader counts its time from before it sent a renewal, and a standby from after it saw one. So the leader
+//! stops before the standby starts, whatever the clocks of their nodes say.
+
+use std::time::Duration;
+
+use belay_connect::error_chain;
+use jiff::Timestamp;
+use k8s_openapi::{
+    api::coordination::v1::{Lease, LeaseSpec},
+    apimachinery::pkg::apis::meta::v1::MicroTime,
+};
+use kube::{
+    Client,
+    api::{ObjectMeta, PostParams},
+    core::request,
+};
+use tokio::{
+    sync::{oneshot, watch},
+    task::JoinSet,
+    time::Instant,
+};
+
+use super::{Lead, Role};
+use crate::{
+    clock::Clock,
+    cluster::{WriteError, send::Sender},
+};
+
+/// How often a standby looks at the Lease, and how soon a request that failed is repeated.
+pub const LEASE_RETRY: Duration = Duration::from_secs(2);
+
+/// Which Lease, and whose.
+#[derive(Debug, Clone)]
+pub struct LeaseTerms {
+    /// Its namespace.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+    /// The name of the operator's pod. A container that restarts in it leads again at once.
+    pub holder: String,
+    /// For how many whole seconds it holds. It is renewed every third of that.
+    pub duration: Duration,
+}
+
+/// Takes part in the election. Dropping it leaves the Lease to expire.
+#[derive(Debug)]
+pub struct Election {
+    lead: Lead,
+    stop: oneshot::Sender<()>,
+    task: JoinSet<Result<(), WriteError>>,
+}
+
+impl Election {
+    /// Starts on the current runtime. What fails is logged and tried again.
+    pub fn start(client: Client, clock: Clock, terms: LeaseTerms) -> Self {
+        let (role, lead) = watch::channel(Role::Unknown);
+        let (stop, stopped) = oneshot::channel();
+        let sender = Sender::new(client, clock.clone(), terms.duration / 3);
+        let mut task = JoinSet::new();
+        task.spawn(Candidate { sender, clock, terms, role, rival: None }.run(stopped));
+        Self { lead: Lead(lead), stop, task }
+    }
+
+    /// Tells whether this process leads.
+    pub fn lead(&self) -> Lead {
+        self.lead.clone()
+    }
+
+    /// Gives the Lease back, so that a successor need not wait for it to expire.
+    pub async fn release(mut self) -> Result<(), WriteError> {
+        drop(self.stop);
+        self.task.join_next().await.and_then(Result::ok).unwrap_or(Ok(()))
+    }
+}
+
+struct Candidate {
+    sender: Sender,
+    clock: Clock,
+    terms: LeaseTerms,
+    role: watch::Sender<Role>,
+    /// The resourceVersion at which another holder was last seen, and when its time is over.
+    rival: Option<(Option<String>, Instant)>,
+}
+
+impl Candidate {
+    async fn run(mut self, mut stopped: oneshot::Receiver<()>) -> Result<(), WriteError> {
+        loop {
+            let (begun, renewal) = (Instant::now(), self.terms.duration / 3);
+            let mut wait = LEASE_RETRY.min(renewal);
+            // A renewal is not broken off: it might reach the server after the release.
+            match self.campaign().await {
+                Ok(role) => {
+                    self.role.send_replace(role.clone());
+                    match role {
+                        Role::Leader { .. } => wait = renewal,
+                        Role::Replaced { .. } => return Ok(()),
+                        Role::Unknown | Role::Standby => {}
+                    }
+                }
+                Err(error) => tracing::warn!(
+                    error = error_chain(&error),
+                    "without its Lease the operator writes nothing; it tries again"
+                ),
+            }
+            if tokio::time::timeout_at(begun + wait, &mut stopped).await.is_ok() {
+                self.role.send_replace(Role::Standby);
+                return match self.read().await?.and_then(|lease| released(lease, &self.terms)) {
+                    Some(lease) => self.write(&lease).await,
+                    None => Ok(()),
+                };
+            }
+        }
+    }
+
+    async fn campaign(&mut self) -> Result<Role, WriteError> {
+        let metadata = ObjectMeta { name: Some(self.terms.name.clone()), ..ObjectMeta::default() };
+        let lease = self.read().await?.unwrap_or(Lease { metadata, spec: None });
+        let (spec, version) =
+            (lease.spec.clone().unwrap_or_default(), &lease.metadata.resource_version);
+        let now = Instant::now();
+        match spec
+            .holder_identity
+            .filter(|holder| !holder.is_empty() && *holder != self.terms.holder)
+        {
+            Some(by) if matches!(*self.role.borrow(), Role::Leader { .. }) => {
+                return Ok(Role::Replaced { by });
+            }
+            Some(_) if self.rival.as_ref().is_none_or(|(seen, _)| seen != version) => {
+                let seconds =
+                    spec.lease_duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
+                self.rival = Some((
+                    version.clone(),
+                    now + seconds.map_or(self.terms.duration, Duration::from_secs),
+                ));
+            }
+            None if version.is_some() => self.rival = None,
+            // Unchanged, or deleted while its holder may not know that yet.
+            _ => {}
+        }
+        if self.rival.as_ref().is_some_and(|(_, over)| now < *over) {
+            return Ok(Role::Standby);
+        }
+        self.write(&renewed(&lease, &self.terms, self.clock.now())).await?;
+        // The last fifth is for requests that are still on their way.
+        Ok(Role::Leader { until: now + self.terms.duration * 4 / 5 })
+    }
+
+    async fn read(&self) -> Result<Option<Lease>, WriteError> {
+        super::read(&self.sender, &self.terms.namespace, &self.terms.name).await
+    }
+
+    /// Creates the Lease, or replaces it if it is still the one that was read.
+    async fn write(&self, lease: &Lease) -> Result<(), WriteError> {
+        let LeaseTerms { namespace, name, .. } = &self.terms;
+        let (path, params) = (super::path(namespace), PostParams::default());
+        let request =
+            serde_json::to_vec(lease).map_err(request::Error::SerializeBody).and_then(|body| {
+                match lease.metadata.resource_version {
+                    Some(_) => path.replace(name, &params, body),
+                    None => path.create(&params, body),
+                }
+            });
+        self.sender
+            .send::<Lease>(&format!("write Lease {namespace}/{name}"), request)
+            .await
+            .map(drop)
+    }
+}
+
+/// The Lease after a renewal at `now`.
+fn renewed(lease: &Lease, terms: &LeaseTerms, now: Timestamp) -> Lease {
+    let mut lease = lease.clone();
+    let spec = lease.spec.get_or_insert_with(LeaseSpec::default);
+    if spec.holder_identity.as_ref() != Some(&terms.holder) {
+        let before = spec.lease_transitions;
+        spec.lease_transitions = Some(before.map_or(0, |count| count.saturating_add(1)));
+        spec.acquire_time = Some(MicroTime(now));
+        spec.holder_identity = Some(terms.holder.clone());
+    }
+    let seconds = terms.duration.as_secs();
+    spec.lease_duration_seconds = Some(i32::try_from(seconds).unwrap_or(i32::MAX));
+    spec.renew_time = Some(MicroTime(now));
+    lease
+}
+
+/// The Lease without a holder; `None` if the holder is somebody else.
+fn released(mut lease: Lease, terms: &LeaseTerms) -> Option<Lease> {
+    let spec = lease.spec.as_mut()?;
+    if spec.holder_identity.as_ref() != Some(&terms.holder) {
+        return None;
+    }
+    spec.holder_identity = None;
+    spec.renew_time = None;
+    spec.acquire_time = None;
+    Some(lease)
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+    use serde_json::{Value, json};
+
+    use super::*;
+
+    fn terms() -> LeaseTerms {
+        LeaseTerms {
+            namespace: "belay".to_owned(),
+            name: "op".to_owned(),
+            holder: "pod-2".to_owned(),
+            duration: Duration::from_secs(30),
+        }
+    }
+
+    fn lease(spec: &Value) -> Lease {
+        let metadata = json!({ "name": "op", "resourceVersion": "5" });
+        serde_json::from_value(json!({ "metadata": metadata, "spec": spec })).unwrap()
+    }
+
+    const BEFORE: &str = "2026-03-01T11:00:00.000000Z";
+    const NOW: &str = "2026-03-01T12:00:00.000000Z";
+
+    fn now() -> Timestamp {
+        NOW.parse().unwrap()
+    }
+
+    #[rstest]
+    #[case::new(Value::Null, json!([NOW, 0]))]
+    #[case::own(
+        json!({ "holderIdentity": "pod-2", "acquireTime": BEFORE, "leaseTransitions": 3 }),
+        json!([BEFORE, 3])
+    )]
+    #[case::of_a_predecessor(
+        json!({ "holderIdentity": "pod-1", "acquireTime": BEFORE, "leaseTransitions": 3 }),
+        json!([NOW, 4])
+    )]
+    #[case::let_go(json!({ "leaseTransitions": 3 }), json!([NOW, 4]))]
+    fn a_renewal_takes_over_and_counts(#[case] spec: Value, #[case] expected: Value) {
+        let renewed = renewed(&lease(&spec), &terms(), now());
+        let found = serde_json::to_value(&renewed).unwrap();
+        let spec = &found["spec"];
+        assert_eq!(json!([spec["acquireTime"], spec["leaseTransitions"]]), expected);
+        let rest = json!([spec["holderIdentity"], spec["leaseDurationSeconds"], spec["renewTime"]]);
+        assert_eq!(rest, json!(["pod-2", 30, NOW]));
+        assert_eq!(found["metadata"]["resourceVersion"], "5");
+    }
+
+    #[rstest]
+    #[case::own("pod-2", true)]
+    #[case::of_a_successor("pod-3", false)]
+    fn only_ones_own_lease_is_let_go(#[case] holder: &str, #[case] expected: bool) {
+        let held = lease(&json!({ "holderIdentity": holder, "leaseTransitions": 3 }));
+        let released = released(held, &terms());
+        assert_eq!(released.is_some(), expected);
+        if let Some(spec) = released.and_then(|lease| lease.spec) {
+            assert_eq!((spec.holder_identity, spec.lease_transitions), (None, Some(3)));
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Elections in virtual time, against a server that has nothing but one Lease.
+
+use std::{
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use belay_testkit::fault::{Calls, Fault, FaultPlan, Nth, Verb};
+use http::{Method, Request, Response};
+use kube::{Client, client::Body};
+use serde_json::{Value, json};
+use tower::{BoxError, Layer as _, service_fn};
+
+use super::{Election, LeaseTerms, Role};
+use crate::Clock;
+
+#[derive(Clone, Default)]
+struct Server(Arc<Mutex<Value>>);
+
+impl Server {
+    async fn answer(self, request: Request<Body>) -> Result<Response<Body>, BoxError> {
+        let (head, body) = request.into_parts();
+        let mut sent: Value =
+            serde_json::from_slice(&body.collect_bytes().await?).unwrap_or_default();
+        let mut lease = self.0.lock().unwrap();
+        let version = lease["metadata"]["resourceVersion"].clone();
+        let status = match head.method {
+            Method::GET if lease.is_null() => 404,
+            Method::GET => 200,
+            _ if sent["metadata"]["resourceVersion"] != version => 409,
+            _ => {
+                sent["metadata"]["resourceVersion"] =
+                    json!(format!("{}0", version.as_str().unwrap_or("1")));
+                *lease = sent;
+                200
+            }
+        };
+        Ok(Response::builder().status(status).body(lease.to_string().into_bytes().into())?)
+    }
+
+    fn join(&self, holder: &str) -> Pod {
+        let (this, plan) = (self.clone(), FaultPlan::new());
+        let client = Client::new(
+            plan.kubernetes().layer(service_fn(move |request| this.clone().answer(request))),
+            "belay",
+        );
+        let terms = LeaseTerms {
+            namespace: "belay".to_owned(),
+            name: "op".to_owned(),
+            holder: holder.to_owned(),
+            duration: Duration::from_secs(15),
+        };
+        Pod { election: Election::start(client.clone(), Clock::machine(), terms), client, plan }
+    }
+}
+
+struct Pod {
+    election: Election,
+    client: Client,
+    plan: FaultPlan,
+}
+
+/// Who leads after so many seconds. Two never do.
+async fn leaders<const N: usize>(pods: [&Pod; N], seconds: u32) -> [bool; N] {
+    let leading = || pods.map(|pod| pod.election.lead().holds());
+    let mut ticks = tokio::time::interval(Duration::from_millis(250));
+    for _ in 0..=seconds * 4 {
+        ticks.tick().await;
+        assert!(
+            leading().iter().filter(|leads| **leads).count() <= 1,
+            "two leaders: {}",
+            pods[0].plan
+        );
+    }
+    leading()
+}
+
+async fn leader_and_standby(server: &Server) -> (Pod, Pod) {
+    let first = server.join("first");
+    assert_eq!(leaders([&first], 1).await, [true]);
+    let second = server.join("second");
+    assert_eq!(leaders([&first, &second], 30).await, [true, false]);
+    (first, second)
+}
+
+#[tokio::test(start_paused = true)]
+async fn under_every_fault_there_are_never_two_leaders_and_afterwards_one() {
+    for (fault, nth) in Fault::matrix() {
+        for verb in [Verb::Get, Verb::Update] {
+            let (first, second) = leader_and_standby(&Server::default()).await;
+            first.plan.inject(Calls::any().verb(verb), nth, fault.clone());
+            let during = leaders([&first, &second], 40).await;
+            assert_eq!(during[0], nth != Nth::Every, "{}", first.plan);
+            first.plan.clear();
+            assert!(leaders([&first, &second], 10).await.contains(&true), "{fault} {nth}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_outage_stops_writes_and_only_another_holder_is_final() {
+    let server = Server::default();
+    let first = server.join("first");
+    assert_eq!(leaders([&first], 1).await, [true]);
+    first.plan.inject(Calls::any(), Nth::Every, Fault::Reset);
+    assert_eq!(leaders([&first], 120).await, [false]);
+    first.plan.clear();
+    assert_eq!(leaders([&first], 3).await, [true]);
+
+    first.plan.inject(Calls::any(), Nth::Every, Fault::Hang);
+    let second = server.join("second");
+    assert_eq!(leaders([&first, &second], 20).await, [false, true]);
+    first.plan.clear();
+    let replaced = Role::Replaced { by: "second".to_owned() };
+    assert!(first.election.lead().until(|role| *role == replaced).await.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_was_frozen_for_a_minute_sends_no_write() {
+    let pod = Server::default().join("first");
+    leaders([&pod], 1).await;
+    let fenced = pod.election.lead().fence(pod.client.clone());
+    let write = || fenced.send(Request::post("/other").body(Body::empty()).unwrap());
+    write().await.unwrap();
+    pod.plan.inject(Calls::any().resource("leases"), Nth::Every, Fault::Hang);
+    let begun = write();
+    tokio::time::advance(Duration::from_mins(1)).await;
+    begun.await.unwrap_err();
+    assert_eq!(pod.plan.trace().count(&Calls::any().path("/other")), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deleted_lease_a_restart_and_a_shutdown_leave_no_gap() {
+    let server = Server::default();
+    let (first, second) = leader_and_standby(&server).await;
+    server.0.lock().unwrap().take();
+    assert_eq!(leaders([&first, &second], 20).await, [true, false]);
+    drop(first);
+    let first = server.join("first");
+    assert_eq!(leaders([&first, &second], 1).await, [true, false]);
+    first.election.release().await.unwrap();
+    assert_eq!(leaders([&second], 3).await, [true]);
+}
