@@ -1,4 +1,4 @@
-# Values of the chart. A key that is not here is refused (values.schema.json).
+# Values of the chart. Unknown keys are rejected (values.schema.json).
 
 # The operator's image. Set the repository to where you pushed it. An empty tag means the chart's appVersion; a digest pins it.
 image:
@@ -7,24 +7,24 @@ image:
   digest: ""
   pullPolicy: IfNotPresent
 
-# Secrets, by name, with which the operator's own image is pulled.
+# Pull secrets for the operator's image.
 imagePullSecrets: []
 
 # Name of the Deployment, of the roles and of the Lease. Empty: RELEASE-operator if the release's name contains
 # "belay", RELEASE-belay-operator otherwise.
 fullnameOverride: ""
 
-# What stands before the slash in every annotation that Belay reads or writes.
+# The prefix of every annotation that Belay reads or writes.
 annotationPrefix: belay.dev
 
-# cluster: workloads of every namespace. namespace: those of the release's namespace alone.
+# cluster: workloads of every namespace. namespace: only those in the Helm release's namespace.
 scope: cluster
 
 # Name under which the operator owns images. Pauses always belong to belay-operator-pause.
 fieldManager: belay-operator
 
-# An operator that Belay replaces: Belay takes over the images that this field manager owns, and removes pauses of
-# ScaledObjects that carry one of these annotations, each given by its whole key, with which it marked its own.
+# To replace another operator: Belay takes over the images of this field manager, and removes ScaledObject pauses that carry
+# one of these annotations (full keys).
 migrateFrom:
   fieldManager: ""
   pauseMarks: []
@@ -34,19 +34,19 @@ crds:
   install: true
 
 rbac:
-  # Makes ClusterRoles. false, for scope namespace alone: whoever installs may write in one namespace only; somebody
-  # else then grants what `helm template --show-only templates/clusterrole.yaml` shows with true.
+  # Creates ClusterRoles. Set false, with scope: namespace, if you can only write to one namespace. A cluster admin must
+  # then grant what `helm template --show-only templates/clusterrole.yaml` prints with true.
   clusterWide: true
   # Lists and watches nodes, to see that an image exists for their platforms. false: no such check is made.
   nodes: true
-  # Adds what Belay has to the cluster's roles for people: view shows its objects, edit also annotates Releases.
+  # Aggregates to the default roles: view can read Belay's objects; edit and admin can also annotate Releases.
   aggregateToPeople: true
   # Lets everybody with the role edit create Rollbacks, and AutomatedRollbackPolicies, which make them.
   editCanRollback: false
 
 admissionPolicy:
-  # Installs policies that refuse the operator's account every change but that of images, of annotations below the
-  # prefix and of KEDA's pause. null: on Kubernetes 1.33 or newer, if rbac.clusterWide is true. true: in any case.
+  # Installs policies that let the operator change only images, its own annotations and KEDA's pause. null: on Kubernetes
+  # 1.33 or newer, if rbac.clusterWide is true. true: always.
   install: null
   # What mutating webhooks change in the operator's requests. The policies cannot tell that from the operator's own changes.
   allowMutations:
@@ -72,7 +72,7 @@ github:
   tokenSecret:
     name: ""
     key: token
-  # Secret with the certificates (PEM) of the authority that signed GitHub's.
+  # Secret with CA certificates (PEM) for GitHub.
   caSecret:
     name: ""
     key: ca.crt
@@ -81,12 +81,11 @@ registry:
   # Reads the pull secrets of pods and of their ServiceAccounts, to ask private registries. null: true with scope
   # namespace, false with scope cluster, where each namespace must grant it by a RoleBinding as well.
   readPullSecrets: null
-  # Secret with the certificates (PEM) of the authority that signed the registries'.
+  # Secret with CA certificates (PEM) for registries.
   caSecret:
     name: ""
     key: ca.crt
-  # Hosts to ask in place of those that stand in image names: {docker.io: mirror.example.com}. For checks alone;
-  # images keep their names.
+  # Mirrors for image checks: {docker.io: mirror.example.com}. Image names do not change.
   mirrors: {}
   # Registries that Belay may check and deploy from, HOST or HOST/PATH. Empty: the hosts of the images that run.
   allow: []
@@ -111,13 +110,12 @@ argocd:
   tokenSecret:
     name: ""
     key: token
-  # Secret with the certificates (PEM) of the authority that signed Argo CD's.
+  # Secret with CA certificates (PEM) for Argo CD.
   caSecret:
     name: ""
     key: ca.crt
 
-# Hosts that may be reached although their address is loopback, link-local or private: HOST:PORT. With http:// before it
-# also without TLS.
+# Allows hosts with a loopback, link-local or private address: HOST or HOST:PORT. http:// also allows plain HTTP.
 allowHosts: []
 
 # Lets workloads set the annotation image-check: skip.
@@ -126,10 +124,10 @@ allowImageCheckSkip: false
 # The shortest interval between two polls of a repository. Durations are written like 90s, 30m, 1h30m.
 pollInterval: 60s
 
-# Helm's return to an earlier image within this time after a Release became healthy is taken for a rollback by hand.
+# If Helm restores an earlier image within this time after a Release became healthy, that counts as a manual rollback.
 revertWindow: 1h
 
-# How many rollouts may be under way at once.
+# Maximum number of rollouts in progress.
 maxConcurrentRollouts: 10
 
 # text or json
@@ -161,7 +159,7 @@ securityContext:
   capabilities:
     drop: [ALL]
 
-# Prometheus' operator asks for metrics. It needs the CRD of ServiceMonitors.
+# A ServiceMonitor for the Prometheus Operator, whose CRDs must be installed.
 serviceMonitor:
   install: false
   interval: 30s
@@ -179,7 +177,7 @@ dashboard:
   labels:
     grafana_dashboard: "1"
 
-# Lets the operator reach these ports and DNS, and others its port for probes and metrics, and nothing else.
+# Limits egress to DNS and these ports, and ingress to the operator's own ports.
 networkPolicy:
   install: false
   egressPorts: [443, 6443]

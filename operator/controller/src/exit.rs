@@ -30,11 +30,11 @@ impl Exit {
     pub const fn describe(self) -> &'static str {
         match self {
             Self::Done => {
-                "`run` was told to stop (SIGTERM or SIGINT) and has; `explain` has printed its result; \
+                "`run` stopped after SIGTERM or SIGINT; `explain` has printed its result; \
                  `release-pauses` has left no pause"
             }
             Self::Failed => {
-                "an error, told on standard error: `run` cannot start or go on, `explain` cannot read \
+                "an error, printed to standard error: `run` cannot start or go on, `explain` cannot read \
                  the repository, `release-pauses` has left pauses or does not know"
             }
             Self::Usage => "an option or a variable is unknown, or has a value that cannot be read",

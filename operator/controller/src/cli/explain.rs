@@ -12,7 +12,7 @@ pub struct Explain {
     #[arg(value_name = "OWNER/NAME", value_parser = repository)]
     pub repository: RepoSlug,
 
-    /// The tag of the image that runs; without it, everything is newer than what runs
+    /// The tag of the running image; without it, every release counts as newer
     #[arg(long, value_name = "TAG", value_parser = tag)]
     pub running: Option<String>,
 

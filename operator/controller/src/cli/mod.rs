@@ -30,10 +30,11 @@ pub use self::{
     values::InvalidValue,
 };
 
-/// Moves the images of annotated Deployments to the newest GitHub release, watches each rollout, and
-/// takes it back when it fails.
+/// Updates annotated Deployments to the newest GitHub release, watches each rollout, and rolls back if
+/// it fails.
 ///
-/// Each option has an environment variable, shown beside it. Exit codes: 0; 1 failed; 2 usage.
+/// An option's environment variable, if it has one, is shown next to it. Exit codes: 0; 1 failed; 2
+/// usage.
 #[derive(Debug, Parser)]
 #[command(name = "belay-operator", version, max_term_width = 100)]
 pub struct Cli {
@@ -45,19 +46,20 @@ pub struct Cli {
 /// What the program can do.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Follows the annotated workloads of a cluster, or of one namespace, until it is told to stop
+    /// Follows the annotated workloads of a cluster, or of one namespace, until it gets SIGTERM or
+    /// SIGINT
     ///
-    /// It connects as kubeconfig says, if there is one, else as the pod's ServiceAccount.
+    /// Uses the kubeconfig if there is one, otherwise the pod's ServiceAccount.
     Run(Box<Run>),
-    /// Reads the releases of a repository once, and says of each why it would or would not be taken
+    /// Reads the releases of a repository once, and shows why each would or would not be deployed
     ///
-    /// Annotations are given as options: --range '^1' stands for the annotation range. No cluster is
-    /// asked, and no registry.
+    /// Annotations are given as options: --range '^1' stands for the annotation range. Contacts no
+    /// cluster and no registry.
     Explain(Box<Explain>),
     /// Ends every pause of a ScaledObject that an operator has claimed, and prints one line for each
     ///
-    /// The operator should not run meanwhile: see --stop. Without KEDA there is nothing to end. Exit
-    /// code 1 means that pauses are left; they are named.
+    /// Stop the operator first, or use --stop. Does nothing without KEDA. Exits with 1 and lists the
+    /// remaining pauses if it cannot remove them all.
     ReleasePauses(Box<ReleasePauses>),
     /// Computes the plan of a file that /debug/targets/NAMESPACE/NAME answered
     #[command(hide = true)]
@@ -85,7 +87,7 @@ pub struct GithubArguments {
     )]
     pub github_url: Url,
 
-    /// A file with a token, read anew before each use; without one GitHub answers 60 requests an
+    /// A file with a token, read again before each use; without one GitHub answers 60 requests an
     /// hour, for public repositories
     #[arg(long, value_name = "FILE", env = "BELAY_GITHUB_TOKEN_FILE")]
     pub github_token_file: Option<PathBuf>,
@@ -118,7 +120,7 @@ pub struct GithubArguments {
     )]
     pub github_app_installation_id: Option<u64>,
 
-    /// Certificates (PEM) of authorities that are trusted for GitHub, beside the system's
+    /// CA certificates (PEM) to trust for GitHub, in addition to the system's
     #[arg(long, value_name = "FILE", env = "BELAY_GITHUB_CA_FILE")]
     pub github_ca_file: Option<PathBuf>,
 }

@@ -8,7 +8,7 @@ use super::{LogArguments, values};
 /// `release-pauses`
 #[derive(Debug, Args)]
 pub struct ReleasePauses {
-    /// The one namespace whose ScaledObjects are looked at; all without it
+    /// Only ScaledObjects in this namespace; default: all namespaces
     #[arg(long, value_name = "NS", value_parser = values::namespace)]
     pub namespace: Option<String>,
 
@@ -16,7 +16,7 @@ pub struct ReleasePauses {
     #[arg(long, value_name = "PREFIX", default_value_t, env = "BELAY_ANNOTATION_PREFIX")]
     pub annotation_prefix: AnnotationPrefix,
 
-    /// The whole key of an annotation by which an older operator marked its own pauses; repeatable
+    /// The full annotation key with which a previous operator marked its pauses; repeatable
     #[arg(
         long,
         value_name = "KEY",
@@ -26,12 +26,12 @@ pub struct ReleasePauses {
     )]
     pub migrate_pause_mark: Vec<String>,
 
-    /// Scale this Deployment of an operator to none first, and wait until it has given back the Lease
-    /// of the same name: an operator that runs claims again what its rollouts need
+    /// First scale this operator Deployment to zero and wait until it releases its Lease, so that it
+    /// cannot pause again
     #[arg(long, value_name = "NS/NAME", value_parser = values::namespaced_name)]
     pub stop: Option<(String, String)>,
 
-    /// For how long is tried
+    /// How long to keep trying
     #[arg(long, value_name = "D", default_value = "60s", value_parser = values::duration)]
     pub timeout: Duration,
 

@@ -57,7 +57,7 @@ pub struct Run {
     )]
     pub migrate_from_field_manager: Option<String>,
 
-    /// The whole key of an annotation by which an older operator marked its own pauses of
+    /// The full annotation key with which a previous operator marked its pauses of
     /// ScaledObjects, which Belay then removes; repeatable
     #[arg(
         long,
@@ -72,7 +72,7 @@ pub struct Run {
     #[command(flatten)]
     pub github: GithubArguments,
 
-    /// Certificates (PEM) of authorities that are trusted for registries, beside the system's
+    /// CA certificates (PEM) to trust for registries, in addition to the system's
     #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CA_FILE")]
     pub registry_ca_file: Option<PathBuf>,
 
@@ -113,7 +113,7 @@ pub struct Run {
     #[arg(long, value_name = "FILE", requires = "proxy", env = "BELAY_PROXY_CREDENTIALS_FILE")]
     pub proxy_credentials_file: Option<PathBuf>,
 
-    /// The shortest time between two looks at a repository; longer where GitHub's limits ask for it
+    /// Minimum interval between polls of a repository; longer if GitHub's rate limit requires it
     #[arg(
         long,
         value_name = "D",
@@ -123,8 +123,8 @@ pub struct Run {
     )]
     pub poll_interval: Duration,
 
-    /// For how long after a Release became healthy an older image that Helm puts back counts as a
-    /// rollback by hand, and is not replaced
+    /// If Helm restores an older image within this time after a Release became healthy, Belay treats
+    /// that as a manual rollback and keeps it
     #[arg(
         long,
         value_name = "D",
@@ -134,7 +134,7 @@ pub struct Run {
     )]
     pub revert_window: Duration,
 
-    /// How many rollouts may be under way at once
+    /// Maximum number of rollouts in progress
     #[arg(
         long,
         value_name = "N",
@@ -156,7 +156,8 @@ pub struct Run {
     )]
     pub allow_image_check_skip: bool,
 
-    /// Ask registries with the pull secrets of pods and ServiceAccounts; needs get of both
+    /// Use the pull secrets of pods and ServiceAccounts for image checks; needs get on Secrets and
+    /// ServiceAccounts
     #[arg(
         long,
         value_name = "true|false",
@@ -168,8 +169,7 @@ pub struct Run {
     )]
     pub read_pull_secrets: bool,
 
-    /// Check that images are there for the platforms of the cluster's nodes; needs list and watch of
-    /// nodes
+    /// Check that images support the nodes' platforms; needs list and watch on nodes
     #[arg(
         long,
         value_name = "true|false",
@@ -181,7 +181,7 @@ pub struct Run {
     )]
     pub check_platforms: bool,
 
-    /// Ask the second host, which may have a path, for images of the first; repeatable
+    /// Check images of the first host at the second, which can include a path; repeatable
     #[arg(
         long,
         value_name = "HOST=HOST",
@@ -197,13 +197,13 @@ pub struct Run {
     #[arg(long, value_name = "NS=OWNER/NAME", value_delimiter = ',', env = "BELAY_ALLOW_REPO")]
     pub allow_repo: Vec<RepoRule>,
 
-    /// Registries that may be asked, or a path on one; repeatable. Without any: the hosts of the
-    /// images that a workload runs
+    /// A registry, or a path on one, that Belay is allowed to check and deploy from; repeatable.
+    /// Default: the hosts of the workload's running images
     #[arg(long, value_name = "HOST[/PATH]", value_delimiter = ',', env = "BELAY_ALLOW_REGISTRY")]
     pub allow_registry: Vec<RegistryRule>,
 
-    /// Hosts that may be asked although their address is loopback, link-local or private; with
-    /// http:// before it also without TLS; repeatable
+    /// Allow a host with a loopback, link-local or private address. The port is optional; http:// also
+    /// allows plain HTTP; repeatable
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', env = "BELAY_ALLOW_HOST")]
     pub allow_host: Vec<AllowedHost>,
 
@@ -234,7 +234,7 @@ pub struct Run {
     #[arg(long, value_name = "FILE", env = "BELAY_ARGOCD_TOKEN_FILE")]
     pub argocd_token_file: Option<PathBuf>,
 
-    /// Certificates (PEM) of authorities that are trusted for Argo CD, beside the system's
+    /// CA certificates (PEM) to trust for Argo CD, in addition to the system's
     #[arg(long, value_name = "FILE", env = "BELAY_ARGOCD_CA_FILE")]
     pub argocd_ca_file: Option<PathBuf>,
 
@@ -256,7 +256,7 @@ pub struct Run {
     )]
     pub admin_bind: SocketAddr,
 
-    /// A file with the token that --admin-bind demands, read anew before each use
+    /// A file with the token that --admin-bind requires, read again before each use
     #[arg(long, value_name = "FILE", env = "BELAY_ADMIN_TOKEN_FILE")]
     pub admin_token_file: Option<PathBuf>,
 
@@ -294,9 +294,9 @@ pub struct LogArguments {
 /// `--scope`
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum ScopeKind {
-    /// Those of every namespace.
+    /// Workloads in all namespaces.
     Cluster,
-    /// Those of the operator's own namespace.
+    /// Workloads in the operator's namespace.
     Namespace,
 }
 
@@ -316,8 +316,8 @@ pub enum IdentityKind {
 /// `--log-format`
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
-    /// Lines for people.
+    /// Plain text.
     Text,
-    /// One JSON object each.
+    /// One JSON object per line.
     Json,
 }

@@ -69,7 +69,7 @@ pub(super) fn manager(text: &str) -> Value<String> {
     let is_printable = |c: char| c.is_ascii_graphic();
     if text.is_empty() || text.len() > limits::FIELD_MANAGER || !text.chars().all(is_printable) {
         let rule =
-            "expected the name of a field manager: at most 128 visible characters without blanks";
+            "expected the name of a field manager: at most 128 visible characters without spaces";
         return Err(InvalidValue::new(rule));
     }
     if is_kubectl(text) {

@@ -58,7 +58,7 @@ impl ForgeConfig {
                 .clone()
                 .map_or(Credential::Anonymous, Credential::TokenFile),
         };
-        Ok(Self { base, credential, ca_file: github.github_ca_file.clone(), interval })
+        Ok(Self { base, credential, ca_file: github.github_ca_file.clone(), interval, proxy: None })
     }
 
     /// A client that has asked nothing yet.

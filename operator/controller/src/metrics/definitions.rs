@@ -70,11 +70,11 @@ const fn histogram(
 const ROLLBACK: &[&str] = &["status", "namespace", "driver", "initiator_type"];
 
 pub(super) const RECONCILES: Definition =
-    counter("belay_reconcile_total", &["outcome"], "Passes over a target");
+    counter("belay_reconcile_total", &["outcome"], "Reconciles");
 pub(super) const RECONCILE_DURATION: Definition = histogram(
     "belay_reconcile_duration_seconds",
     &[],
-    "Time that a pass over a target took, its one write included",
+    "Duration of a reconcile, including its write",
 );
 pub(super) const WRITES: Definition = counter(
     "belay_write_total",
@@ -98,11 +98,8 @@ pub(super) const ROLLBACK_RETRIES: Definition = histogram(
     ROLLBACK,
     "Attempts after the first that a Rollback had when it ended",
 );
-pub(super) const REGISTRY_REQUESTS: Definition = counter(
-    "belay_registry_checks_total",
-    &["category"],
-    "Images that a registry was asked for, by what it said or why that is not known",
-);
+pub(super) const REGISTRY_REQUESTS: Definition =
+    counter("belay_registry_checks_total", &["category"], "Image checks, by result");
 pub(super) const TUGS_OF_WAR: Definition = counter(
     "belay_tug_of_war_total",
     &[],
@@ -134,7 +131,7 @@ pub(super) const TARGETS: Definition = gauge("belay_targets", &[], "Targets that
 pub(super) const STALLED: Definition =
     gauge("belay_targets_stalled", &["reason"], "Targets that are stalled, by the reason");
 pub(super) const FORGE_POLLS: Definition =
-    counter("belay_forge_polls_total", &[], "Readings of repositories");
+    counter("belay_forge_polls_total", &[], "Polls of repositories");
 pub(super) const FORGE_REQUESTS: Definition =
     counter("belay_forge_requests_total", &[], "Requests that GitHub answered");
 pub(super) const FORGE_NOT_MODIFIED: Definition = counter(
@@ -145,22 +142,22 @@ pub(super) const FORGE_NOT_MODIFIED: Definition = counter(
 pub(super) const FORGE_LIMIT: Definition = gauge(
     "belay_forge_budget_limit",
     &[],
-    "Requests an hour that GitHub grants; absent while it has said none",
+    "Requests an hour that GitHub grants; absent until GitHub reports it",
 );
 pub(super) const FORGE_REMAINING: Definition = gauge(
     "belay_forge_budget_remaining",
     &[],
-    "Requests that are left of GitHub's budget; absent while it has said none",
+    "Requests that are left of GitHub's budget; absent until GitHub reports it",
 );
 pub(super) const FORGE_RESET: Definition = gauge(
     "belay_forge_budget_reset_timestamp_seconds",
     &[],
-    "When GitHub's budget is whole again; absent while it has said none",
+    "When GitHub's rate limit resets; absent until GitHub reports it",
 );
 pub(super) const FORGE_SUCCESS: Definition = gauge(
     "belay_forge_last_success_timestamp_seconds",
     &[],
-    "When a repository was last read without trouble; absent before the first time",
+    "When a repository was last read successfully; absent before the first time",
 );
 
 /// All metrics, in the order of the reference.

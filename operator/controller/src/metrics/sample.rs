@@ -40,7 +40,7 @@ pub struct Sample {
 /// How it stands with GitHub at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ForgeSample {
-    /// Readings of repositories since the start.
+    /// Polls of repositories since the start.
     pub polls: u64,
     /// Requests that were answered since the start.
     pub requests: u64,
@@ -48,7 +48,7 @@ pub struct ForgeSample {
     pub not_modified: u64,
     /// What is left of the budget, where GitHub has said so.
     pub quota: Option<Quota>,
-    /// When a repository was last read without trouble.
+    /// When a repository was last read successfully.
     pub last_success: Option<Timestamp>,
 }
 

@@ -71,7 +71,7 @@ fn what_is_read_is_what_is_defined() {
             (one.name.to_owned(), one.labels.iter().map(|label| (*label).to_owned()).collect())
         })
         .collect();
-    assert_eq!(defined.len(), ALL.len(), "a name is there twice");
+    assert_eq!(defined.len(), ALL.len(), "a name is listed twice");
     assert_eq!(series(&full().text()), defined);
 }
 

@@ -51,7 +51,7 @@ impl FromStr for ContainerName {
         if is_label {
             Ok(Self { is_init, name: name.to_owned() })
         } else {
-            Err(format!("{:?} is no name of a container", limits::clip(text, 70)))
+            Err(format!("{:?} is not a valid container name", limits::clip(text, 70)))
         }
     }
 }
@@ -116,7 +116,7 @@ fn named(value: &str, live: &[LiveContainer]) -> Result<Vec<ContainerName>, Stri
     for text in value.split(',') {
         let name: ContainerName = text.trim().parse()?;
         if containers.contains(&name) {
-            return Err(format!("{name} is there twice"));
+            return Err(format!("{name} is listed twice"));
         }
         if containers.len() == limits::CONTAINERS {
             return Err(format!("more than {} containers", limits::CONTAINERS));
@@ -181,11 +181,11 @@ mod tests {
     }
 
     #[rstest]
-    #[case("", "is no name")]
-    #[case("app,", "is no name")]
-    #[case("app;worker", "is no name")]
-    #[case("init:init:migrate", "is no name")]
-    #[case("App", "is no name")]
+    #[case("", "not a valid container name")]
+    #[case("app,", "not a valid container name")]
+    #[case("app;worker", "not a valid container name")]
+    #[case("init:init:migrate", "not a valid container name")]
+    #[case("App", "not a valid container name")]
     #[case("app,app", "twice")]
     #[case("migrate", "no container migrate")]
     #[case("init:app", "no container init:app")]

@@ -41,7 +41,7 @@ pub(super) fn take_over(value: &str) -> Result<Vec<String>, String> {
     for name in value.split(',').map(str::trim) {
         check_manager(name)?;
         if name.contains(['*', '?']) {
-            return Err(format!("{name:?} is no exact name of a field manager"));
+            return Err(format!("{name:?} is not an exact field manager name"));
         }
         if is_kubectl(name) {
             return Err(format!("{name} is a person's tool; use adopt to take over once"));
@@ -89,7 +89,7 @@ fn check_manager(name: &str) -> Result<(), String> {
             Err(format!("a field manager's name is longer than {}", limits::FIELD_MANAGER))
         }
         _ if !name.chars().all(is_printable) => {
-            Err("a field manager's name has blanks or control characters".to_owned())
+            Err("a field manager's name has spaces or control characters".to_owned())
         }
         _ => Ok(()),
     }

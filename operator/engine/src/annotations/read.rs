@@ -186,7 +186,7 @@ impl<'a> Reader<'a> {
                 Ok(text.to_owned())
             } else {
                 let length = limits::TAG;
-                Err(format!("expected a tag of at most {length} characters without blanks"))
+                Err(format!("expected a tag of at most {length} characters without spaces"))
             }
         })
     }
@@ -297,8 +297,7 @@ impl<'a> Reader<'a> {
         } else if check == ImageCheck::Skip && digest {
             self.refuse(
                 TargetAnnotation::Digest,
-                "the digest is the registry's to say, and \
-                 image-check is skip",
+                "the digest comes from the registry, but image-check is skip",
             );
         }
         check

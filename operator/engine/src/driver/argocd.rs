@@ -45,7 +45,9 @@ impl Deployment {
             return Err(format!("{unknown} is none of {}", OPTIONS.join(", ")));
         }
         let object_name = |option| match wish.option(option)? {
-            Some(name) if !is_dns1123_subdomain(name) => Err(format!("{option} is no valid name")),
+            Some(name) if !is_dns1123_subdomain(name) => {
+                Err(format!("{option} is not a valid name"))
+            }
             name => Ok(name),
         };
         let (target, revision) = (&spec.to_release_ref.target, wish.revision(revision, None)?);

@@ -235,7 +235,7 @@ impl Judge<'_> {
         // does it count against the workload that its controller has not looked yet.
         let is_late_bake = progress.bake_since.as_ref().is_some_and(|since| since.0 >= unstable);
         if self.now >= unstable && self.is_current() && !is_late_bake {
-            let message = format!("success came and went; it never held for {bake}");
+            let message = format!("the pods were never continuously available for {bake}");
             let reason = HealthyReason::BakeUnstable;
             let failure = Failure { reason, message };
             return failed(progress, failure);

@@ -305,9 +305,9 @@ fn unknown_annotations(names: &[String], settings: &Settings) -> Option<String> 
         let key = format!("{}/{name}", settings.prefix);
         match nearest(name) {
             Some(known) => {
-                format!("{key} is no annotation of Belay; is {} meant?", settings.prefix.key(known))
+                format!("{key} is not a Belay annotation; is {} meant?", settings.prefix.key(known))
             }
-            None => format!("{key} is no annotation of Belay"),
+            None => format!("{key} is not a Belay annotation"),
         }
     };
     let texts: Vec<_> = names.iter().map(say).collect();

@@ -23,7 +23,8 @@ impl Planner<'_> {
     pub(super) fn cull(&mut self) -> Flow {
         let limit = self.neighbours.release_limit.as_deref();
         if let Some(text) = limit.filter(|text| parse_limit(text).is_none()) {
-            let message = format!("{:?} is no release limit; {RELEASES} is used", clip(text, 100));
+            let message =
+                format!("{:?} is not a valid release limit; {RELEASES} is used", clip(text, 100));
             self.draft.note(Note::ReleaseLimitInvalid, message);
         }
         let wanted = self.draft.wanted.as_ref().and_then(|(_, name)| name.as_deref());

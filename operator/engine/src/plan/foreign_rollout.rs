@@ -32,7 +32,7 @@ impl Planner<'_> {
         let facts = &self.workload.rollout;
         if facts.observed_generation < facts.generation {
             // For a moment, mostly: what is being changed is not known yet.
-            let message = "the workload's last change has not been looked at by its controller";
+            let message = "the workload's last change has not been observed by its controller";
             self.draft.others_rollout = Some(message.to_owned());
             return;
         }

@@ -71,7 +71,7 @@ impl Planner<'_> {
         let (reason, message) = match self.observed.forge.get() {
             Ok(Forge::Found { releases, repository_id, is_anonymous, .. }) => {
                 if *is_anonymous {
-                    let message = "GitHub is asked without a token";
+                    let message = "the operator has no GitHub token";
                     self.draft.note(Note::Unauthenticated, message);
                 }
                 if releases.truncated && self.wants.lists_all() {
@@ -269,11 +269,11 @@ impl Planner<'_> {
             allow.is_some_and(|allow| allow == candidate.tag || allow == candidate.image_tag);
         if let Some(until) = self.breaker().filter(|_| !is_allowed) {
             self.draft.wait(WaitReason::BreakerOpen, until);
-            let message = "two moves were taken back within 24 hours".to_owned();
+            let message = "two updates were rolled back within 24 hours".to_owned();
             let (target, tag) = (&self.wants.target, &candidate.tag);
             let key = self.settings.prefix.key(TargetAnnotation::Allow);
             let way_out = format!(
-                "{message}; to try {tag} all the same: kubectl release resume {target} --allow \
+                "{message}; to try {tag} anyway: kubectl release resume {target} --allow \
                  {tag} (it writes {key}: {tag})"
             );
             self.draft.stalled.get_or_insert((StalledReason::BreakerOpen, way_out));

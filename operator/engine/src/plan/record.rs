@@ -122,7 +122,7 @@ impl<'a> Planner<'a> {
             last.verdict = Some(verdict.into());
         }
         match holder {
-            _ if is_of_another => last.message = Some("the workload was made anew".to_owned()),
+            _ if is_of_another => last.message = Some("the workload was recreated".to_owned()),
             Some(holder) => {
                 last.message = Some(Activation::changed_by_message(&holder));
                 let message = format!("{holder} changed the image away from {}", tag(release));

@@ -225,7 +225,7 @@ impl Planner<'_> {
             }
             Ok(ImageAnswer::Throttled { until }) => {
                 self.draft.wait(WaitReason::RegistryThrottled, *until);
-                (Gate::RegistryUnavailable, "the registry asks for patience".to_owned())
+                (Gate::RegistryUnavailable, "the registry is rate-limiting requests".to_owned())
             }
             Err(why) => (Gate::RegistryUnavailable, why.to_owned()),
         };

@@ -171,8 +171,7 @@ impl Planner<'_> {
             self.draft.note(Note::PodsListed, why);
         }
         if limitations.no_platforms && self.wants.image_check == ImageCheck::Required {
-            let message =
-                "nodes are not read, so nobody checks whether an image has their platforms";
+            let message = "nodes cannot be listed, so image platforms are not checked";
             self.draft.note(Note::PlatformsNotChecked, message);
         }
         let Some(active) = self.active else { return };

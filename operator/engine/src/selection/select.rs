@@ -220,7 +220,7 @@ impl Gates<'_> {
     fn out_of_range(&self, one: &Ranked<'_>) -> Option<String> {
         let range = self.settings.range.as_ref()?;
         match &one.rank.version {
-            None => Some("its tag is no semantic version, and range is set".to_owned()),
+            None => Some("its tag is not a semantic version, and range is set".to_owned()),
             Some(version) if !range.contains(version) => Some(format!("it is not in {range}")),
             Some(_) => None,
         }

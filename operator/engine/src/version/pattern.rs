@@ -119,13 +119,13 @@ fn pieces(text: &str) -> Result<Vec<Piece>, &'static str> {
                 Some(piece) if !piece.is_optional => piece.is_optional = true,
                 _ => return Err("each '?' must follow the character that may be missing"),
             },
-            '{' | '}' => return Err("{version} is the only thing that may stand in braces"),
+            '{' | '}' => return Err("{version} is the only thing that can appear in braces"),
             '*' | '[' | ']' | '\\' | '^' | '~' | ':' => {
-                return Err("it is no glob or regular expression: only '?' and {version} are \
+                return Err("it is not a glob or regular expression: only '?' and {version} are \
                             special, and no tag has any of * [ ] \\ ^ ~ :");
             }
             c if c.is_whitespace() || c.is_control() => {
-                return Err("no tag has blanks or control characters");
+                return Err("no tag has spaces or control characters");
             }
             character => pieces.push(Piece { character, is_optional: false }),
         }

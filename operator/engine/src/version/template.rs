@@ -143,7 +143,7 @@ impl FromStr for TagTemplate {
                 let (literal, tail) = rest.split_at(end);
                 if literal.is_empty() {
                     return Err(invalid(
-                        "only {version}, {tag}, {release} and {dashed} may stand in braces",
+                        "only {version}, {tag}, {release} and {dashed} can appear in braces",
                     ));
                 }
                 (Piece::Text(literal.to_owned()), tail)

@@ -10,7 +10,7 @@ use crate::{
     case::{Case, DAY, HOUR, at, held_by, image, name_of},
 };
 
-/// 1.1.0 was healthy, then the workload was made anew with 1.0.0.
+/// 1.1.0 was healthy, then the workload was recreated with 1.0.0.
 fn made_anew(version: &str) -> Case {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     let now = case.now;
@@ -79,7 +79,7 @@ fn a_workload_that_came_back_with_the_same_image_is_judged_again() {
     assert_eq!(case.reason("Ready").as_deref(), Some("Progressing"));
     assert_eq!((case.last("v1.1.0").ordinal, case.verdict("v1.1.0")), (2, None));
     let first = case.release_mut("v1.1.0").status.clone().unwrap().activations.remove(0);
-    assert_eq!(first.message.as_deref(), Some("the workload was made anew"));
+    assert_eq!(first.message.as_deref(), Some("the workload was recreated"));
     case.complete();
     assert!(!writes_workload(&case.work(30)));
     assert_eq!(case.reason("Ready").as_deref(), Some("Progressing"), "it bakes");
@@ -124,7 +124,7 @@ fn the_image_of_another_workload_is_no_move_back(#[case] manager: &str) {
     case.work(30);
     assert_eq!(case.block("v1.1.0"), None);
     let ended = case.release_mut("v1.1.0").status.clone().unwrap().activations.remove(0);
-    assert_eq!(ended.message.as_deref(), Some("the workload was made anew"));
+    assert_eq!(ended.message.as_deref(), Some("the workload was recreated"));
     assert!(!case.told.contains("ImageChanged"), "{:?}", case.told);
 }
 

@@ -96,7 +96,7 @@ fn the_world_may_move_meanwhile(#[case] change: fn(&mut Case), #[case] outcome: 
 #[case(Github, json!({}), "git", "acme/web", "no revision of type github")]
 #[case(Github, json!({}), "github", "acme/web/../x", "expected owner/name")]
 #[case(Github, json!({}), "github", "acme/bank", "lacks shop=acme/bank")]
-#[case(Argocd, json!({ "argocd_app_name": "../x" }), "git", "x", "no valid name")]
+#[case(Argocd, json!({ "argocd_app_name": "../x" }), "git", "x", "not a valid name")]
 #[case(Argocd, json!({ "target_revision": "main" }), "git", "x", "target_revision is none of")]
 fn what_cannot_be_deployed_is_rejected_without_a_call(
     #[case] driver: Driver,

@@ -52,12 +52,9 @@ fn a_fault_of_the_environment_gets_three_tries_and_holds_no_other_target_back(
         fail_with(&mut case, reason);
         case.work(700);
         assert_eq!(case.live(), image("1.0.0"));
-        let failed = neighbours::failed(
-            &case.releases().clone(),
-            &"acme/web".parse().unwrap(),
-            &case.settings.prefix,
-        );
-        assert_eq!(failed.is_empty(), tries > 1);
+        let prefix = case.settings.prefix.clone();
+        let trial = neighbours::Trial::of(case.release_mut("v1.1.0"), &prefix);
+        assert_eq!(trial.is_none(), tries > 1);
         case.wait(HOUR);
     }
     assert_eq!(case.last("v1.1.0").ordinal, tries);

@@ -138,8 +138,8 @@ fn misspelt_annotations_are_shown_and_stop_nothing() {
         case.condition("UnknownAnnotation"),
         Some((
             "UnknownAnnotation".to_owned(),
-            "belay.dev/rage is no annotation of Belay; is belay.dev/range meant?; belay.dev/team \
-             is no annotation of Belay"
+            "belay.dev/rage is not a Belay annotation; is belay.dev/range meant?; belay.dev/team \
+             is not a Belay annotation"
                 .to_owned()
         ))
     );

@@ -82,7 +82,7 @@ async fn a_workload_that_comes_back_with_an_older_version_is_restored() -> Resul
     told(&bed, "Restored", &["v1.1.0"]).await?;
     let before = release(&bed, "web", "v1.1.0").await?.status.unwrap_or_default();
     let first = before.activations.first().context("no activation")?;
-    assert_eq!(first.message.as_deref(), Some("the workload was made anew"), "{first:?}");
+    assert_eq!(first.message.as_deref(), Some("the workload was recreated"), "{first:?}");
     assert!(again.start_time > first.start_time);
     let old = release(&bed, "web", "v1.0.0").await?.status.unwrap_or_default();
     let old = old.activations.last().context("no activation")?;
