@@ -10,6 +10,9 @@ image:
 # Pull secrets for the operator's image.
 imagePullSecrets: []
 
+# 1 or 2. The second replica stands by, and takes over within 20 seconds.
+replicas: 1
+
 # Name of the Deployment, of the roles and of the Lease. Empty: RELEASE-operator if the release's name contains
 # "belay", RELEASE-belay-operator otherwise.
 fullnameOverride: ""
@@ -72,12 +75,29 @@ github:
   tokenSecret:
     name: ""
     key: token
+  # A GitHub App to sign in as, instead of a token.
+  app:
+    id: ""
+    # Empty: the installation of each repository's owner.
+    installationId: ""
+    # Secret with the App's private key (PEM).
+    keySecret:
+      name: ""
+      key: key.pem
   # Secret with CA certificates (PEM) for GitHub.
   caSecret:
     name: ""
     key: ca.crt
 
 registry:
+  # Signs in to this cloud's registry with the pod's identity: none, aws, google or azure.
+  identity: none
+  credentials:
+    # A Secret of type kubernetes.io/dockerconfigjson with the operator's own credentials.
+    secretName: ""
+    # What that Secret and the identity are used for, NAMESPACE=HOST[/PATH]; the namespace may have * and ?.
+    # Empty: nothing with scope cluster, everything with scope namespace.
+    for: []
   # Reads the pull secrets of pods and of their ServiceAccounts, to ask private registries. null: true with scope
   # namespace, false with scope cluster, where each namespace must grant it by a RoleBinding as well.
   readPullSecrets: null
@@ -115,6 +135,22 @@ argocd:
     name: ""
     key: ca.crt
 
+proxy:
+  # The HTTP proxy for GitHub, registries, Argo CD and the cloud's APIs. With it, Belay asks only registries that
+  # registry.allow, registry.mirrors, registry.credentials.for or allowHosts names.
+  url: ""
+  # Hosts, domains and networks that are reached directly.
+  noProxy: []
+  # Secret with USER:PASSWORD for the proxy. Restart the operator after changing it.
+  credentialsSecret:
+    name: ""
+    key: credentials
+
+webhook:
+  # Secret whose key "secret" has the secrets of GitHub's webhook, one on each line. Empty: no webhook is received.
+  secretName: ""
+  port: 8082
+
 # Allows hosts with a loopback, link-local or private address: HOST or HOST:PORT. http:// also allows plain HTTP.
 allowHosts: []
 
@@ -136,12 +172,11 @@ logFormat: text
 # What is logged: a level, or directives such as info,belay_operator=debug.
 logFilter: info
 
-# As measured with 1,000 workloads: 38 MiB and less than 1 % of a processor at rest, 129 MiB while all of them are adopted
-# at once. Each workload whose rollout is under way takes some 90 KiB.
+# Enough for 1,000 workloads with 30 Releases each: see docs/performance.md.
 resources:
   requests:
     cpu: 10m
-    memory: 64Mi
+    memory: 80Mi
   limits:
     memory: 256Mi
 
@@ -166,7 +201,7 @@ serviceMonitor:
   # What your Prometheus selects by.
   labels: {}
 
-# Alerts: tug of war, stale pause, GitHub's budget, no successful poll, breaker. It needs the CRD of PrometheusRules.
+# Alerts: tug of war, stale pause, GitHub's budget, no successful poll, breaker, no leader. It needs the CRD of PrometheusRules.
 prometheusRule:
   install: false
   labels: {}
@@ -182,8 +217,13 @@ networkPolicy:
   install: false
   egressPorts: [443, 6443]
 
+# Variables for the operator, such as AWS_ENDPOINT_URL_ECR.
+env: {}
+
 podAnnotations: {}
+podLabels: {}
 nodeSelector: {}
+# A node that is not ready or unreachable is tolerated for 30 seconds, unless one of these says otherwise.
 tolerations: []
 affinity: {}
 priorityClassName: ""

@@ -80,6 +80,11 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end -}}
 {{- end -}}
 
+{{/* Nothing if no webhook is received. */}}
+{{- define "belay.webhookPort" -}}
+{{- if (.Values.webhook).secretName -}}{{ .Values.webhook.port | default 8082 }}{{- end -}}
+{{- end -}}
+
 {{/* "true" or nothing. */}}
 {{- define "belay.readPullSecrets" -}}
 {{- if kindIs "bool" .Values.registry.readPullSecrets -}}
@@ -89,6 +94,23 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 
 {{/* Refuses values that are each valid and make no sense together; the schema refuses the rest. */}}
 {{- define "belay.validate" -}}
+{{- if ne (empty (.Values.github.app).id) (empty ((.Values.github.app).keySecret).name) -}}
+{{- fail "a GitHub App needs both github.app.id and github.app.keySecret.name" -}}
+{{- end -}}
+{{- if and (.Values.github.app).id .Values.github.tokenSecret.name -}}
+{{- fail "github.app replaces the token: set github.tokenSecret.name to an empty string" -}}
+{{- end -}}
+{{- with (.Values.proxy).url -}}
+{{- if not (regexMatch "^https?://[^ @/?#]+/?$" .) -}}
+{{- fail "proxy.url must be http://HOST:PORT or https://HOST:PORT; a user and password belong in proxy.credentialsSecret" -}}
+{{- end -}}
+{{- if not (or $.Values.registry.allow $.Values.registry.mirrors ($.Values.registry.credentials).for $.Values.allowHosts) -}}
+{{- fail "proxy.url needs registry.allow: only named registries are asked through a proxy" -}}
+{{- end -}}
+{{- end -}}
+{{- if and (.Values.webhook).secretName (gt (int .Values.replicas) 1) -}}
+{{- fail "webhook.secretName needs replicas=1: the standby would get half of the deliveries" -}}
+{{- end -}}
 {{- if and (eq .Values.scope "cluster") (not .Values.rbac.clusterWide) -}}
 {{- fail "scope=cluster needs rbac.clusterWide=true: without a ClusterRole the operator sees no workload; use scope=namespace where only one namespace may be written" -}}
 {{- end -}}

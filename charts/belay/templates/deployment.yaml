@@ -1,5 +1,8 @@
 {{- /* `helm upgrade --reuse-values` from a chart without these values brings no defaults for them. */ -}}
 {{- $argocd := mergeOverwrite (dict "tokenSecret" (dict "key" "token") "caSecret" (dict "key" "ca.crt")) (.Values.argocd | default dict) -}}
+{{- $app := mergeOverwrite (dict "keySecret" (dict "key" "key.pem")) (.Values.github.app | default dict) -}}
+{{- $proxy := mergeOverwrite (dict "credentialsSecret" (dict "key" "credentials")) (.Values.proxy | default dict) -}}
+{{- $identity := .Values.registry.identity | default "none" -}}
 apiVersion: apps/v1
 kind: Deployment
 metadata:
@@ -8,8 +11,7 @@ metadata:
   labels:
     {{- include "belay.labels" . | nindent 4 }}
 spec:
-  # Never two at once, an upgrade included: there is no leader election.
-  replicas: 1
+  replicas: {{ .Values.replicas | default 1 }}
   strategy:
     type: Recreate
   selector:
@@ -19,6 +21,9 @@ spec:
     metadata:
       labels:
         {{- include "belay.selectorLabels" . | nindent 8 }}
+        {{- with merge dict (.Values.podLabels | default dict) (ternary (dict "azure.workload.identity/use" "true") dict (eq $identity "azure")) }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       annotations:
         kubectl.kubernetes.io/default-container: operator
         {{- with .Values.podAnnotations }}
@@ -62,11 +67,40 @@ spec:
         {{- if .Values.github.tokenSecret.name }}
         - --github-token-file=/etc/belay/github/token
         {{- end }}
+        {{- with $app.id }}
+        - --github-app-id={{ int64 . }}
+        - --github-app-key-file=/etc/belay/github-app/key.pem
+        {{- with $app.installationId }}
+        - --github-app-installation-id={{ int64 . }}
+        {{- end }}
+        {{- end }}
         {{- if .Values.github.caSecret.name }}
         - --github-ca-file=/etc/belay/github-ca/ca.crt
         {{- end }}
         {{- if .Values.registry.caSecret.name }}
         - --registry-ca-file=/etc/belay/registry-ca/ca.crt
+        {{- end }}
+        {{- if (.Values.registry.credentials).secretName }}
+        - --registry-credentials-file=/etc/belay/registry/config.json
+        {{- end }}
+        {{- if ne $identity "none" }}
+        - --registry-identity={{ $identity }}
+        {{- end }}
+        {{- range (.Values.registry.credentials).for }}
+        - {{ printf "--registry-credentials-for=%s" . | quote }}
+        {{- end }}
+        {{- with $proxy.url }}
+        - {{ printf "--proxy=%s" . | quote }}
+        {{- range $proxy.noProxy }}
+        - {{ printf "--no-proxy=%s" . | quote }}
+        {{- end }}
+        {{- if $proxy.credentialsSecret.name }}
+        - --proxy-credentials-file=/etc/belay/proxy/credentials
+        {{- end }}
+        {{- end }}
+        {{- with include "belay.webhookPort" . }}
+        - --webhook-secret-file=/etc/belay/webhook/secret
+        - --webhook-bind=0.0.0.0:{{ . }}
         {{- end }}
         {{- range $host, $mirror := .Values.registry.mirrors }}
         - {{ printf "--registry-mirror=%s=%s" $host $mirror | quote }}
@@ -116,10 +150,19 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.namespace
+        {{- range $name, $value := .Values.env }}
+        - name: {{ $name | quote }}
+          value: {{ $value | quote }}
+        {{- end }}
         ports:
         - name: health
           containerPort: 8080
           protocol: TCP
+        {{- with include "belay.webhookPort" . }}
+        - name: webhook
+          containerPort: {{ . }}
+          protocol: TCP
+        {{- end }}
         livenessProbe:
           httpGet:
             path: /healthz
@@ -142,7 +185,17 @@ spec:
         {{- end }}
         {{- $mounts := list }}
         {{- $volumes := list }}
-        {{- range $name, $file := dict "argocd" (dict "from" $argocd.tokenSecret "path" "token") "argocd-ca" (dict "from" $argocd.caSecret "path" "ca.crt") "github" (dict "from" .Values.github.tokenSecret "path" "token") "github-ca" (dict "from" .Values.github.caSecret "path" "ca.crt") "registry-ca" (dict "from" .Values.registry.caSecret "path" "ca.crt") }}
+        {{- range $name, $file := dict
+          "argocd" (dict "from" $argocd.tokenSecret "path" "token")
+          "argocd-ca" (dict "from" $argocd.caSecret "path" "ca.crt")
+          "github" (dict "from" .Values.github.tokenSecret "path" "token")
+          "github-app" (dict "from" $app.keySecret "path" "key.pem")
+          "github-ca" (dict "from" .Values.github.caSecret "path" "ca.crt")
+          "proxy" (dict "from" $proxy.credentialsSecret "path" "credentials")
+          "registry" (dict "from" (dict "name" (.Values.registry.credentials).secretName "key" ".dockerconfigjson") "path" "config.json")
+          "registry-ca" (dict "from" .Values.registry.caSecret "path" "ca.crt")
+          "webhook" (dict "from" (dict "name" (.Values.webhook).secretName "key" "secret") "path" "secret")
+        }}
         {{- if $file.from.name }}
         {{- $mounts = append $mounts (dict "name" $name "mountPath" (printf "/etc/belay/%s" $name) "readOnly" true) }}
         {{- $items := list (dict "key" $file.from.key "path" $file.path) }}
@@ -162,9 +215,22 @@ spec:
       nodeSelector:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      {{- with .Values.tolerations }}
+      # The first toleration that matches a taint counts. Kubernetes' own would wait five minutes.
       tolerations:
+      {{- with .Values.tolerations }}
       {{- toYaml . | nindent 6 }}
+      {{- end }}
+      {{- range list "not-ready" "unreachable" }}
+      - {key: node.kubernetes.io/{{ . }}, operator: Exists, effect: NoExecute, tolerationSeconds: 30}
+      {{- end }}
+      {{- if gt (int .Values.replicas) 1 }}
+      topologySpreadConstraints:
+      - maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
+        labelSelector:
+          matchLabels:
+            {{- include "belay.selectorLabels" . | nindent 12 }}
       {{- end }}
       {{- with .Values.affinity }}
       affinity:

@@ -91,6 +91,13 @@ spec:
       annotations:
         summary: Two moves of a workload were taken back within a day, so it moves forward no more
         description: "`kubectl release status` names it; `kubectl release resume NAME --allow TAG` tries a release all the same."
+    - alert: BelayNoLeader
+      expr: max by (namespace) (belay_leader) < 1
+      for: 5m
+      labels: {severity: critical}
+      annotations:
+        summary: No replica of the operator holds its Lease, so nothing is rolled out or rolled back
+        description: "The operator's log says why it cannot renew the Lease."
 {{- end }}
 {{- if .Values.dashboard.install }}
 ---

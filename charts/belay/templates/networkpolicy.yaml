@@ -16,10 +16,19 @@ spec:
   - ports:
     - port: health
       protocol: TCP
+    {{- if include "belay.webhookPort" . }}
+    - port: webhook
+      protocol: TCP
+    {{- end }}
   egress:
   # The API server, GitHub and registries.
   - ports:
-    {{- range .Values.networkPolicy.egressPorts }}
+    {{- $ports := .Values.networkPolicy.egressPorts }}
+    {{- with (.Values.proxy).url }}
+    {{- $ports = append $ports (regexFind ":[0-9]+/?$" . | trimAll ":/" | default (ternary 443 80 (hasPrefix "https:" .))) }}
+    {{- end }}
+    {{- /* The Pod Identity agent, and GKE's metadata server. */}}
+    {{- range concat $ports (get (dict "aws" (list 80) "google" (list 80 988)) (.Values.registry.identity | default "") | default list) }}
     - port: {{ . }}
       protocol: TCP
     {{- end }}

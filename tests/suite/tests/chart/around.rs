@@ -81,7 +81,8 @@ async fn alerts_ask_for_metrics_that_there_are_and_say_what_to_do() -> Result<()
             "BelayStalePause",
             "BelayApiBudgetLow",
             "BelayNoSuccessfulPoll",
-            "BelayBreakerOpen"
+            "BelayBreakerOpen",
+            "BelayNoLeader"
         ]
     );
     for rule in rules {

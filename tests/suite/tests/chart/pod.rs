@@ -77,10 +77,14 @@ async fn both_helms_find_nothing_to_complain_of(#[case] values: Value) -> Result
 }
 
 #[tokio::test]
-async fn one_replica_runs_and_never_two() -> Result<()> {
+async fn one_replica_runs_and_leaves_a_lost_node_after_30_seconds() -> Result<()> {
     let objects = render(Binary::Helm4, &json!({})).await?;
     let spec = &deployment(&objects)?["spec"];
     assert_eq!(spec["replicas"], 1);
+    assert_eq!(
+        [0, 1].map(|at| &spec["template"]["spec"]["tolerations"][at]["tolerationSeconds"]),
+        [30, 30]
+    );
     assert_eq!(spec["strategy"], json!({ "type": "Recreate" }));
     Ok(())
 }
@@ -404,5 +408,35 @@ async fn analysis_and_the_drivers_get_their_options_files_and_permissions() -> R
         assert!(text.contains(&format!("\"mountPath\":{folder}")), "{folder}");
     }
     assert_eq!(text.matches("argoproj.io").count(), 3);
+    Ok(())
+}
+
+#[tokio::test]
+async fn credentials_proxy_and_webhook_reach_the_pod_and_its_network_policy() -> Result<()> {
+    let values = json!({
+        "github": { "app": {
+            "id": 12_345_678, "installationId": "87654321", "keySecret": { "name": "app" },
+        } },
+        "registry": { "identity": "azure", "credentials": { "secretName": "own" } },
+        "proxy": { "url": "http://proxy:3128", "noProxy": [".corp"] }, "allowHosts": ["a.corp"],
+        "webhook": { "secretName": "hook" }, "networkPolicy": { "install": true },
+    });
+    for helm in HELMS {
+        let all = json!(render(helm, &values).await?).to_string();
+        for part in [
+            "--github-app-id=12345678",
+            "--github-app-installation-id=87654321",
+            "--no-proxy=.corp",
+            "--registry-credentials-file=/etc/belay/registry/config.json",
+            "--webhook-bind=0.0.0.0:8082",
+            r#""azure.workload.identity/use":"true""#,
+            r#""secretName":"hook""#,
+            r#""port":3128"#,
+            r#""port":"webhook""#,
+            r#""name":"belay-operator-webhook""#,
+        ] {
+            ensure!(all.contains(part), "{part}");
+        }
+    }
     Ok(())
 }

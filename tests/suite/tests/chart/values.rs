@@ -20,7 +20,6 @@ fn at(pointer: &str, value: Value) -> Value {
 
 #[rstest]
 #[case::typo("/anotationPrefix", json!("belay.dev"))]
-#[case::replicas("/replicas", json!(2))]
 #[case::nested_typo("/github/tokenSecrets", json!({ "name": "x" }))]
 #[case::image_typo("/image/name", json!("x"))]
 #[case::crds_typo("/crds/create", json!(true))]
@@ -43,6 +42,8 @@ async fn an_unknown_value_is_refused_by_its_name(
 
 #[rstest]
 #[case("/scope", json!("everything"))]
+#[case("/replicas", json!(3))]
+#[case("/registry/credentials/for", json!(["shop=*.azurecr.io"]))]
 #[case("/annotationPrefix", json!("belay.dev/"))]
 #[case("/annotationPrefix", json!("Belay.dev"))]
 #[case("/annotationPrefix", json!(""))]
@@ -153,6 +154,10 @@ async fn an_unusual_value_is_accepted(#[case] pointer: &str, #[case] value: Valu
     json!({ "github": { "url": "http://localhost.example:81" } }),
     "use https, or name http://localhost.example:81 in allowHosts"
 )]
+#[case::half_an_app(json!({ "github": { "app": { "id": 7 } } }), "github.app.keySecret.name")]
+#[case::open_proxy(json!({ "proxy": { "url": "http://proxy" } }), "needs registry.allow")]
+#[case::proxy_password(json!({ "proxy": { "url": "http://a:b@proxy" } }), "credentialsSecret")]
+#[case::webhook_of_two(json!({ "replicas": 2, "webhook": { "secretName": "a" } }), "replicas=1")]
 #[case::from_itself(
     json!({ "migrateFrom": { "fieldManager": "belay-operator" } }),
     "migrateFrom.fieldManager=belay-operator is the operator's own"
@@ -229,10 +234,22 @@ fn compare(defaults: &Value, schema: &Value, path: &str, problems: &mut Vec<Stri
         }
         let is_required = required.is_some_and(|all| all.contains(&json!(key)));
         // `helm upgrade --reuse-values` from the first chart lacks these.
-        let is_later =
-            ["/allowDeployments", "/analysis", "/argocd", "/admissionPolicy/allowMutations"]
-                .iter()
-                .any(|one| path.starts_with(one));
+        let is_later = [
+            "/allowDeployments",
+            "/analysis",
+            "/argocd",
+            "/replicas",
+            "/github/app",
+            "/registry/identity",
+            "/registry/credentials",
+            "/proxy",
+            "/webhook",
+            "/env",
+            "/podLabels",
+            "/admissionPolicy/allowMutations",
+        ]
+        .iter()
+        .any(|one| path.starts_with(one));
         if is_required == (is_later || optional.contains(&path.as_str())) {
             problems.push(format!("{path}: required is {is_required}"));
         }
