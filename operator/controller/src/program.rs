@@ -69,7 +69,7 @@ fn run(arguments: &Run, config: Config) -> Result<()> {
     permit_open_files();
     runtime(WORKERS)?.block_on(async {
         let stop = signal()?;
-        start::run(config, stop).await
+        Box::pin(start::run(config, stop)).await
     })
 }
 

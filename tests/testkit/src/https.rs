@@ -1,4 +1,4 @@
-//! A JSON server on loopback with TLS.
+//! A small HTTP server on loopback.
 
 use std::{
     io,
@@ -7,9 +7,8 @@ use std::{
     thread::JoinHandle,
 };
 
-use bytes::Bytes;
-use http::{HeaderValue, Request, Response, StatusCode, header::CONTENT_TYPE, request::Parts};
-use http_body_util::{BodyExt as _, Full};
+use http::{Request, Response, header::CONTENT_TYPE, request::Parts};
+use http_body_util::BodyExt as _;
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
@@ -17,9 +16,13 @@ use serde_json::Value;
 use tokio::sync::oneshot;
 use tokio_rustls::TlsAcceptor;
 
-use crate::{TestbedError, cluster::pki::Authority, wait};
+use crate::{
+    TestbedError,
+    cluster::pki::{Authority, Identified},
+    wait,
+};
 
-type Handler = Arc<dyn Fn(&Parts, &Value) -> Option<Value> + Send + Sync>;
+type Handler = Arc<dyn Fn(&Parts, &[u8]) -> http::Result<Response<String>> + Send + Sync>;
 
 /// A running server. Dropping it stops it.
 #[derive(Debug)]
@@ -37,8 +40,24 @@ impl JsonServer {
         name: &str,
         handler: impl Fn(&Parts, &Value) -> Option<Value> + Send + Sync + 'static,
     ) -> Result<Self, TestbedError> {
-        let serving = authority.server(name, &[])?;
-        acceptor(&serving.certificate, &serving.key)
+        Self::answering(Some(&authority.server(name, &[])?), name, move |head, body| {
+            let found = handler(head, &serde_json::from_slice(body).unwrap_or_default());
+            Response::builder()
+                .status(if found.is_some() { 200 } else { 404 })
+                .header(CONTENT_TYPE, "application/json")
+                .body(found.as_ref().map(Value::to_string).unwrap_or_default())
+        })
+    }
+
+    /// One whose handler makes the whole answer. It has TLS if it has a certificate.
+    pub fn answering(
+        serving: Option<&Identified>,
+        name: &str,
+        handler: impl Fn(&Parts, &[u8]) -> http::Result<Response<String>> + Send + Sync + 'static,
+    ) -> Result<Self, TestbedError> {
+        serving
+            .map(|serving| acceptor(&serving.certificate, &serving.key))
+            .transpose()
             .and_then(|acceptor| Self::spawn(name, acceptor, Arc::new(handler)))
             .map_err(|source| TestbedError::Start {
                 name: name.to_owned(),
@@ -47,7 +66,7 @@ impl JsonServer {
             })
     }
 
-    fn spawn(name: &str, acceptor: TlsAcceptor, handler: Handler) -> io::Result<Self> {
+    fn spawn(name: &str, acceptor: Option<TlsAcceptor>, handler: Handler) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let port = listener.local_addr()?.port();
@@ -87,7 +106,7 @@ fn acceptor(certificate: &str, key: &str) -> io::Result<TlsAcceptor> {
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
-async fn accept(listener: TcpListener, acceptor: TlsAcceptor, handler: Handler) {
+async fn accept(listener: TcpListener, acceptor: Option<TlsAcceptor>, handler: Handler) {
     let Ok(listener) = tokio::net::TcpListener::from_std(listener) else { return };
     loop {
         let Ok((stream, _)) = listener.accept().await else {
@@ -100,9 +119,14 @@ async fn accept(listener: TcpListener, acceptor: TlsAcceptor, handler: Handler) 
         let (acceptor, handler) = (acceptor.clone(), Arc::clone(&handler));
         tokio::spawn(async move {
             // A client that ends the handshake, or goes away later, is none of the test's business.
-            let Ok(stream) = acceptor.accept(stream).await else { return };
             let service = service_fn(move |request| answer(Arc::clone(&handler), request));
-            let _ = http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
+            let server = http1::Builder::new();
+            let _ = if let Some(acceptor) = acceptor {
+                let Ok(stream) = acceptor.accept(stream).await else { return };
+                server.serve_connection(TokioIo::new(stream), service).await
+            } else {
+                server.serve_connection(TokioIo::new(stream), service).await
+            };
         });
     }
 }
@@ -110,15 +134,7 @@ async fn accept(listener: TcpListener, acceptor: TlsAcceptor, handler: Handler) 
 async fn answer(
     handler: Handler,
     request: Request<Incoming>,
-) -> hyper::Result<Response<Full<Bytes>>> {
+) -> Result<Response<String>, tower::BoxError> {
     let (head, body) = request.into_parts();
-    let body = serde_json::from_slice(&body.collect().await?.to_bytes()).unwrap_or_default();
-    let found = handler(&head, &body);
-    let mut response =
-        Response::new(found.as_ref().map(Value::to_string).unwrap_or_default().into());
-    if found.is_none() {
-        *response.status_mut() = StatusCode::NOT_FOUND;
-    }
-    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    Ok(response)
+    Ok(handler(&head, &body.collect().await?.to_bytes())?)
 }

@@ -7,6 +7,7 @@
 //! the host: [`operator`].
 
 pub mod argo;
+pub mod cloud;
 pub mod cluster;
 pub mod error;
 pub mod fate;
@@ -19,6 +20,7 @@ pub mod metrics;
 pub mod objects;
 pub mod operator;
 pub mod process;
+pub mod proxy;
 pub mod registry;
 pub mod standing;
 pub mod tool;

@@ -267,6 +267,24 @@ mod tests {
 
     use super::*;
 
+    #[rstest]
+    #[case("index.docker.io", Stage::Manifest, true)]
+    #[case("auth.docker.io", Stage::Token, true)]
+    #[case("auth.docker.io", Stage::Manifest, false)]
+    #[case("docker.io:8443", Stage::Manifest, false)]
+    #[case("auth.example.com", Stage::Token, false)]
+    fn a_closed_policy_allows_its_registries_and_their_token_servers(
+        #[case] host: &str,
+        #[case] stage: Stage,
+        #[case] expected: bool,
+    ) {
+        let policy = HostPolicy::default().closed(vec!["docker.io".parse().unwrap()]);
+        assert_eq!(
+            policy.check_at(&format!("https://{host}").parse().unwrap(), stage).is_ok(),
+            expected
+        );
+    }
+
     fn policy(allowed: &[&str]) -> HostPolicy {
         HostPolicy::new(allowed.iter().map(|it| it.parse().unwrap()))
     }
@@ -356,6 +374,7 @@ mod tests {
             Err(Refusal::Address { .. }) => "address",
             Err(Refusal::Port { .. }) => "port",
             Err(Refusal::Plain { .. }) => "plain",
+            Err(Refusal::Unnamed { .. }) => "unnamed",
             Err(Refusal::Form) => "form",
         };
         assert_eq!(word, expected);

@@ -9,6 +9,7 @@ mod app;
 mod client;
 mod costs;
 mod hostile;
+mod installations;
 mod limits;
 mod poller;
 mod repositories;

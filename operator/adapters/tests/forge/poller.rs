@@ -287,3 +287,21 @@ async fn fifty_misspelt_repositories_back_off_and_do_not_slow_a_good_one() {
     running.follow("good", REPO, latest());
     running.until("the usual interval", REPO, |view| wait(view) == 0).await;
 }
+
+#[tokio::test]
+async fn a_hint_polls_now_and_a_flood_of_them_only_once_more() {
+    let github = github();
+    let running = Running::every(Duration::from_hours(1), forge(&github));
+    running.follow("shop/web", REPO, latest());
+    running.until("the first poll", REPO, shows("v1.0.0")).await;
+    for (tag, hints) in [("v1.1.0", 1), ("v1.2.0", 100)] {
+        github.publish(REPO, NewRelease::new(tag)).unwrap();
+        for _ in 0..hints {
+            running.poller.hint(&slug(REPO));
+            running.poller.hint(&slug("nobody/follows"));
+            tokio::task::yield_now().await;
+        }
+        running.until(tag, REPO, shows(tag)).await;
+    }
+    assert_eq!(running.poller.totals().readings, 3);
+}

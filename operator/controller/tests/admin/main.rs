@@ -8,3 +8,4 @@
 mod bounds;
 mod pages;
 mod support;
+mod webhook;

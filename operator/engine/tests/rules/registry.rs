@@ -56,7 +56,7 @@ fn denied(secret: Option<&str>) -> ImageAnswer {
 #[case::throttled(
     ImageAnswer::Throttled { until: at(1_800_000_500) },
     Gate::RegistryUnavailable,
-    "patience",
+    "rate-limiting",
     None,
     Some(WaitReason::RegistryThrottled)
 )]

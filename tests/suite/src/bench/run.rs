@@ -19,7 +19,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 30] = [
+pub const FIGURES: [Figure; 33] = [
     // 1,000 look-ups on a Deployment with 20 managers of 300 fields.
     Figure {
         name: "ownership/lookup",
@@ -32,18 +32,18 @@ pub const FIGURES: [Figure; 30] = [
         at_most: 10.0,
         measure: Measure::Seconds(control_plane_ready_samples),
     },
-    // 1,000 targets over 100 repositories, complete, with an operator that was started anew: five
-    // minutes after two quiet ones. The renewal of the operator's Lease is not counted.
+    // 1,000 targets with 30 Releases each, following one repository, for two minutes after a restart.
+    // The renewal of the operator's Lease is not counted.
     Figure {
         name: "operator/rest-memory",
-        at_most: 40.0,
+        at_most: 80.0,
         measure: Measure::Mebibytes(operator::rest_memory),
     },
     // The most that was ever resident while it adopted those targets at once. The chart's limit stands
     // above it.
     Figure {
         name: "operator/adoption-memory",
-        at_most: 160.0,
+        at_most: 128.0,
         measure: Measure::Mebibytes(operator::adoption_memory),
     },
     Figure {
@@ -62,6 +62,21 @@ pub const FIGURES: [Figure; 30] = [
         measure: Measure::PerCent(operator::other_polls),
     },
     Figure { name: "operator/ready", at_most: 15.0, measure: Measure::Seconds(operator::ready) },
+    Figure {
+        name: "operator/restart-cpu",
+        at_most: 10.0,
+        measure: Measure::Seconds(operator::restart_cpu),
+    },
+    Figure {
+        name: "operator/restart-growth",
+        at_most: 15.0,
+        measure: Measure::Times(operator::restart_growth),
+    },
+    Figure {
+        name: "operator/webhook-to-patched",
+        at_most: 2.0,
+        measure: Measure::Seconds(operator::webhook_to_patched),
+    },
     // From a publication to the patched Deployment, the slowest of ten: the interval of 60 s and 2 s.
     Figure {
         name: "operator/publish-to-patched",
@@ -193,7 +208,7 @@ pub const FIGURES: [Figure; 30] = [
 /// Which figures to run, and how to tell them.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// Only figures whose name starts with this.
+    /// Only figures whose name starts with this, or with one of its comma-separated parts.
     pub only: Option<String>,
     /// One JSON document instead of a table.
     pub json: bool,
@@ -239,7 +254,8 @@ pub fn raw_folder() -> PathBuf {
 /// When no figure is selected, or the samples or the report cannot be written.
 pub fn run(figures: &[Figure], options: &Options, raw: &Path, out: &mut dyn Write) -> Result<()> {
     let prefix = options.only.as_deref().unwrap_or_default();
-    let selected: Vec<_> = figures.iter().filter(|f| f.name.starts_with(prefix)).collect();
+    let selected: Vec<_> =
+        figures.iter().filter(|f| prefix.split(',').any(|one| f.name.starts_with(one))).collect();
     let names: Vec<_> = figures.iter().map(|figure| figure.name).collect();
     ensure!(
         !selected.is_empty(),

@@ -4,16 +4,14 @@ use std::{sync::Arc, time::Duration, time::Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_engine::settings::Settings;
-use kube::api::DeleteParams;
 use tokio::{sync::Semaphore, task::JoinSet};
 
 use super::{
     cuts::{Cut, Writes},
     ends::Ends,
     report::{Breach, Report},
-    rules::{Terms, breaches},
     scenarios::Scenario,
-    scene::Scene,
+    scene::{Disturbance, Scene},
 };
 
 /// Namespaces at once, over all scenarios of this process. A run waits most of its time.
@@ -72,7 +70,7 @@ impl Enumeration {
             let (outcome, cut) = ended?;
             let Outcome { was_cut, findings, .. } =
                 outcome.with_context(|| format!("play {cut}"))?;
-            report.crashes += usize::from(was_cut);
+            report.reached += usize::from(was_cut);
             report.add(&cut.to_string(), &findings);
             if was_cut && findings.iter().any(|(what, _)| self.wanted.contains(what)) {
                 break;
@@ -86,7 +84,8 @@ impl Enumeration {
     async fn play(&self, cut: Option<&Cut>, expected: Option<&Outcome>) -> Result<Outcome> {
         let _room = ROOM.acquire().await?;
         let settings = if cut.is_some() { &self.cut_settings } else { &self.settings };
-        let scene = Scene::open(self.scenario, settings, cut.cloned()).await?;
+        let scene =
+            Scene::open(self.scenario, settings, cut.cloned().map(Disturbance::Crash)).await?;
         let mut findings = Vec::new();
         let play = async {
             (self.scenario.play)(&scene).await.map_err(|error| (Breach::End, error))?;
@@ -102,10 +101,8 @@ impl Enumeration {
         if let Err((breach, error)) = scene.run(play, |error| (Breach::End, error)).await {
             findings.push((breach, format!("{error:#}")));
         }
-        let (ends, versions) = Ends::of(&scene).await?;
-        let history = scene.timeline().close(&scene.bed.namespace, &versions).await?;
-        let terms = Terms { foreign: scene.foreign(), admission: self.scenario.admission };
-        findings.extend(breaches(&history, &terms).into_iter().map(|text| (Breach::Rule, text)));
+        let (ends, broken) = scene.close().await?;
+        findings.extend(broken.into_iter().map(|text| (Breach::Rule, text)));
         let (writes, was_cut) = (scene.writes(), scene.was_cut());
         let excess = expected.into_iter().flat_map(|expected| writes.excess(&expected.writes));
         findings.extend(excess.map(|text| (Breach::Writes, text)));
@@ -116,8 +113,6 @@ impl Enumeration {
         for (_, text) in &mut findings {
             *text = format!("{text}\n{trace}");
         }
-        // Its pods would be in the way of the others.
-        scene.bed.deployments().delete("web", &DeleteParams::background()).await?;
         Ok(Outcome { was_cut, findings, ends, writes })
     }
 }

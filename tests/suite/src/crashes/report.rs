@@ -12,10 +12,10 @@ const SHOWN: usize = 5;
 pub struct Report {
     /// Its name.
     pub scenario: &'static str,
-    /// Crash points: one run for each.
+    /// Crash points or faults: one run for each.
     pub points: usize,
-    /// Runs that came to their crash point.
-    pub crashes: usize,
+    /// Runs that came to their point.
+    pub reached: usize,
     /// What was breached.
     pub findings: Vec<Finding>,
     /// How long all of it took.
@@ -64,10 +64,10 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { scenario, points, crashes, findings, took } = self;
+        let Self { scenario, points, reached, findings, took } = self;
         write!(
             f,
-            "{scenario}: crashed at {crashes} of {points} points in {} s, {} findings",
+            "{scenario}: reached {reached} of {points} points in {} s, {} findings",
             took.as_secs(),
             findings.len()
         )?;

@@ -13,18 +13,20 @@ use belay_engine::settings::Settings;
 use belay_operator::config::Allow;
 use belay_testkit::{
     cluster::config,
-    fault::{Call, FaultPlan, Outcome, Relay, Target},
+    fault::{Call, FaultPlan, Outcome, Relay, Rule, Target},
     keda::Keda,
     objects::{ScaledObject, Workload},
     wait,
     webhook::Webhook,
 };
 use tokio::sync::{OnceCell, watch};
-use tower::Layer as _;
+use tower::{Layer as _, ServiceExt as _};
 
 use super::{
     cuts::{Cut, Writes},
+    ends::Ends,
     plain::Names,
+    rules::{Terms, breaches},
     scenarios::Scenario,
     timeline::{Objects, Timeline},
 };
@@ -53,6 +55,15 @@ const BODY: usize = 64 << 10;
 const LOOK: Duration = Duration::from_millis(250);
 const CONTAINER: &str = "app";
 
+/// The Lease of a run with faults, whose renewals are among its calls, and the time that a request has there.
+const SHORT: Duration = Duration::from_secs(5);
+
+/// What goes wrong in a run.
+pub(super) enum Disturbance {
+    Crash(Cut),
+    Fault(Rule),
+}
+
 /// A run.
 pub(super) struct Scene {
     /// Its namespace, GitHub and objects.
@@ -68,7 +79,7 @@ pub(super) struct Scene {
     names: Names,
     admission: Option<fn(&str) -> String>,
     _webhook: Option<Webhook>,
-    cut: Option<Cut>,
+    disturbance: Option<Disturbance>,
     /// How many calls the set-up made.
     begun: Mutex<usize>,
     /// Images that others than the operator wrote.
@@ -77,14 +88,14 @@ pub(super) struct Scene {
 }
 
 impl Scene {
-    /// A run in a namespace of its own, with one cut or none.
+    /// A run in a namespace of its own, with one disturbance or none.
     ///
     /// # Errors
     /// What could not be had.
     pub(super) async fn open(
         scenario: &Scenario,
         settings: &Settings,
-        cut: Option<Cut>,
+        disturbance: Option<Disturbance>,
     ) -> Result<Self> {
         let timeline = Timeline::shared().await?;
         let bed = Bed::in_world(World::with_keda().await?, scenario.name).await?;
@@ -121,7 +132,7 @@ impl Scene {
             names,
             admission: scenario.admission,
             _webhook: webhook,
-            cut,
+            disturbance,
             begun: Mutex::default(),
             foreign: Mutex::default(),
             started: watch::Sender::new(false),
@@ -166,12 +177,19 @@ impl Scene {
             Some(_) => Allow::new(false, Vec::new(), vec![self.registry.host().parse()?]),
             None => Allow::default(),
         };
+        let has_faults = matches!(self.disturbance, Some(Disturbance::Fault(_)));
+        let (lease, patience) = if has_faults { (SHORT, SHORT) } else { (LEASE, wait::SOON) };
+        // A fault that hangs sits above the connection, so this stands in for the connection's own timeout.
+        let service = service
+            .map_future(move |answer| async move { tokio::time::timeout(patience, answer).await? });
         let client = cluster::over(&self.config, &clock, service);
         Running::start(
             &self.bed,
             Wiring {
                 settings: self.settings.clone(),
-                lease: LEASE,
+                lease,
+                github_patience: patience,
+                registry_patience: patience,
                 client: Some(client),
                 clock,
                 github: Some(self.github.url()),
@@ -190,15 +208,39 @@ impl Scene {
     /// The set-up is over: writes from now on are crash points.
     pub(super) fn begin(&self) {
         *lock(&self.begun) = self.plan.look(<[_]>::len);
-        if let Some(cut) = &self.cut {
-            cut.arm(&self.plan);
+        match &self.disturbance {
+            Some(Disturbance::Crash(cut)) => cut.arm(&self.plan),
+            Some(Disturbance::Fault(rule)) => {
+                self.plan.inject(rule.calls.clone(), rule.nth, rule.fault.clone());
+            }
+            None => {}
         }
+    }
+
+    /// The calls since the set-up.
+    pub(super) fn calls(&self) -> Vec<Call> {
+        let begun = *lock(&self.begun);
+        self.plan.look(|calls| calls[begun..].to_vec())
+    }
+
+    /// Ends the run. Returns its objects, and the rules that were broken on the way.
+    pub(super) async fn close(&self) -> Result<(Ends, Vec<String>)> {
+        let (ends, versions) = Ends::of(self).await?;
+        let history = self.timeline.close(&self.bed.namespace, &versions).await?;
+        // Its pods would be in the way of the others.
+        self.bed.deployments().delete("web", &kube::api::DeleteParams::background()).await?;
+        Ok((
+            ends,
+            breaches(
+                &history,
+                &Terms { foreign: lock(&self.foreign).clone(), admission: self.admission },
+            ),
+        ))
     }
 
     /// The writes since the set-up.
     pub(super) fn writes(&self) -> Writes {
-        let begun = *lock(&self.begun);
-        self.plan.look(|calls| Writes::of(&calls[begun..]))
+        Writes::of(&self.calls())
     }
 
     /// Whether the cut was made.
@@ -258,19 +300,9 @@ impl Scene {
         lock(&self.foreign).insert(image);
     }
 
-    /// All of them.
-    pub(super) fn foreign(&self) -> BTreeSet<String> {
-        lock(&self.foreign).clone()
-    }
-
     /// What differs from run to run, with the names it has in traces.
     pub(super) fn names(&self) -> &Names {
         &self.names
-    }
-
-    /// What happened.
-    pub(super) fn timeline(&self) -> &'static Timeline {
-        self.timeline
     }
 
     /// Waits until `look` finds what it wants among the objects; what it says else is in the error.

@@ -184,6 +184,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
     let token = Credential::TokenFile(bed.token.path().to_owned());
     let forge = ForgeClient::new(ForgeSettings {
         within: github_patience,
+        clock: clock.clock(),
         ..ForgeSettings::new(
             base.parse()?,
             token,

@@ -4,12 +4,15 @@
 mod admission;
 mod around;
 mod bed;
+mod company;
 mod crds;
+mod failover;
 mod hosted;
 mod people;
 mod pod;
 mod rbac;
 mod rights;
+mod tenancy;
 mod uninstall;
 mod upgrade;
 mod values;

@@ -68,3 +68,16 @@ async fn an_operator_that_ends_differently_is_noticed() -> Result<()> {
     ensure!(report.findings.iter().any(|one| wanted.contains(&one.what)), "{report}");
     Ok(())
 }
+
+#[rstest]
+#[case::sample(Some(8))]
+#[case::all(None)]
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_fault_of_any_call_breaks_a_rule(#[case] sample: Option<usize>) -> Result<()> {
+    for scenario in [&ROLL, &ROLLBACK] {
+        let report = belay_suite::crashes::fault_matrix(scenario, &settings(), sample).await?;
+        show(&report)?;
+        report.check()?;
+    }
+    Ok(())
+}

@@ -56,3 +56,22 @@ async fn a_restored_target_stays_rolled_back_and_can_go_further_back() -> Result
     bed.wait_for_image("web", &bed.image("1.0.0")).await?;
     operator.stop().await
 }
+
+#[tokio::test]
+async fn a_saved_status_that_the_api_server_refuses_holds_nothing_up() -> Result<()> {
+    let bed = Bed::new("refused").await?;
+    let operator = bed.following(Wiring::default()).await?;
+    let saved = json!({ "name": "web-0000000", "status": { "signature": "not hex" } });
+    let release = json!({
+        "metadata": {
+            "name": "web-0000000", "annotations": { "belay.dev/saved-status": saved.to_string() },
+        },
+        "config": { "targetName": "web", "revisions": [{ "name": "application", "id": "v0.1.0" }] },
+    });
+    bed.releases()
+        .create(&kube::api::PostParams::default(), &serde_json::from_value(release)?)
+        .await?;
+    polls(&bed, 2).await?;
+    crate::support::roll(&bed, "v1.1.0").await?;
+    operator.stop().await
+}

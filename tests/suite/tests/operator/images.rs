@@ -231,3 +231,27 @@ async fn a_registry_on_a_port_that_is_not_allowed_is_never_asked() -> Result<()>
     assert_eq!(registry.asked(), []);
     operator.stop().await
 }
+
+#[tokio::test]
+async fn on_mixed_nodes_only_those_that_the_pods_can_use_count() -> Result<()> {
+    let bed = Bed::in_world(belay_suite::operator::World::apart().await?, "mixed").await?;
+    let node: k8s_openapi::api::core::v1::Node = serde_json::from_value(json!({
+        "metadata": {
+            "name": "arm", "labels": { "kubernetes.io/os": "linux", "kubernetes.io/arch": "arm64" },
+        },
+        "status": { "nodeInfo": { "operatingSystem": "linux", "architecture": "arm64" } },
+    }))?;
+    Api::all(bed.client.clone()).create(&PostParams::default(), &node).await?;
+    let only_the_new = |asked: &Asked| {
+        if asked.path.ends_with("1.0.0") { Reply::demand() } else { Reply::found() }
+    };
+    let registry = ScriptedRegistry::start(only_the_new).await?;
+    let anywhere = web(&registry).pod_spec("tolerations", json!([{ "operator": "Exists" }]));
+    let operator = following(&bed, &registry, &anywhere).await?;
+    bed.publish("v1.1.0")?;
+    gated(&bed, "web", "v1.1.0", Gate::PlatformMissing).await?;
+    let pod = json!({ "nodeSelector": { "kubernetes.io/arch": "amd64" } });
+    bed.patch("web", "helm", &json!({ "spec": { "template": { "spec": pod } } })).await?;
+    bed.wait_for_image("web", &registry.image("1.1.0")).await?;
+    operator.stop().await
+}

@@ -203,3 +203,27 @@ async fn records_that_a_person_deletes_are_made_anew_and_nothing_moves() -> Resu
     roll(&bed, "v1.2.0").await?;
     operator.stop().await
 }
+
+#[tokio::test]
+async fn no_release_is_deleted_while_the_namespaces_limit_is_unknown() -> Result<()> {
+    use belay_testkit::fault::{Calls, Fault, FaultPlan, Nth};
+
+    let (bed, plan) = (Bed::new("limit").await?, FaultPlan::new());
+    plan.inject(Calls::any().resource("namespaces"), Nth::Every, Fault::Reset);
+    for number in 0..31 {
+        let revisions =
+            serde_json::json!([{ "name": "application", "id": format!("v0.{number}.0") }]);
+        let release = serde_json::json!({
+            "metadata": { "name": format!("web-{number:07}") },
+            "config": { "targetName": "web", "revisions": revisions },
+        });
+        bed.releases()
+            .create(&kube::api::PostParams::default(), &serde_json::from_value(release)?)
+            .await?;
+    }
+    let client = Some(traced(&bed, &plan)?);
+    let operator = bed.following(Wiring { client, ..Wiring::default() }).await?;
+    polls(&bed, 4).await?;
+    assert_eq!(bed.releases().list(&ListParams::default()).await?.items.len(), 32);
+    operator.stop().await
+}

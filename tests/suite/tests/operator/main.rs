@@ -4,6 +4,7 @@ mod admission;
 mod argo;
 mod automation;
 mod backup;
+mod clocks;
 mod columns;
 mod containers;
 mod debug;

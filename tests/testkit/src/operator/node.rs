@@ -38,6 +38,7 @@ const PROBE: Duration = Duration::from_secs(1);
 pub struct ChartNode {
     stop: watch::Sender<bool>,
     trouble: Arc<Mutex<String>>,
+    processes: watch::Receiver<BTreeMap<String, u32>>,
     thread: Option<std::thread::JoinHandle<()>>,
 }
 
@@ -58,13 +59,19 @@ impl ChartNode {
             tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
         let (stop, stopped) = watch::channel(false);
         let trouble = Arc::<Mutex<String>>::default();
+        let (started, processes) = watch::channel(BTreeMap::new());
         let told = Arc::clone(&trouble);
         // A thread and runtime of its own: it serves tests that each have another runtime.
         let thread = std::thread::Builder::new()
             .name("chart-node".to_owned())
-            .spawn(move || runtime.block_on(serve(cluster, &kubelet, &told, stopped)))
+            .spawn(move || runtime.block_on(serve(cluster, &kubelet, &told, &started, stopped)))
             .map_err(failed)?;
-        Ok(Self { stop, trouble, thread: Some(thread) })
+        Ok(Self { stop, trouble, processes, thread: Some(thread) })
+    }
+
+    /// The process of the pod with this `HOSTNAME`, until it has ended.
+    pub fn process_id(&self, hostname: &str) -> Option<u32> {
+        self.processes.borrow().get(hostname).copied()
     }
 
     /// Why the last pod that did not start did not; empty where every pod was started.
@@ -87,6 +94,7 @@ async fn serve(
     cluster: &Cluster,
     kubelet: &Kubelet,
     trouble: &Mutex<String>,
+    processes: &watch::Sender<BTreeMap<String, u32>>,
     mut stopped: watch::Receiver<bool>,
 ) {
     let http = reqwest::Client::builder().timeout(PROBE).build().unwrap_or_default();
@@ -96,7 +104,7 @@ async fn serve(
         let pods = kubelet.all_pods();
         let there = |uid: &String| pods.iter().any(|pod| pod.uid().as_ref() == Some(uid));
         let gone: Vec<String> = running.keys().filter(|uid| !there(uid)).cloned().collect();
-        // Before others start: two operators at once are what a Deployment of the chart rules out.
+        // Before others start: the chart's strategy is `Recreate`.
         for one in gone.iter().filter_map(|uid| running.remove(uid)) {
             // One that ignores SIGTERM is killed when it is dropped.
             let _ = one.terminate().await;
@@ -112,6 +120,8 @@ async fn serve(
             *trouble.lock().unwrap_or_else(PoisonError::into_inner) = why;
             running.extend(started.ok().map(|one| (uid, one)));
         }
+        let alive = running.values().map(|one| &one.process).filter(|one| one.ended().is_none());
+        processes.send_replace(alive.map(|one| (one.name().to_owned(), one.id())).collect());
         tokio::select! {
             _ = stopped.changed() => break,
             _ = look.tick() => {}

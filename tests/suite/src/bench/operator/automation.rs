@@ -12,7 +12,7 @@ use serde_json::json;
 use super::{
     moves::size,
     pauses::at_rest,
-    scene::{PATIENCE, Scene},
+    scene::{PATIENCE, Scene, Size},
 };
 
 const TARGETS: usize = 1_000;
@@ -23,9 +23,9 @@ const TARGETS: usize = 1_000;
 /// Why it could not be measured.
 pub fn automation_memory() -> Result<Vec<f64>> {
     wait::block_on(async {
-        let mut scene = Scene::start(size(TARGETS, &[])).await?;
+        let mut scene = Scene::start(Size { repositories: 100, ..size(TARGETS, &[]) }).await?;
         let (first, _) = scene.operator().await?;
-        scene.healthy("v1.0.0").await?;
+        scene.settled().await?;
         drop(first);
         let without = at_rest(&scene).await?;
         switch_on(&mut scene).await?;
@@ -41,8 +41,9 @@ pub fn automation_memory() -> Result<Vec<f64>> {
             Ok(())
         })
         .await?;
+        scene.settled().await?;
         drop(second);
-        Ok(vec![(at_rest(&scene).await? - without).max(0.0)])
+        Ok(vec![at_rest(&scene).await? - without])
     })?
 }
 

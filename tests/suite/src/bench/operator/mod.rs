@@ -2,6 +2,7 @@
 
 mod automation;
 mod counts;
+mod history;
 mod moves;
 mod pauses;
 mod rest;
@@ -9,7 +10,10 @@ mod scene;
 
 pub use self::{
     automation::automation_memory,
-    moves::{fifty_at_once, publish_to_patched, pull_error_to_reverted},
+    moves::{fifty_at_once, publish_to_patched, pull_error_to_reverted, webhook_to_patched},
     pauses::{pause_adds, scaled_objects_memory},
-    rest::{adoption_memory, other_polls, ready, rest_cpu, rest_memory, rest_writes},
+    rest::{
+        adoption_memory, other_polls, ready, rest_cpu, rest_memory, rest_writes, restart_cpu,
+        restart_growth,
+    },
 };

@@ -6,7 +6,11 @@ use std::{
 };
 
 use anyhow::Result;
-use belay_testkit::wait;
+use belay_testkit::{
+    github::{Event, NewRelease, ReleaseAction},
+    process::free_port,
+    wait,
+};
 
 use super::scene::{self, Scene, Size};
 
@@ -48,6 +52,36 @@ pub fn publish_to_patched() -> Result<Vec<Duration>> {
         drop(operator);
         // The goal holds for each of them, not for half.
         Ok(patched.into_iter().flatten().max().into_iter().collect())
+    })?
+}
+
+/// The same with GitHub's webhook: the slowest of ten.
+pub fn webhook_to_patched() -> Result<Vec<Duration>> {
+    wait::block_on(async {
+        let (secret, address) =
+            (tempfile::NamedTempFile::new()?, format!("127.0.0.1:{}", free_port()?));
+        let options =
+            ["--webhook-bind", &address, "--webhook-secret-file", &secret.path().to_string_lossy()];
+        let scene = Scene::start(size(10, &options)).await?;
+        std::fs::write(&secret, scene.github.webhook_secret())?;
+        let _operator = scene.operator().await?;
+        scene.healthy("v1.0.0").await?;
+        let mut slowest = Duration::ZERO;
+        for number in 0..10 {
+            let (repo, version) = (format!("acme/web-{number}"), format!("1.1.{number}"));
+            scene.push(&version).await?;
+            let (tag, begun) = (format!("v{version}"), Instant::now());
+            scene.github.publish(&repo, NewRelease::new(&tag))?;
+            scene
+                .github
+                .deliver(
+                    &format!("http://{address}"),
+                    &Event::Release { repo, tag, action: ReleaseAction::Published },
+                )
+                .await?;
+            slowest = slowest.max(scene.runs(&version).await? - begun);
+        }
+        Ok(vec![slowest])
     })?
 }
 

@@ -1,4 +1,4 @@
-//! A thousand targets over a hundred repositories, at rest.
+//! A thousand targets with 30 Releases each, all following one repository: adopted, restarted, at rest.
 
 use std::{
     sync::OnceLock,
@@ -6,19 +6,19 @@ use std::{
 };
 
 use anyhow::{Result, anyhow};
-use belay_testkit::wait;
+use belay_testkit::{process::Process, wait};
 
 use super::{
     counts::{most_resident, resident, ticks, writes},
+    history,
     scene::{Scene, Size},
 };
 
 const TARGETS: usize = 1000;
-const REPOSITORIES: usize = 100;
-/// What must pass quietly before the measurement.
-const QUIET: Duration = Duration::from_mins(2);
+/// What the operator uses within so long after it is ready counts as the cost of its start.
+const QUIET: Duration = Duration::from_secs(30);
 /// What is measured.
-const REST: Duration = Duration::from_mins(5);
+const REST: Duration = Duration::from_mins(2);
 /// From one look at the memory to the next.
 const LOOK: Duration = Duration::from_secs(5);
 
@@ -35,6 +35,9 @@ struct Rest {
     /// Per cent of the requests to GitHub that were not answered with 304.
     other_polls: f64,
     ready: Duration,
+    /// CPU time of a restart, and how many times that of a tenth of the targets it is.
+    restart: Duration,
+    growth: f64,
 }
 
 /// All figures of this file come from one run, which takes ten minutes.
@@ -47,21 +50,28 @@ fn rest() -> Result<Rest> {
     run.clone().map_err(|error| anyhow!(error))
 }
 
-async fn measure() -> Result<Rest> {
-    let size = Size { targets: TARGETS, repositories: REPOSITORIES, options: Vec::new(), bake: 10 };
-    let scene = Scene::start(size).await?;
+/// A scene whose operator was started again, the peak memory of the first, and the second's time to ready.
+async fn restarted(targets: usize, model: &str) -> Result<(Scene, Process, f64, Duration)> {
+    let scene =
+        Scene::start(Size { targets, repositories: 1, options: Vec::new(), bake: 10 }).await?;
+    history::fill(&scene, model).await?;
     let (first, _) = scene.operator().await?;
-    scene.healthy("v1.0.0").await?;
+    scene.settled().await?;
     let adoption = most_resident(first.id())?;
-    // What a restart costs is what counts on call: all objects are there.
     drop(first);
     let (operator, ready) = scene.operator().await?;
-    // A figure at rest needs time to pass.
-    let mut looks = tokio::time::interval(LOOK);
-    let quiet = Instant::now();
+    let (mut looks, quiet) = (tokio::time::interval(LOOK), Instant::now());
     while quiet.elapsed() < QUIET {
         looks.tick().await;
     }
+    Ok((scene, operator, adoption, ready))
+}
+
+async fn measure() -> Result<Rest> {
+    let model = history::model().await?;
+    let few = ticks(restarted(TARGETS / 10, &model).await?.1.id())?;
+    let (scene, operator, adoption, ready) = restarted(TARGETS, &model).await?;
+    let mut looks = tokio::time::interval(LOOK);
     let mark = scene.github.mark();
     let (before, begun) = (ticks(operator.id())?, Instant::now());
     let written = writes(&scene.client).await?;
@@ -75,15 +85,17 @@ async fn measure() -> Result<Rest> {
     let written = writes(&scene.client).await? - written;
     let log = scene.github.log().since(mark);
     let (all, unchanged) = (log.len(), log.count(|request| request.status == Some(304)));
-    anyhow::ensure!(all >= REPOSITORIES, "only {all} requests came to GitHub in {took:?}");
+    anyhow::ensure!(all > 0, "only {all} requests came to GitHub in {took:?}");
     let share = |part: usize| f64::from(u32::try_from(part).unwrap_or(u32::MAX));
     Ok(Rest {
-        adoption,
+        adoption: adoption.max(most_resident(operator.id())?),
         memory,
         writes: written,
         cpu: cpu / took.as_secs_f64(),
         other_polls: 100.0 * share(all - unchanged) / share(all),
         ready,
+        restart: Duration::from_secs_f64(before / 100.0),
+        growth: before / few,
     })
 }
 
@@ -133,4 +145,14 @@ pub fn other_polls() -> Result<Vec<f64>> {
 /// Why it is not.
 pub fn ready() -> Result<Vec<Duration>> {
     Ok(vec![rest()?.ready])
+}
+
+/// CPU time of a restart.
+pub fn restart_cpu() -> Result<Vec<Duration>> {
+    Ok(vec![rest()?.restart])
+}
+
+/// The same against that with 100 targets.
+pub fn restart_growth() -> Result<Vec<f64>> {
+    Ok(vec![rest()?.growth])
 }

@@ -2,19 +2,18 @@
 
 use std::{
     collections::BTreeSet,
-    net::TcpListener,
     process::Command,
     time::{Duration, Instant},
 };
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use belay_api::{AnnotationPrefix, Release, crd};
 use belay_testkit::{
     Cluster,
     cluster::Options,
     github::{GitHub, LimitSettings, NewRelease, Rights},
     objects::{ScaledObject, Workload},
-    process::Process,
+    process::{Process, free_port},
     registry::Registry,
     wait,
 };
@@ -33,7 +32,7 @@ use crate::programs::Programs;
 /// How long things of this size may take on a busy machine.
 pub(super) const PATIENCE: Duration = Duration::from_mins(10);
 /// Requests of the bench itself that are under way at a time.
-const AT_ONCE: usize = 16;
+pub(super) const AT_ONCE: usize = 16;
 
 /// The first target.
 pub(super) const WEB: &str = "web-0";
@@ -186,6 +185,34 @@ impl Scene {
         .map_err(Into::into)
     }
 
+    /// Waits until every target is ready and nothing was written for a while. It lists no Releases, of which
+    /// there may be many.
+    pub(super) async fn settled(&self) -> Result<()> {
+        let api: Api<belay_api::ReleaseTarget> = Api::all(self.client.clone());
+        let (mut looks, mut written, begun) =
+            (tokio::time::interval(Duration::from_secs(10)), 0.0, Instant::now());
+        looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            looks.tick().await;
+            let all = api.list(&ListParams::default()).await?;
+            let conditions = all
+                .iter()
+                .filter_map(|one| one.status.as_ref())
+                .flat_map(|status| &status.conditions);
+            let ready =
+                conditions.filter(|one| one.type_ == "Ready" && one.status == "True").count();
+            let before =
+                std::mem::replace(&mut written, super::counts::writes(&self.client).await?);
+            if ready == self.size.targets && written <= before {
+                return Ok(());
+            }
+            anyhow::ensure!(
+                begun.elapsed() < PATIENCE,
+                "only {ready} targets are ready, or writes go on"
+            );
+        }
+    }
+
     /// Sets an annotation of the first target, or removes it.
     pub(super) async fn annotate(&self, key: &str, value: Option<&str>) -> Result<()> {
         let patch = json!({ "metadata": { "annotations": { format!("belay.dev/{key}"): value } } });
@@ -296,9 +323,4 @@ fn repo(number: usize) -> String {
 
 fn image_tag(tag: &str) -> String {
     tag.trim_start_matches('v').replace('+', "_")
-}
-
-fn free_port() -> Result<u16> {
-    let listener = TcpListener::bind("127.0.0.1:0").context("find a free port")?;
-    Ok(listener.local_addr()?.port())
 }

@@ -1,0 +1,215 @@
+//! The operator's own credentials, and the proxy. Every name resolves to loopback, and the clock is the cloud's.
+
+use std::{net::Ipv4Addr, sync::Arc, time::Duration};
+
+use belay_adapters::{
+    Clock,
+    egress::Proxy,
+    registry::{
+        Cloud, Head, HostPolicy, Identity, Image, Lookup, PullCredential, Registry, Settings,
+    },
+};
+use belay_connect::error_chain;
+use belay_testkit::{
+    cloud::{ECR, SECRET, ScriptedCloud},
+    fault::{Calls, Fault, FaultPlan, Nth, Relay},
+    proxy::{EgressProxy, LOGIN},
+};
+use jiff::{SignedDuration, Timestamp};
+use rstest::rstest;
+use serde_json::json;
+
+/// A way to sign in.
+#[derive(Clone, Copy)]
+struct Way {
+    cloud: Cloud,
+    host: &'static str,
+    endpoints: &'static [&'static str],
+    /// The life of a token.
+    hours: u16,
+}
+
+const IRSA: Way = Way { cloud: Cloud::Aws, host: ECR, endpoints: &["/sts", "/ecr"], hours: 12 };
+const POD_IDENTITY: Way = Way { endpoints: &["/v1/credentials"], ..IRSA };
+const GOOGLE: Way = Way {
+    cloud: Cloud::Google,
+    host: "test-docker.pkg.dev",
+    endpoints: &["/computeMetadata"],
+    hours: 1,
+};
+const AZURE: Way = Way {
+    cloud: Cloud::Azure,
+    host: "test.azurecr.io",
+    endpoints: &["/tenant", "/oauth2"],
+    hours: 3,
+};
+
+struct Pod {
+    cloud: Arc<ScriptedCloud>,
+    plan: FaultPlan,
+    registry: Registry,
+    host: String,
+    _relay: Relay,
+}
+
+impl Pod {
+    async fn new(way: Way, change: impl FnOnce(&mut Settings)) -> Self {
+        let (cloud, plan) = (Arc::new(ScriptedCloud::start(None).unwrap()), FaultPlan::new());
+        let relay = Relay::start(&plan, &format!("127.0.0.1:{}", cloud.server.port)).await.unwrap();
+        let host = relay.host().replace("127.0.0.1", way.host);
+        let (mut environment, time) = (cloud.environment(&relay.url()), cloud.clone());
+        environment.retain(|name, _| {
+            name != "AWS_WEB_IDENTITY_TOKEN_FILE" || way.endpoints == IRSA.endpoints
+        });
+        let mut settings = Settings {
+            lookup: Lookup::of(|_| async { Ok(vec![Ipv4Addr::LOCALHOST.into()]) }),
+            clock: Clock::of(move || time.state().now()),
+            identity: Some(Identity { cloud: way.cloud, environment }),
+            within: Duration::from_secs(6),
+            ..Settings::new(HostPolicy::new([format!("http://{host}").parse().unwrap()]))
+        };
+        change(&mut settings);
+        Self { cloud, plan, registry: Registry::new(settings).unwrap(), host, _relay: relay }
+    }
+
+    /// `found`, or why not. The pod's own pull secret is of no use.
+    async fn check_after(&self, minutes: u16) -> String {
+        self.cloud.state().ahead += SignedDuration::from_mins(minutes.into());
+        let image = Image::parse(&format!("{}/acme/web:1", self.host)).unwrap();
+        let text = match self
+            .registry
+            .check_as_operator(&image, vec![PullCredential::new("weak", "a", "b")])
+            .await
+        {
+            Ok(checked) => match checked.head {
+                Ok(Head::Found { .. }) => "found".to_owned(),
+                head => format!("{}: {}", checked.secret.unwrap(), error_chain(&head.unwrap_err())),
+            },
+            Err(why) => why,
+        };
+        assert!(!text.contains(SECRET), "{text}");
+        text
+    }
+}
+
+#[rstest]
+#[tokio::test]
+async fn thirty_days_pass_with_one_token_for_each_half_life(
+    #[values(IRSA, POD_IDENTITY, GOOGLE, AZURE)] way: Way,
+) {
+    let pod = Pod::new(way, |_| {}).await;
+    assert_eq!(
+        futures::future::join_all([0; 8].map(|now| pod.check_after(now))).await,
+        ["found"; 8]
+    );
+    let halves = 30 * 24 * 2 / way.hours;
+    for _ in 0..2 * halves {
+        assert_eq!(pod.check_after(way.hours * 15).await, "found");
+    }
+    for endpoint in way.endpoints {
+        let requests = pod.plan.trace().count(&Calls::any().path(endpoint));
+        assert!((1..=usize::from(halves) + 1).contains(&requests), "{requests}");
+    }
+}
+
+#[rstest]
+#[tokio::test]
+async fn under_every_fault_the_old_token_serves_until_it_expires(
+    #[values(IRSA, POD_IDENTITY, GOOGLE, AZURE)] way: Way,
+) {
+    let pod = Pod::new(way, |_| {}).await;
+    for endpoint in way.endpoints {
+        for (fault, nth) in Fault::matrix() {
+            assert_eq!(pod.check_after(way.hours * 60).await, "found", "before {fault}");
+            let before = pod.plan.trace().faults().calls().len();
+            pod.plan.inject(Calls::any().path(endpoint), nth, fault);
+            assert_eq!(pod.check_after(way.hours * 40).await, "found", "{}", pod.plan);
+            let expired = pod.check_after(way.hours * 20).await;
+            assert!(
+                expired.contains(if nth == Nth::Every {
+                    "(registry.identity) gets no token"
+                } else {
+                    "found"
+                }),
+                "{}: {expired}",
+                pod.plan
+            );
+            assert_eq!(pod.check_after(0).await, expired);
+            assert!(
+                (1..=2).contains(&(pod.plan.trace().faults().calls().len() - before)),
+                "it backs off: {}",
+                pod.plan
+            );
+            pod.plan.clear();
+        }
+    }
+}
+
+#[rstest]
+#[case("AWS_ROLE_ARN", "", "the pod has no AWS_ROLE_ARN")]
+#[case("AWS_ROLE_ARN", "wrong", "AWS STS answered 403 (AccessDenied)")]
+#[case("AWS_WEB_IDENTITY_TOKEN_FILE", "/dev/null", "names the empty file")]
+#[case("AWS_ENDPOINT_URL_ECR", "/no-host", "AWS_ENDPOINT_URL_ECR is no URL")]
+#[tokio::test]
+async fn an_identity_that_is_set_up_wrongly_says_how(
+    #[case] name: &str,
+    #[case] value: &str,
+    #[case] expected: &str,
+) {
+    let pod = Pod::new(IRSA, |settings| {
+        settings.identity.as_mut().unwrap().environment.insert(name.to_owned(), value.to_owned());
+    });
+    let text = pod.await.check_after(0).await;
+    assert!(text.contains(expected), "{text}");
+}
+
+#[tokio::test]
+async fn the_mounted_file_is_read_for_each_check() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let pod = Pod::new(IRSA, |settings| {
+        (settings.identity, settings.credentials_file) = (None, Some(file.path().into()));
+    })
+    .await;
+    pod.cloud.state().logins.insert(format!("robot:{SECRET}"), Timestamp::MAX);
+    let good =
+        json!({ "auths": { &pod.host: { "username": "robot", "password": SECRET } } }).to_string();
+    for (content, expected) in [
+        (good.trim_end_matches('}'), "read the pull secret of the operator (registry.credentials)"),
+        ("", "expected JSON"),
+        (&good.replace("robot", "expired"), "of the operator (registry.credentials): ask"),
+        (&format!("\u{feff}{good}\r\n"), "found"),
+    ] {
+        std::fs::write(&file, content).unwrap();
+        let text = pod.check_after(0).await;
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+/// The metadata server is never asked through the proxy.
+#[rstest]
+#[case::through_it(LOGIN, "other.example", "found", true)]
+#[case::no_proxy(LOGIN, ".pkg.dev", "found", false)]
+#[case::wrong_password("belay:wrong", "", "407", true)]
+#[tokio::test]
+async fn a_named_registry_is_asked_through_the_proxy(
+    #[case] login: &str,
+    #[case] direct: &str,
+    #[case] expected: &str,
+    #[case] is_used: bool,
+) {
+    let proxy = EgressProxy::start(0).await.unwrap();
+    let pod = Pod::new(GOOGLE, |settings| {
+        settings.proxy =
+            Proxy::new(&proxy.url.parse().unwrap(), &[direct.to_owned()], login.split_once(':'))
+                .ok();
+        settings.hosts = settings.hosts.clone().closed(Vec::new());
+    })
+    .await;
+    let text = pod.check_after(0).await;
+    assert!(text.contains(expected), "{text}");
+    let sibling = pod.registry.head(&Image::parse("other.pkg.dev/a:1").unwrap(), None).await;
+    assert_eq!(sibling.unwrap_err().category(), "not-allowed");
+    let mut asked = proxy.asked();
+    asked.dedup();
+    assert_eq!(asked, Vec::from_iter(is_used.then_some(pod.host)));
+}

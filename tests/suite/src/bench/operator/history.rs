@@ -1,0 +1,91 @@
+//! Full histories, made of copies of a Release that the operator itself has rolled out and replaced.
+
+use anyhow::{Context as _, Result};
+use belay_api::{AnnotationPrefix, Release, crd};
+use belay_testkit::wait;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use kube::{
+    Api,
+    api::{ListParams, ObjectMeta, PostParams},
+};
+use serde_json::json;
+
+use super::{
+    moves::size,
+    scene::{AT_ONCE, Scene, WEB},
+};
+
+/// With the one that runs, the default limit.
+const EARLIER: usize = 29;
+
+/// The Release v1.1.0 of the first target, as JSON.
+pub(super) async fn model() -> Result<String> {
+    let scene = Scene::start(size(1, &["--poll-interval", "1s"])).await?;
+    let _operator = scene.operator().await?;
+    scene.healthy("v1.0.0").await?;
+    for tag in ["v1.1.0", "v1.2.0"] {
+        scene.release(tag).await?;
+        scene.healthy(tag).await?;
+    }
+    let all = Api::<Release>::all(scene.client.clone()).list(&ListParams::default()).await?;
+    let model = all
+        .into_iter()
+        .find(|one| one.config().revisions[0].id == "v1.1.0")
+        .context("no v1.1.0")?;
+    Ok(serde_json::to_string(&Release { metadata: ObjectMeta::default(), ..model })?)
+}
+
+/// Gives each target of a scene with one repository its earlier Releases.
+pub(super) async fn fill(scene: &Scene, model: &str) -> Result<()> {
+    let repository = scene.github.repository_id("acme/web-0")?.try_into()?;
+    let create = async |number: usize, dry_run| {
+        let (target, age) = (number / EARLIER, number % EARLIER);
+        let api = Api::namespaced(scene.client.clone(), &scene.namespaces[target / 100]);
+        anyhow::Ok(
+            api.create(
+                &PostParams { dry_run, ..PostParams::default() },
+                &copy(model, target, age, repository)?,
+            )
+            .await?,
+        )
+    };
+    // Without the status subresource one request makes a Release, which halves the time.
+    let usual = crd::all(&AnnotationPrefix::default());
+    let mut open = usual.clone();
+    open.iter_mut().flat_map(|one| &mut one.spec.versions).for_each(|one| one.subresources = None);
+    scene.cluster.apply_crds(&open).await?;
+    wait::until("a status to be kept", wait::SOON, || async {
+        create(0, true).await?.status.context("dropped")
+    })
+    .await?;
+    stream::iter(0..scene.size.targets * EARLIER)
+        .map(|number| create(number, false))
+        .buffer_unordered(AT_ONCE)
+        .map_ok(drop)
+        .try_collect::<()>()
+        .await?;
+    Ok(scene.cluster.apply_crds(&usual).await?)
+}
+
+/// What differs between real Releases differs here too, so that they do not compress better.
+fn copy(model: &str, target: usize, age: usize, repository: i64) -> Result<Release> {
+    let text = model
+        .replace(&format!("\"{WEB}"), &format!("\"web-{target}"))
+        .replace("1.1.0", &format!("0.{age}.0"));
+    let mut release: Release = serde_json::from_str(&text)?;
+    let signature = release.config().signature().to_string();
+    let digest = data_encoding::HEXLOWER.encode(&<sha2::Sha256 as sha2::Digest>::digest(&text));
+    let name = format!("web-{target}-{}", &signature[..7]);
+    let status = release.status.as_mut().context("no status")?;
+    (status.signature, status.repository_id) = (Some(signature[..10].to_owned()), Some(repository));
+    status.images[0].digest = Some(format!("sha256:{digest}"));
+    let activation = &mut status.activations[0];
+    let conditions = status.conditions.iter_mut().map(|one| &mut one.last_transition_time);
+    for time in conditions.chain([&mut activation.start_time]).chain(&mut activation.end_time) {
+        time.0 -= std::time::Duration::from_secs(((EARLIER - age) * 100_003 + target).try_into()?);
+    }
+    let saved = json!({ "name": name, "status": status }).to_string();
+    release.metadata.annotations = Some([("belay.dev/saved-status".to_owned(), saved)].into());
+    release.metadata.name = Some(name);
+    Ok(release)
+}

@@ -1,0 +1,165 @@
+//! The fault matrix: each call of a scenario fails in each way, once or for good.
+//!
+//! No rule may be broken meanwhile, the call is repeated at a bounded rate, and once the fault is gone the
+//! scenario comes to its end. A Deployment that cannot be patched may instead end with a message that says why.
+
+use std::{
+    collections::BTreeMap,
+    future::pending,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context as _, Result, ensure};
+use belay_engine::settings::Settings;
+use belay_testkit::{
+    fault::{Call, Calls, Fault, Nth, Rule, Target},
+    wait,
+};
+use futures::{StreamExt as _, stream};
+
+use super::{
+    report::{Breach, Report},
+    scenarios::Scenario,
+    scene::{Disturbance, Scene},
+    timeline::{Kind, condition},
+};
+use crate::random::SplitMix64;
+
+/// How long "for good" lasts: longer than the Lease, and than a request may take.
+const OUTAGE: Duration = Duration::from_secs(6);
+/// Repetitions of a call in that time.
+const MOST_TRIES: usize = 60;
+const AT_ONCE: usize = 16;
+const SEED: u64 = 21;
+
+/// Plays the whole matrix, or a seeded sample of so many cases.
+pub async fn fault_matrix(
+    scenario: &'static Scenario,
+    settings: &Settings,
+    sample: Option<usize>,
+) -> Result<Report> {
+    let (begun, mut report) =
+        (Instant::now(), Report { scenario: scenario.name, ..Report::default() });
+    let (calls, findings) =
+        play(scenario, settings, Rule { calls: Calls::any(), nth: Nth::Every, fault: Fault::Pass })
+            .await?;
+    report.add("no fault", &findings);
+    report.check()?;
+    let mut cases = cases(&calls);
+    let mut random = SplitMix64::new(SEED);
+    while sample.is_some_and(|size| cases.len() > size) {
+        cases.remove(random.below(cases.len()));
+    }
+    report.points = cases.len();
+    let mut runs = stream::iter(cases)
+        .map(|rule| async move { (rule.to_string(), play(scenario, settings, rule).await) })
+        .buffer_unordered(AT_ONCE);
+    while let Some((case, outcome)) = runs.next().await {
+        let (calls, findings) = outcome.with_context(|| format!("play {case}"))?;
+        report.reached += usize::from(faults(&calls) > 0);
+        report.add(&case, &findings);
+    }
+    report.took = begun.elapsed();
+    ensure!(2 * report.reached > report.points, "most faults met no call: {report}");
+    Ok(report)
+}
+
+/// Each write of an object counts by itself. Of reads, events and renewals the first stands for all.
+fn cases(calls: &[Call]) -> Vec<Rule> {
+    let mut kinds = BTreeMap::new();
+    for call in calls {
+        let kind = Calls::any().verb(call.id.verb.clone());
+        let kind = match &call.id.target {
+            Target::Resource(one) => kind.resource(
+                &one.subresource
+                    .iter()
+                    .fold(one.resource.clone(), |name, sub| format!("{name}/{sub}")),
+            ),
+            Target::Path { path, .. } => kind.path(path.split("sha256:").next().unwrap_or(path)),
+        };
+        let counts = call.id.is_write()
+            && call.is_taken()
+            && call.id.resource().is_some_and(|one| !matches!(&*one.resource, "events" | "leases"));
+        kinds
+            .entry(kind.to_string())
+            .and_modify(|(_, count)| *count += u32::from(counts))
+            .or_insert((kind, 1));
+    }
+    let points =
+        kinds.values().flat_map(|(calls, count)| (1..=*count).map(move |nth| (calls, nth)));
+    points
+        .flat_map(|(calls, nth)| {
+            Fault::matrix().into_iter().map(move |(fault, times)| Rule {
+                calls: calls.clone(),
+                nth: if times == Nth::Every { Nth::From(nth) } else { Nth::Only(nth) },
+                fault,
+            })
+        })
+        .collect()
+}
+
+fn faults(calls: &[Call]) -> usize {
+    calls.iter().filter(|call| call.fault.is_some()).count()
+}
+
+async fn play(
+    scenario: &Scenario,
+    settings: &Settings,
+    rule: Rule,
+) -> Result<(Vec<Call>, Vec<(Breach, String)>)> {
+    let is_reference = rule.fault == Fault::Pass;
+    let may_give_up = rule.calls.to_string().ends_with(" deployments")
+        && (matches!(rule.nth, Nth::From(_))
+            || matches!(&rule.fault, Fault::Answer(answer) if answer.status == 403));
+    let scene = Scene::open(scenario, settings, Some(Disturbance::Fault(rule))).await?;
+    let play = async {
+        tokio::select! {
+            end = (scenario.play)(&scene) => end?,
+            Ok(()) = gave_up(&scene), if may_give_up => {}
+            () = end_outage(&scene) => {}
+        }
+        if is_reference || faults(&scene.calls()) == 0 { scene.pause().await } else { Ok(()) }
+    };
+    let end = scene.run(play, |error| error).await;
+    let mut findings = Vec::from_iter(end.err().map(|error| (Breach::End, format!("{error:#}"))));
+    let (calls, (_, broken)) = (scene.calls(), scene.close().await?);
+    findings.extend(broken.into_iter().map(|text| (Breach::Rule, text)));
+    if faults(&calls) > MOST_TRIES {
+        findings.push((Breach::Writes, format!("the call was tried {} times", faults(&calls))));
+    }
+    Ok((calls, findings))
+}
+
+/// Never returns.
+async fn end_outage(scene: &Scene) {
+    let mut began = None;
+    let over = wait::until("the outage to end", 10 * wait::SOON, || {
+        let is_over = scene.was_cut() && began.get_or_insert_with(Instant::now).elapsed() >= OUTAGE;
+        std::future::ready(is_over.then_some(()).ok_or("it lasts"))
+    });
+    if over.await.is_ok() {
+        scene.plan.clear();
+    }
+    pending::<()>().await;
+}
+
+async fn gave_up(scene: &Scene) -> Result<()> {
+    scene
+        .until("the operator to say that it cannot patch", |objects| {
+            let target = objects.one(Kind::Target, "web");
+            let failed = objects
+                .all(Kind::Rollback)
+                .map(|(_, one)| one)
+                .filter(|one| condition(one, "Succeeded").starts_with("False/"));
+            let mut ended =
+                failed.chain(condition(target, "Stalled").starts_with("True/").then_some(target));
+            ended
+                .any(|one| {
+                    one["status"].to_string().contains("injected")
+                        || one["status"].to_string().contains("did not get through")
+                })
+                .then_some(())
+                .ok_or_else(String::new)
+        })
+        .await
+}
