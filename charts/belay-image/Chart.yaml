@@ -3,6 +3,3 @@ name: belay-image
 description: A template that keeps the image which an operator has put in place, for those who cannot run a post-renderer
 type: library
 version: 0.1.0
-home: https://github.com/belay-dev/belay
-sources:
-  - https://github.com/belay-dev/belay

@@ -6,6 +6,3 @@ version: 0.1.0
 appVersion: 0.1.0
 # The CRDs have selectable fields.
 kubeVersion: ">=1.31.0-0"
-home: https://github.com/belay-dev/belay
-sources:
-  - https://github.com/belay-dev/belay

@@ -6,7 +6,6 @@ apiVersion: v1
 type: postrenderer/v1
 name: belay
 version: 0.1.0
-sourceURL: https://github.com/belay-dev/belay
 runtime: subprocess
 config: {}
 runtimeConfig:

@@ -1,11 +1,11 @@
-# What krew knows of the plugin. `cargo xtask dist` fills it in for the archives that it finds.
+# What krew knows of the plugin. `cargo xtask dist` fills it in for the archives that it finds, and with `--url`.
 apiVersion: krew.googlecontainertools.github.com/v1alpha2
 kind: Plugin
 metadata:
   name: release
 spec:
   version: {{ .TagName }}
-  homepage: https://github.com/belay-dev/belay
+  homepage: https://belay.invalid
   shortDescription: Roll, inspect and undo image releases
   description: |
     Shows what image a workload runs, what it should run, who owns the field
@@ -19,21 +19,21 @@ spec:
   platforms:
   - selector:
       matchLabels: {os: linux, arch: amd64}
-    {{addURIAndSha "https://github.com/belay-dev/belay/releases/download/{{ .TagName }}/kubectl-release-{{ .TagName }}-linux-amd64.tar.gz" .TagName }}
+    {{addURIAndSha "https://belay.invalid/releases/download/{{ .TagName }}/kubectl-release-{{ .TagName }}-linux-amd64.tar.gz" .TagName }}
     bin: kubectl-release
   - selector:
       matchLabels: {os: linux, arch: arm64}
-    {{addURIAndSha "https://github.com/belay-dev/belay/releases/download/{{ .TagName }}/kubectl-release-{{ .TagName }}-linux-arm64.tar.gz" .TagName }}
+    {{addURIAndSha "https://belay.invalid/releases/download/{{ .TagName }}/kubectl-release-{{ .TagName }}-linux-arm64.tar.gz" .TagName }}
     bin: kubectl-release
   - selector:
       matchLabels: {os: darwin, arch: amd64}
-    {{addURIAndSha "https://github.com/belay-dev/belay/releases/download/{{ .TagName }}/kubectl-release-{{ .TagName }}-darwin-amd64.tar.gz" .TagName }}
+    {{addURIAndSha "https://belay.invalid/releases/download/{{ .TagName }}/kubectl-release-{{ .TagName }}-darwin-amd64.tar.gz" .TagName }}
     bin: kubectl-release
   - selector:
       matchLabels: {os: darwin, arch: arm64}
-    {{addURIAndSha "https://github.com/belay-dev/belay/releases/download/{{ .TagName }}/kubectl-release-{{ .TagName }}-darwin-arm64.tar.gz" .TagName }}
+    {{addURIAndSha "https://belay.invalid/releases/download/{{ .TagName }}/kubectl-release-{{ .TagName }}-darwin-arm64.tar.gz" .TagName }}
     bin: kubectl-release
   - selector:
       matchLabels: {os: windows, arch: amd64}
-    {{addURIAndSha "https://github.com/belay-dev/belay/releases/download/{{ .TagName }}/kubectl-release-{{ .TagName }}-windows-amd64.tar.gz" .TagName }}
+    {{addURIAndSha "https://belay.invalid/releases/download/{{ .TagName }}/kubectl-release-{{ .TagName }}-windows-amd64.tar.gz" .TagName }}
     bin: kubectl-release.exe

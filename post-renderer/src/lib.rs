@@ -11,7 +11,7 @@
 //! bytes of an image, and [`verify`] reads the result again with an independent parser before
 //! anybody may write it. Around it, [`helm`] reads the command line of the Helm that runs us,
 //! [`locate`] settles where Helm applies, [`cluster`] asks there, [`report`] tells what happened, and
-//! [`program`] puts them together as the binary `belay`.
+//! [`program`] puts them together as the binary `belay`. [`install_plugin`] registers it with Helm 4.
 //!
 //! This crate is the inside of that program. Its items may change in any version.
 //!
@@ -35,6 +35,7 @@ pub mod cluster;
 #[doc(hidden)]
 pub mod fuzzing;
 pub mod helm;
+pub mod install_plugin;
 pub mod locate;
 pub mod program;
 pub mod report;

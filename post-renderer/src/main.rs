@@ -2,6 +2,8 @@
 
 use std::process::ExitCode;
 
+use belay_post_renderer::{install_plugin, program};
+
 fn main() -> ExitCode {
-    belay_post_renderer::program::main()
+    if install_plugin::is_requested() { install_plugin::main() } else { program::main() }
 }

@@ -1,5 +1,5 @@
 //! Tests across the parts, against the real control plane; and what runs beside tests: figures,
-//! fuzzing, recordings of rollouts, and what is released of the plugin.
+//! fuzzing, recordings of rollouts, and the packages of a release.
 
 pub mod bench;
 pub mod crashes;

@@ -20,7 +20,6 @@ fn needs(program: &str) -> &'static [&'static str] {
         "demo" => &["belay", "belay-operator", "kubectl-release"],
         "kills" => &["belay-operator"],
         "bench" => &["belay", "belay-operator", "kubectl-release", "bare", "meter"],
-        "dist" => &["kubectl-release"],
         _ => &[],
     }
 }
@@ -49,6 +48,7 @@ pub(crate) struct TestBinary {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Profile {
     Debug,
+    /// What is packed and what is measured; on Linux linked statically.
     Release,
     /// Optimised, with assertions.
     Fuzz,
@@ -131,7 +131,7 @@ impl Cargo {
     /// Builds every test executable, and the programs that tests start.
     pub(crate) fn test_binaries(&self) -> Result<BTreeMap<String, TestBinary>> {
         let mut binaries = BTreeMap::new();
-        for artifact in self.build(&["build", "--bins", "--tests"])? {
+        for artifact in self.build(Profile::Debug, &["--bins", "--tests"])? {
             let (true, Some(executable)) = (artifact.profile.test, artifact.executable) else {
                 continue;
             };
@@ -152,22 +152,23 @@ impl Cargo {
     ///
     /// `cargo run` would build for one package alone, with other features, hence anew.
     pub(crate) fn program(&self, name: &str, profile: Profile) -> Result<Command> {
-        let mut arguments = vec!["build"];
-        match profile {
-            Profile::Debug => {}
-            Profile::Release => arguments.push("--release"),
-            Profile::Fuzz => arguments.push("--profile=fuzz"),
-        }
-        for name in std::iter::once(&name).chain(needs(name)) {
-            arguments.extend(["--bin", name]);
-        }
-        let executable = self
-            .build(&arguments)?
+        Ok(self.child(self.executable(name, needs(name), profile)?))
+    }
+
+    /// Builds a program with others beside it, and returns its path.
+    pub(crate) fn executable(
+        &self,
+        name: &str,
+        others: &[&str],
+        profile: Profile,
+    ) -> Result<PathBuf> {
+        let targets: Vec<_> =
+            [name].iter().chain(others).flat_map(|name| ["--bin", *name]).collect();
+        self.build(profile, &targets)?
             .into_iter()
             .filter(|artifact| artifact.target.name == name && !artifact.profile.test)
             .find_map(|artifact| artifact.executable)
-            .with_context(|| format!("the workspace has no program {name}"))?;
-        Ok(self.child(executable))
+            .with_context(|| format!("the workspace has no program {name}"))
     }
 
     /// Runs sequences of the operator's model from this seed on, with the engine optimised.
@@ -184,10 +185,27 @@ impl Cargo {
         Ok(())
     }
 
-    fn build(&self, arguments: &[&str]) -> Result<Vec<Artifact>> {
-        let output = self
-            .command()
-            .args(arguments)
+    fn build(&self, profile: Profile, targets: &[&str]) -> Result<Vec<Artifact>> {
+        let (mut command, mut arguments) = (self.command(), vec!["build"]);
+        match profile {
+            Profile::Debug => {}
+            Profile::Fuzz => arguments.push("--profile=fuzz"),
+            Profile::Release => {
+                // With a target, the flags do not reach procedural macros, which cannot be static.
+                arguments.extend(["--release", "--target=host-tuple"]);
+                if cfg!(target_os = "linux") {
+                    command.env("RUSTFLAGS", "-C target-feature=+crt-static");
+                    command.env_remove("CARGO_ENCODED_RUSTFLAGS");
+                }
+                // One build for every task, in the clone's own folder, where no other clone's programs are.
+                if self.target.is_some() {
+                    command.env_remove("CARGO_TARGET_DIR");
+                }
+            }
+        }
+        arguments.extend(targets);
+        let output = command
+            .args(&arguments)
             .args(["--workspace", "--locked", "--message-format=json-render-diagnostics"])
             .stderr(Stdio::inherit())
             .output()
@@ -220,17 +238,6 @@ impl Cargo {
         }
         if json {
             command.arg("--json");
-        }
-        hand_over(command)
-    }
-
-    /// Packs the plugin.
-    pub(crate) fn dist(&self, out: Option<&Path>) -> Result<ExitCode> {
-        let mut command = self.program("dist", Profile::Release)?;
-        if let Some(out) = out {
-            let out = std::path::absolute(out)
-                .with_context(|| format!("find the place of {}", out.display()))?;
-            command.arg("--out").arg(out);
         }
         hand_over(command)
     }

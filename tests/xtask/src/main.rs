@@ -3,6 +3,7 @@
 mod cargo;
 mod chart_crds;
 mod check;
+mod dist;
 mod generate;
 mod shared_target;
 mod soak;
@@ -90,12 +91,8 @@ enum Task {
         #[arg(long)]
         json: bool,
     },
-    /// Packs `kubectl-release` of a release build for this platform, and writes krew's manifest.
-    Dist {
-        /// Where both go, instead of `dist` in cargo's target folder.
-        #[arg(long)]
-        out: Option<PathBuf>,
-    },
+    /// Makes the packages: the operator's image, archives of the programs, charts, plugins, checksums.
+    Dist(dist::Options),
     /// Feeds mutated inputs to a target, after its corpus and its old crashes.
     Fuzz {
         /// The target, for example `ownership`, or `all`.
@@ -152,7 +149,7 @@ fn run(Arguments { task, kubernetes }: Arguments) -> Result<ExitCode> {
         Task::Demo { arguments } => demo(&cargo.shared()?, &arguments),
         Task::Generate { check } => generate::run(&cargo.shared()?, check),
         Task::Bench { only, json } => cargo.bench(only.as_deref(), json),
-        Task::Dist { out } => cargo.dist(out.as_deref()),
+        Task::Dist(options) => dist::run(&cargo.shared()?, options),
         Task::Fuzz { name, seconds, seed } => cargo.fuzz(&name, seconds, seed),
         Task::Replay { file } => cargo.replay(&file),
         Task::RecordRollouts { only, out } => {

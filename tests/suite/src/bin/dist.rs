@@ -1,31 +1,59 @@
-//! Packs `kubectl-release` and writes krew's manifest. Run by `cargo xtask dist`, which builds it in
-//! release.
+//! Makes the packages. Run by `cargo xtask dist`, which builds the programs and explains the options.
 
 use std::{
     io::{self, Write as _},
-    path::{Path, PathBuf},
+    path::PathBuf,
+    process::ExitCode,
 };
 
 use anyhow::{Context as _, Result, ensure};
-use belay_suite::dist;
+use belay_suite::dist::{Destination, Packages};
 use clap::Parser;
+use reqwest::Url;
 
-/// Packs `kubectl-release` and writes krew's manifest.
+/// Makes the packages; see `cargo xtask dist --help`.
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// Where both go, instead of `dist` beside the folder of this program.
-    #[arg(long, value_name = "DIR")]
-    out: Option<PathBuf>,
+    #[arg(long)]
+    programs: PathBuf,
+    #[arg(long)]
+    out: PathBuf,
+    #[arg(long)]
+    url: Option<Url>,
+    #[arg(long)]
+    push: Option<String>,
+    #[arg(long)]
+    plain_http: bool,
 }
 
-fn main() -> Result<()> {
-    ensure!(!cfg!(debug_assertions), "this is a debug build: run `cargo xtask dist`");
-    let own = std::env::current_exe().context("find the program that runs here")?;
-    let beside = own.parent().and_then(Path::parent).context("this program lies in no folder")?;
-    let out = Arguments::parse().out.unwrap_or_else(|| beside.join("dist"));
-    let program = own.with_file_name(dist::Platform::here()?.program());
-    let tag = concat!("v", env!("CARGO_PKG_VERSION"));
-    for path in dist::write(&out, tag, &program)? {
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> ExitCode {
+    match run(Arguments::parse()).await {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            eprintln!("error: {error:#}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+async fn run(Arguments { programs, out, url, push, plain_http }: Arguments) -> Result<()> {
+    ensure!(
+        url.iter()
+            .all(|url| matches!(url.scheme(), "http" | "https") && !url.authority().contains('@')),
+        "--url is published in the packages: give a web address without credentials"
+    );
+    let url = url.as_ref().map(|url| url.as_str().trim_end_matches('/').trim_end_matches(".git"));
+    let destination =
+        push.map(|repository| Destination::new(&repository, plain_http)).transpose()?;
+    let repository = destination.as_ref().map(Destination::repository);
+    let packages = Packages::pack(&programs, &out, url, repository.as_deref())?;
+    // First, so that no chart names an image that is not there.
+    if let Some(destination) = destination {
+        let image = packages.image.as_ref().context("there is no image to push: build on Linux")?;
+        writeln!(io::stdout(), "pushed {}", destination.push(image).await?)?;
+    }
+    for path in packages.write(&out)? {
         writeln!(io::stdout(), "wrote {}", path.display())?;
     }
     Ok(())

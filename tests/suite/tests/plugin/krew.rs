@@ -8,14 +8,19 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
-use belay_suite::dist::{MANIFEST, Platform, archive, manifest, sha256};
+use belay_suite::dist::{
+    Platform, TAG,
+    archive::Archive,
+    krew::{MANIFEST, manifest},
+    root, sha256,
+};
 use belay_testkit::Cluster;
 use flate2::Compression;
 use rstest::rstest;
 
 use crate::{run::program, scene::Scene};
 
-const TAG: &str = concat!("v", env!("CARGO_PKG_VERSION"));
+const NAME: &str = "kubectl-release";
 
 /// A folder with the archive of one program and a manifest in which every platform has its digest.
 struct Released {
@@ -26,9 +31,12 @@ struct Released {
 impl Released {
     fn new(platform: Platform, program: &Path) -> Result<Self> {
         let folder = tempfile::tempdir()?;
-        let bytes = archive(platform, program, Compression::none())?;
-        fs::write(folder.path().join(platform.archive(TAG)), &bytes)?;
-        let text = manifest(TAG, |_| Some(sha256(&bytes)))?;
+        let mut archive = Archive::default();
+        archive.program(platform.program(NAME), fs::read(program)?);
+        archive.file("LICENSE", fs::read(root().join("LICENSE"))?);
+        let bytes = archive.pack(Compression::none())?;
+        fs::write(folder.path().join(platform.archive(NAME)), &bytes)?;
+        let text = manifest(None, |_| Some(sha256(&bytes)))?;
         fs::write(folder.path().join(MANIFEST), text)?;
         Ok(Self { folder, platform })
     }
@@ -64,7 +72,7 @@ impl Released {
             .arg(format!("--manifest={}", self.manifest().display()))
             .arg(format!(
                 "--archive={}",
-                self.folder.path().join(self.platform.archive(TAG)).display()
+                self.folder.path().join(self.platform.archive(NAME)).display()
             ))
             .run()
             .await?;
@@ -126,7 +134,7 @@ async fn krew_installs_program_and_licence_on_every_platform(
         .map(|entry| Ok(entry?.file_name().into_string().unwrap_or_default()))
         .collect::<Result<_>>()?;
     files.sort();
-    assert_eq!(files, ["LICENSE", released.platform.program()]);
+    assert_eq!(files, ["LICENSE", &released.platform.program(NAME)]);
     Ok(())
 }
 

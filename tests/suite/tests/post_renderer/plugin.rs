@@ -17,6 +17,7 @@ use kube::{
     Api,
     api::{Patch, PatchParams},
 };
+use rstest::rstest;
 use serde::Deserialize;
 use tempfile::TempDir;
 
@@ -89,6 +90,22 @@ impl Machine {
     async fn install(&self, source: &Path, data: &Path) -> Result<String> {
         let tool = self.helm(Major::Four, data)?.args(["plugin", "install"]).arg(source);
         Ok(tool.arg("--verify=false").ok().await?)
+    }
+
+    /// Puts a Helm on `PATH`, which must be that of [`Self::without_belay`].
+    fn add_helm(&self, name: &str, major: Major) -> Result<()> {
+        fs::create_dir_all(&self.path)?;
+        let helm = self.cluster.components().binary(major.binary())?;
+        Ok(symlink(helm, Path::new(&self.path).join(name))?)
+    }
+
+    /// `belay install-plugin`: its exit code, and all that it printed.
+    async fn install_plugin(&self, data: &Path, words: &[&str]) -> Result<(Option<i32>, String)> {
+        let mut belay = tokio::process::Command::new(helms::belay()?);
+        belay.env_clear().env("PATH", &self.path).env("HOME", self.home.path());
+        let done =
+            belay.env("HELM_DATA_HOME", data).arg("install-plugin").args(words).output().await?;
+        Ok((done.status.code(), String::from_utf8([done.stdout, done.stderr].concat())?))
     }
 
     /// `helm plugin package` of Helm 4: the archive.
@@ -168,20 +185,59 @@ async fn helm_4_installs_an_archive_that_it_packed_itself() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_archive_may_carry_the_binary_for_a_machine_without_belay_on_path() -> Result<()> {
+async fn install_plugin_replaces_only_its_own_plugin_and_needs_no_belay_on_path() -> Result<()> {
     let machine = Machine::without_belay().await?;
-    let folder = machine.home.path().join("with binary");
-    fs::create_dir_all(folder.join("bin"))?;
-    fs::copy(helms::belay()?, folder.join("bin/belay"))?;
-    let manifest = fs::read_to_string(plugin().join("plugin.yaml"))?;
-    let carried = manifest.replace("command: ", "command: ${HELM_PLUGIN_DIR}/bin/");
-    fs::write(folder.join("plugin.yaml"), carried)?;
-    let archive = machine.pack(&folder).await?;
-    // The folder that Helm expands the variable to has a blank in its name.
+    machine.add_helm("helm", Major::Four)?;
+    // Helm splits commands at blanks.
     let data = machine.home.path().join("own data");
-    machine.install(&archive, &data).await?;
+    let (helm, folder) = (|| machine.helm(Major::Four, &data), data.join("plugins/belay"));
+    machine.install(&plugin(), &data).await?;
+    let (code, said) = machine.install_plugin(&data, &[]).await?;
+    ensure!(code == Some(1) && said.contains("run `helm plugin uninstall belay`"), "{said}");
+    ensure!(!folder.exists());
+
+    helm()?.args(["plugin", "uninstall", "belay"]).ok().await?;
+    assert_eq!(machine.install_plugin(&data, &[]).await?.0, Some(0));
+    fs::remove_file(folder.join("belay"))?;
+    symlink("moved-away", folder.join("belay"))?;
+    assert_eq!(machine.install_plugin(&data, &[]).await?.0, Some(0));
     let namespace = followed(machine.cluster).await?;
-    renders_the_live_image(machine.helm(Major::Four, &data)?, &namespace).await
+    renders_the_live_image(helm()?, &namespace).await?;
+    let under_helm = template(helm()?, &namespace).arg("--post-renderer-args=install-plugin");
+    ensure!(under_helm.run().await?.stderr.contains("exited with error"));
+
+    helm()?.args(["plugin", "uninstall", "belay"]).ok().await?;
+    ensure!(!folder.exists() && helms::belay()?.exists());
+    fs::create_dir_all(folder.join("notes"))?;
+    let (code, said) = machine.install_plugin(&data, &[]).await?;
+    ensure!(code == Some(1) && said.contains("move it away"), "{said}");
+    assert_eq!(fs::read_dir(folder)?.count(), 1);
+    Ok(())
+}
+
+#[rstest]
+#[case::no_helm(&[], &[], (1, false), "there is no helm on PATH")]
+#[case::only_helm_3(&[("helm", Major::Three)], &[], (0, false), "Helm 3 needs no plugin")]
+#[case::both(&[("helm", Major::Three), ("helm4", Major::Four)], &[], (0, true), "Warning: helm is Helm 3")]
+#[case::named(&[("new", Major::Four)], &["--helm=new"], (0, true), "Installed the Helm 4 plugin")]
+#[case::misnamed(&[("helm", Major::Four)], &["--helm=new"], (1, false), "run `new version --short`")]
+#[case::another_program(&[], &["--helm=/bin/echo"], (1, false), "unexpected answer")]
+#[case::wrong_usage(&[], &["now"], (2, false), "Usage: belay install-plugin")]
+#[tokio::test]
+async fn install_plugin_writes_only_for_a_helm_4(
+    #[case] on_path: &[(&str, Major)],
+    #[case] words: &[&str],
+    #[case] (code, writes): (i32, bool),
+    #[case] says: &str,
+) -> Result<()> {
+    let machine = Machine::without_belay().await?;
+    for (name, major) in on_path {
+        machine.add_helm(name, *major)?;
+    }
+    let (ended, said) = machine.install_plugin(&machine.shared_data(), words).await?;
+    assert_eq!((ended, machine.shared_data().exists()), (Some(code), writes), "{said}");
+    ensure!(said.contains(says), "{said}");
+    Ok(())
 }
 
 #[tokio::test]
@@ -300,8 +356,6 @@ struct Manifest {
     r#type: String,
     name: String,
     version: String,
-    #[serde(rename = "sourceURL")]
-    source_url: String,
     runtime: String,
     config: Nothing,
     runtime_config: RuntimeConfig,
@@ -335,7 +389,6 @@ fn the_manifest_starts_belay_itself_on_linux_macos_and_windows() -> Result<()> {
     assert_eq!(manifest.runtime, "subprocess");
     // Helm 3 finds a program of this name on PATH: one command line for both majors.
     assert_eq!(manifest.name, "belay");
-    assert_eq!(manifest.source_url, env!("CARGO_PKG_REPOSITORY"));
     let Nothing {} = manifest.config;
     let row = |os: &str, command: &str| Row { os: os.to_owned(), command: command.to_owned() };
     assert_eq!(

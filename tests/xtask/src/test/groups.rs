@@ -9,6 +9,10 @@ use clap::ValueEnum;
 pub(crate) enum Group {
     /// Crates by themselves and documentation examples. Starts no server.
     Units,
+    /// The image as a pod runs it, the archives, `cargo install --git`. Makes a release build. Needs git,
+    /// `unshare` and user namespaces.
+    // Runs beside the units, which have no deadlines that its compiler could make them miss.
+    Packages,
     /// The post-renderer, by itself and under both Helms; the guide.
     PostRenderer,
     /// The test bed: real servers, scripted GitHub, faults, clean-up.
@@ -64,6 +68,7 @@ const MEMBERS: &[(&str, Group)] = &[
     ("tests/suite:operator argo::", Group::Argo),
     ("tests/suite:demo", Group::Demo),
     ("tests/suite:plugin krew::", Group::Krew),
+    ("tests/suite:packages", Group::Packages),
     ("tests/testkit:github_openapi", Group::Openapi),
     ("operator/adapters:cluster pauses::", Group::Keda),
     ("tests/suite:chart admission::", Group::Keda),

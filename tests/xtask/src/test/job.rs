@@ -15,7 +15,10 @@ use super::{
     Group,
     output::{self, Failure},
 };
-use crate::cargo::{Cargo, TestBinary};
+use crate::{
+    cargo::{Cargo, TestBinary},
+    dist::{self, PROGRAMS_VARIABLE},
+};
 
 /// Something to run.
 pub(super) struct Job {
@@ -59,18 +62,23 @@ impl Job {
         group: Group,
         binary: &TestBinary,
         tests: &[String],
-    ) -> Self {
+    ) -> Result<Self> {
         let mut command = cargo.child(&binary.executable);
         // Tests that wait for servers may outnumber the cores.
         command.args((group != Group::Units).then_some("--test-threads=6"));
-        // No test speaks to a public host, and a debug build is slow to read the system's authorities.
-        command
-            .env("SSL_CERT_FILE", cargo.root().join("tests/xtask/no-authority.pem"))
-            .env_remove("SSL_CERT_DIR");
         // Else every look that finds nothing yet would walk the stack. Panics keep their backtrace.
         command.env("RUST_LIB_BACKTRACE", "0");
         command.current_dir(&binary.folder).arg("--exact").args(tests);
-        Self { expected: Some(tests.len()), ..Self::program(group, &binary.name, command) }
+        if group == Group::Packages {
+            let given = std::env::var_os(PROGRAMS_VARIABLE).map(PathBuf::from);
+            command.env(PROGRAMS_VARIABLE, dist::programs(cargo, given)?);
+        } else {
+            // Only `cargo install` reaches a public host, and a debug build is slow to read the system's authorities.
+            command
+                .env("SSL_CERT_FILE", cargo.root().join("tests/xtask/no-authority.pem"))
+                .env_remove("SSL_CERT_DIR");
+        }
+        Ok(Self { expected: Some(tests.len()), ..Self::program(group, &binary.name, command) })
     }
 
     pub(super) fn program(group: Group, name: &str, mut command: Command) -> Self {

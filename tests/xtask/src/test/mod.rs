@@ -84,7 +84,10 @@ fn jobs(
     let mut jobs = Vec::new();
     for binary in binaries.values() {
         let groups = job::list(binary, selection.filter.as_deref().unwrap_or_default())?;
-        jobs.extend(groups.iter().map(|(group, tests)| Job::tests(cargo, *group, binary, tests)));
+        for (group, tests) in groups.iter().filter(|(group, _)| selection.groups().contains(group))
+        {
+            jobs.push(Job::tests(cargo, *group, binary, tests)?);
+        }
     }
     if selection.filter.is_none() {
         let mut doc = cargo.command();
@@ -135,7 +138,7 @@ fn retry(
         let (group, Some(binary)) = (job.group, binaries.get(&job.name)) else { continue };
         job.retry(|test| {
             println!("{} {test} timed out: running it once more, alone", binary.name);
-            Ok(Job::tests(cargo, group, binary, &[test.to_owned()]).run(logs)?.failures.is_empty())
+            Ok(Job::tests(cargo, group, binary, &[test.to_owned()])?.run(logs)?.failures.is_empty())
         })?;
     }
     Ok(())

@@ -1,0 +1,108 @@
+//! The plugin's folder: `plugin.yaml`, and the program beside it.
+//!
+//! `helm plugin install` cannot create it: that links to a source folder, which would have to stay, and
+//! ignores `HELM_PLUGINS`.
+
+use std::{
+    env, fs,
+    io::{self, ErrorKind},
+    path::{Path, PathBuf},
+};
+
+use super::helm::Helm;
+
+const NAME: &str = "belay";
+const MANIFEST: &str = "plugin.yaml";
+
+/// The first line of a manifest that may be replaced.
+const MARK: &str = "# Written by `belay install-plugin`.\n";
+
+/// `plugin.yaml` of a plugin that has the program in its own folder. An absolute path would not do:
+/// Helm splits a command at blanks.
+pub fn manifest() -> String {
+    include_str!("../../../plugins/helm/plugin.yaml")
+        .split_inclusive('\n')
+        .filter(|line| !line.trim_start().starts_with('#'))
+        .map(|line| line.replace("command: ", "command: ${HELM_PLUGIN_DIR}/"))
+        .collect()
+}
+
+/// Creates or updates the plugin, and returns its folder.
+pub(super) fn install(helm: &Helm, program: &Path) -> Result<PathBuf, String> {
+    let first = helm.plugins.first().ok_or("HELM_PLUGINS is empty; unset it, or name a folder")?;
+    let (folder, is_new) = match installed(helm)? {
+        Some(folder) => (folder, false),
+        None => (first.join(NAME), true),
+    };
+    let failed = |error: io::Error| {
+        let next = match error.kind() {
+            ErrorKind::AlreadyExists => "move it away",
+            _ => "set HELM_PLUGINS to a folder that you can write to",
+        };
+        format!("write {}: {error}; {next}", folder.display())
+    };
+    if is_new {
+        fs::create_dir_all(first).and_then(|()| fs::create_dir(&folder)).map_err(failed)?;
+    }
+    let filled = fill(&folder, program);
+    if filled.is_err() && is_new {
+        // The first error is the one to report.
+        let _ = fs::remove_dir_all(&folder);
+    }
+    filled.map_err(failed)?;
+    Ok(folder)
+}
+
+/// The folder of an earlier run. Any other plugin of this name is an error, whatever its folder is called:
+/// Helm refuses two.
+fn installed(helm: &Helm) -> Result<Option<PathBuf>, String> {
+    let mut own = None;
+    for plugins in &helm.plugins {
+        let entries = fs::read_dir(plugins).and_then(Iterator::collect::<io::Result<Vec<_>>>);
+        for entry in if_present(plugins, entries)?.unwrap_or_default() {
+            let file = entry.path().join(MANIFEST);
+            let Some(bytes) = if_present(&file, fs::read(&file))? else { continue };
+            let text = String::from_utf8_lossy(&bytes);
+            let plugin =
+                serde_yaml::from_str::<serde_yaml::Value>(text.trim_start_matches('\u{feff}'));
+            if text.starts_with(MARK) {
+                own = Some(entry.path());
+            } else if plugin.is_ok_and(|plugin| plugin["name"] == NAME) {
+                return Err(format!(
+                    "a plugin named {NAME} is already in {}; to replace it, first run `{} plugin uninstall {NAME}`",
+                    entry.path().display(),
+                    helm.program.display()
+                ));
+            }
+        }
+    }
+    Ok(own)
+}
+
+fn if_present<T>(path: &Path, read: io::Result<T>) -> Result<Option<T>, String> {
+    read.map(Some).or_else(|error| match error.kind() {
+        ErrorKind::NotFound | ErrorKind::NotADirectory => Ok(None),
+        _ => Err(format!("read {}: {error}; make it readable, or remove it", path.display())),
+    })
+}
+
+/// The manifest comes last: until then Helm sees no plugin.
+fn fill(folder: &Path, program: &Path) -> io::Result<()> {
+    let link = folder.join(NAME).with_extension(env::consts::EXE_EXTENSION);
+    // The program may have been started through that very link.
+    let program = program.canonicalize()?;
+    if !link.canonicalize().is_ok_and(|target| target == program) {
+        #[cfg(unix)]
+        replace(&link, |new| std::os::unix::fs::symlink(&program, new))?;
+        // Links need a privilege on Windows.
+        #[cfg(not(unix))]
+        replace(&link, |new| fs::copy(&program, new).map(drop))?;
+    }
+    replace(&folder.join(MANIFEST), |new| fs::write(new, format!("{MARK}{}", manifest())))
+}
+
+/// A Helm that runs meanwhile sees the old file or the new one.
+fn replace(file: &Path, create: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
+    let new = file.with_extension(format!("{}.new", std::process::id()));
+    create(&new).and_then(|()| fs::rename(&new, file)).inspect_err(|_| drop(fs::remove_file(&new)))
+}

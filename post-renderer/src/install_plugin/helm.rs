@@ -1,0 +1,69 @@
+//! Asks an installed Helm for its version and its plugin folders.
+
+use std::{
+    env, io,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+/// An installed Helm.
+#[derive(Debug)]
+pub(super) struct Helm {
+    pub(super) program: PathBuf,
+    /// Where it looks for plugins.
+    pub(super) plugins: Vec<PathBuf>,
+    major: u32,
+}
+
+impl Helm {
+    /// The Helms on `PATH` under their usual names: at least one.
+    pub(super) fn on_path() -> Result<Vec<Self>, String> {
+        let (mut found, mut failure) = (Vec::new(), None);
+        for name in ["helm", "helm4", "helm3"] {
+            match Self::ask(Path::new(name)) {
+                Ok(helm) => found.push(helm),
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => failure = failure.or(Some(error)),
+            }
+        }
+        match failure {
+            // The one that failed may be the Helm 4.
+            Some(error) if !found.iter().any(Self::needs_plugin) => Err(error.to_string()),
+            _ if found.is_empty() => {
+                Err("there is no helm on PATH; install Helm, or name it with --helm".to_owned())
+            }
+            _ => Ok(found),
+        }
+    }
+
+    pub(super) fn ask(program: &Path) -> io::Result<Self> {
+        let major = ask(program, ["version", "--short"], |version| {
+            version.strip_prefix('v')?.split('.').next()?.parse().ok()
+        })?;
+        let plugins = ask(program, ["env", "HELM_PLUGINS"], |list| {
+            Some(env::split_paths(list).filter(|path| !path.as_os_str().is_empty()).collect())
+        })?;
+        Ok(Self { program: program.to_owned(), plugins, major })
+    }
+
+    pub(super) fn needs_plugin(&self) -> bool {
+        self.major >= 4
+    }
+}
+
+fn ask<T>(program: &Path, words: [&str; 2], read: fn(&str) -> Option<T>) -> io::Result<T> {
+    let answer = Command::new(program).args(words).output().and_then(|output| {
+        if !output.status.success() {
+            let stderr = String::from_utf8_lossy(&output.stderr);
+            return Err(io::Error::other(format!("{} {:?}", output.status, stderr.trim())));
+        }
+        let text = String::from_utf8(output.stdout).map_err(io::Error::other)?;
+        let text = text.trim_end_matches(['\r', '\n']);
+        read(text).ok_or_else(|| io::Error::other(format!("unexpected answer {text:?}")))
+    });
+    answer.map_err(|error| {
+        let command = format!("{} {}", program.display(), words.join(" "));
+        let message = format!("run `{command}`: {error}; name a working Helm with --helm");
+        io::Error::new(error.kind(), message)
+    })
+}

@@ -1,0 +1,80 @@
+//! `belay install-plugin`: registers this program with Helm 4, which takes only plugins as post-renderers.
+
+mod folder;
+mod helm;
+
+use std::{
+    env,
+    io::{self, Write as _},
+    path::PathBuf,
+    process::ExitCode,
+};
+
+use clap::Parser;
+
+pub use self::folder::manifest;
+use self::helm::Helm;
+use crate::{
+    helm::{Parent, parent},
+    program::exit::Exit,
+};
+
+/// Registers this program with Helm 4 as the post-renderer plugin "belay". Helm 3 needs no plugin.
+///
+/// The plugin goes into the folder that `helm env HELM_PLUGINS` shows. To remove it, run
+/// `helm plugin uninstall belay`.
+#[derive(Debug, Parser)]
+#[command(name = "install-plugin", bin_name = "belay install-plugin", max_term_width = 100)]
+pub struct Cli {
+    /// The Helm 4 to register with, if it is not on PATH as helm or helm4
+    #[arg(long, value_name = "PROGRAM")]
+    helm: Option<PathBuf>,
+}
+
+/// Whether the command line asks for this. Never under Helm, which would take the output for manifests.
+pub fn is_requested() -> bool {
+    env::args_os().nth(1).is_some_and(|word| word == "install-plugin")
+        && !matches!(parent::look(), Parent::Helm(_))
+}
+
+/// Runs with the process's arguments and environment.
+pub fn main() -> ExitCode {
+    // A closed stream does not change what was installed, so errors of printing are ignored.
+    match run(Cli::parse_from(env::args_os().skip(1))) {
+        Ok(()) => Exit::Done.into(),
+        Err(why) => {
+            let _ = writeln!(io::stderr(), "belay: cannot install the Helm plugin: {why}");
+            Exit::Failed.into()
+        }
+    }
+}
+
+fn run(cli: Cli) -> Result<(), String> {
+    let helms = match cli.helm {
+        Some(program) => vec![Helm::ask(&program).map_err(|error| error.to_string())?],
+        None => Helm::on_path()?,
+    };
+    let Some(helm) = helms.iter().find(|helm| helm.needs_plugin()) else {
+        let _ = writeln!(
+            io::stdout(),
+            "Helm 3 needs no plugin: with belay on PATH, `--post-renderer belay` works. \
+             Found no Helm 4, so nothing was installed."
+        );
+        return Ok(());
+    };
+    let program = env::current_exe().map_err(|error| format!("find this program: {error}"))?;
+    let folder = folder::install(helm, &program)?;
+    let (folder, program) = (folder.display(), program.display());
+    let _ = writeln!(io::stdout(), "Installed the Helm 4 plugin in {folder}. It runs {program}.");
+    if let Some(old) = helms.iter().find(|it| !it.needs_plugin() && it.plugins == helm.plugins) {
+        let _ = writeln!(
+            io::stderr(),
+            "Warning: {} is Helm 3 and uses the same folder, where it now cannot load its own plugins. \
+             To avoid that, run `{} plugin uninstall belay`, give Helm 4 its own HELM_DATA_HOME, and \
+             install again with --helm.",
+            old.program.display(),
+            helm.program.display()
+        );
+    }
+    Ok(())
+}

@@ -1,0 +1,50 @@
+//! A chart with the files that `helm package` would pack, and with the publisher's addresses.
+
+use std::{fmt::Write as _, path::Path};
+
+use anyhow::{Context as _, Result, ensure};
+use flate2::Compression;
+use glob::Pattern;
+
+use super::{Archive, VERSION, files_below, read, root};
+
+/// The line of `values.yaml` that names no registry.
+const NO_REPOSITORY: &str = "repository: localhost/belay-operator";
+
+pub(super) fn pack(name: &str, url: Option<&str>, repository: Option<&str>) -> Result<Vec<u8>> {
+    let folder = root().join("charts").join(name).canonicalize().context("find the charts")?;
+    let text = |file: &str| anyhow::Ok(String::from_utf8(read(&folder.join(file))?)?);
+    let ignored =
+        if folder.join(".helmignore").exists() { text(".helmignore")? } else { String::new() };
+    let ignored = ignored.lines().map(Pattern::new).collect::<Result<Vec<_>, _>>()?;
+    let (mut archive, top) = (Archive::default(), Path::new(name));
+    for file in files_below(&folder)? {
+        let path = file.strip_prefix(&folder)?;
+        if !path.iter().any(|part| ignored.iter().any(|it| it.matches_path(part.as_ref()))) {
+            archive.file(top.join(path), read(&file)?);
+        }
+    }
+    archive.file(top.join("LICENSE"), read(&root().join("LICENSE"))?);
+
+    let mut chart = text("Chart.yaml")?;
+    for line in chart.lines() {
+        if let Some((key @ ("version" | "appVersion"), version)) = line.split_once(": ") {
+            ensure!(version == VERSION, "set {key} in charts/{name}/Chart.yaml to {VERSION}");
+        }
+    }
+    if let Some(url) = url {
+        writeln!(chart, "home: {url}\nsources:\n  - {url}")?;
+    }
+    archive.file(top.join("Chart.yaml"), chart);
+    if let Some(repository) = repository {
+        // As text, because `helm show values` shows the comments.
+        let values = text("values.yaml")?;
+        ensure!(
+            values.contains(NO_REPOSITORY),
+            "charts/{name}/values.yaml lacks `{NO_REPOSITORY}`"
+        );
+        let values = values.replace(NO_REPOSITORY, &format!("repository: {repository}"));
+        archive.file(top.join("values.yaml"), values);
+    }
+    archive.pack(Compression::default())
+}

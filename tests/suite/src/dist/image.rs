@@ -1,0 +1,133 @@
+//! The operator's OCI image: an index, and for each architecture a manifest with one layer.
+
+use std::io::Read as _;
+
+use anyhow::{Context as _, Result};
+use data_encoding::BASE64;
+use flate2::read::GzDecoder;
+use oci_client::{
+    annotations::{
+        ORG_OPENCONTAINERS_IMAGE_REF_NAME, ORG_OPENCONTAINERS_IMAGE_SOURCE,
+        ORG_OPENCONTAINERS_IMAGE_VERSION,
+    },
+    manifest::{
+        IMAGE_CONFIG_MEDIA_TYPE, IMAGE_LAYER_GZIP_MEDIA_TYPE, OCI_IMAGE_INDEX_MEDIA_TYPE,
+        OCI_IMAGE_MEDIA_TYPE,
+    },
+};
+use serde_json::{Value, json};
+
+use super::{Archive, Files, Platform, VERSION, sha256};
+
+pub(super) const PROGRAM: &str = "belay-operator";
+
+/// The chart's `runAsUser` and `runAsGroup`.
+const USER: u32 = 65532;
+
+/// An image, in the order in which a registry accepts its parts.
+#[derive(Debug)]
+pub struct Image {
+    /// Layers and configurations.
+    pub(super) blobs: Vec<Blob>,
+    pub(super) manifests: Vec<Blob>,
+    pub(super) index: Blob,
+}
+
+/// Content that is addressed by its digest.
+#[derive(Debug)]
+pub(super) struct Blob {
+    pub(super) media_type: &'static str,
+    pub(super) digest: String,
+    pub(super) bytes: Vec<u8>,
+}
+
+impl Blob {
+    fn new(media_type: &'static str, bytes: impl Into<Vec<u8>>) -> Self {
+        let bytes = bytes.into();
+        Self { media_type, digest: format!("sha256:{}", sha256(&bytes)), bytes }
+    }
+
+    fn descriptor(&self) -> Value {
+        json!({ "mediaType": self.media_type, "digest": self.digest, "size": self.bytes.len() })
+    }
+}
+
+impl Image {
+    /// The image of the operator's archives among `files`, if there are any.
+    pub(super) fn of(files: &Files, url: Option<&str>) -> Result<Option<Self>> {
+        let mut labels = json!({ ORG_OPENCONTAINERS_IMAGE_VERSION: VERSION });
+        if let Some(url) = url {
+            labels[ORG_OPENCONTAINERS_IMAGE_SOURCE] = url.into();
+        }
+        let (mut blobs, mut manifests, mut entries) = (Vec::new(), Vec::new(), Vec::new());
+        for platform in Platform::ALL {
+            let name = platform.archive(PROGRAM);
+            let Some(layer) = files.get(&name).map(Vec::as_slice) else { continue };
+            let mut tar = Vec::new();
+            GzDecoder::new(layer)
+                .read_to_end(&mut tar)
+                .with_context(|| format!("unpack {name}"))?;
+            let config = json!({
+                "architecture": platform.arch,
+                "os": platform.os,
+                "config": {
+                    "User": format!("{USER}:{USER}"),
+                    "Env": ["PATH=/usr/local/bin"],
+                    "Entrypoint": [PROGRAM],
+                    "Cmd": ["run"],
+                    "Labels": labels,
+                },
+                "rootfs": { "type": "layers", "diff_ids": [format!("sha256:{}", sha256(&tar))] },
+            });
+            let config = Blob::new(IMAGE_CONFIG_MEDIA_TYPE, config.to_string());
+            let layer = Blob::new(IMAGE_LAYER_GZIP_MEDIA_TYPE, layer);
+            let manifest = json!({
+                "schemaVersion": 2,
+                "mediaType": OCI_IMAGE_MEDIA_TYPE,
+                "config": config.descriptor(),
+                "layers": [layer.descriptor()],
+            });
+            let manifest = Blob::new(OCI_IMAGE_MEDIA_TYPE, manifest.to_string());
+            let mut entry = manifest.descriptor();
+            entry["platform"] = json!({ "architecture": platform.arch, "os": platform.os });
+            entries.push(entry);
+            blobs.extend([layer, config]);
+            manifests.push(manifest);
+        }
+        Ok((!entries.is_empty()).then(|| Self { blobs, manifests, index: index(&entries) }))
+    }
+
+    /// The files of its OCI image layout.
+    pub(super) fn layout(&self) -> Files {
+        let mut tagged = self.index.descriptor();
+        tagged["annotations"] = json!({ ORG_OPENCONTAINERS_IMAGE_REF_NAME: VERSION });
+        let mut files = Files::from([
+            ("oci-layout".to_owned(), br#"{"imageLayoutVersion":"1.0.0"}"#.to_vec()),
+            ("index.json".to_owned(), index(&[tagged]).bytes),
+        ]);
+        for blob in self.blobs.iter().chain(&self.manifests).chain([&self.index]) {
+            files.insert(format!("blobs/{}", blob.digest.replace(':', "/")), blob.bytes.clone());
+        }
+        files
+    }
+}
+
+fn index(manifests: &[Value]) -> Blob {
+    let kind = OCI_IMAGE_INDEX_MEDIA_TYPE;
+    let index = json!({ "schemaVersion": 2, "mediaType": kind, "manifests": manifests });
+    Blob::new(kind, index.to_string())
+}
+
+/// Adds what a base image would bring. The CA roots are Mozilla's: the build machine's may include private ones.
+pub(super) fn add_system_files(layer: &mut Archive) {
+    let mut roots = String::new();
+    for certificate in webpki_root_certs::TLS_SERVER_ROOT_CERTS {
+        roots.push_str("-----BEGIN CERTIFICATE-----\n");
+        roots.extend(certificate.chunks(48).map(|line| BASE64.encode(line) + "\n"));
+        roots.push_str("-----END CERTIFICATE-----\n");
+    }
+    layer.file("etc/ssl/certs/ca-certificates.crt", roots);
+    layer.file("etc/nsswitch.conf", "hosts: files dns\n");
+    layer.file("etc/passwd", format!("nonroot:x:{USER}:{USER}::/:/sbin/nologin\n"));
+    layer.file("etc/group", format!("nonroot:x:{USER}:\n"));
+}

@@ -1,0 +1,170 @@
+//! The licences of the code that is linked into a program.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    env,
+    fmt::Write as _,
+    path::{Path, PathBuf},
+    process::{Command, Stdio},
+};
+
+use anyhow::{Context as _, Result, ensure};
+use serde::Deserialize;
+
+use super::{files_below, read, root};
+
+/// How the names of licence files begin, in upper case.
+const NAMES: [&str; 5] = ["LICENSE", "LICENCE", "COPYING", "COPYRIGHT", "NOTICE"];
+
+const STANDARD_LIBRARY: &str = "Rust standard library: MIT OR Apache-2.0; The Rust Project Developers; https://github.com/rust-lang/rust";
+
+const GLIBC: &str = "GNU C Library: LGPL-2.1-or-later; Free Software Foundation, Inc.; https://sourceware.org/glibc\n  \
+    It is linked statically. To link another version, run `cargo xtask dist` in Belay's source.";
+
+/// Where Debian, Fedora and Arch keep glibc's terms.
+const GLIBC_FILES: [&str; 5] = [
+    "/usr/share/common-licenses/LGPL-2.1",
+    "/usr/share/doc/libc6/copyright",
+    "/usr/share/licenses/glibc/COPYING.LIB",
+    "/usr/share/licenses/glibc/LICENSES",
+    "/usr/share/licenses/spdx/LGPL-2.1-or-later.txt",
+];
+
+/// What `cargo metadata` says. It resolves features for the whole workspace, so it may name a crate too many.
+#[derive(Deserialize)]
+pub(super) struct Licences {
+    packages: Vec<Package>,
+    resolve: Resolve,
+    #[serde(skip)]
+    glibc: Vec<PathBuf>,
+}
+
+#[derive(Deserialize)]
+struct Package {
+    id: String,
+    name: String,
+    version: String,
+    license: Option<String>,
+    authors: Vec<String>,
+    repository: Option<String>,
+    /// `None` for a crate of the workspace.
+    source: Option<String>,
+    manifest_path: PathBuf,
+    targets: Vec<Target>,
+}
+
+#[derive(Deserialize)]
+struct Target {
+    name: String,
+    kind: Vec<String>,
+}
+
+#[derive(Deserialize)]
+struct Resolve {
+    nodes: Vec<Node>,
+}
+
+#[derive(Deserialize)]
+struct Node {
+    id: String,
+    deps: Vec<Dependency>,
+}
+
+#[derive(Deserialize)]
+struct Dependency {
+    pkg: String,
+    dep_kinds: Vec<Kind>,
+}
+
+#[derive(Deserialize)]
+struct Kind {
+    /// `None` unless it is for tests or build scripts.
+    kind: Option<String>,
+}
+
+impl Licences {
+    pub(super) fn find() -> Result<Self> {
+        let output = Command::new(env::var_os("CARGO").unwrap_or_else(|| "cargo".into()))
+            .args(["metadata", "--locked", "--format-version=1", "--filter-platform=host-tuple"])
+            .current_dir(root())
+            .stderr(Stdio::inherit())
+            .output()
+            .context("start cargo")?;
+        ensure!(output.status.success(), "`cargo metadata` failed ({})", output.status);
+        let glibc: Vec<_> =
+            GLIBC_FILES.iter().map(PathBuf::from).filter(|it| it.is_file()).collect();
+        if cfg!(target_env = "gnu") && glibc.is_empty() {
+            eprintln!(
+                "warning: found no text of glibc's licence: add it if you distribute the packages"
+            );
+        }
+        Ok(Self {
+            glibc,
+            ..serde_json::from_slice(&output.stdout).context("read cargo's metadata")?
+        })
+    }
+
+    /// For a program or a library: the list of its parts, then each licence text once.
+    pub(super) fn of(&self, target: &str) -> Result<String> {
+        let top = self.packages.iter().find(|it| it.targets.iter().any(|it| it.name == target));
+        let top = top.with_context(|| format!("no crate builds {target}"))?;
+        let mut page = format!("{target} may contain these works of others.\n\n");
+        let mut files = Vec::new();
+        if top.has("bin") {
+            writeln!(page, "{STANDARD_LIBRARY}")?;
+            if cfg!(target_env = "gnu") {
+                writeln!(page, "{GLIBC}")?;
+                files.extend(self.glibc.iter().map(|file| ("GNU C Library", file.clone())));
+            }
+        }
+        for package in self.linked(top).filter(|package| package.source.is_some()) {
+            let Package { name, version, license, authors, repository, .. } = package;
+            let facts: Vec<_> = license.iter().chain(authors).chain(repository).cloned().collect();
+            writeln!(page, "{name} {version}: {}", facts.join("; "))?;
+            // Also below the top, where bundled C code has its own.
+            let found =
+                files_below(package.manifest_path.parent().context("a crate has no folder")?)?;
+            files.extend(
+                found.into_iter().filter(|it| is_licence(it)).map(|it| (name.as_str(), it)),
+            );
+        }
+        let mut texts = BTreeMap::<_, BTreeSet<_>>::new();
+        for (name, file) in files {
+            let text = String::from_utf8_lossy(&read(&file)?).trim().to_owned();
+            texts.entry(text).or_default().insert(name);
+        }
+        for (text, names) in texts {
+            writeln!(page, "\n======== {}\n\n{text}", Vec::from_iter(names).join(", "))?;
+        }
+        Ok(page)
+    }
+
+    /// A crate and its dependencies, without those that run only in the compiler.
+    fn linked<'a>(&'a self, top: &'a Package) -> impl Iterator<Item = &'a Package> {
+        let (mut linked, mut queue) = (BTreeMap::new(), vec![top]);
+        while let Some(package) = queue.pop() {
+            if package.has("proc-macro") || linked.insert(&package.id, package).is_some() {
+                continue;
+            }
+            let node = self.resolve.nodes.iter().filter(|node| node.id == package.id);
+            for dependency in node.flat_map(|node| &node.deps) {
+                if dependency.dep_kinds.iter().any(|it| it.kind.is_none()) {
+                    queue.extend(self.packages.iter().find(|it| it.id == dependency.pkg));
+                }
+            }
+        }
+        linked.into_values()
+    }
+}
+
+impl Package {
+    fn has(&self, kind: &str) -> bool {
+        self.targets.iter().flat_map(|target| &target.kind).any(|it| it == kind)
+    }
+}
+
+fn is_licence(file: &Path) -> bool {
+    let name = file.file_name().unwrap_or_default().to_string_lossy().to_uppercase();
+    let is_code = file.extension().is_some_and(|it| it == "rs" || it == "json");
+    !is_code && NAMES.iter().any(|start| name.starts_with(start))
+}

@@ -1,0 +1,150 @@
+//! The packages of a release. They are put together in memory, and written once nothing else can fail.
+
+pub mod archive;
+mod chart;
+mod image;
+pub mod krew;
+mod licences;
+mod platform;
+mod push;
+
+use std::{
+    collections::BTreeMap,
+    fmt::Write as _,
+    fs,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, Result};
+use belay_post_renderer::install_plugin;
+use data_encoding::HEXLOWER;
+use flate2::Compression;
+use sha2::{Digest as _, Sha256};
+
+use self::{archive::Archive, licences::Licences};
+pub use self::{image::Image, platform::Platform, push::Destination};
+
+/// The version of every package, and the tag of the image.
+pub const VERSION: &str = env!("CARGO_PKG_VERSION");
+
+/// The git tag of that version.
+pub const TAG: &str = concat!("v", env!("CARGO_PKG_VERSION"));
+
+/// Each has an archive. The operator's is the layer of its image.
+const PROGRAMS: [&str; 3] = ["belay", "kubectl-release", image::PROGRAM];
+
+/// Contents by relative path.
+type Files = BTreeMap<String, Vec<u8>>;
+
+/// Everything that is released.
+#[derive(Debug)]
+pub struct Packages {
+    files: Files,
+    /// `None` without an operator for Linux.
+    pub image: Option<Image>,
+}
+
+impl Packages {
+    /// Packs the `programs` of this platform, and takes in the archives of `other_platforms` from that folder.
+    /// `url` is the project's address and `repository` the image's, where they are known.
+    pub fn pack(
+        programs: &Path,
+        other_platforms: &Path,
+        url: Option<&str>,
+        repository: Option<&str>,
+    ) -> Result<Self> {
+        let here = Platform::here()?;
+        let mut files = archives(here, programs, url)?;
+        for other in Platform::ALL.into_iter().filter(|platform| *platform != here) {
+            let names = PROGRAMS.map(|name| other.archive(name));
+            for name in names.into_iter().chain([other.helm_plugin()]) {
+                let file = other_platforms.join(&name);
+                if file.try_exists().with_context(|| format!("look for {}", file.display()))? {
+                    files.insert(name, read(&file)?);
+                }
+            }
+        }
+        for (name, repository) in [("belay", repository), ("belay-image", None)] {
+            files.insert(format!("{name}-{VERSION}.tgz"), chart::pack(name, url, repository)?);
+        }
+        let manifest = krew::manifest(url, |name| Some(sha256(files.get(name)?)))?;
+        files.insert(krew::MANIFEST.to_owned(), manifest.into());
+        let mut sums = String::new();
+        for (name, bytes) in &files {
+            writeln!(sums, "{}  {name}", sha256(bytes))?;
+        }
+        files.insert("SHA256SUMS".to_owned(), sums.into());
+        Ok(Self { image: Image::of(&files, url)?, files })
+    }
+
+    /// Writes them into a folder, and returns their paths.
+    pub fn write(&self, out: &Path) -> Result<Vec<PathBuf>> {
+        write(out, &self.files)?;
+        let mut paths: Vec<_> = self.files.keys().map(|name| out.join(name)).collect();
+        if let Some(image) = &self.image {
+            let folder = out.join("image");
+            write(&folder, &image.layout())?;
+            paths.push(folder);
+        }
+        Ok(paths)
+    }
+}
+
+/// The archives that hold a program.
+fn archives(platform: Platform, programs: &Path, url: Option<&str>) -> Result<Files> {
+    let licences = Licences::find()?;
+    let with_program = |folder: &str, name: &str, licence_folder: &str| {
+        let (mut archive, file) = (Archive::default(), platform.program(name));
+        archive.program(format!("{folder}{file}"), read(&programs.join(&file))?);
+        archive.file(format!("{licence_folder}LICENSE"), read(&root().join("LICENSE"))?);
+        archive.file(format!("{licence_folder}THIRD-PARTY-LICENSES"), licences.of(name)?);
+        anyhow::Ok(archive)
+    };
+    let mut archives = Vec::new();
+    for name in ["belay", "kubectl-release"] {
+        archives.push((platform.archive(name), with_program("", name, "")?));
+    }
+    let mut plugin = with_program("belay/", "belay", "belay/")?;
+    let source = url.map(|url| format!("sourceURL: {url}\n")).unwrap_or_default();
+    plugin.file("belay/plugin.yaml", install_plugin::manifest() + &source);
+    archives.push((platform.helm_plugin(), plugin));
+    if platform.os == "linux" {
+        let mut layer =
+            with_program("usr/local/bin/", image::PROGRAM, "usr/share/doc/belay-operator/")?;
+        image::add_system_files(&mut layer);
+        layer.file("usr/share/doc/ca-certificates/LICENSE", licences.of("webpki_root_certs")?);
+        archives.push((platform.archive(image::PROGRAM), layer));
+    }
+    archives.into_iter().map(|(name, it)| Ok((name, it.pack(Compression::default())?))).collect()
+}
+
+/// A digest in lower case.
+pub fn sha256(bytes: &[u8]) -> String {
+    HEXLOWER.encode(&Sha256::digest(bytes))
+}
+
+/// The top of the work tree.
+pub fn root() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../..")
+}
+
+fn read(file: &Path) -> Result<Vec<u8>> {
+    fs::read(file).with_context(|| format!("read {}", file.display()))
+}
+
+/// All files below a folder.
+fn files_below(folder: &Path) -> Result<Vec<PathBuf>> {
+    let folder = glob::Pattern::escape(&folder.to_string_lossy());
+    let mut paths = glob::glob(&format!("{folder}/**/*"))?.collect::<Result<Vec<_>, _>>()?;
+    paths.retain(|path| path.is_file());
+    Ok(paths)
+}
+
+fn write(folder: &Path, files: &Files) -> Result<()> {
+    files.iter().try_for_each(|(name, bytes)| {
+        let file = folder.join(name);
+        fs::create_dir_all(file.parent().unwrap_or(folder))
+            .and_then(|()| fs::write(&file, bytes))
+            .with_context(|| format!("write {}", file.display()))
+    })
+}

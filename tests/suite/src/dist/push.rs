@@ -1,0 +1,111 @@
+//! Uploads the image to a registry.
+
+use std::{env, time::Duration};
+
+use anyhow::{Result, anyhow, bail};
+use http::HeaderValue;
+use oci_client::{
+    Client, Reference, RegistryOperation,
+    client::{ClientConfig, ClientProtocol},
+    errors::OciDistributionError,
+    secrets::RegistryAuth,
+};
+
+use super::{Image, VERSION};
+
+const USERNAME: &str = "BELAY_REGISTRY_USERNAME";
+const PASSWORD: &str = "BELAY_REGISTRY_PASSWORD";
+
+/// A repository, and how to reach it.
+pub struct Destination {
+    tagged: Reference,
+    auth: RegistryAuth,
+    client: Client,
+}
+
+impl Destination {
+    /// `HOST/PATH`, with the credentials in the environment.
+    pub fn new(repository: &str, plain_http: bool) -> Result<Self> {
+        // The name of a GitHub owner may have capitals; that of its images may not.
+        let name = format!("{}:{VERSION}", repository.to_lowercase());
+        // A name without a host would silently mean somebody's repository on Docker Hub.
+        let has_host = |it: &Reference| name.starts_with(&format!("{}/", it.registry()));
+        let Some(tagged) = name.parse().ok().filter(has_host) else {
+            bail!(
+                "--push takes HOST/PATH without a scheme or a tag, such as registry.example/belay-operator"
+            );
+        };
+        let auth =
+            match [USERNAME, PASSWORD].map(|it| env::var(it).ok().filter(|it| !it.is_empty())) {
+                [Some(username), Some(password)] => RegistryAuth::Basic(username, password),
+                [None, None] => RegistryAuth::Anonymous,
+                _ => bail!("set both {USERNAME} and {PASSWORD}, or neither"),
+            };
+        let client = Client::try_from(ClientConfig {
+            protocol: if plain_http { ClientProtocol::Http } else { ClientProtocol::Https },
+            // Not every registry takes chunks.
+            use_monolithic_push: true,
+            connect_timeout: Some(Duration::from_secs(30)),
+            read_timeout: Some(Duration::from_mins(5)),
+            ..ClientConfig::default()
+        })?;
+        Ok(Self { tagged, auth, client })
+    }
+
+    /// `HOST/PATH`, for the chart.
+    pub fn repository(&self) -> String {
+        format!("{}/{}", self.tagged.registry(), self.tagged.repository())
+    }
+
+    /// Uploads the image, and returns its name with the digest.
+    pub async fn push(&self, image: &Image) -> Result<String> {
+        self.upload(image)
+            .await
+            .map_err(|error| anyhow!("push {}: {}", self.tagged, explain(error)))?;
+        Ok(format!("{}@{}", self.tagged, image.index.digest))
+    }
+
+    /// The tag comes last, so it never names an incomplete image.
+    async fn upload(&self, image: &Image) -> Result<(), OciDistributionError> {
+        let Self { tagged, auth, client } = self;
+        client.auth(tagged, auth, RegistryOperation::Push).await?;
+        for blob in &image.blobs {
+            client.push_blob(tagged, blob.bytes.clone(), &blob.digest).await?;
+        }
+        let untagged =
+            image.manifests.iter().map(|it| (tagged.clone_with_digest(it.digest.clone()), it));
+        for (name, manifest) in untagged.chain([(tagged.clone(), &image.index)]) {
+            let kind = HeaderValue::from_static(manifest.media_type);
+            client.push_manifest_raw(&name, manifest.bytes.clone(), kind).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The cause and the next step, without the URL of an upload, which may be signed.
+fn explain(error: OciDistributionError) -> String {
+    let log_in = format!("set {USERNAME} and {PASSWORD} to an account that may push there");
+    let check = "check the registry and the repository, then run the command again";
+    match error {
+        OciDistributionError::ServerError { code, message, .. } => {
+            let next = if matches!(code, 401 | 403) { &log_in } else { check };
+            format!("the registry answered {code} ({:.300}); {next}", message.trim())
+        }
+        OciDistributionError::AuthenticationFailure(message) => {
+            format!("the registry refused the login ({:.300}); {log_in}", message.trim())
+        }
+        OciDistributionError::RequestError(error) => {
+            let (what, next) = if error.is_connect() {
+                ("cannot connect", "check the address; a registry without TLS needs --plain-http")
+            } else {
+                ("the connection broke off", "run the command again")
+            };
+            format!("{what} ({}); {next}", anyhow!(error.without_url()).root_cause())
+        }
+        // The body that could not be read may hold the token.
+        OciDistributionError::RegistryTokenDecodeError(_) => {
+            format!("the registry's token cannot be read; {check}")
+        }
+        other => format!("{other}; {check}"),
+    }
+}

@@ -1,0 +1,51 @@
+//! Running the packer.
+
+use std::{
+    env,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, Result, ensure};
+use belay_suite::operator::World;
+use oci_client::client::{Client, ClientConfig, ClientProtocol};
+use tokio::{process::Command, sync::OnceCell};
+
+pub(crate) const URL: &str = "https://git.example/Acme/belay";
+
+/// The packer, without the credentials of whoever runs the tests.
+pub(crate) fn packer(programs: &Path, out: &Path, repository: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_dist"));
+    command.env_remove("BELAY_REGISTRY_USERNAME").env_remove("BELAY_REGISTRY_PASSWORD");
+    command.arg("--programs").arg(programs).arg("--out").arg(out);
+    command.args(["--url", URL, "--plain-http", "--push", repository]);
+    command
+}
+
+/// The folder with the packages of the release build. Their image is in the shared registry.
+pub(crate) async fn packages() -> Result<&'static PathBuf> {
+    static FOLDER: OnceCell<PathBuf> = OnceCell::const_new();
+    let pack = || async {
+        let programs = env::var_os("BELAY_PROGRAMS")
+            .context("BELAY_PROGRAMS is not set: run `cargo xtask test --group packages`")?;
+        let world = World::shared().await?;
+        let out = world.cluster.run().folder().join("dist");
+        let repository = format!("{}/Acme/belay-operator", world.registry.host());
+        ok(&mut packer(programs.as_ref(), &out, &repository)).await?;
+        Ok(out)
+    };
+    FOLDER.get_or_try_init(pack).await
+}
+
+pub(crate) fn registry_client() -> Client {
+    Client::new(ClientConfig { protocol: ClientProtocol::Http, ..ClientConfig::default() })
+}
+
+/// The output of a command that must succeed.
+pub(crate) async fn ok(command: &mut Command) -> Result<String> {
+    let name = format!("{:?}", command.as_std());
+    let done =
+        command.kill_on_drop(true).output().await.with_context(|| format!("start {name}"))?;
+    let [stdout, stderr] = [&done.stdout, &done.stderr].map(|it| String::from_utf8_lossy(it));
+    ensure!(done.status.success(), "{name}: {}\n{stdout}{stderr}", done.status);
+    Ok(stdout.trim_end().to_owned())
+}

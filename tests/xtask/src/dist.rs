@@ -1,0 +1,70 @@
+//! `cargo xtask dist`: builds the programs for release, and hands them to the packer.
+
+use std::{
+    env,
+    path::{self, PathBuf},
+    process::ExitCode,
+};
+
+use anyhow::{Context as _, Result, ensure};
+
+use crate::cargo::{self, Cargo, Profile};
+
+/// Names a folder of released programs, which are then not built. The tests of the packages read it too.
+pub(crate) const PROGRAMS_VARIABLE: &str = "BELAY_PROGRAMS";
+
+const TAG: &str = concat!("v", env!("CARGO_PKG_VERSION"));
+
+/// What to pack, and where to.
+#[derive(Debug, clap::Args)]
+pub(crate) struct Options {
+    /// Where the packages go, instead of `dist` in cargo's target folder.
+    #[arg(long, value_name = "DIR")]
+    out: Option<PathBuf>,
+    /// Uploads the image to HOST/PATH, and makes that the packaged chart's default. Logs in with
+    /// BELAY_REGISTRY_USERNAME and BELAY_REGISTRY_PASSWORD.
+    #[arg(long, value_name = "REPOSITORY")]
+    push: Option<String>,
+    /// Pushes without TLS.
+    #[arg(long, requires = "push")]
+    plain_http: bool,
+    /// The project's GitHub address, for the charts, the plugin and krew's downloads.
+    #[arg(long)]
+    url: Option<String>,
+    /// Fails unless this git tag matches the version.
+    #[arg(long)]
+    tag: Option<String>,
+    /// Packs the programs in this folder instead of building them. The image needs a static operator.
+    #[arg(long, value_name = "DIR", env = PROGRAMS_VARIABLE)]
+    programs: Option<PathBuf>,
+}
+
+pub(crate) fn run(cargo: &Cargo, options: Options) -> Result<ExitCode> {
+    if let Some(tag) = options.tag {
+        ensure!(
+            tag == TAG,
+            "cannot release {TAG} as {tag}: change the tag, or the version in Cargo.toml"
+        );
+    }
+    let target = env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
+    let out = options.out.unwrap_or_else(|| cargo.root().join(target).join("dist"));
+    let programs = programs(cargo, options.programs)?;
+    let mut packer = cargo.program("dist", Profile::Debug)?;
+    packer.arg("--programs").arg(programs);
+    packer.arg("--out").arg(path::absolute(out).context("find the folder of --out")?);
+    packer.args(options.push.map(|repository| format!("--push={repository}")));
+    packer.args(options.plain_http.then_some("--plain-http"));
+    packer.args(options.url.map(|url| format!("--url={url}")));
+    cargo::hand_over(packer)
+}
+
+/// The folder of the released programs: the given one, or else that of a build.
+pub(crate) fn programs(cargo: &Cargo, given: Option<PathBuf>) -> Result<PathBuf> {
+    if let Some(folder) = given {
+        return path::absolute(folder).context("find the folder of the programs");
+    }
+    let mut folder =
+        cargo.executable("belay", &["belay-operator", "kubectl-release"], Profile::Release)?;
+    folder.pop();
+    Ok(folder)
+}
