@@ -75,9 +75,9 @@ mod tests {
     }
 
     #[rstest]
-    #[case("ghcr.io/belay-dev/operator:v0.3.1", Some("0.3.0"), Some("0.3.1"))]
-    #[case("ghcr.io/belay-dev/operator:main", Some("0.3.0"), Some("0.3.0"))]
-    #[case("ghcr.io/belay-dev/operator@sha256:00", None, None)]
+    #[case("registry.example/belay-operator:v0.3.1", Some("0.3.0"), Some("0.3.1"))]
+    #[case("registry.example/belay-operator:main", Some("0.3.0"), Some("0.3.0"))]
+    #[case("registry.example/belay-operator@sha256:00", None, None)]
     fn the_image_says_the_version(
         #[case] image: &str,
         #[case] label: Option<&str>,
