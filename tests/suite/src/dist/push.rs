@@ -70,10 +70,20 @@ impl Destination {
         let Self { tagged, auth, client } = self;
         client.auth(tagged, auth, RegistryOperation::Push).await?;
         for blob in &image.blobs {
-            client.push_blob(tagged, blob.bytes.clone(), &blob.digest).await?;
+            match client.push_blob(tagged, blob.bytes.clone(), &blob.digest).await {
+                // Some registries, such as crane's, do not say where they have put it.
+                Err(OciDistributionError::RegistryNoLocationError)
+                    if client.blob_exists(tagged, &blob.digest).await? => {}
+                pushed => drop(pushed?),
+            }
         }
-        let untagged =
-            image.manifests.iter().map(|it| (tagged.clone_with_digest(it.digest.clone()), it));
+        let untagged = image.manifests.iter().map(|manifest| {
+            // With such a registry, oci-client 0.18 panics unless the URL ends in the tag. Only the digest is sent.
+            let [host, path, tag, digest] =
+                [tagged.registry(), tagged.repository(), &manifest.digest, &manifest.digest]
+                    .map(str::to_owned);
+            (Reference::with_tag_and_digest(host, path, tag, digest), manifest)
+        });
         for (name, manifest) in untagged.chain([(tagged.clone(), &image.index)]) {
             let kind = HeaderValue::from_static(manifest.media_type);
             client.push_manifest_raw(&name, manifest.bytes.clone(), kind).await?;

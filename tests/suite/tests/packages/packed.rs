@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use belay_suite::operator::World;
 use oci_client::client::{Client, ClientConfig, ClientProtocol};
 use tokio::{process::Command, sync::OnceCell};
@@ -23,7 +23,7 @@ pub(crate) fn packer(programs: &Path, out: &Path, repository: &str) -> Command {
 
 /// The folder with the packages of the release build. Their image is in the shared registry.
 pub(crate) async fn packages() -> Result<&'static PathBuf> {
-    static FOLDER: OnceCell<PathBuf> = OnceCell::const_new();
+    static FOLDER: OnceCell<Result<PathBuf>> = OnceCell::const_new();
     let pack = || async {
         let programs = env::var_os("BELAY_PROGRAMS")
             .context("BELAY_PROGRAMS is not set: run `cargo xtask test --group packages`")?;
@@ -33,7 +33,7 @@ pub(crate) async fn packages() -> Result<&'static PathBuf> {
         ok(&mut packer(programs.as_ref(), &out, &repository)).await?;
         Ok(out)
     };
-    FOLDER.get_or_try_init(pack).await
+    FOLDER.get_or_init(pack).await.as_ref().map_err(|error| anyhow!("{error:#}"))
 }
 
 pub(crate) fn registry_client() -> Client {

@@ -54,7 +54,7 @@ async fn a_failed_push_leaves_no_tag_and_no_file(
     let token = Answer::new(StatusCode::OK).body(r#"{"token":"secret-token"}"#);
     plan.inject(Calls::any().path(path), Nth::Every, fault);
     plan.inject(Calls::any().path("/token"), Nth::Every, Fault::Answer(token));
-    plan.inject(Calls::any().writes(), Nth::Every, Fault::Pass);
+    plan.inject(Calls::any().path(&format!("/v2/{name}/")), Nth::Every, Fault::Pass);
     plan.inject(Calls::any(), Nth::Every, Fault::Answer(challenge));
 
     let programs = programs()?;
