@@ -1,7 +1,9 @@
 //! The fuzz target of this crate: bytes in, a panic if an invariant is broken.
 
+use belay_ownership::FieldPath;
+
 use crate::{
-    scan::{self, Form, Manifest},
+    scan::{self, Field, Form, Manifest},
     splice::{self, Action, Edit, Outcome},
     split,
     verify::{self, VerifyError},
@@ -20,15 +22,27 @@ pub fn fuzz(data: &[u8]) {
     check_split(data);
     let Ok(manifest) = scan::read(data, "belay.dev") else { return };
     check_untouched(&manifest);
+    // Other fields may be refused, but must not panic: a number, and collections.
+    for target in manifest.targets.iter().take(MOST_EDITS) {
+        for key in ["replicas", "selector", "template"] {
+            let path = target.in_document(&FieldPath::of_fields(["spec", key]));
+            let field = manifest.field(target.document, path, String::new());
+            for action in [Action::Preserve(5.into()), Action::Strip(5.into())] {
+                let edits = [Edit { field: field.clone(), action }];
+                let _ = splice::apply(&manifest, &edits)
+                    .map(|it| verify::check(&manifest, &edits, &it));
+            }
+        }
+    }
     let places = manifest.targets.iter().enumerate().flat_map(|(target, found)| {
         (0..found.containers.len()).map(move |container| (target, container))
     });
     let places: Vec<(usize, usize)> = places.take(MOST_EDITS).collect();
     for image in ["ghcr.io/acme/web:1.4.2", "1.10", "it's \"odd\", {#}: *x"] {
-        for action in [Action::Preserve { image }, Action::Strip { image }] {
-            let edits: Vec<Edit<'_>> = places
+        for action in [Action::Preserve(image), Action::Strip(image)] {
+            let edits: Vec<Edit> = places
                 .iter()
-                .map(|&(target, container)| Edit { target, container, action })
+                .map(|&(target, container)| Edit::image(&manifest, target, container, action))
                 .collect();
             check_edits(&manifest, &edits);
             for edit in edits {
@@ -57,7 +71,7 @@ fn check_untouched(manifest: &Manifest<'_>) {
     verify::check(manifest, &[], &spliced).unwrap_or_else(|error| panic!("{error}"));
 }
 
-fn check_edits(manifest: &Manifest<'_>, edits: &[Edit<'_>]) {
+fn check_edits(manifest: &Manifest<'_>, edits: &[Edit]) {
     let Ok(spliced) = splice::apply(manifest, edits) else { return };
     match verify::check(manifest, edits, &spliced) {
         Ok(()) => check_verified(manifest, edits, &spliced),
@@ -65,7 +79,7 @@ fn check_edits(manifest: &Manifest<'_>, edits: &[Edit<'_>]) {
         // where a document was read, its ordinary images can be edited.
         Err(VerifyError::Unreadable { when: "before", .. }) => {}
         Err(error) => assert!(
-            !edits.iter().all(|edit| is_ordinary(manifest, *edit)),
+            !edits.iter().all(|edit| is_ordinary(manifest, edit)),
             "{error:?}\n{}",
             String::from_utf8_lossy(&spliced.bytes)
         ),
@@ -73,20 +87,19 @@ fn check_edits(manifest: &Manifest<'_>, edits: &[Edit<'_>]) {
 }
 
 /// A scalar on one line with ordinary characters only, in a document that has no others either.
-fn is_ordinary(manifest: &Manifest<'_>, edit: Edit<'_>) -> bool {
-    let target = &manifest.targets[edit.target];
-    let document = &manifest.documents[target.document];
+fn is_ordinary(manifest: &Manifest<'_>, edit: &Edit) -> bool {
+    let document = &manifest.documents[edit.field.document];
     // Where an anchor or a tag ends is a matter on which parsers differ.
     let printable = |byte: &u8| matches!(byte, b' '..=b'~' | b'\n') && !b"&*!%@`".contains(byte);
-    matches!(edit.action, Action::Preserve { .. })
+    matches!(edit.action, Action::Preserve(..))
         && document.body(manifest.input).iter().all(printable)
         && matches!(
-            target.containers[edit.container].form(),
+            edit.field.layout.entry().map(|entry| entry.form),
             Some(Form::Plain | Form::SingleQuoted | Form::DoubleQuoted)
         )
 }
 
-fn check_verified(manifest: &Manifest<'_>, edits: &[Edit<'_>], spliced: &splice::Spliced<'_>) {
+fn check_verified(manifest: &Manifest<'_>, edits: &[Edit], spliced: &splice::Spliced<'_>) {
     let again = scan::read(&spliced.bytes, "belay.dev");
     let again = again.unwrap_or_else(|error| panic!("the output cannot be read: {error}"));
     assert_eq!(
@@ -95,14 +108,15 @@ fn check_verified(manifest: &Manifest<'_>, edits: &[Edit<'_>], spliced: &splice:
         "a document is lost"
     );
     for (edit, outcome) in edits.iter().zip(&spliced.outcomes) {
-        let image = &again.targets[edit.target].containers[edit.container].image;
+        let Field { document, path, layout, .. } = &edit.field;
+        let found = again.field(*document, path.clone(), String::new()).layout;
         match outcome {
-            Outcome::Stripped => assert_eq!(*image, None),
+            Outcome::Stripped => assert!(!found.is_present()),
             Outcome::Preserved | Outcome::PreservedInstead(_) => {
-                assert_eq!(image.as_deref(), Some(edit.action.image()));
+                assert_eq!(found.text(), edit.action.value().as_str());
             }
             Outcome::Unchanged => {
-                assert_eq!(*image, manifest.targets[edit.target].containers[edit.container].image);
+                assert!(layout.hindrance.is_some() || found.text() == layout.text());
             }
         }
     }

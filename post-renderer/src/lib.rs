@@ -24,7 +24,7 @@
 //! let container = &manifest.targets[0].containers[0];
 //! assert_eq!(container.image.as_deref(), Some("web:1.0.0"));
 //!
-//! let edits = [Edit { target: 0, container: 0, action: Action::Preserve { image: "web:1.4.2" } }];
+//! let edits = [Edit::image(&manifest, 0, 0, Action::Preserve("web:1.4.2"))];
 //! let spliced = splice::apply(&manifest, &edits)?;
 //! verify::check(&manifest, &edits, &spliced)?;
 //! assert!(spliced.bytes.ends_with(b"        image: web:1.4.2 # chart\n"));

@@ -42,10 +42,10 @@ fn containers() -> String {
 }
 
 impl Decision {
-    fn edits<'e>(&'e self, manifest: &Manifest<'_>) -> Vec<Edit<'e>> {
+    fn edits(&self, manifest: &Manifest<'_>) -> Vec<Edit> {
         let action = match self.r#do.as_str() {
-            "preserve" => Action::Preserve { image: &self.image },
-            "strip" => Action::Strip { image: &self.image },
+            "preserve" => Action::Preserve(self.image.as_str()),
+            "strip" => Action::Strip(self.image.as_str()),
             other => panic!("unknown decision {other}"),
         };
         let mut edits = Vec::new();
@@ -59,12 +59,12 @@ impl Decision {
                 if container.list.as_str() == self.list
                     && container.name.as_ref() == Some(&self.container)
                 {
-                    edits.push(Edit { target: at, container: index, action });
+                    edits.push(Edit::image(manifest, at, index, action));
                 }
             }
         }
         match self.nth {
-            Some(nth) => vec![edits[nth]],
+            Some(nth) => vec![edits[nth].clone()],
             None => edits,
         }
     }

@@ -176,8 +176,8 @@ proptest! {
         prop_assert_eq!(read.targets.len(), 1);
         let container = chosen.index(styles.len());
         let action =
-            if strip { Action::Strip { image: live } } else { Action::Preserve { image: live } };
-        let edits = [Edit { target: 0, container, action }];
+            if strip { Action::Strip(live) } else { Action::Preserve(live) };
+        let edits = [Edit::image(&read, 0, container, action)];
         let spliced = splice::apply(&read, &edits).unwrap();
         verify::check(&read, &edits, &spliced).unwrap();
         prop_assert_eq!(

@@ -107,7 +107,11 @@ fn text(bytes: &[u8]) -> Result<Cow<'_, str>, FileError> {
     text.filter(|text| !text.contains('\0')).ok_or(FileError::Encoding)
 }
 
-fn documents(text: &str) -> Result<Vec<Value>, FileError> {
+/// The documents of a text, Lists as they are.
+///
+/// # Errors
+/// It is malformed, or past a limit.
+pub fn documents(text: &str) -> Result<Vec<Value>, FileError> {
     // JSON may be indented with tabs, which YAML does not allow.
     if let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect() {
         return Ok(values);
@@ -116,6 +120,7 @@ fn documents(text: &str) -> Result<Vec<Value>, FileError> {
     let options = serde_saphyr::options! {
         duplicate_keys: DuplicateKeyPolicy::LastWins,
         non_finite_float_policy: serde_saphyr::options::NonFiniteFloatPolicy::AsString,
+        legacy_octal_numbers: true,
         with_snippet: false,
         alias_limits: serde_saphyr::alias_limits! { max_total_replayed_events: MAX_ALIASED },
         budget: serde_saphyr::budget! {

@@ -1,4 +1,4 @@
-//! GETs to one API server, with statuses and bodies as they come.
+//! Requests to one API server, with statuses and bodies as they come.
 
 use std::time::Duration;
 
@@ -56,15 +56,21 @@ impl Cluster {
         path: &str,
         accept: &'static str,
     ) -> Result<(StatusCode, Bytes), ReadError> {
+        self.send(Request::get(path).header(header::ACCEPT, accept), Body::empty()).await
+    }
+
+    /// The same for any request.
+    pub(super) async fn send(
+        &self,
+        request: http::request::Builder,
+        body: Body,
+    ) -> Result<(StatusCode, Bytes), ReadError> {
         let unreachable = |error: &(dyn std::error::Error + 'static)| ReadError::Unreachable {
             server: self.server.clone(),
             why: ProxyError::within(error)
                 .map_or_else(|| error_chain(error), |proxy| format!("{proxy}; {}", proxy.hint)),
         };
-        let request = Request::get(path)
-            .header(header::ACCEPT, accept)
-            .body(Body::empty())
-            .map_err(|error| unreachable(&error))?;
+        let request = request.body(body).map_err(|error| unreachable(&error))?;
         let answer = self
             .service
             .clone()

@@ -7,7 +7,10 @@ use belay_api::{
     annotations::{OwnAnnotation, TargetAnnotation},
 };
 use belay_connect::redact::one_line;
-use belay_engine::post_render::{Followed, Live, LiveContainer, LiveObject, Owner};
+use belay_engine::post_render::{
+    Followed, Live, LiveContainer, LiveObject, Owner,
+    replicas::{self, Replicas},
+};
 use belay_ownership::{FieldPath, Ownership};
 use futures::{StreamExt as _, stream};
 use http::StatusCode;
@@ -15,12 +18,12 @@ use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::Deserialize;
 
 use crate::{
-    cluster::{Cluster, ReadError},
+    cluster::{Cluster, ReadError, objects::rule},
     scan::{ContainerList, WorkloadKind},
 };
 
 /// Requests that are under way at once.
-const IN_FLIGHT: usize = 16;
+pub(super) const IN_FLIGHT: usize = 16;
 
 /// What must not stand bare in a path.
 const SEGMENT: &AsciiSet =
@@ -59,6 +62,7 @@ pub type Fetched = Result<Option<Found>, ReadError>;
 pub struct Found {
     annotations: BTreeMap<String, String>,
     ownership: Ownership,
+    replicas: Option<i64>,
     containers: Vec<Container>,
     init_containers: Vec<Container>,
     prefix: AnnotationPrefix,
@@ -93,6 +97,7 @@ struct Metadata {
 
 #[derive(Debug, Deserialize)]
 struct Spec {
+    replicas: Option<i64>,
     template: Template,
 }
 
@@ -170,14 +175,9 @@ impl<'c> LiveReader<'c> {
         let server = || self.cluster.server.clone();
         let answer = match status {
             StatusCode::OK => parse(key, &body, &self.prefix).map(Some),
-            StatusCode::NOT_FOUND => absent(key, &body).map(|()| None),
+            StatusCode::NOT_FOUND => absent(name, &body).map(|()| None),
             other => {
-                let rule = || {
-                    format!(
-                        "apiGroups: [\"apps\"], resources: [\"{resource}\"], verbs: [\"get\"] in a \
-                         Role of the namespace {namespace}"
-                    )
-                };
+                let rule = || rule("apps/v1", resource, "get", Some(namespace));
                 return Err(refused(other, &body, server(), rule));
             }
         };
@@ -188,9 +188,9 @@ impl<'c> LiveReader<'c> {
 
 /// Whether a 404 says that the object does not exist. Only the API server's own word counts: the
 /// 404 page of a proxy would look like a first install.
-fn absent(key: &ObjectKey, body: &[u8]) -> Result<(), String> {
+pub(super) fn absent(name: &str, body: &[u8]) -> Result<(), String> {
     let said = Status::of(body);
-    let of_it = said.details.as_ref().is_some_and(|details| details.name == key.name);
+    let of_it = said.details.as_ref().is_some_and(|details| details.name == name);
     if said.kind == "Status" && said.reason == "NotFound" && of_it {
         return Ok(());
     }
@@ -219,6 +219,7 @@ pub(super) fn parse(
     Ok(Found {
         annotations: annotations.unwrap_or_default(),
         ownership,
+        replicas: object.spec.replicas,
         containers,
         init_containers: init_containers.unwrap_or_default(),
         prefix: prefix.clone(),
@@ -262,6 +263,17 @@ impl Found {
     /// `meta.helm.sh/release-name`.
     pub fn release_name(&self) -> Option<&str> {
         self.annotations.get("meta.helm.sh/release-name").map(String::as_str)
+    }
+
+    /// Its replicas beside those that the chart writes; a DaemonSet has none.
+    pub fn replicas(&self, chart: Option<&str>) -> Option<Replicas> {
+        let number = |text: &str| text.parse::<i64>().map_or_else(|_| text.into(), Into::into);
+        let owners = self.ownership.at(&replicas::path()).owners;
+        Some(Replicas {
+            chart: chart.map(number).unwrap_or_default(),
+            live: self.replicas?,
+            owners: owners.iter().map(|owner| owner.entry.identity().clone()).collect(),
+        })
     }
 
     /// The object in the words of the decision, with the container of that list and name.

@@ -1,18 +1,22 @@
-//! The cluster: one GET per target, and at most one look at the newest release record. Reads only,
-//! and decides nothing.
+//! The cluster: one GET per target, what other fields need, and at most one look at the newest release
+//! record. Changes nothing, and decides nothing.
 
 mod client;
 mod config;
 mod error;
 mod live;
+mod objects;
 mod record;
 mod saved;
 
-pub(crate) use self::saved::read_saved;
 pub use self::{
     client::Cluster,
     config::{Destination, resolve},
     error::{ConfigError, ReadError},
     live::{Fetched, Found, LiveReader, ObjectKey},
     record::{ApplyMethod, RecordAnswer},
+};
+pub(crate) use self::{
+    objects::{Located, Reference, together},
+    saved::read_saved,
 };

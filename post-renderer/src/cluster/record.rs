@@ -1,5 +1,5 @@
 //! How Helm 4 applied the release last: `apply_method` of its newest record. That is what
-//! `--server-side=auto` goes by.
+//! `--server-side=auto` goes by. The record also has the manifest that the next one is compared with.
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use http::StatusCode;
@@ -9,6 +9,7 @@ use serde::Deserialize;
 use crate::cluster::{
     Cluster, ReadError,
     live::{refused, segment},
+    objects::rule,
 };
 
 const LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
@@ -25,8 +26,8 @@ pub enum ApplyMethod {
 /// What the records say.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RecordAnswer {
-    /// The newest record, with its name.
-    Method(ApplyMethod, String),
+    /// The newest record, with its name, and its manifest if it is deployed.
+    Method(ApplyMethod, String, Option<String>),
     /// Nothing; why, as part of a sentence.
     Silent(String),
 }
@@ -62,13 +63,14 @@ struct Record {
     _name: String,
     #[serde(default)]
     apply_method: Option<String>,
+    manifest: Option<String>,
 }
 
 impl Cluster {
     /// Asks for the newest record of a release: a list of metadata, and one GET.
     pub async fn apply_method(&self, namespace: &str, release: &str) -> RecordAnswer {
         match self.newest_record(namespace, release).await {
-            Ok(Some((name, method))) => RecordAnswer::Method(method, name),
+            Ok(Some(answer)) => answer,
             Ok(None) => RecordAnswer::Silent(format!("the release {release} has no record")),
             Err(error) => RecordAnswer::Silent(format!("its record could not be read: {error}")),
         }
@@ -78,7 +80,7 @@ impl Cluster {
         &self,
         namespace: &str,
         release: &str,
-    ) -> Result<Option<(String, ApplyMethod)>, ReadError> {
+    ) -> Result<Option<RecordAnswer>, ReadError> {
         let selector = format!("owner=helm,name={release}");
         let secrets = format!("/api/v1/namespaces/{}/secrets", segment(namespace)?);
         let query = utf8_percent_encode(&selector, NON_ALPHANUMERIC);
@@ -103,8 +105,8 @@ impl Cluster {
         };
         let path = format!("{secrets}/{}", segment(&name)?);
         let body = self.secret(&path, "application/json", "get", namespace).await?;
-        let method = decode(&body).map_err(garbage)?;
-        Ok(Some((name, method)))
+        let (method, manifest) = decode(&body).map_err(garbage)?;
+        Ok(Some(RecordAnswer::Method(method, name, manifest)))
     }
 
     async fn secret(
@@ -119,23 +121,21 @@ impl Cluster {
             return Ok(body);
         }
         Err(refused(status, &body, self.server.clone(), || {
-            format!(
-                "apiGroups: [\"\"], resources: [\"secrets\"], verbs: [\"{verb}\"] in a Role of the \
-                 namespace {namespace}"
-            )
+            rule("v1", "secrets", verb, Some(namespace))
         }))
     }
 }
 
-fn decode(secret: &[u8]) -> Result<ApplyMethod, String> {
+fn decode(secret: &[u8]) -> Result<(ApplyMethod, Option<String>), String> {
     let secret: serde_json::Value =
         serde_json::from_slice(secret).map_err(|error| error.to_string())?;
     let release = secret["data"]["release"].as_str().ok_or("it has no key `release`")?;
     let release = BASE64_STANDARD.decode(release).map_err(|_| "it is not base64")?;
     let record: Record = belay_connect::helm_record::decode(&release)?;
+    let manifest = record.manifest.filter(|_| secret["metadata"]["labels"]["status"] == "deployed");
     match record.apply_method.as_deref() {
-        Some("ssa") => Ok(ApplyMethod::ServerSide),
-        None | Some("" | "csa") => Ok(ApplyMethod::ClientSide),
+        Some("ssa") => Ok((ApplyMethod::ServerSide, manifest)),
+        None | Some("" | "csa") => Ok((ApplyMethod::ClientSide, manifest)),
         Some(_) => Err("its apply_method is a word unknown to belay".to_owned()),
     }
 }
@@ -157,7 +157,7 @@ mod tests {
     #[case(r#"{"name":"web","apply_method":"csa"}"#, ApplyMethod::ClientSide)]
     #[case(r#"{"name":"web"}"#, ApplyMethod::ClientSide)]
     fn a_record_tells_how_helm_applied(#[case] record: &str, #[case] expected: ApplyMethod) {
-        assert_eq!(decode(&secret(record)), Ok(expected));
+        assert_eq!(decode(&secret(record)), Ok((expected, None)));
     }
 
     #[rstest]

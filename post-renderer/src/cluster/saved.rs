@@ -10,11 +10,11 @@ use tower::BoxError;
 use super::{Found, ObjectKey, live};
 use crate::scan::WorkloadKind;
 
-/// The workloads in a file. Objects of other kinds are ignored.
-pub(crate) fn read_saved(
-    path: &Path,
-    prefix: &AnnotationPrefix,
-) -> Result<BTreeMap<ObjectKey, Found>, String> {
+/// The workloads in a file, and all of its objects.
+type Saved = (BTreeMap<ObjectKey, Found>, Vec<Value>);
+
+/// Reads a file.
+pub(crate) fn read_saved(path: &Path, prefix: &AnnotationPrefix) -> Result<Saved, String> {
     workloads(path, prefix).map_err(|why| {
         format!(
             "read the live objects from {}: {why}; write the file with `kubectl get \
@@ -24,24 +24,22 @@ pub(crate) fn read_saved(
     })
 }
 
-fn workloads(
-    path: &Path,
-    prefix: &AnnotationPrefix,
-) -> Result<BTreeMap<ObjectKey, Found>, BoxError> {
+fn workloads(path: &Path, prefix: &AnnotationPrefix) -> Result<Saved, BoxError> {
     let mut workloads = BTreeMap::new();
-    for object in file::objects(&file::read(path)?)? {
-        let Some(key) = key(&object)? else { continue };
+    let objects = file::objects(&file::read(path)?)?;
+    for object in &objects {
+        let Some(key) = key(object)? else { continue };
         // Without owners every image would look like the chart's.
         if object["metadata"]["managedFields"].as_array().is_none_or(Vec::is_empty) {
             return Err(format!("{key} has no managedFields").into());
         }
-        let found = live::parse(&key, &serde_json::to_vec(&object)?, prefix)
+        let found = live::parse(&key, &serde_json::to_vec(object)?, prefix)
             .map_err(|why| format!("{key}: {why}"))?;
         if workloads.insert(key.clone(), found).is_some() {
             return Err(format!("{key} is there twice").into());
         }
     }
-    Ok(workloads)
+    Ok((workloads, objects))
 }
 
 /// `None` for an object that is no workload.

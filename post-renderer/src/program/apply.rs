@@ -4,11 +4,11 @@ use belay_engine::post_render::Apply;
 
 use crate::{
     cluster::{ApplyMethod, RecordAnswer},
-    helm::{Driver, ServerSide as HelmServerSide},
+    helm::ServerSide as HelmServerSide,
     locate::Source,
     program::{Setting, cli::ServerSide, observe::Observed},
     report::Fact,
-    scan::Manifest,
+    scan::{FILENAME_ANNOTATION, Manifest},
 };
 
 /// How Helm applies, as far as no cluster need be asked.
@@ -18,8 +18,11 @@ pub(super) fn stated(
 ) -> Result<Option<(Apply, String)>, String> {
     // Helm 4 marks each document with its template; Helm 3 knows no server-side apply. What
     // `helm template` printed is marked by neither, so there the release's record has to tell.
-    let helm_3 =
-        !setting.cli.explain && manifest.targets.iter().all(|target| target.filename.is_none());
+    let is_marked = match &manifest.targets[..] {
+        [] => memchr::memmem::find(manifest.input, FILENAME_ANNOTATION.as_bytes()).is_some(),
+        targets => targets.iter().any(|target| target.filename.is_some()),
+    };
+    let helm_3 = !setting.cli.explain && !is_marked;
     let helm = setting.parent.helm();
     let flag = helm.and_then(|helm| helm.server_side);
     let contradiction = |ours: &str, helms: &str| {
@@ -60,22 +63,14 @@ pub(super) fn stated(
 
 /// How Helm applied last time, by the release's newest record; and where that answer comes from.
 pub(super) fn recorded(setting: &Setting, observed: &Observed) -> (Apply, String) {
-    let unknown = |why: &str| (Apply::Unknown, why.to_owned());
-    let Some((cluster, runtime)) = &observed.connection else {
-        return unknown("--live has no release record");
-    };
-    let Some(release) = &observed.release else { return unknown("the release is unknown") };
-    if setting.environment.driver != Driver::Secrets {
-        return unknown("HELM_DRIVER names a storage whose records belay does not read");
-    }
-    match runtime.block_on(cluster.apply_method(&observed.namespace, release)) {
-        RecordAnswer::Method(ApplyMethod::ServerSide, name) => {
+    match observed.record(setting) {
+        RecordAnswer::Method(ApplyMethod::ServerSide, name, _) => {
             (Apply::ServerSide, format!("the record {name}"))
         }
-        RecordAnswer::Method(ApplyMethod::ClientSide, name) => {
+        RecordAnswer::Method(ApplyMethod::ClientSide, name, _) => {
             (Apply::ClientSide, format!("the record {name}"))
         }
-        RecordAnswer::Silent(why) => unknown(&why),
+        RecordAnswer::Silent(why) => (Apply::Unknown, why.clone()),
     }
 }
 

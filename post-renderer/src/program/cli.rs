@@ -8,7 +8,7 @@ use std::{
 };
 
 use belay_api::AnnotationPrefix;
-use belay_engine::post_render;
+use belay_engine::post_render::{self, owned};
 use clap::{
     Arg, CommandFactory as _, FromArgMatches as _, Id, Parser, ValueEnum,
     builder::{BoolishValueParser, Resettable},
@@ -20,11 +20,13 @@ use crate::{
     locate::{Options, Source, Sourced},
 };
 
-/// Keeps Helm's hands off the image that an operator owns. Reads manifests on standard input, writes
-/// them on standard output, and changes no byte but the image of workloads whose live image an
-/// operator owns.
+/// Keeps Helm's hands off the image that an operator owns and the replicas that an autoscaler sets.
+/// Reads manifests on standard input, writes them on standard output, and changes no byte but those
+/// of the fields that it keeps.
 ///
 /// Helm 3 and Helm 4: helm upgrade web ./chart --post-renderer belay
+///
+/// Helm 4 needs a plugin first: run `belay install-plugin` once.
 ///
 /// Each option has an environment variable, shown beside it. Exit codes: 0; 1 refused or failed,
 /// nothing was written; 2 usage.
@@ -45,6 +47,21 @@ pub struct Cli {
         value_delimiter = ','
     )]
     pub owner: Vec<String>,
+
+    /// Which fields to keep, separated by commas
+    #[arg(
+        long,
+        value_enum,
+        default_value = "image,jobs,replicas",
+        env = "BELAY_FIELDS",
+        value_delimiter = ','
+    )]
+    pub fields: Vec<Fields>,
+
+    /// With --fields all: a field manager that may keep any field; repeatable. "autoscalers" stands for
+    /// all controllers that write through the scale subresource
+    #[arg(long, value_name = "NAME", default_values = owned::DEFAULT_OWNERS, value_parser = controller, env = "BELAY_KEEP_OWNER", value_delimiter = ',')]
+    pub keep_owner: Vec<String>,
 
     /// The prefix of Belay's annotations
     #[arg(long, value_name = "P", default_value_t, env = "BELAY_ANNOTATION_PREFIX")]
@@ -137,6 +154,19 @@ pub struct Cli {
     given: Options,
 }
 
+/// `--fields`
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Fields {
+    /// The image that an operator owns.
+    Image,
+    /// The same image in hooks, Jobs and CronJobs; needs image.
+    Jobs,
+    /// The replicas of a workload that an HPA or ScaledObject targets.
+    Replicas,
+    /// These, and any field of the owners in --keep-owner; reads every object of the release.
+    All,
+}
+
 /// `--mode`
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Mode {
@@ -196,7 +226,16 @@ impl Cli {
         let variables: Vec<Id> = matches.ids().filter(is_variable).cloned().collect();
         let mut cli = Self::from_arg_matches_mut(&mut matches)?;
         cli.given = cli.given(&variables);
+        if cli.keeps(Fields::Jobs) && !cli.keeps(Fields::Image) {
+            let why = "--fields jobs copies the images that are kept; use --fields image,jobs";
+            return Err(Self::command().error(clap::error::ErrorKind::ArgumentConflict, why));
+        }
         Ok(cli)
+    }
+
+    /// Whether `--fields` includes these.
+    pub fn keeps(&self, fields: Fields) -> bool {
+        self.fields.contains(&fields) || self.fields.contains(&Fields::All)
     }
 
     /// What the options say about the place, and which of them say it.
@@ -266,6 +305,14 @@ fn without_empty_variable(argument: Arg) -> Arg {
     if unset { argument.env(Resettable::Reset) } else { argument }
 }
 
+fn controller(name: &str) -> Result<String, &'static str> {
+    match name.trim() {
+        "" => Err("a field manager has a name"),
+        name if owned::is_controller(name) => Ok(name.to_owned()),
+        _ => Err("only the fields of controllers are kept; put a person's change into the chart"),
+    }
+}
+
 /// `10s`, `1m30s`, `500ms`.
 fn duration(text: &str) -> Result<Duration, String> {
     let duration = match text.strip_suffix("ms") {
@@ -332,6 +379,8 @@ mod tests {
     #[case(&["belay", "--mode", "both"])]
     #[case(&["belay", "--annotation-prefix", "a/b"])]
     #[case(&["belay", "chart"])]
+    #[case(&["belay", "--fields", "jobs"])]
+    #[case(&["belay", "--keep-owner", "vault,kubectl-edit"])]
     #[case(&["belay", "--server-side"])]
     fn usage_errors_are_told_by_clap(#[case] words: &[&str]) {
         let error = Cli::parse_from(words).unwrap_err();

@@ -3,6 +3,7 @@
 mod apply;
 pub mod cli;
 pub mod exit;
+mod fields;
 mod guard;
 mod input;
 mod observe;

@@ -1,20 +1,23 @@
 //! Gets the live objects: from the cluster where Helm applies, or from the file of `--live`.
 
 use std::{
+    cell::OnceCell,
     collections::{BTreeMap, BTreeSet},
     path::Path,
 };
 
 use belay_connect::error_chain;
-use belay_engine::post_render::Live;
+use belay_engine::post_render::{Live, Unread, replicas::Replicas};
+use serde_json::Value;
 use tokio::runtime::Runtime;
 
 use crate::{
-    cluster::{self, Cluster, Fetched, LiveReader, ObjectKey},
+    cluster::{self, Cluster, Fetched, LiveReader, Located, ObjectKey, RecordAnswer, Reference},
+    helm::Driver,
     locate::{self, Source, Sourced},
-    program::Setting,
+    program::{Setting, cli::Fields},
     report::{Fact, Report},
-    scan::{Container, Target},
+    scan::{self, Container, Object, Target},
 };
 
 /// The live objects, and where they are from.
@@ -25,6 +28,10 @@ pub(super) struct Observed {
     pub(super) release: Option<String>,
     pub(super) connection: Option<(Cluster, Runtime)>,
     objects: BTreeMap<ObjectKey, Fetched>,
+    /// All objects of `--live`.
+    saved: Vec<Value>,
+    record: OnceCell<RecordAnswer>,
+    deployed: OnceCell<Option<Vec<Target>>>,
 }
 
 impl Observed {
@@ -40,6 +47,70 @@ impl Observed {
     fn keys(&self, targets: &[&Target]) -> Vec<ObjectKey> {
         let keys: BTreeSet<_> = targets.iter().filter_map(|target| self.key(target)).collect();
         keys.into_iter().collect()
+    }
+
+    pub(super) fn reference<'a>(&'a self, object: &'a Object) -> Reference<'a> {
+        Reference::of(&object.value, &self.namespace)
+    }
+
+    /// `None` for a workload that is not there, or has no replicas.
+    pub(super) fn replicas(&self, target: &Target) -> Result<Option<Replicas>, String> {
+        match self.key(target).and_then(|key| self.objects.get_key_value(&key)) {
+            Some((_, Ok(Some(found)))) => Ok(found.replicas(target.replicas.as_deref())),
+            Some((key, Err(error))) => Err(format!("read the replicas of {key}: {error}")),
+            Some((_, Ok(None))) | None => Ok(None),
+        }
+    }
+
+    /// The release's newest record, read when it is first needed.
+    pub(super) fn record(&self, setting: &Setting) -> &RecordAnswer {
+        let silent = |why: &str| RecordAnswer::Silent(why.to_owned());
+        self.record.get_or_init(|| match (&self.connection, &self.release) {
+            (None, _) => silent("--live has no release record"),
+            (_, None) => silent("the release is unknown"),
+            _ if setting.environment.driver != Driver::Secrets => {
+                silent("HELM_DRIVER names a storage whose records belay does not read")
+            }
+            (Some((cluster, runtime)), Some(release)) => {
+                runtime.block_on(cluster.apply_method(&self.namespace, release))
+            }
+        })
+    }
+
+    /// The same workload in the manifest that Helm deployed last, if that is known.
+    pub(super) fn deployed(&self, setting: &Setting, target: &Target) -> Option<&Target> {
+        let targets = self.deployed.get_or_init(|| {
+            let RecordAnswer::Method(_, _, Some(manifest)) = self.record(setting) else {
+                return None;
+            };
+            Some(scan::read(manifest.as_bytes(), "").ok()?.targets)
+        });
+        targets.iter().flatten().find(|old| self.key(old) == self.key(target))
+    }
+
+    /// Reads objects of any kind.
+    pub(super) fn objects(&self, wanted: &[Reference<'_>]) -> Vec<Result<Option<Located>, Unread>> {
+        if let Some((cluster, runtime)) = &self.connection {
+            return runtime.block_on(cluster.objects(wanted));
+        }
+        let find = |wanted: &Reference<'_>| {
+            let found = self.saved.iter().find(|it| Reference::of(it, wanted.namespace) == *wanted);
+            Ok(found.map(|value| Located { value: value.clone(), path: None }))
+        };
+        wanted.iter().map(find).collect()
+    }
+
+    /// Lists the objects of an API version, kind and resource.
+    pub(super) fn list(
+        &self,
+        kind: (&str, &str, &str),
+        namespace: &str,
+    ) -> Result<Vec<Value>, Unread> {
+        if let Some((cluster, runtime)) = &self.connection {
+            return Ok(runtime.block_on(cluster.list(kind, namespace))?);
+        }
+        let is_it = |it: &&Value| it["kind"] == kind.1 && it["metadata"]["namespace"] == namespace;
+        Ok(self.saved.iter().filter(is_it).cloned().collect())
     }
 
     pub(super) fn live(&self, target: &Target, container: &Container) -> Live {
@@ -72,8 +143,9 @@ pub(super) fn observe(
     Ok(Observed { release: release.map(|told| told.value), ..observed })
 }
 
-fn all_name_their_namespace(targets: &[&Target]) -> bool {
-    targets.iter().all(|target| target.namespace.as_ref().is_some_and(|own| !own.is_empty()))
+fn all_name_their_namespace(setting: &Setting, targets: &[&Target]) -> bool {
+    !setting.cli.keeps(Fields::All)
+        && targets.iter().all(|target| target.namespace.as_ref().is_some_and(|own| !own.is_empty()))
 }
 
 fn from_cluster(
@@ -82,8 +154,13 @@ fn from_cluster(
     report: &mut Report,
 ) -> Result<Observed, String> {
     let Setting { cli, environment, parent, so_far } = setting;
-    let place = locate::locate(cli.place(), environment, parent, all_name_their_namespace(targets))
-        .map_err(|error| error_chain(&error))?;
+    let place = locate::locate(
+        cli.place(),
+        environment,
+        parent,
+        all_name_their_namespace(setting, targets),
+    )
+    .map_err(|error| error_chain(&error))?;
     let expected = cli.expect_server.as_deref().filter(|url| !url.is_empty());
     let destination = cluster::resolve(&place, expected).map_err(|error| error_chain(&error))?;
     report.server = Some(Fact::from(&destination.server));
@@ -114,14 +191,24 @@ fn from_file(
     report: &mut Report,
 ) -> Result<Observed, String> {
     let (Setting { cli, environment, parent, .. }, file) = (setting, path.display());
-    let mut saved = cluster::read_saved(path, &cli.annotation_prefix)?;
+    let (mut saved, all) = cluster::read_saved(path, &cli.annotation_prefix)?;
+    let is_bare = |object: &Value| object["metadata"]["managedFields"].is_null();
+    if cli.keeps(Fields::All) && !all.is_empty() && all.iter().all(is_bare) {
+        return Err(format!(
+            "read the owners of fields from {file}: it has no managedFields; save it with --show-managed-fields"
+        ));
+    }
     let told =
         locate::namespace(cli.place(), environment, parent).map_err(|error| error.to_string())?;
-    let namespaces: BTreeSet<_> = saved.keys().map(|key| key.namespace.clone()).collect();
+    let mut namespaces: BTreeSet<_> = saved.keys().map(|key| key.namespace.clone()).collect();
+    if cli.keeps(Fields::All) && namespaces.is_empty() {
+        let named = all.iter().filter_map(|object| object["metadata"]["namespace"].as_str());
+        namespaces.extend(named.map(str::to_owned));
+    }
     let namespace = match (told, &Vec::from_iter(namespaces)[..]) {
         (Some(told), _) => told,
         (None, [only]) => Sourced::new(only.clone(), Source::LiveObjects),
-        (None, several @ [_, _, ..]) if !all_name_their_namespace(targets) => {
+        (None, several @ [_, _, ..]) if !all_name_their_namespace(setting, targets) => {
             return Err(format!(
                 "the namespace is unknown: {file} has workloads of {}; add `--namespace NAME` to belay's arguments",
                 several.join(" and ")
@@ -133,7 +220,7 @@ fn from_file(
     report.notes.push(format!(
         "the live objects are from {file}; a workload that it lacks counts as not installed"
     ));
-    let observed = Observed { namespace: namespace.value, ..Observed::default() };
+    let observed = Observed { namespace: namespace.value, saved: all, ..Observed::default() };
     let objects =
         observed.keys(targets).into_iter().map(|key| (key.clone(), Ok(saved.remove(&key))));
     Ok(Observed { objects: objects.collect(), ..observed })

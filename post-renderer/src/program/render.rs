@@ -4,13 +4,16 @@ use std::borrow::Cow;
 
 use belay_connect::error_chain;
 use belay_engine::post_render::{
-    self, Apply, Decision, Force, Live, Question, Role, Settings, Verdict,
+    self, Apply, Decision, FieldDecision, Force, Live, Question, Role, Settings, Verdict,
+    jobs::KeptImage,
 };
 
 use crate::{
     helm::{Command, DryRun, Invocation, Parent},
     program::{
         Setting, apply,
+        cli::Fields,
+        fields::{Decided, Facts},
         observe::{Observed, observe},
     },
     report::{Line, Report, outcome_note},
@@ -37,19 +40,20 @@ pub(super) fn render<'i>(
         return Ok(Cow::Borrowed(NO_DOCUMENT));
     }
     refuse_without_cluster(setting)?;
-    let verdicts = verdicts(setting, &manifest, report)?;
-    if let Some(failures) = failures(&verdicts) {
+    let (verdicts, fields) = verdicts(setting, &manifest, report)?;
+    if let Some(failures) = failures(&verdicts, &fields) {
         return Err(failures);
     }
-    let edits: Vec<Edit<'_>> =
-        verdicts.iter().filter_map(|(at, verdict)| edit(*at, verdict)).collect();
-    let spliced = splice::apply(&manifest, &edits).map_err(|error| error_chain(&error))?;
-    verify::check(&manifest, &edits, &spliced).map_err(|error| error_chain(&error))?;
-    let edited = verdicts.iter().filter(|(at, verdict)| edit(*at, verdict).is_some());
-    let notes = edited.zip(&spliced.outcomes);
-    report
-        .notes
-        .extend(notes.filter_map(|((_, verdict), outcome)| outcome_note(verdict, *outcome)));
+    let images = verdicts.iter().filter_map(|((target, container), verdict)| {
+        Some((Edit::image(&manifest, *target, *container, action(verdict)?), &verdict.sentence))
+    });
+    let others = fields.iter().filter_map(|one| Some((one.edit(&manifest)?, &one.line.sentence)));
+    let (edits, sentences): (Vec<_>, Vec<_>) = images.chain(others).unzip();
+    let advice = if fields.is_empty() { "" } else { "; --fields chooses which fields are edited" };
+    let spliced = splice::apply(&manifest, &edits).map_err(|error| error_chain(&error) + advice)?;
+    verify::check(&manifest, &edits, &spliced).map_err(|error| error_chain(&error) + advice)?;
+    let notes = sentences.iter().zip(&spliced.outcomes);
+    report.notes.extend(notes.filter_map(|(sentence, outcome)| outcome_note(sentence, *outcome)));
     // What is borrowed is the input itself.
     if let Cow::Owned(output) = &spliced.bytes {
         counted(&manifest, output)?;
@@ -58,7 +62,7 @@ pub(super) fn render<'i>(
 }
 
 /// The lines of all containers that end the run; one cause is told once, however many it meets.
-fn failures(verdicts: &[(At, Verdict)]) -> Option<String> {
+fn failures(verdicts: &[(At, Verdict)], fields: &[Decided]) -> Option<String> {
     let mut lines: Vec<(&str, &str, usize)> = Vec::new();
     for (_, verdict) in verdicts {
         let Decision::Fail { why } = &verdict.decision else { continue };
@@ -72,7 +76,9 @@ fn failures(verdicts: &[(At, Verdict)]) -> Option<String> {
         1 => format!("{sentence} and 1 more container"),
         more => format!("{sentence} and {more} more containers"),
     });
-    let told = told.collect::<Vec<_>>().join("; ");
+    let failed = fields.iter().filter(|one| one.verdict.decision == FieldDecision::Fail);
+    let told =
+        told.chain(failed.map(|one| one.line.sentence.clone())).collect::<Vec<_>>().join("; ");
     (!told.is_empty()).then_some(told)
 }
 
@@ -89,14 +95,15 @@ fn counted(manifest: &Manifest<'_>, output: &[u8]) -> Result<(), String> {
 /// The place of a container in the manifest.
 type At = (usize, usize);
 
-fn edit(at: At, verdict: &Verdict) -> Option<Edit<'_>> {
-    let (target, container) = at;
-    let action = match &verdict.decision {
-        Decision::Preserve { image } => Action::Preserve { image },
-        Decision::Strip { image } => Action::Strip { image },
-        Decision::Pass { .. } | Decision::Fail { .. } => return None,
-    };
-    Some(Edit { target, container, action })
+/// The verdict for each container, with its place.
+type Images = Vec<(At, Verdict)>;
+
+fn action(verdict: &Verdict) -> Option<Action<&str>> {
+    match &verdict.decision {
+        Decision::Preserve { image } => Some(Action::Preserve(image)),
+        Decision::Strip { image } => Some(Action::Strip(image)),
+        Decision::Pass { .. } | Decision::Fail { .. } => None,
+    }
 }
 
 /// A Helm that writes to a cluster must get that cluster's images, as they are now.
@@ -123,31 +130,48 @@ fn refuse_without_cluster(setting: &Setting) -> Result<(), String> {
     }
 }
 
-/// One verdict for each container of each workload.
+/// One verdict for each container of each workload, and those for other fields.
 fn verdicts(
     setting: &Setting,
     manifest: &Manifest<'_>,
     report: &mut Report,
-) -> Result<Vec<(At, Verdict)>, String> {
+) -> Result<(Images, Vec<Decided>), String> {
+    let cli = &setting.cli;
     let mut settings = settings(setting);
     let wanted = |target: &Target| !target.hook && !target.containers.is_empty();
     let named: Vec<&Target> =
         manifest.targets.iter().filter(|t| wanted(t) && t.name.is_some()).collect();
     let (mut live, mut method) = (Observed::default(), None);
-    if !setting.cli.offline && !named.is_empty() {
+    let reads_all = cli.keeps(Fields::All) && report.input.documents > 0;
+    let reads = !cli.offline && (reads_all || !named.is_empty());
+    if reads {
         method = apply::stated(setting, manifest)?;
         live = observe(setting, &named, report)?;
         settings.release.clone_from(&live.release);
         settings.release_namespace = setting.parent.helm().map(|_| live.namespace.clone());
     }
-    if method.is_none() && could_strip(manifest, &live, &settings) {
+    let images = |settings: &Settings| {
+        if cli.keeps(Fields::Image) { each(manifest, &live, settings) } else { Vec::new() }
+    };
+    // Which images are kept does not depend on how Helm applies. Its record is worth a request only
+    // if something could be stripped.
+    let server_side = Settings { apply: Apply::ServerSide, ..settings.clone() };
+    let trial = images(&server_side);
+    let mut facts = Facts::default();
+    if reads && failures(&trial, &[]).is_none() {
+        facts = Facts::read(setting, manifest, &live, &kept(manifest, &live, &trial), &settings)?;
+    }
+    if method.is_none() && strips(&trial, &facts.decide(&server_side)) {
         method = Some(apply::recorded(setting, &live));
     }
     if let Some((method, from)) = method {
         settings.apply = method;
         report.apply = Some(apply::fact(method, &from));
     }
-    let verdicts = each(manifest, &live, &settings);
+    let (mut verdicts, mut fields) = (images(&settings), facts.decide(&settings));
+    one_for_each_image(manifest, &mut verdicts, &mut fields);
+    report.fields.extend(fields.iter().map(|one| one.line.clone()));
+    report.notes.append(&mut facts.notes);
     for ((target, container), verdict) in &verdicts {
         let target = &manifest.targets[*target];
         report.decisions.push(line(target, &target.containers[*container], &live, verdict));
@@ -164,15 +188,48 @@ fn verdicts(
         }));
         report.notes.extend(first_upgrade_note(helm, &settings, &verdicts));
     }
-    Ok(verdicts)
+    Ok((verdicts, fields))
 }
 
-/// Whether how Helm applies makes a difference, so that its record is worth a request.
-fn could_strip(manifest: &Manifest<'_>, observed: &Observed, settings: &Settings) -> bool {
-    let server_side = Settings { apply: Apply::ServerSide, ..settings.clone() };
-    each(manifest, observed, &server_side)
-        .iter()
-        .any(|(_, verdict)| matches!(verdict.decision, Decision::Strip { .. }))
+fn strips(images: &Images, fields: &[Decided]) -> bool {
+    images.iter().any(|(_, verdict)| matches!(verdict.decision, Decision::Strip { .. }))
+        || fields.iter().any(|one| one.verdict.decision == FieldDecision::Strip)
+}
+
+fn kept(manifest: &Manifest<'_>, observed: &Observed, images: &Images) -> Vec<KeptImage> {
+    let kept = |((target, container), verdict): &(At, Verdict)| {
+        let target = &manifest.targets[*target];
+        Some(KeptImage {
+            live: (*action(verdict)?.value()).to_owned(),
+            chart: target.containers[*container].image.clone()?,
+            workload: subject(target, observed),
+            namespace: observed.namespace_of(target).to_owned(),
+        })
+    };
+    images.iter().filter_map(kept).collect()
+}
+
+/// Another rule may keep the image of a workload too, such as that of a hook. Its verdict takes the
+/// place of a pass.
+fn one_for_each_image(manifest: &Manifest<'_>, images: &mut Images, fields: &mut Vec<Decided>) {
+    fields.retain(|field| {
+        let same = images.iter_mut().find(|((target, container), _)| {
+            let target = &manifest.targets[*target];
+            target.document == field.at.0
+                && target.image_path(&target.containers[*container]) == field.at.1
+        });
+        let (Some((_, verdict)), Some(image)) = (same, field.verdict.live.as_str()) else {
+            return true;
+        };
+        if matches!(verdict.decision, Decision::Pass { .. }) {
+            verdict.sentence.clone_from(&field.line.sentence);
+            verdict.decision = match field.verdict.decision {
+                FieldDecision::Strip => Decision::Strip { image: image.to_owned() },
+                _ => Decision::Preserve { image: image.to_owned() },
+            };
+        }
+        false
+    });
 }
 
 fn settings(setting: &Setting) -> Settings {
@@ -183,6 +240,7 @@ fn settings(setting: &Setting) -> Settings {
         apply: Apply::Unknown,
         force: if helm.is_some_and(|helm| helm.force_replace) { Force::Yes } else { Force::No },
         owners: cli.owner.clone(),
+        keep_owners: cli.keep_owner.clone(),
         helm: match &setting.parent {
             Parent::Other { program } => program.clone(),
             _ => "helm".to_owned(),
@@ -195,8 +253,7 @@ fn settings(setting: &Setting) -> Settings {
     }
 }
 
-/// The verdict for each container, with its place.
-fn each(manifest: &Manifest<'_>, observed: &Observed, settings: &Settings) -> Vec<(At, Verdict)> {
+fn each(manifest: &Manifest<'_>, observed: &Observed, settings: &Settings) -> Images {
     let mut verdicts = Vec::new();
     for (index, target) in manifest.targets.iter().enumerate() {
         for (place, container) in target.containers.iter().enumerate() {
@@ -251,7 +308,7 @@ fn first_upgrade_note(
     settings: &Settings,
     verdicts: &[(At, Verdict)],
 ) -> Option<String> {
-    let edits = verdicts.iter().any(|(at, verdict)| edit(*at, verdict).is_some());
+    let edits = verdicts.iter().any(|(_, verdict)| action(verdict).is_some());
     (helm.rollback_on_failure && edits && settings.apply == Apply::ServerSide).then(|| {
         "Helm rolls back on failure, without belay: if the revision before this one was made \
          without belay, that rollback conflicts too; make the first upgrade with belay without \

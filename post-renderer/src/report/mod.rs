@@ -3,9 +3,10 @@
 pub mod file;
 mod text;
 
-use belay_engine::post_render::{Decision, Verdict};
+use belay_engine::post_render::{Decision, FieldDecision};
 use schemars::JsonSchema;
 use serde::Serialize;
+use serde_json::Value;
 
 use crate::{locate::Sourced, splice::Outcome};
 
@@ -39,6 +40,9 @@ pub struct Report {
     pub apply: Option<Fact>,
     /// One for each container of each workload, in their order.
     pub decisions: Vec<Line>,
+    /// One for each other field that was decided about: see `--fields`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fields: Vec<FieldLine>,
     /// What a person should know besides.
     pub notes: Vec<String>,
 }
@@ -103,13 +107,39 @@ pub struct Line {
     pub sentence: String,
 }
 
+/// What was decided about another field.
+#[derive(Debug, Clone, Serialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct FieldLine {
+    /// The decision.
+    pub decision: Word,
+    /// The kind of the object.
+    pub kind: String,
+    /// Its namespace; empty for a kind that has none.
+    pub namespace: String,
+    /// Its name.
+    pub name: String,
+    /// The field, such as `.spec.replicas`.
+    pub path: String,
+    /// The value in the manifest; never that of a Secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub chart_value: Option<Value>,
+    /// The live value; never that of a Secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub live_value: Option<Value>,
+    /// The owner of the live value (a field manager, an autoscaler or a workload), or why it is not kept.
+    pub reason: String,
+    /// The whole line, as in the text report.
+    pub sentence: String,
+}
+
 /// A decision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Word {
-    /// The live image is written into the manifest.
+    /// The live value is written into the manifest.
     Preserve,
-    /// The image is taken out of the manifest.
+    /// The field is taken out of the manifest.
     Strip,
     /// The manifest stays as it is.
     Pass,
@@ -131,6 +161,7 @@ impl Report {
             release: None,
             apply: None,
             decisions: Vec::new(),
+            fields: Vec::new(),
             notes: Vec::new(),
         }
     }
@@ -166,11 +197,22 @@ impl From<&Decision> for Word {
     }
 }
 
+impl From<FieldDecision> for Word {
+    fn from(decision: FieldDecision) -> Self {
+        match decision {
+            FieldDecision::Preserve => Self::Preserve,
+            FieldDecision::Strip => Self::Strip,
+            FieldDecision::Pass => Self::Pass,
+            FieldDecision::Fail => Self::Fail,
+        }
+    }
+}
+
 /// What became of a decision that the splice could not carry out as it was meant.
-pub fn outcome_note(verdict: &Verdict, outcome: Outcome) -> Option<String> {
+pub fn outcome_note(sentence: &str, outcome: Outcome) -> Option<String> {
     match outcome {
         Outcome::PreservedInstead(why) => {
-            Some(format!("{}: preserved instead of stripped, since {why}", verdict.sentence))
+            Some(format!("{sentence}: preserved instead of stripped, since {why}"))
         }
         Outcome::Preserved | Outcome::Stripped | Outcome::Unchanged => None,
     }

@@ -27,11 +27,17 @@ pub(super) fn text(report: &Report) -> String {
     for decision in &report.decisions {
         line(&decision.sentence);
     }
+    for field in &report.fields {
+        line(&field.sentence);
+    }
     for note in &report.notes {
         line(&format!("note: {note}"));
     }
-    if report.succeeded && report.decisions.is_empty() {
-        line("no workload in the manifests: nothing to decide");
+    if report.succeeded && report.decisions.is_empty() && report.fields.is_empty() {
+        line(match report.input.workloads {
+            0 => "no workload in the manifests: nothing to decide",
+            _ => "nothing to decide",
+        });
     }
     if let Some(error) = &report.error {
         line(&format!("error: {error}"));

@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 
+use belay_ownership::{Element, FieldPath};
 use granit_parser::ScalarStyle;
 
 use crate::scan::{
@@ -113,6 +114,9 @@ impl<'t, 'a> Extractor<'t, 'a> {
             hook: false,
             filename: None,
             annotations: std::collections::BTreeMap::new(),
+            replicas: self
+                .path(object, &["spec", "replicas"])?
+                .map(|found| text_of(&self.tree.nodes[found.node]).unwrap_or_default().to_owned()),
             containers: Vec::new(),
             items: items.to_vec(),
         };
@@ -166,49 +170,58 @@ impl<'t, 'a> Extractor<'t, 'a> {
         index: usize,
         found: Found,
     ) -> Result<Container, Broken> {
-        let node = &self.tree.nodes[found.node];
-        let mut container = Container {
+        let mut layout = self.layout(found, "image")?.unwrap_or_default();
+        if let Some(entry) = layout.entry()
+            && matches!(entry.form, Form::Collection | Form::Unusable)
+        {
+            let what = "the image is no string that can be replaced";
+            layout.hindrance = Some(Hindrance { at: entry.key.start, what });
+        }
+        Ok(Container {
             list,
             index,
-            name: None,
-            image: None,
-            has_image: false,
-            at: node.span.start,
-            layout: Layout::default(),
+            name: self.text(found, "name")?.filter(|name| !name.is_empty()).map(str::to_owned),
+            image: layout.text().filter(|image| !image.is_empty()).map(str::to_owned),
+            has_image: layout.is_present(),
+            at: self.tree.nodes[found.node].span.start,
+            layout,
+        })
+    }
+
+    /// How the field at a path of keys and positions is written.
+    pub(crate) fn field(&self, path: &FieldPath) -> Option<Layout> {
+        let (Element::Field(key), above) = path.elements().split_last()? else { return None };
+        let step = |found, element: &Element| match element {
+            Element::Field(key) => self.get(found, key).ok()?,
+            Element::Index(at) => self.items(found).nth(usize::try_from(*at).ok()?),
+            Element::Key(_) | Element::Value(_) => None,
         };
-        let Kind::Mapping { entries, flow } = &node.kind else { return Ok(container) };
-        self.spend(entries.len(), found.node)?;
-        container.name =
-            self.text(found, "name")?.filter(|name| !name.is_empty()).map(str::to_owned);
-        let mut layout = Layout { flow: *flow, ..Layout::default() };
-        let mut merged_image = None;
+        self.layout(above.iter().try_fold(self.resolve(self.tree.root?), step)?, key).ok()?
+    }
+
+    /// `None` if `map` is no mapping.
+    fn layout(&self, map: Found, name: &str) -> Result<Option<Layout>, Broken> {
+        let node = &self.tree.nodes[map.node];
+        let Kind::Mapping { entries, flow } = &node.kind else { return Ok(None) };
+        self.spend(entries.len(), map.node)?;
+        let mut layout = Layout { at: node.span.start, flow: *flow, ..Layout::default() };
         for (at, &(key, value)) in entries.iter().enumerate() {
             if self.is_merge(key) {
                 for source in self.sources(value) {
-                    if let Some(image) = self.get(source, "image")? {
-                        let text = text_of(&self.tree.nodes[image.node]).map(str::to_owned);
-                        merged_image = Some(Merge { entry: at, image: text });
+                    if let Some(merged) = self.get(source, name)? {
+                        let text = text_of(&self.tree.nodes[merged.node]).map(str::to_owned);
+                        layout.merge = Some(Merge { entry: at, text });
                         break;
                     }
                 }
-            } else if matches!(&self.tree.nodes[key].kind, Kind::Scalar { text, .. } if text == "image")
+            } else if matches!(&self.tree.nodes[key].kind, Kind::Scalar { text, .. } if text == name)
             {
-                layout.images.push(at);
+                layout.own.push(at);
             }
         }
         layout.entries = entries_of(self.tree, entries);
-        layout.merge = merged_image;
-        let image = layout.image();
-        container.has_image = image.is_some() || layout.merge.is_some();
-        container.image = match (image, &layout.merge) {
-            (Some(entry), _) => entry.text.clone(),
-            (None, Some(merge)) => merge.image.clone(),
-            (None, None) => None,
-        }
-        .filter(|image| !image.is_empty());
-        layout.hindrance = hindrance(found, &layout);
-        container.layout = layout;
-        Ok(container)
+        layout.hindrance = hindrance(map, &layout);
+        Ok(Some(layout))
     }
 
     fn path(&self, object: Found, keys: &[&str]) -> Result<Option<Found>, Broken> {
@@ -312,21 +325,20 @@ impl<'t, 'a> Extractor<'t, 'a> {
     }
 }
 
-/// What rules an edit of the container's image out.
-fn hindrance(container: Found, layout: &Layout) -> Option<Hindrance> {
-    if let Some(at) = container.shared {
-        return Some(Hindrance { at, what: "the container is read through an alias too" });
+/// What rules an edit of a field out.
+fn hindrance(map: Found, layout: &Layout) -> Option<Hindrance> {
+    if let Some(at) = map.shared {
+        return Some(Hindrance { at, what: "its mapping is read through an alias too" });
     }
-    let image = layout.image();
-    if let (Some(merge), Some(&last)) = (&layout.merge, layout.images.last())
+    if let (Some(merge), Some(&last)) = (&layout.merge, layout.own.last())
         && merge.entry > last
     {
         // Go's yaml.v2, which Helm reads with, lets the later of the two win; yaml.v3 does not.
         let at = layout.entries[merge.entry].key.start;
-        return Some(Hindrance { at, what: "a merge key after the image brings another one" });
+        return Some(Hindrance { at, what: "a merge key after it brings another one" });
     }
-    image.filter(|entry| entry.form == Form::Unusable).map(|entry| Hindrance {
+    layout.entry().filter(|entry| entry.form == Form::Unusable).map(|entry| Hindrance {
         at: entry.key.start,
-        what: "the image is no string that can be replaced",
+        what: "its tag or anchor does not allow another value",
     })
 }

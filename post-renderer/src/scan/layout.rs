@@ -1,4 +1,4 @@
-//! How a container is written: the spans that an edit needs, and what makes it hard.
+//! How a field is written: the spans that an edit needs, and what makes it hard.
 
 use std::ops::Range;
 
@@ -22,11 +22,13 @@ pub enum Form {
     Alias,
     /// Nothing after the colon.
     Empty,
-    /// A mapping or sequence, or a scalar with a tag that makes it no string.
+    /// A mapping or sequence.
+    Collection,
+    /// A scalar with a tag that makes it no string.
     Unusable,
 }
 
-/// Why the image of a container cannot be edited.
+/// Why a field cannot be edited.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Hindrance {
     /// Where, as an offset into the input.
@@ -52,29 +54,44 @@ pub(crate) struct Entry {
     pub(crate) text: Option<String>,
 }
 
-/// Where a merge key brings an image from.
+/// Where a merge key brings the field from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Merge {
     /// Which entry, the last if there are several.
     pub(crate) entry: usize,
-    pub(crate) image: Option<String>,
+    pub(crate) text: Option<String>,
 }
 
-/// A container as it is written.
+/// A field in its mapping, as it is written.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Layout {
+    /// Where the mapping starts.
+    pub(crate) at: usize,
     pub(crate) flow: bool,
     pub(crate) entries: Vec<Entry>,
-    /// Which entries have the key `image`, in order.
-    pub(crate) images: Vec<usize>,
+    /// Which entries have the field's key, in order.
+    pub(crate) own: Vec<usize>,
     pub(crate) merge: Option<Merge>,
     pub(crate) hindrance: Option<Hindrance>,
 }
 
 impl Layout {
-    /// The entry whose image counts: the last.
-    pub(crate) fn image(&self) -> Option<&Entry> {
-        self.images.last().and_then(|&index| self.entries.get(index))
+    /// The entry whose value counts: the last.
+    pub(crate) fn entry(&self) -> Option<&Entry> {
+        self.own.last().and_then(|&index| self.entries.get(index))
+    }
+
+    /// Whether the field is written, be it empty, or comes from a merge key.
+    pub(crate) fn is_present(&self) -> bool {
+        !self.own.is_empty() || self.merge.is_some()
+    }
+
+    /// The scalar that a Go reader sees.
+    pub(crate) fn text(&self) -> Option<&str> {
+        match self.entry() {
+            Some(entry) => entry.text.as_deref(),
+            None => self.merge.as_ref()?.text.as_deref(),
+        }
     }
 }
 
@@ -112,7 +129,7 @@ pub(crate) fn form_of(node: &Node<'_>) -> Form {
             ScalarStyle::DoubleQuoted => Form::DoubleQuoted,
             ScalarStyle::Literal | ScalarStyle::Folded => Form::Block,
         },
-        Kind::Mapping { .. } | Kind::Sequence { .. } | Kind::Dropped => Form::Unusable,
+        Kind::Mapping { .. } | Kind::Sequence { .. } | Kind::Dropped => Form::Collection,
     }
 }
 

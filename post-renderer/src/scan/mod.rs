@@ -6,7 +6,9 @@
 
 pub(crate) mod dialect;
 mod extract;
+mod field;
 mod layout;
+mod objects;
 mod precheck;
 mod tree;
 
@@ -15,7 +17,11 @@ use std::{borrow::Cow, collections::BTreeMap, fmt};
 use memchr::memmem::Finder;
 
 pub(crate) use self::layout::{Entry, Layout};
-pub use self::layout::{Form, Hindrance};
+pub use self::{
+    field::Field,
+    layout::{Form, Hindrance},
+    objects::Object,
+};
 use crate::{
     MAX_INPUT,
     scan::{
@@ -32,6 +38,10 @@ pub const FILENAME_ANNOTATION: &str = "postrenderer.helm.sh/postrender-filename"
 
 /// What makes a document a hook of Helm's, if its own metadata says so.
 pub const HOOK_ANNOTATION: &str = "helm.sh/hook";
+
+const MOST_ALIASED: usize = 400_000;
+const TOO_MANY_ALIASES: &str = "the aliases of its document expand to more than 400,000 nodes";
+const NOT_STANDARD: &str = "what stands there is not standard YAML, and readers differ about it";
 
 /// A stream of documents with its targets.
 #[derive(Debug, Clone)]
@@ -101,6 +111,8 @@ pub struct Target {
     pub filename: Option<String>,
     /// Belay's annotations, without the prefix: `image`, `repo`, …
     pub annotations: BTreeMap<String, String>,
+    /// `spec.replicas`, as it is written; empty for null.
+    pub replicas: Option<String>,
     /// Its containers, then its init containers.
     pub containers: Vec<Container>,
     /// The indices of `items` that lead to it inside Lists; empty outside.
@@ -149,7 +161,7 @@ pub struct Container {
 impl Container {
     /// How the image that counts is written; `None` where the container has no such key itself.
     pub fn form(&self) -> Option<Form> {
-        self.layout.image().map(|entry| entry.form)
+        self.layout.entry().map(|entry| entry.form)
     }
 
     /// What stands in the way of an edit, where something does.
@@ -287,7 +299,7 @@ fn targets_in(
     index: usize,
     prefix: &str,
 ) -> Result<Option<Vec<Target>>, Broken> {
-    let (tree, result) = tree::build(text, base);
+    let (tree, result) = tree::build(text, base, tree::Keep::Workloads);
     let extractor = Extractor::new(&tree, index, prefix);
     if let Err(broken) = result {
         let ours =
@@ -302,8 +314,8 @@ fn targets_in(
         return Err(Broken { at: base + at, what: what.to_owned() });
     }
     // Only the check of an edit expands them.
-    if tree.aliased > 400_000 {
-        hinder(&mut targets, base, "the aliases of its document expand to more than 400,000 nodes");
+    if tree.aliased > MOST_ALIASED {
+        hinder(&mut targets, base, TOO_MANY_ALIASES);
     }
     Ok(Some(targets))
 }
@@ -312,13 +324,13 @@ fn targets_in(
 fn without_spans(text: &str, at: usize, index: usize, prefix: &str) -> Option<Vec<Target>> {
     let json = dialect::as_json(text)?.replace(['\u{85}', '\u{2028}', '\u{2029}'], " ");
     let mut targets = targets_in(&json, 0, index, prefix).ok()??;
-    hinder(&mut targets, at, "what stands there is not standard YAML, and readers differ about it");
+    hinder(&mut targets, at, NOT_STANDARD);
     Some(targets)
 }
 
 fn hinder(targets: &mut [Target], at: usize, what: &'static str) {
     for container in targets.iter_mut().flat_map(|target| &mut target.containers) {
-        container.layout = Layout { hindrance: Some(Hindrance { at, what }), ..Layout::default() };
+        container.layout.hindrance = Some(Hindrance { at, what });
     }
 }
 

@@ -43,6 +43,7 @@ impl Place {
             (Self::Object, "items") => Self::Items,
             (Self::Object, "kind" | "apiVersion")
             | (Self::Metadata, "name" | "namespace")
+            | (Self::Spec, "replicas")
             | (Self::Annotations, _)
             | (Self::Container, "name" | "image") => Self::Value,
             (Self::Metadata, "annotations") => Self::Annotations,
@@ -142,8 +143,17 @@ struct Frame {
     key: Option<(Option<NodeId>, Place)>,
 }
 
+/// Which nodes a tree holds.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum Keep {
+    #[default]
+    Workloads,
+    Everything,
+}
+
 #[derive(Default)]
 struct Builder<'a> {
+    keep: Keep,
     tree: Tree<'a>,
     frames: Vec<Frame>,
     base: usize,
@@ -165,8 +175,8 @@ pub(super) fn parser(
 
 /// Reads the first document of `text`, which starts at `base` in the input. The tree holds what
 /// was read before an error.
-pub(crate) fn build(text: &str, base: usize) -> (Tree<'_>, Result<(), Broken>) {
-    let mut builder = Builder { base, ..Builder::default() };
+pub(crate) fn build(text: &str, base: usize, keep: Keep) -> (Tree<'_>, Result<(), Broken>) {
+    let mut builder = Builder { keep, base, ..Builder::default() };
     for event in parser(text) {
         let done = match event {
             Ok((Event::DocumentEnd | Event::StreamEnd, _)) => return (builder.tree, Ok(())),
@@ -233,7 +243,9 @@ impl<'a> Builder<'a> {
 
     /// What the next node is, and whether it is kept whole.
     fn next_place(&self) -> (Place, bool) {
-        let Some(frame) = self.frames.last() else { return (Place::Object, false) };
+        let Some(frame) = self.frames.last() else {
+            return (Place::Object, self.keep == Keep::Everything);
+        };
         let place = match (&frame.key, frame.mapping) {
             (Some((_, place)), _) => *place,
             (None, true) => Place::Elsewhere,

@@ -1,4 +1,4 @@
-//! Edits the bytes of images and no others.
+//! Edits the bytes of the named fields and no others.
 //!
 //! Nothing is serialised: each edit is a few replaced byte ranges. What comes out is to be checked
 //! with [`crate::verify`] before it is written anywhere.
@@ -11,59 +11,76 @@ mod text;
 use std::{
     borrow::Cow,
     collections::{BTreeMap, BTreeSet},
-    fmt,
     ops::Range,
 };
 
 use belay_engine::image::is_writable;
+use belay_ownership::Element;
+use serde_json::Value;
 
-use crate::scan::{Container, Entry, Manifest, Position, Target};
+use crate::scan::{Entry, Field, Layout, Manifest, Position};
 
-/// What to do with the image of one container.
+/// What to do with a field, and its live value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Action<'e> {
-    /// Write `image`, the live one.
-    Preserve {
-        /// The live image.
-        image: &'e str,
-    },
-    /// Take the image out; where that cannot be done cleanly, write `image`.
-    Strip {
-        /// The live image.
-        image: &'e str,
-    },
+pub enum Action<V = Value> {
+    /// Write the live value.
+    Preserve(V),
+    /// Take the field out; where that cannot be done cleanly, write the live value.
+    Strip(V),
 }
 
-impl<'e> Action<'e> {
-    /// The live image.
-    pub fn image(self) -> &'e str {
-        match self {
-            Self::Preserve { image } | Self::Strip { image } => image,
-        }
+impl<V> Action<V> {
+    /// The live value.
+    pub fn value(&self) -> &V {
+        let (Self::Preserve(value) | Self::Strip(value)) = self;
+        value
     }
 }
 
-/// An edit of one container, by its place in [`Manifest::targets`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Edit<'e> {
-    /// Index into [`Manifest::targets`].
-    pub target: usize,
-    /// Index into [`Target::containers`].
-    pub container: usize,
+/// An edit of one field.
+#[derive(Debug, Clone)]
+pub struct Edit {
+    /// The field, of the manifest that is edited.
+    pub field: Field,
     /// What to do.
-    pub action: Action<'e>,
+    pub action: Action,
+}
+
+impl Edit {
+    /// An edit of the image of a container, by its place in [`Manifest::targets`].
+    pub fn image(
+        manifest: &Manifest<'_>,
+        target: usize,
+        container: usize,
+        action: Action<&str>,
+    ) -> Self {
+        let target = &manifest.targets[target];
+        let action = match action {
+            Action::Preserve(image) => Action::Preserve(image.into()),
+            Action::Strip(image) => Action::Strip(image.into()),
+        };
+        Self { field: target.image(&target.containers[container]), action }
+    }
+
+    fn strips(&self) -> bool {
+        matches!(self.action, Action::Strip(_))
+    }
+
+    fn is_written(&self) -> bool {
+        self.field.layout.text().is_some_and(|text| self.action.value() == text)
+    }
 }
 
 /// What became of an edit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// The live image is written.
+    /// The live value is written.
     Preserved,
-    /// The image is gone.
+    /// The field is gone.
     Stripped,
-    /// The image could not be taken out, so the live one is written; why, as part of a sentence.
+    /// The field could not be taken out, so the live value is written; why, as part of a sentence.
     PreservedInstead(&'static str),
-    /// There was nothing to change: the live image is there already, or no image at all.
+    /// There was nothing to change: the live value is there already, or the field stays absent.
     Unchanged,
 }
 
@@ -76,61 +93,31 @@ pub struct Spliced<'a> {
     pub outcomes: Vec<Outcome>,
 }
 
-/// A container in the words of an error.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Subject(String);
-
-impl fmt::Display for Subject {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&self.0)
-    }
-}
-
-impl Subject {
-    pub(crate) fn of(target: &Target, container: &Container) -> Self {
-        let namespace = target.namespace.as_deref().map(|namespace| format!("{namespace}/"));
-        Self(format!(
-            "{} {}{} {}",
-            target.kind,
-            namespace.unwrap_or_default(),
-            target.name.as_deref().unwrap_or("(no name)"),
-            container.name.as_deref().unwrap_or("(no name)"),
-        ))
-    }
-}
-
 /// An edit that cannot be made.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SpliceError {
     /// The way the manifest is written rules the edit out.
-    #[error("edit the image of {subject} at {position}: {what}")]
+    #[error("edit {subject} at {position}: {what}")]
     Impossible {
-        /// The container.
-        subject: Subject,
+        /// The field.
+        subject: String,
         /// Where the obstacle is, in the whole input.
         position: Position,
         /// The obstacle.
         what: &'static str,
     },
     /// The live image is empty or has characters that no image has.
-    #[error("edit the image of {subject}: the live image {image:?} is no image reference")]
+    #[error("edit {subject}: the live image {image:?} is no image reference")]
     Unwritable {
-        /// The container.
-        subject: Subject,
+        /// The field.
+        subject: String,
         /// The live image.
         image: String,
     },
-    /// An edit names a container that is not in the manifest, or that another edit named.
-    #[error(
-        "edit container {container} of target {target}: there is no such one, or it is named twice"
-    )]
-    NoSuchContainer {
-        /// The target of the edit.
-        target: usize,
-        /// The container of the edit.
-        container: usize,
-    },
+    /// Two edits name one field.
+    #[error("edit {0}: it is named twice")]
+    Twice(String),
 }
 
 /// Why bytes cannot be edited.
@@ -156,31 +143,38 @@ impl Change {
 /// An anchor of a document, and how many of its aliases are replaced.
 type Replaced = BTreeMap<(usize, usize), usize>;
 
+/// By the start of a mapping: the entries that go, and the changes for all of them. Commas and dashes
+/// depend on which entries stay.
+type Strips = BTreeMap<usize, (Vec<usize>, Vec<Change>)>;
+
 /// Applies `edits` to the manifest. Without any, or where none changes anything, the bytes are
 /// those of the input.
 ///
 /// # Errors
 /// An edit is impossible; nothing is edited then.
-pub fn apply<'a>(manifest: &Manifest<'a>, edits: &[Edit<'_>]) -> Result<Spliced<'a>, SpliceError> {
-    let replaced = replaced_aliases(manifest, edits)?;
+pub fn apply<'a>(manifest: &Manifest<'a>, edits: &[Edit]) -> Result<Spliced<'a>, SpliceError> {
+    let replaced = replaced_aliases(edits)?;
+    let mut strips = Strips::new();
     let mut changes = Vec::new();
     let mut outcomes = Vec::with_capacity(edits.len());
     for edit in edits {
-        let (target, container) = find(manifest, *edit)?;
-        let image = edit.action.image();
-        if !is_writable(image) {
-            let subject = Subject::of(target, container);
-            return Err(SpliceError::Unwritable { subject, image: image.to_owned() });
+        let subject = || edit.field.subject.clone();
+        let image = edit.action.value().as_str().unwrap_or_default();
+        if edit.field.is_image && !is_writable(image) {
+            return Err(SpliceError::Unwritable { subject: subject(), image: image.to_owned() });
         }
-        let (outcome, mut own) = change(manifest.input, target, container, edit.action, &replaced)
-            .map_err(|obstacle| SpliceError::Impossible {
-                subject: Subject::of(target, container),
-                position: Position::of(manifest.input, obstacle.at),
-                what: obstacle.what,
+        let (outcome, mut own) =
+            change(manifest.input, edit, &replaced, &mut strips).map_err(|obstacle| {
+                SpliceError::Impossible {
+                    subject: subject(),
+                    position: Position::of(manifest.input, obstacle.at),
+                    what: obstacle.what,
+                }
             })?;
         outcomes.push(outcome);
         changes.append(&mut own);
     }
+    changes.extend(strips.into_values().flat_map(|(_, changes)| changes));
     let bytes = if changes.is_empty() {
         Cow::Borrowed(manifest.input)
     } else {
@@ -189,34 +183,21 @@ pub fn apply<'a>(manifest: &Manifest<'a>, edits: &[Edit<'_>]) -> Result<Spliced<
     Ok(Spliced { bytes, outcomes })
 }
 
-fn find<'m>(
-    manifest: &'m Manifest<'_>,
-    edit: Edit<'_>,
-) -> Result<(&'m Target, &'m Container), SpliceError> {
-    let target = manifest.targets.get(edit.target);
-    target
-        .and_then(|target| Some((target, target.containers.get(edit.container)?)))
-        .ok_or(SpliceError::NoSuchContainer { target: edit.target, container: edit.container })
-}
-
 /// Counts the aliases that the edits replace: an anchor that only these read may be edited.
-fn replaced_aliases(manifest: &Manifest<'_>, edits: &[Edit<'_>]) -> Result<Replaced, SpliceError> {
+fn replaced_aliases(edits: &[Edit]) -> Result<Replaced, SpliceError> {
     let mut seen = BTreeSet::new();
     let mut replaced = Replaced::new();
     for edit in edits {
-        let (target, container) = find(manifest, *edit)?;
-        if !seen.insert((edit.target, edit.container)) {
-            let (target, container) = (edit.target, edit.container);
-            return Err(SpliceError::NoSuchContainer { target, container });
+        let Field { document, path, subject, layout, .. } = &edit.field;
+        if !seen.insert((document, path)) {
+            return Err(SpliceError::Twice(subject.clone()));
         }
-        let layout = &container.layout;
-        let stripped = matches!(edit.action, Action::Strip { .. }) && layout.merge.is_none();
-        let unchanged = !stripped && container.image.as_deref() == Some(edit.action.image());
-        for (place, &index) in layout.images.iter().enumerate() {
+        let stripped = edit.strips() && layout.merge.is_none();
+        for (place, &index) in layout.own.iter().enumerate() {
             let entry = &layout.entries[index];
-            let goes = stripped || place + 1 == layout.images.len() && !unchanged;
+            let goes = stripped || place + 1 == layout.own.len() && !edit.is_written();
             if entry.is_alias && goes {
-                *replaced.entry((target.document, entry.anchor)).or_default() += 1;
+                *replaced.entry((*document, entry.anchor)).or_default() += 1;
             }
         }
     }
@@ -225,32 +206,40 @@ fn replaced_aliases(manifest: &Manifest<'_>, edits: &[Edit<'_>]) -> Result<Repla
 
 fn change(
     input: &[u8],
-    target: &Target,
-    container: &Container,
-    action: Action<'_>,
+    edit: &Edit,
     replaced: &Replaced,
+    strips: &mut Strips,
 ) -> Result<(Outcome, Vec<Change>), Obstacle> {
-    if !container.has_image {
+    let Field { document, path, layout, is_image, .. } = &edit.field;
+    let is_hindered = layout.hindrance.is_some();
+    let stays_absent = !layout.is_present() && (*is_image || edit.strips() && !is_hindered);
+    if stays_absent || is_hindered && !edit.strips() && edit.is_written() {
         return Ok((Outcome::Unchanged, Vec::new()));
     }
+    if let Some(hindrance) = &layout.hindrance {
+        return Err(Obstacle { at: hindrance.at, what: hindrance.what });
+    }
+    let Some(Element::Field(key)) = path.elements().last() else {
+        return Err(Obstacle { at: layout.at, what: "it has no key" });
+    };
     let survivors = |entry: &Entry| {
-        let gone = replaced.get(&(target.document, entry.anchor)).copied().unwrap_or_default();
+        let gone = replaced.get(&(*document, entry.anchor)).copied().unwrap_or_default();
         entry.uses.saturating_sub(gone)
     };
-    let layout = &container.layout;
-    if layout.hindrance.is_some()
-        && matches!(action, Action::Preserve { image } if container.image.as_deref() == Some(image))
-    {
-        return Ok((Outcome::Unchanged, Vec::new()));
+    let mut instead = None;
+    if edit.strips() {
+        let so_far = strips.entry(layout.at).or_default();
+        let mut together = Layout { own: [&so_far.0[..], &layout.own].concat(), ..layout.clone() };
+        together.own.sort_unstable();
+        match strip::strip(input, &together, survivors) {
+            Ok(changes) => {
+                *so_far = (together.own, changes);
+                return Ok((Outcome::Stripped, Vec::new()));
+            }
+            Err(obstacle) => instead = Some(obstacle.what),
+        }
     }
-    let instead = match action {
-        Action::Preserve { .. } => None,
-        Action::Strip { .. } => match strip::strip(input, layout, container.at, survivors) {
-            Ok(changes) => return Ok((Outcome::Stripped, changes)),
-            Err(obstacle) => Some(obstacle.what),
-        },
-    };
-    Ok(match (preserve::preserve(input, layout, action.image(), survivors)?, instead) {
+    Ok(match (preserve::preserve(input, layout, key, edit.action.value(), survivors)?, instead) {
         (Some(changes), Some(what)) => (Outcome::PreservedInstead(what), changes),
         (Some(changes), None) => (Outcome::Preserved, changes),
         (None, _) => (Outcome::Unchanged, Vec::new()),
@@ -272,3 +261,6 @@ fn replace(input: &[u8], mut changes: Vec<Change>) -> Vec<u8> {
     output.extend_from_slice(&input[done..]);
     output
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,4 +1,6 @@
-//! Puts a value where the image stands.
+//! Puts a value where a field stands, or adds the field.
+
+use serde_json::Value;
 
 use crate::{
     scan::{Entry, Form, Layout},
@@ -13,21 +15,19 @@ use crate::{
 pub(super) fn preserve(
     input: &[u8],
     layout: &Layout,
-    value: &str,
+    key: &str,
+    value: &Value,
     survivors: impl Fn(&Entry) -> usize,
 ) -> Result<Option<Vec<Change>>, Obstacle> {
-    if let Some(hindrance) = &layout.hindrance {
-        return Err(Obstacle { at: hindrance.at, what: hindrance.what });
-    }
-    let Some(entry) = layout.image() else {
-        return merged(input, layout, value);
+    let Some(entry) = layout.entry() else {
+        return merged(input, layout, key, value);
     };
     let quoted = matches!(entry.form, Form::SingleQuoted | Form::DoubleQuoted | Form::Block);
-    if entry.text.as_deref() == Some(value) && (quoted || is_plain(value)) {
+    if entry.text.as_deref().is_some_and(|text| value == text && (quoted || is_plain(text))) {
         return Ok(None);
     }
     if !entry.is_alias && survivors(entry) > 0 {
-        let what = "an alias elsewhere reads the image's anchor";
+        let what = "an alias elsewhere reads its anchor";
         return Err(Obstacle { at: entry.value.start, what });
     }
     let is_null = entry.text.is_none();
@@ -41,6 +41,11 @@ pub(super) fn preserve(
     let value = write(value, style);
     let changes = match entry.form {
         Form::Block => block(input, entry, value)?,
+        Form::Collection if !is_flow(input, entry) => {
+            let colon = text::colon_after(input, entry.key.end);
+            let colon = colon.ok_or(Obstacle { at: entry.key.start, what: "it has no colon" })?;
+            vec![Change::new(colon + 1..collection_end(input, entry), format!(" {value}"))]
+        }
         Form::Empty => vec![empty(input, layout, entry, &value)?],
         _ => vec![Change::new(entry.value.clone(), value)],
     };
@@ -53,6 +58,49 @@ pub(super) fn block_end(input: &[u8], entry: &Entry) -> Option<usize> {
     let content = input.get(entry.value.clone())?.trim_ascii_end().len();
     let end = entry.value.start + content;
     Some(if content == 0 { text::line_end(input, indicator.end) } else { end })
+}
+
+fn is_flow(input: &[u8], entry: &Entry) -> bool {
+    matches!(input.get(entry.value.start), Some(b'[' | b'{'))
+}
+
+/// Where a mapping or sequence ends. In block style that is the last line which is indented below its
+/// key, or has a dash in the key's column.
+pub(super) fn collection_end(input: &[u8], entry: &Entry) -> usize {
+    if is_flow(input, entry) {
+        return entry.value.end;
+    }
+    let column = entry.key.start - text::line_start(input, entry.key.start);
+    let mut end = text::line_end(input, entry.key.end);
+    let mut start = text::after_break(input, end);
+    while start < input.len() {
+        let (first, line_end) = (text::skip_blanks(input, start), text::line_end(input, start));
+        match input[first..line_end] {
+            [_, ..] if first - start > column => end = line_end,
+            [b'-'] | [b'-', b' ', ..] if first - start == column => end = line_end,
+            [] | [b'#', ..] => {}
+            _ => break,
+        }
+        start = text::after_break(input, line_end);
+    }
+    end
+}
+
+/// Writes a new entry before all others.
+fn add(input: &[u8], layout: &Layout, key: &str, value: &Value) -> Result<Change, Obstacle> {
+    let entry = |style| format!("{}: {}", write(&key.into(), style), write(value, style));
+    if layout.flow {
+        let (at, comma) = (layout.at + 1, if layout.entries.is_empty() { "" } else { ", " });
+        return Ok(Change::new(at..at, entry(Style::Double) + comma));
+    }
+    let first = layout.entries.first().map_or(layout.at, |first| first.key.start);
+    let start = text::line_start(input, first);
+    if input[start..first].contains(&b'-') {
+        return Err(Obstacle { at: first, what: "its mapping starts after a dash" });
+    }
+    let indent = text::skip_blanks(input, start) - start;
+    let line = format!("{:indent$}{}{}", "", entry(Style::Plain), text::line_break(input, first));
+    Ok(Change::new(start..start, line))
 }
 
 fn block(input: &[u8], entry: &Entry, value: String) -> Result<Vec<Change>, Obstacle> {
@@ -68,26 +116,31 @@ fn empty(input: &[u8], layout: &Layout, entry: &Entry, value: &str) -> Result<Ch
     match text::colon_after(input, entry.key.end) {
         Some(colon) => Ok(Change::new(colon + 1..colon + 1, format!(" {value}"))),
         None if layout.flow => Ok(Change::new(entry.key.end..entry.key.end, format!(": {value}"))),
-        None => Err(Obstacle { at: entry.key.start, what: "the image has no colon" }),
+        None => Err(Obstacle { at: entry.key.start, what: "it has no colon" }),
     }
 }
 
-/// Writes an image of its own after the merge key that brings one.
-fn merged(input: &[u8], layout: &Layout, value: &str) -> Result<Option<Vec<Change>>, Obstacle> {
-    let Some(merge) = &layout.merge else { return Ok(None) };
-    if merge.image.as_deref() == Some(value) && is_plain(value) {
+/// Writes an entry of its own after the merge key that brings one.
+fn merged(
+    input: &[u8],
+    layout: &Layout,
+    key: &str,
+    value: &Value,
+) -> Result<Option<Vec<Change>>, Obstacle> {
+    let Some(merge) = &layout.merge else { return Ok(Some(vec![add(input, layout, key, value)?])) };
+    if merge.text.as_deref().is_some_and(|text| value == text && is_plain(text)) {
         return Ok(None);
     }
     let entry = &layout.entries[merge.entry];
     let end = entry.value.end;
     let ends_exactly = entry.is_alias || matches!(input[..end].last(), Some(b'}' | b']'));
-    let value = write(value, Style::Plain);
+    let (key, value) = (write(&key.into(), Style::Plain), write(value, Style::Plain));
     if layout.flow && ends_exactly {
-        return Ok(Some(vec![Change::new(end..end, format!(", image: {value}"))]));
+        return Ok(Some(vec![Change::new(end..end, format!(", {key}: {value}"))]));
     }
     let obstacle = Obstacle {
         at: entry.key.start,
-        what: "the image comes from a merge key whose end cannot be told",
+        what: "it comes from a merge key whose end cannot be told",
     };
     let Some(line_end) = text::rest_is_trivia(input, end).filter(|_| ends_exactly) else {
         return Err(obstacle);
@@ -95,6 +148,6 @@ fn merged(input: &[u8], layout: &Layout, value: &str) -> Result<Option<Vec<Chang
     let prefix = &input[text::line_start(input, entry.key.start)..entry.key.start];
     let indent = prefix.iter().take_while(|byte| matches!(byte, b' ' | b'-')).count();
     let line_break = text::line_break(input, end);
-    let line = format!("{line_break}{:indent$}image: {value}", "");
+    let line = format!("{line_break}{:indent$}{key}: {value}", "");
     Ok(Some(vec![Change::new(line_end..line_end, line)]))
 }

@@ -1,4 +1,8 @@
-//! Writes an image as a YAML scalar that every reader takes for that string.
+//! Writes a value in one line of YAML that every reader takes for that value.
+
+use std::fmt::Write as _;
+
+use serde_json::Value;
 
 /// The quotes of a scalar.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -9,15 +13,28 @@ pub(super) enum Style {
     Double,
 }
 
-pub(super) fn write(value: &str, style: Style) -> String {
-    match style {
-        Style::Plain if is_plain(value) => value.to_owned(),
-        Style::Single => format!("'{}'", value.replace('\'', "''")),
-        // JSON's escapes are YAML's too, so a JSON document stays one.
-        Style::Plain | Style::Double => {
-            format!("\"{}\"", value.replace('\\', "\\\\").replace('"', "\\\""))
+pub(super) fn write(value: &Value, style: Style) -> String {
+    match (value.as_str(), style) {
+        (Some(text), Style::Plain) if is_plain(text) => text.to_owned(),
+        (Some(text), Style::Single) if !text.contains(needs_escape) => {
+            format!("'{}'", text.replace('\'', "''"))
         }
+        // JSON's escapes are YAML's too, so a JSON document stays one.
+        _ => value.to_string().chars().fold(String::new(), |mut json, character| {
+            if needs_escape(character) {
+                // Writing to a String cannot fail.
+                let _ = write!(json, "\\u{:04x}", u32::from(character));
+            } else {
+                json.push(character);
+            }
+            json
+        }),
     }
+}
+
+fn needs_escape(character: char) -> bool {
+    character.is_control()
+        || matches!(character, '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
 }
 
 /// Words that some YAML reader takes for something else than a string.
@@ -79,12 +96,12 @@ mod tests {
     #[case("!web", "\"!web\"")]
     #[case("a\"b\\c", "\"a\\\"b\\\\c\"")]
     fn quotes_come_only_where_a_reader_needs_them(#[case] value: &str, #[case] expected: &str) {
-        assert_eq!(write(value, Style::Plain), expected);
+        assert_eq!(write(&value.into(), Style::Plain), expected);
     }
 
     #[test]
     fn single_quotes_are_doubled() {
-        assert_eq!(write("it's", Style::Single), "'it''s'");
+        assert_eq!(write(&"it's".into(), Style::Single), "'it''s'");
     }
 
     #[rstest]

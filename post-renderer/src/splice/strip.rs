@@ -1,45 +1,46 @@
-//! Takes the image's entry out of its mapping.
+//! Takes entries out of their mapping.
 
 use std::ops::Range;
 
 use crate::{
     scan::{Entry, Form, Layout},
-    splice::{Change, Obstacle, preserve::block_end, text},
+    splice::{
+        Change, Obstacle,
+        preserve::{block_end, collection_end},
+        text,
+    },
 };
 
 /// What a Strip does to the bytes. An obstacle here still leaves Preserve.
 pub(super) fn strip(
     input: &[u8],
     layout: &Layout,
-    container_start: usize,
     survivors: impl Fn(&Entry) -> usize,
 ) -> Result<Vec<Change>, Obstacle> {
-    if let Some(hindrance) = &layout.hindrance {
-        return Err(Obstacle { at: hindrance.at, what: hindrance.what });
-    }
     if let Some(merge) = &layout.merge {
         let at = layout.entries[merge.entry].key.start;
-        return Err(Obstacle { at, what: "a merge key brings the image back" });
+        return Err(Obstacle { at, what: "a merge key brings it back" });
     }
-    let images = || layout.images.iter().map(|&index| &layout.entries[index]);
-    if let Some(entry) = images().find(|entry| entry.form == Form::Unusable) {
-        return Err(Obstacle { at: entry.key.start, what: "an image is no plain string" });
+    let own = || layout.own.iter().map(|&index| &layout.entries[index]);
+    if let Some(entry) = own().find(|entry| entry.form == Form::Unusable) {
+        return Err(Obstacle { at: entry.key.start, what: "a value has a tag" });
     }
-    if let Some(entry) = images().find(|entry| !entry.is_alias && survivors(entry) > 0) {
-        let what = "an alias elsewhere reads the image's anchor";
+    if let Some(entry) = own().find(|entry| !entry.is_alias && survivors(entry) > 0) {
+        let what = "an alias elsewhere reads its anchor";
         return Err(Obstacle { at: entry.value.start, what });
     }
-    if layout.flow { flow(input, layout, container_start) } else { block(input, layout) }
+    if layout.flow { flow(input, layout) } else { block(input, layout) }
 }
 
-fn is_image(layout: &Layout, index: usize) -> bool {
-    layout.images.binary_search(&index).is_ok()
+fn goes(layout: &Layout, index: usize) -> bool {
+    layout.own.binary_search(&index).is_ok()
 }
 
 /// Where an entry's value ends.
-fn entry_end(input: &[u8], entry: &Entry) -> Option<usize> {
+fn entry_end(input: &[u8], entry: &Entry, flow: bool) -> Option<usize> {
     match entry.form {
         Form::Block => block_end(input, entry),
+        Form::Collection if !flow => Some(collection_end(input, entry)),
         _ if entry.value.is_empty() => {
             let colon = text::colon_after(input, entry.key.end).map(|colon| colon + 1);
             Some(colon.unwrap_or(entry.key.end).max(entry.value.end))
@@ -77,15 +78,20 @@ fn lead(input: &[u8], entry: &Entry) -> Option<Lead> {
 fn block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
     let mut changes = Vec::new();
     let mut dash: Option<Range<usize>> = None;
-    for &index in &layout.images {
+    for &index in &layout.own {
         let entry = &layout.entries[index];
-        let odd = Obstacle { at: entry.key.start, what: "the image shares its line" };
+        let odd = Obstacle { at: entry.key.start, what: "it shares its line" };
         let Some(lead) = lead(input, entry) else { return Err(odd) };
         let Some(line_end) =
-            entry_end(input, entry).and_then(|end| text::rest_is_trivia(input, end))
+            entry_end(input, entry, layout.flow).and_then(|end| text::rest_is_trivia(input, end))
         else {
             return Err(odd);
         };
+        if index == 0 && layout.own.len() == layout.entries.len() && !lead.dashed {
+            // Without any entry the mapping would be null.
+            changes.push(Change::new(lead.line_start + lead.column..line_end, "{}".to_owned()));
+            continue;
+        }
         if lead.dashed {
             dash = Some(lead.line_start..lead.line_start + lead.column);
         }
@@ -106,11 +112,11 @@ fn block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
     Ok(changes)
 }
 
-/// Puts the dash that stood before the image before the first entry that stays.
+/// Puts the dash that stood before the field before the first entry that stays.
 fn move_dash(input: &[u8], layout: &Layout, dash: &Range<usize>) -> Result<Change, Obstacle> {
     let obstacle = |at| Obstacle { at, what: "there is no key to move the dash to" };
     let next = (0..layout.entries.len())
-        .find(|&index| !is_image(layout, index))
+        .find(|&index| !goes(layout, index))
         .map(|index| &layout.entries[index])
         .ok_or_else(|| obstacle(dash.start))?;
     let next_start = text::line_start(input, next.key.start);
@@ -120,22 +126,22 @@ fn move_dash(input: &[u8], layout: &Layout, dash: &Range<usize>) -> Result<Chang
     if is_indent { Ok(Change::new(indent, prefix)) } else { Err(obstacle(next.key.start)) }
 }
 
-fn flow(input: &[u8], layout: &Layout, container_start: usize) -> Result<Vec<Change>, Obstacle> {
+fn flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
     let mut changes = Vec::new();
     // After the opening brace, or after the comma before the entry.
-    let mut start = text::skip_trivia(input, container_start + 1);
+    let mut start = text::skip_trivia(input, layout.at + 1);
     // The comma after the last entry that stays.
     let mut kept_comma = None;
     let last = layout.entries.len().saturating_sub(1);
     for (index, entry) in layout.entries.iter().enumerate() {
         let odd = Obstacle { at: entry.key.start, what: "the flow mapping is written oddly" };
-        let Some(end) = entry_end(input, entry) else { return Err(odd) };
+        let Some(end) = entry_end(input, entry, layout.flow) else { return Err(odd) };
         let after = text::skip_trivia(input, end);
         let comma = (input.get(after) == Some(&b',')).then_some(after);
         if comma.is_none() && index != last || start > entry.key.start {
             return Err(odd);
         }
-        if is_image(layout, index) {
+        if goes(layout, index) {
             match (comma, kept_comma) {
                 (Some(comma), _) => changes.push(remove(input, start, comma + 1, true)),
                 (None, Some(kept)) => {
@@ -178,7 +184,7 @@ fn remove_last(input: &[u8], comma: usize, start: usize, end: usize) -> Vec<Chan
     };
     let mut changes = vec![Change::new(comma..comma_end, String::new())];
     let entry = remove(input, start, end, false);
-    // Where others stood between the comma and the entry, that is another image, which is removed
+    // Where others stood between the comma and the entry, that is another entry, which is removed
     // on its own.
     changes.push(Change::new(entry.range.start.max(comma_end)..entry.range.end, entry.text));
     changes

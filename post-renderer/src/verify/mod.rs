@@ -1,18 +1,22 @@
 //! Checks edited bytes before anybody writes them.
 //!
 //! Each edited document is scanned again, and read before and after by a second parser that shares no
-//! code with the scanner: only the intended images may differ. All other documents must be the same
+//! code with the scanner: only the intended fields may differ. All other documents must be the same
 //! bytes, and as many as before.
 
 mod node;
 
 use std::collections::BTreeMap;
 
+use belay_ownership::FieldPath;
+use serde::Deserialize as _;
+use serde_json::Value;
+
 use self::node::Node;
 use crate::{
     scan::{self, Form, Manifest, ScanError, Target},
     shares::in_shares,
-    splice::{Edit, Outcome, Spliced, Subject},
+    splice::{Edit, Outcome, Spliced},
     split::{self, Document},
 };
 
@@ -51,16 +55,16 @@ pub enum VerifyError {
         #[source]
         cause: serde_yaml::Error,
     },
-    /// The image of a container is not the intended one.
-    #[error("read the image of {subject} again: it is not what it was meant to be ({reader})")]
-    Image {
-        /// The container.
-        subject: Subject,
+    /// The value of a field is not the intended one.
+    #[error("read {subject} again: it is not what it was meant to be ({reader})")]
+    Value {
+        /// The field.
+        subject: String,
         /// Which reader says so.
         reader: &'static str,
     },
     /// Something else in an edited document differs.
-    #[error("compare document {document} of the manifest: more than images differs ({reader})")]
+    #[error("compare document {document} of the manifest: more than the edits differs ({reader})")]
     More {
         /// The document, counted from 1.
         document: usize,
@@ -69,8 +73,8 @@ pub enum VerifyError {
     },
 }
 
-/// The images that the edited containers of one document must have, by target and container.
-type Images<'e> = BTreeMap<(usize, usize), Option<&'e str>>;
+/// The edited fields of one document: what errors call each, and the value that it must have.
+type Intended<'e> = BTreeMap<&'e FieldPath, (&'e str, Option<&'e Value>)>;
 
 /// Checks what [`crate::splice::apply`] made of `edits`.
 ///
@@ -78,21 +82,19 @@ type Images<'e> = BTreeMap<(usize, usize), Option<&'e str>>;
 /// The bytes are not what was intended, or cannot be checked: they must not be written.
 pub fn check(
     manifest: &Manifest<'_>,
-    edits: &[Edit<'_>],
+    edits: &[Edit],
     spliced: &Spliced<'_>,
 ) -> Result<(), VerifyError> {
     let output = spliced.bytes.as_ref();
     if spliced.outcomes.len() != edits.len() {
         return Err(VerifyError::OtherBytes);
     }
-    let mut edited = BTreeMap::<usize, Images<'_>>::new();
+    let mut edited = BTreeMap::<usize, Intended<'_>>::new();
     for (edit, outcome) in edits.iter().zip(&spliced.outcomes) {
-        let target =
-            manifest.targets.get(edit.target).filter(|one| edit.container < one.containers.len());
-        let document = target.ok_or(VerifyError::OtherBytes)?.document;
         if *outcome != Outcome::Unchanged {
-            let image = (*outcome != Outcome::Stripped).then_some(edit.action.image());
-            edited.entry(document).or_default().insert((edit.target, edit.container), image);
+            let value = (*outcome != Outcome::Stripped).then_some(edit.action.value());
+            let field = &edit.field;
+            edited.entry(field.document).or_default().insert(&field.path, (&field.subject, value));
         }
     }
     if edited.is_empty() {
@@ -100,11 +102,13 @@ pub fn check(
     }
     let after = split::split(output);
     check_documents(manifest, &after, output, &edited)?;
-    let check = |&(&index, images): &(&usize, &Images<'_>)| {
-        let targets = scan::read_document(output, &after[index], index, &manifest.prefix)
-            .map_err(|cause| VerifyError::Scan { document: index + 1, cause })?;
-        check_targets(manifest, index, images, &targets)?;
-        check_values(manifest, index, images, after[index].body(output))
+    let check = |&(&index, fields): &(&usize, &Intended<'_>)| {
+        if manifest.targets.binary_search_by_key(&index, |target| target.document).is_ok() {
+            let targets = scan::read_document(output, &after[index], index, &manifest.prefix)
+                .map_err(|cause| VerifyError::Scan { document: index + 1, cause })?;
+            check_targets(manifest, index, fields, &targets)?;
+        }
+        check_values(manifest, index, fields, after[index].body(output))
     };
     in_shares(&edited.iter().collect::<Vec<_>>(), |share| share.iter().try_for_each(check))
         .map(drop)
@@ -114,7 +118,7 @@ fn check_documents(
     manifest: &Manifest<'_>,
     after: &[Document],
     output: &[u8],
-    edited: &BTreeMap<usize, Images<'_>>,
+    edited: &BTreeMap<usize, Intended<'_>>,
 ) -> Result<(), VerifyError> {
     let counts = (split::count(&manifest.documents), split::count(after));
     if counts.0 != counts.1 || manifest.documents.len() != after.len() {
@@ -133,7 +137,7 @@ fn check_documents(
 fn check_targets(
     manifest: &Manifest<'_>,
     document: usize,
-    expected: &Images<'_>,
+    expected: &Intended<'_>,
     scanned: &[Target],
 ) -> Result<(), VerifyError> {
     let more = || VerifyError::More { document: document + 1, reader: "scan" };
@@ -141,18 +145,20 @@ fn check_targets(
     let first = manifest.targets.partition_point(|target| target.document < document);
     let old = manifest.targets[first..].iter().take_while(|old| old.document == document);
     let mut new = scanned.iter();
-    for (index, target) in (first..).zip(old) {
+    for target in old {
         let again = new.next().filter(|again| same_target(target, again)).ok_or_else(more)?;
-        for (place, (old, new)) in target.containers.iter().zip(&again.containers).enumerate() {
-            let expected = expected.get(&(index, place)).copied().unwrap_or(old.image.as_deref());
+        for (old, new) in target.containers.iter().zip(&again.containers) {
+            let expected = expected
+                .get(&target.image_path(old))
+                .map_or(old.image.as_deref(), |(_, value)| value.and_then(Value::as_str));
             if (old.list, &old.name) != (new.list, &new.name) {
                 return Err(more());
             }
             // The second parser ignores tags such as `!!binary`.
             let is_spoilt = new.form() == Some(Form::Unusable) && new.form() != old.form();
             if new.image.as_deref() != expected || is_spoilt {
-                let subject = Subject::of(target, old);
-                return Err(VerifyError::Image { subject, reader: "scan" });
+                let subject = target.image(old).subject;
+                return Err(VerifyError::Value { subject, reader: "scan" });
             }
         }
     }
@@ -162,14 +168,13 @@ fn check_targets(
 fn same_target(old: &Target, new: &Target) -> bool {
     (old.kind, &old.name, &old.namespace, &old.items, old.hook, old.containers.len())
         == (new.kind, &new.name, &new.namespace, &new.items, new.hook, new.containers.len())
-        && old.annotations == new.annotations
 }
 
-/// The second parser sees the intended images, and everything else as it was.
+/// The second parser sees the intended values, and everything else as it was.
 fn check_values(
     manifest: &Manifest<'_>,
     index: usize,
-    images: &Images<'_>,
+    fields: &Intended<'_>,
     after: &[u8],
 ) -> Result<(), VerifyError> {
     let (document, reader) = (index + 1, "second");
@@ -182,15 +187,13 @@ fn check_values(
     };
     let mut before = read(manifest.documents[index].body(manifest.input), "before")?;
     let mut after = read(after, "after")?;
-    for (&(target, container), image) in images {
-        let target = &manifest.targets[target];
-        let container = &target.containers[container];
-        let wrong = || VerifyError::Image { subject: Subject::of(target, container), reader };
-        let mut expected = before.take_images(target, container).ok_or_else(wrong)?;
+    for (path, &(subject, value)) in fields {
+        let wrong = || VerifyError::Value { subject: subject.to_owned(), reader };
+        let mut expected = before.take(path).ok_or_else(wrong)?;
         // Of repeated keys a preserve replaces the last, and a strip removes all.
-        expected.truncate(image.map_or(0, |_| expected.len().saturating_sub(1)));
-        expected.extend(image.map(Node::scalar));
-        if after.take_images(target, container) != Some(expected) {
+        expected.truncate(value.map_or(0, |_| expected.len().saturating_sub(1)));
+        expected.extend(value.map(Node::deserialize).transpose().map_err(|_| wrong())?);
+        if after.take(path) != Some(expected) {
             return Err(wrong());
         }
     }

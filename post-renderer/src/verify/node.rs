@@ -7,11 +7,12 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher as _},
 };
 
+use belay_ownership::{Element, FieldPath};
 use serde::de::{
     Deserialize, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess as _, Visitor,
 };
 
-use crate::scan::{Container, Target, dialect::respelled};
+use crate::scan::dialect::respelled;
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Node {
@@ -38,29 +39,27 @@ impl Node {
         Self::Scalar(hasher.finish())
     }
 
-    /// Removes all `image` entries of a container, and returns their values.
-    pub(super) fn take_images(
-        &mut self,
-        target: &Target,
-        container: &Container,
-    ) -> Option<Vec<Self>> {
-        let workload =
-            target.items.iter().try_fold(self, |list, &at| list.key("items")?.item(at))?;
-        let path = ["spec", "template", "spec", container.list.as_str()];
-        let containers = path.into_iter().try_fold(workload, Self::key)?;
-        let Self::Mapping(entries) = containers.item(container.index)?.untagged() else {
-            return None;
-        };
-        let image = Self::scalar("image");
-        Some(entries.extract_if(.., |(key, _)| *key == image).map(|(_, value)| value).collect())
+    /// Removes all entries at a path, and returns their values.
+    pub(super) fn take(&mut self, path: &FieldPath) -> Option<Vec<Self>> {
+        let (Element::Field(name), above) = path.elements().split_last()? else { return None };
+        let map = above.iter().try_fold(self, |node, element| match element {
+            Element::Field(name) => node.key(name),
+            Element::Index(at) => node.item(usize::try_from(*at).ok()?),
+            Element::Key(_) | Element::Value(_) => None,
+        })?;
+        let Self::Mapping(entries) = map.untagged() else { return None };
+        Some(entries.extract_if(.., |(key, _)| key.is(name)).map(|(_, value)| value).collect())
+    }
+
+    /// A key may be written as a number, such as a port.
+    fn is(&self, name: &str) -> bool {
+        *self == Self::scalar(name) || name.parse().is_ok_and(|n: u64| *self == Self::scalar(n))
     }
 
     /// Of a repeated key the last one counts.
     fn key(&mut self, name: &str) -> Option<&mut Self> {
-        let (Self::Mapping(entries), name) = (self.untagged(), Self::scalar(name)) else {
-            return None;
-        };
-        entries.iter_mut().rfind(|(key, _)| *key == name).map(|(_, value)| value)
+        let Self::Mapping(entries) = self.untagged() else { return None };
+        entries.iter_mut().rfind(|(key, _)| key.is(name)).map(|(_, value)| value)
     }
 
     fn item(&mut self, at: usize) -> Option<&mut Self> {

@@ -28,9 +28,9 @@ spec:
         image: side:1
 ";
 
-fn verdict(action: Action<'_>, outcome: Outcome, output: &str) -> Result<(), VerifyError> {
+fn verdict(action: Action<&str>, outcome: Outcome, output: &str) -> Result<(), VerifyError> {
     let manifest = scan::read(INPUT.as_bytes(), "belay.dev").unwrap();
-    let edits = [Edit { target: 0, container: 0, action }];
+    let edits = [Edit::image(&manifest, 0, 0, action)];
     let spliced =
         Spliced { bytes: Cow::Owned(output.as_bytes().to_vec()), outcomes: vec![outcome] };
     check(&manifest, &edits, &spliced)
@@ -39,7 +39,7 @@ fn verdict(action: Action<'_>, outcome: Outcome, output: &str) -> Result<(), Ver
 fn preserved(from: &str, to: &str) -> Result<(), VerifyError> {
     let output = INPUT.replace("web:1", "web:2");
     assert!(output.contains(from), "{from:?} is not in the output");
-    verdict(Action::Preserve { image: "web:2" }, Outcome::Preserved, &output.replacen(from, to, 1))
+    verdict(Action::Preserve("web:2"), Outcome::Preserved, &output.replacen(from, to, 1))
 }
 
 /// Enough edited documents that each core gets a share of them.
@@ -48,8 +48,8 @@ fn many_edited_documents_are_all_checked() {
     let one = |index: usize| INPUT.replace("name: web}", &format!("name: web-{index}}}"));
     let input: String = (0..40).map(one).collect();
     let manifest = scan::read(input.as_bytes(), "belay.dev").unwrap();
-    let action = Action::Preserve { image: "web:2" };
-    let edits: Vec<_> = (0..40).map(|target| Edit { target, container: 0, action }).collect();
+    let action = Action::Preserve("web:2");
+    let edits: Vec<_> = (0..40).map(|target| Edit::image(&manifest, target, 0, action)).collect();
     let good = splice::apply(&manifest, &edits).unwrap();
     check(&manifest, &edits, &good).unwrap();
     for last in [0, 21, 39] {
@@ -66,8 +66,8 @@ fn many_edited_documents_are_all_checked() {
 fn the_intended_edit_passes() {
     preserved("", "").unwrap();
     let stripped = INPUT.replace("        image: web:1\n", "");
-    verdict(Action::Strip { image: "web:2" }, Outcome::Stripped, &stripped).unwrap();
-    verdict(Action::Preserve { image: "web:1" }, Outcome::Unchanged, INPUT).unwrap();
+    verdict(Action::Strip("web:2"), Outcome::Stripped, &stripped).unwrap();
+    verdict(Action::Preserve("web:1"), Outcome::Unchanged, INPUT).unwrap();
 }
 
 #[rstest]
@@ -88,13 +88,13 @@ fn the_intended_edit_passes() {
 #[case::the_old_image("web:2", "web:1", "read the image of Deployment web app")]
 #[case::another_image("side:1", "side:2", "read the image of Deployment web side")]
 #[case::both_images("side:1", "web:2", "read the image of Deployment web side")]
-#[case::another_leaf("stdin: yes", "stdin: no", "more than images differs")]
-#[case::a_style_that_changes_the_type("tty: true", "tty: 'true'", "more than images differs")]
-#[case::a_new_key("stdin: yes", "stdin: yes\n        args: []", "more than images differs")]
-#[case::a_lost_key("        stdin: yes\n", "", "more than images differs")]
-#[case::what_an_alias_reads("tty: true", "tty: false", "more than images differs")]
-#[case::a_name("name: web", "name: wob", "more than images differs")]
-#[case::the_kind("kind: Deployment", "kind: DaemonSet", "more than images differs")]
+#[case::another_leaf("stdin: yes", "stdin: no", "more than the edits differs")]
+#[case::a_style_that_changes_the_type("tty: true", "tty: 'true'", "more than the edits differs")]
+#[case::a_new_key("stdin: yes", "stdin: yes\n        args: []", "more than the edits differs")]
+#[case::a_lost_key("        stdin: yes\n", "", "more than the edits differs")]
+#[case::what_an_alias_reads("tty: true", "tty: false", "more than the edits differs")]
+#[case::a_name("name: web", "name: wob", "more than the edits differs")]
+#[case::the_kind("kind: Deployment", "kind: DaemonSet", "more than the edits differs")]
 #[case::a_second_image("stdin: yes", "stdin: yes\n        image: web:2", "read the image")]
 #[case::an_image_that_is_no_string("web:2", "!!binary web:2", "read the image")]
 #[case::broken_yaml("stdin: yes", "stdin: [", "read document 2 of the manifest again")]
@@ -106,7 +106,7 @@ fn anything_else_fails(#[case] from: &str, #[case] to: &str, #[case] expected: &
 #[test]
 fn an_image_that_is_still_there_was_not_stripped() {
     let output = INPUT.replace("web:1", "web:2");
-    let strip = verdict(Action::Strip { image: "web:2" }, Outcome::Stripped, &output);
+    let strip = verdict(Action::Strip("web:2"), Outcome::Stripped, &output);
     assert!(strip.is_err());
 }
 
@@ -121,7 +121,7 @@ fn a_change_without_a_decision_fails() {
 fn repeated_keys_are_read_by_both_readers() {
     let input = INPUT.replace("stdin: yes", "stdin: yes\n        stdin: no\n        image: web:1");
     let manifest = scan::read(input.as_bytes(), "belay.dev").unwrap();
-    let edits = [Edit { target: 0, container: 0, action: Action::Preserve { image: "web:2" } }];
+    let edits = [Edit::image(&manifest, 0, 0, Action::Preserve("web:2"))];
     let spliced = splice::apply(&manifest, &edits).unwrap();
     check(&manifest, &edits, &spliced).unwrap();
 

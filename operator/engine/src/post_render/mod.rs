@@ -3,11 +3,19 @@
 //! Preserve never fails for being used in the wrong place, Strip does: without evidence that Helm
 //! applies on the server side, and that a manager other than Helm owns the image, nothing is
 //! stripped.
+//!
+//! Other fields have rules of their own: [`jobs`], [`replicas`], and [`owned`] for any field.
 
+mod field;
+pub mod forecast;
+pub mod jobs;
+pub mod owned;
 mod question;
+pub mod replicas;
 mod report;
 
 pub use self::{
+    field::{FieldDecision, FieldVerdict, Unread, is_secret, shown},
     question::{
         Apply, Followed, Force, Live, LiveContainer, LiveObject, Mode, Owner, Question, Role,
         Settings,
@@ -298,13 +306,16 @@ fn reference(image: &str) -> Option<ImageRef> {
     image.trim().parse().ok()
 }
 
+/// In a tag, `_` stands for the `+` of build metadata.
+fn version_of(tag: &str) -> Option<semver::Version> {
+    parse_version(tag.split('_').next()?)
+}
+
 /// The line that says that the chart's version is overridden.
 fn overridden(chart: &str, live: &str) -> Option<String> {
     let (chart, live) = (reference(chart)?, reference(live)?);
     let (wanted, running) = (chart.tag()?, live.tag()?);
-    // In a tag, `_` stands for the `+` of build metadata.
-    let version = |tag: &str| parse_version(tag.split('_').next()?);
-    (chart.repository().is_copy_of(live.repository()) && version(wanted)? > version(running)?)
+    (chart.repository().is_copy_of(live.repository()) && version_of(wanted)? > version_of(running)?)
         .then(|| format!("the chart's version {wanted} is overridden by the live {running}"))
 }
 

@@ -167,6 +167,8 @@ pub struct Settings {
     pub force: Force,
     /// `--owner`: field managers that may keep an image.
     pub owners: Vec<String>,
+    /// `--keep-owner`: field managers that may keep any field.
+    pub keep_owners: Vec<String>,
     /// The field manager of the program that runs the post-renderer.
     pub helm: String,
     /// The release that is upgraded, where it is known.
@@ -188,6 +190,7 @@ impl Default for Settings {
             apply: Apply::Unknown,
             force: Force::No,
             owners: vec!["belay-operator".to_owned()],
+            keep_owners: super::owned::DEFAULT_OWNERS.map(str::to_owned).into(),
             helm: "helm".to_owned(),
             release: None,
             release_namespace: None,

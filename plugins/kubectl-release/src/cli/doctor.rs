@@ -16,6 +16,9 @@ pub struct DoctorArgs {
     /// Labels that the ReleaseTarget must have
     #[arg(short = 'l', long, value_name = "LABELS")]
     pub selector: Option<String>,
+    /// Only forecast the next upgrade of this Helm release; needs nothing of Belay in the cluster
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["name", "all_namespaces", "selector"])]
+    pub release: Option<String>,
     /// Format.
     #[command(flatten)]
     pub output: OutputArgs,

@@ -262,7 +262,12 @@ impl Reader {
         self.records_of_helm(&namespace, &release).await.into()
     }
 
-    async fn records_of_helm(&self, namespace: &str, release: &str) -> Result<Vec<Secret>, Error> {
+    /// The newest record of a release, then the deployed one if that is another.
+    pub async fn records_of_helm(
+        &self,
+        namespace: &str,
+        release: &str,
+    ) -> Result<Vec<Secret>, Error> {
         let api: Api<Secret> = Api::namespaced(self.cluster.client.clone(), namespace);
         let params = ListParams::default().labels(&format!("owner=helm,name={release}"));
         let listed = self.within("list secrets", api.list_metadata(&params)).await?;

@@ -4,3 +4,5 @@ image:
 motd: hello
 # KEDA owns the number of replicas.
 keda: false
+# An autoscaler holds at least so many replicas, while the Deployment says 3.
+minReplicas: 0

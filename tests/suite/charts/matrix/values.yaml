@@ -5,7 +5,7 @@ image:
 follow: true
 # A value that only the ConfigMap shows.
 lag: "5"
-# No pods: nothing here is about them, and a rollout shows in ReplicaSets all the same.
+# No pods: nothing here is about them, and a rollout shows in ReplicaSets all the same. `none` drops the line.
 replicas: 0
 # A Deployment that is a hook, with a container of the same name.
 hook: false
@@ -15,3 +15,9 @@ list: false
 other: ""
 # An object that the API server refuses, applied after the workload: the upgrade fails late.
 bad: false
+# A migration hook, a Job and a CronJob with the workload's image, and one that is pinned.
+jobs: false
+# A HorizontalPodAutoscaler that has no metrics, and so leaves the number as it is.
+autoscaling: false
+# Objects with placeholders for a controller to fill in.
+injected: false

@@ -19,7 +19,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 33] = [
+pub const FIGURES: [Figure; 35] = [
     // 1,000 look-ups on a Deployment with 20 managers of 300 fields.
     Figure {
         name: "ownership/lookup",
@@ -173,6 +173,17 @@ pub const FIGURES: [Figure; 33] = [
         name: "post-renderer/helm4-upgrade-ratio",
         at_most: 1.05,
         measure: Measure::Ratio(post_renderer::helm4_upgrade_ratio),
+    },
+    // The same with `--fields all`, and ten objects in each of which a controller owns a field.
+    Figure {
+        name: "post-renderer/helm3-all-fields-ratio",
+        at_most: 1.3,
+        measure: Measure::Ratio(post_renderer::helm3_all_fields_ratio),
+    },
+    Figure {
+        name: "post-renderer/helm4-all-fields-ratio",
+        at_most: 1.3,
+        measure: Measure::Ratio(post_renderer::helm4_all_fields_ratio),
     },
     // What people use today. kustomize is measured on a tenth of the large stream: its time grows
     // with the square of the documents.

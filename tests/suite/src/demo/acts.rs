@@ -30,7 +30,7 @@ pub(super) struct Act {
 }
 
 /// All acts.
-pub(super) const ACTS: [Act; 8] = [
+pub(super) const ACTS: [Act; 9] = [
     Act { title: "Helm installs a web service", play: |stage| Box::pin(install(stage)) },
     Act { title: "A release is published", play: |stage| Box::pin(roll(stage)) },
     Act { title: "Helm 3 without belay", play: |stage| Box::pin(three_alone(stage)) },
@@ -39,6 +39,7 @@ pub(super) const ACTS: [Act; 8] = [
     Act { title: "Helm 3 with belay", play: |stage| Box::pin(three_kept(stage)) },
     Act { title: "Helm 4 with belay", play: |stage| Box::pin(kept(stage.api(), "four")) },
     Act { title: "A person goes back", play: |stage| Box::pin(person(stage)) },
+    Act { title: "An autoscaler takes over", play: |stage| Box::pin(autoscaled(stage)) },
 ];
 
 async fn install(stage: &Stage) -> Result<String> {
@@ -231,4 +232,24 @@ async fn person(stage: &Stage) -> Result<String> {
     tell::fact(&format!("a later release is free: v1.3.0 runs in {SHOP}"));
     stage.kubectl("release history web").await?;
     Ok("stays back; the next release is free".to_owned())
+}
+
+async fn autoscaled(stage: &Stage) -> Result<String> {
+    const UPGRADE: &str = "--set minReplicas=5 --post-renderer belay";
+    tell::say(
+        "Both charts get an autoscaler that holds 5 replicas. Their Deployments still say 3.",
+    );
+    for (service, version) in [(stage.web(), "1.3.0"), (stage.api(), "1.1.0")] {
+        let _ = service.helm("upgrade", UPGRADE).await?.ok()?;
+        service.ready(5, version).await?;
+        stage.kubectl(&format!("release doctor --release {}", service.name)).await?;
+        let before = service.deployment().await?;
+        let _ = service.helm("upgrade", UPGRADE).await?.ok()?;
+        // The autoscaler would soon undo a reset, but the generation would tell.
+        let after = service.deployment().await?;
+        let is_untouched = before["metadata"]["generation"] == after["metadata"]["generation"];
+        ensure!(is_untouched && after["spec"]["replicas"] == 5, "{before} became {after}");
+        tell::fact("still 5 replicas: no reset, and no conflict");
+    }
+    Ok("5 replicas survive both Helms".to_owned())
 }

@@ -137,3 +137,13 @@ async fn a_workload_that_may_not_be_read_ends_the_upgrade(
     ensure!(!refused.status.success() && refused.stderr.contains("forbidden"), "{refused:?}");
     Ok(())
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_hook_of_helm_3_runs_the_image_of_its_workload() -> Result<()> {
+    let scene = Scene::new(Major::Three, Born::Deployment).await?;
+    let (manager, annotations) = moved(FOLLOWED);
+    scene.move_app(manager, &annotations).await?;
+    scene.upgrade("hook=true").await?.ok()?;
+    ensure!(scene.hook().await? == image("web", "2.0.0"));
+    Ok(())
+}

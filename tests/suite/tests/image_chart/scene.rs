@@ -64,6 +64,12 @@ impl Scene {
         self.helm("upgrade", &["--set", values.trim_end_matches(',')]).await
     }
 
+    /// The image of the hook that ran last.
+    pub(crate) async fn hook(&self) -> Result<String> {
+        let get = ["get", "job/migrate", "-o", "jsonpath={..image}", "-n", &self.namespace];
+        Ok(self.cluster.tool(belay_components::Binary::Kubectl)?.args(get).ok().await?)
+    }
+
     fn api(&self) -> Result<Api<DynamicObject>> {
         let kind = GroupVersionKind::gvk("apps", "v1", &format!("{:?}", self.kind));
         let kind = ApiResource::from_gvk(&kind);

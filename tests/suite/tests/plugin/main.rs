@@ -6,6 +6,7 @@ mod completion;
 mod doctor;
 mod exits;
 mod flags;
+mod forecast;
 mod formats;
 mod helms;
 mod history;

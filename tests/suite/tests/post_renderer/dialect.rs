@@ -93,17 +93,17 @@ async fn read_by(helm: &Helm, texts: &[String]) -> Result<Vec<Value>> {
     Ok(read)
 }
 
-fn edited(text: &[u8], action: Action<'_>) -> Result<String> {
-    let (manifest, edits) =
-        (scan::read(text, "belay.dev")?, [Edit { target: 0, container: 0, action }]);
+fn edited(text: &[u8], action: Action<&str>) -> Result<String> {
+    let manifest = scan::read(text, "belay.dev")?;
+    let edits = [Edit::image(&manifest, 0, 0, action)];
     let spliced = splice::apply(&manifest, &edits)?;
     verify::check(&manifest, &edits, &spliced)?;
     Ok(String::from_utf8(spliced.bytes.into_owned())?)
 }
 
 #[rstest]
-#[case::preserve(Major::Three, Action::Preserve { image: LIVE })]
-#[case::strip(Major::Four, Action::Strip { image: LIVE })]
+#[case::preserve(Major::Three, Action::Preserve(LIVE))]
+#[case::strip(Major::Four, Action::Strip(LIVE))]
 #[tokio::test]
 async fn helm_reads_the_same_but_for_the_image(
     #[case] major: Major,
@@ -122,8 +122,8 @@ async fn helm_reads_the_same_but_for_the_image(
         let container =
             container.with_context(|| format!("Helm does not read {:?}", inputs[at]))?;
         match action {
-            Action::Preserve { image } => container.insert("image".to_owned(), image.into()),
-            Action::Strip { .. } => container.remove("image"),
+            Action::Preserve(image) => container.insert("image".to_owned(), image.into()),
+            Action::Strip(..) => container.remove("image"),
         };
         if after[at] != expected {
             wrong.push(format!(
@@ -147,7 +147,7 @@ fn what_cannot_be_edited_stops_only_an_edit(#[case] more: String, #[case] why: &
         scan::read(text.as_bytes(), "belay.dev").unwrap().targets[0].name.as_deref(),
         Some("web")
     );
-    for action in [Action::Preserve { image: LIVE }, Action::Strip { image: LIVE }] {
+    for action in [Action::Preserve(LIVE), Action::Strip(LIVE)] {
         let error = edited(text.as_bytes(), action).unwrap_err().to_string();
         assert!(error.contains(why), "{error}");
     }

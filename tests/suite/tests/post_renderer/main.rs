@@ -5,6 +5,7 @@ mod charts;
 mod dialect;
 mod errors;
 mod fake_server;
+mod fields;
 mod guide;
 mod helm_flags;
 mod hostile;

@@ -1,10 +1,14 @@
 //! The checks of `doctor`, each under an id that never changes, and what each of them found.
 
 mod target;
+mod upgrade;
 
 use serde_json::{Value, json};
 
-pub use self::target::{Examined, examine};
+pub use self::{
+    target::{Examined, examine},
+    upgrade::Upgrade,
+};
 use super::helm::Forecast;
 use crate::print::Icon;
 
@@ -100,6 +104,10 @@ checks! {
     Stuck = "RL113",
     /// Every workload that asks to be followed is followed.
     Unfollowed = "RL201",
+    /// The next `helm upgrade` of a release conflicts on no field, and resets none.
+    Fields = "RL301",
+    /// No hook under Helm 3 runs another version than its followed workload.
+    Hooks = "RL302",
 }
 
 /// What a check found.
@@ -117,6 +125,8 @@ pub struct Finding {
     pub fix: Option<String>,
     /// What Helm will do, in findings about that.
     pub forecast: Option<Forecast>,
+    /// For programs: the field, in findings about one.
+    pub field: Option<Value>,
 }
 
 impl Finding {
@@ -134,6 +144,7 @@ impl Finding {
             message: message.into(),
             fix: None,
             forecast: None,
+            field: None,
         }
     }
 
@@ -165,6 +176,9 @@ impl Finding {
             });
             fields.insert("forecast".to_owned(), told);
         }
+        if let Some(field) = &self.field {
+            value["field"] = field.clone();
+        }
         value
     }
 }
@@ -183,7 +197,7 @@ mod tests {
             ids,
             [
                 "RL001", "RL002", "RL003", "RL004", "RL005", "RL101", "RL102", "RL103", "RL104",
-                "RL105", "RL106", "RL110", "RL111", "RL112", "RL113", "RL201"
+                "RL105", "RL106", "RL110", "RL111", "RL112", "RL113", "RL201", "RL301", "RL302"
             ]
         );
         for check in Check::ALL {

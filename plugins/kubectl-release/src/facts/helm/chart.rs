@@ -4,8 +4,8 @@
 //! So the stored image counts as the chart's own only where the chart's templates, values or version
 //! mention its tag.
 
+use belay_connect::file::{self, FileError};
 use belay_engine::image::ImageRef;
-use serde::Deserialize as _;
 use serde_json::Value;
 
 use super::record::Record;
@@ -58,7 +58,7 @@ impl ChartImage {
 }
 
 /// Whether the tag or digest of an image can come of the chart.
-fn is_the_charts(record: &Record, image: &str) -> bool {
+pub fn is_the_charts(record: &Record, image: &str) -> bool {
     if record.mentions(image) {
         return true;
     }
@@ -80,13 +80,7 @@ pub fn annotation(record: &Record, wanted: Container<'_>, key: &str) -> Option<S
 
 /// The container's workload in a manifest. A document that cannot be read is not the one.
 fn find(manifest: &str, wanted: Container<'_>) -> Option<Value> {
-    documents(manifest).find_map(|document| {
-        let items = match document.get("items") {
-            Some(Value::Array(items)) => items.clone(),
-            _ => vec![document],
-        };
-        items.into_iter().find(|object| container(object, wanted).is_some())
-    })
+    objects(manifest).0.into_iter().find(|object| container(object, wanted).is_some())
 }
 
 fn container(object: &Value, wanted: Container<'_>) -> Option<Value> {
@@ -99,8 +93,8 @@ fn container(object: &Value, wanted: Container<'_>) -> Option<Value> {
     containers.iter().find(is_it).cloned()
 }
 
-/// The documents of a manifest; one that is no YAML is left out, and hides no other.
-pub fn documents(text: &str) -> impl Iterator<Item = Value> {
+/// The objects of a manifest, and why some documents cannot be read. Such a one hides no other.
+pub fn objects(text: &str) -> (Vec<Value>, Vec<String>) {
     let mut parts: Vec<String> = vec![String::new()];
     for line in text.lines() {
         let is_separator = line
@@ -113,10 +107,15 @@ pub fn documents(text: &str) -> impl Iterator<Item = Value> {
             part.push('\n');
         }
     }
-    parts.into_iter().filter_map(|part| {
-        let document = serde_yaml::Deserializer::from_str(&part);
-        Value::deserialize(document).ok().filter(Value::is_object)
-    })
+    let (mut objects, mut unreadable) = (Vec::new(), Vec::new());
+    for part in parts {
+        match file::objects(part.as_bytes()) {
+            Ok(found) => objects.extend(found),
+            Err(FileError::Empty) => {}
+            Err(why) => unreadable.push(why.to_string()),
+        }
+    }
+    (objects, unreadable)
 }
 
 #[cfg(test)]
@@ -180,6 +179,6 @@ mod tests {
 
     #[test]
     fn one_broken_document_hides_no_other() {
-        assert_eq!(documents("a: 1\n---\nb: [\n--- # c\nd: 2\n---\n").count(), 2);
+        assert_eq!(objects("a: 1\n---\nb: [\n--- # c\nd: 2\n---\n").0.len(), 2);
     }
 }

@@ -5,6 +5,9 @@ use k8s_openapi::api::core::v1::Secret;
 use serde::Deserialize;
 use serde_json::Value;
 
+/// How a template names the helper of the library chart.
+const BELAY_IMAGE: &str = "\"belay-image.image\"";
+
 /// How Helm applied a revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ApplyMethod {
@@ -35,6 +38,8 @@ pub struct Record {
     pub version: String,
     /// The manifest that was applied, after any post-renderer.
     pub manifest: String,
+    /// The manifests of its hooks, but for those whose template asks `belay-image` for the image.
+    pub hooks: Vec<String>,
     /// All text that the chart makes its manifests of: templates, values, versions.
     sources: Vec<String>,
 }
@@ -53,7 +58,7 @@ impl Record {
             let reads_containers = [".containers", ".initContainers", "ontainers\""]
                 .iter()
                 .any(|path| source.contains(path));
-            source.contains("\"belay-image.image\"")
+            source.contains(BELAY_IMAGE)
                 || reads_containers && arguments.any(|rest| rest.starts_with("\"apps/v1\""))
         })
     }
@@ -91,6 +96,15 @@ struct Raw {
     manifest: String,
     #[serde(default)]
     apply_method: Option<String>,
+    hooks: Option<Vec<Hook>>,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+struct Hook {
+    /// The chart, a slash, and the name of the template.
+    path: String,
+    manifest: String,
 }
 
 #[derive(Deserialize, Default)]
@@ -118,6 +132,7 @@ struct Metadata {
 #[derive(Deserialize, Default)]
 #[serde(default)]
 struct Template {
+    name: String,
     data: String,
 }
 
@@ -125,9 +140,14 @@ impl From<Raw> for Record {
     fn from(raw: Raw) -> Self {
         let metadata = raw.chart.metadata.unwrap_or_default();
         let mut sources = vec![metadata.app_version, metadata.version.clone()];
+        let mut hooks = raw.hooks.unwrap_or_default();
         for template in raw.chart.templates.unwrap_or_default() {
             let bytes = BASE64_STANDARD.decode(template.data).unwrap_or_default();
-            sources.push(String::from_utf8_lossy(&bytes).into_owned());
+            let source = String::from_utf8_lossy(&bytes).into_owned();
+            if source.contains(BELAY_IMAGE) {
+                hooks.retain(|hook| hook.path != format!("{}/{}", metadata.name, template.name));
+            }
+            sources.push(source);
         }
         scalars(&raw.chart.values, &mut sources);
         scalars(&raw.config, &mut sources);
@@ -144,6 +164,7 @@ impl From<Raw> for Record {
             chart: metadata.name,
             version: metadata.version,
             manifest: raw.manifest,
+            hooks: hooks.into_iter().map(|hook| hook.manifest).collect(),
             sources,
         }
     }

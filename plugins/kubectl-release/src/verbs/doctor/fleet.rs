@@ -21,13 +21,23 @@ use crate::{
 /// How many targets are read at a time.
 const AT_ONCE: usize = 8;
 
+/// What was found, and what was looked at.
+#[derive(Default)]
+pub(super) struct Fleet {
+    pub(super) findings: Vec<Finding>,
+    /// The UIDs of the targets' workloads.
+    pub(super) workloads: BTreeSet<String>,
+    /// Their releases of Helm, by namespace and name, as far as these have records.
+    pub(super) releases: BTreeSet<(String, String)>,
+}
+
 /// All findings about targets.
 pub(super) async fn findings(
     reader: &Reader,
     args: &DoctorArgs,
     asked: Option<&AnnotationPrefix>,
     now: Timestamp,
-) -> Result<Vec<Finding>, Error> {
+) -> Result<Fleet, Error> {
     let own = reader.cluster.namespace.as_str();
     let namespace = Some(own).filter(|_| !args.all_namespaces);
     let kind = kind_of::<ReleaseTarget>();
@@ -55,15 +65,24 @@ pub(super) async fn findings(
         let snapshot = reader.snapshot(space, name, parts).await;
         let prefix = snapshot.prefix(asked);
         let said = Some(space.as_str()).filter(|space| *space != own);
-        examine(&Examined { snapshot: &snapshot, prefix: &prefix, namespace: said }, now)
+        let findings =
+            examine(&Examined { snapshot: &snapshot, prefix: &prefix, namespace: said }, now);
+        let record = snapshot.helm.value().and_then(|records| records.first());
+        let release = record.and_then(|one| one.namespace().zip(one.labels().get("name").cloned()));
+        (findings, snapshot.workload().and_then(|one| one.metadata.uid.clone()), release)
     });
-    let found: Vec<Vec<Finding>> = stream::iter(reads).buffered(AT_ONCE).collect().await;
-    let mut findings: Vec<Finding> = found.into_iter().flatten().collect();
+    let mut fleet = Fleet::default();
+    for (findings, uid, release) in stream::iter(reads).buffered(AT_ONCE).collect::<Vec<_>>().await
+    {
+        fleet.findings.extend(findings);
+        fleet.workloads.extend(uid);
+        fleet.releases.extend(release);
+    }
     if args.name.is_none() && args.selector.is_none() {
         let prefix = asked.cloned().unwrap_or_default();
-        findings.extend(unfollowed(reader, namespace, &names, &prefix).await);
+        fleet.findings.extend(unfollowed(reader, namespace, &names, &prefix).await);
     }
-    Ok(findings)
+    Ok(fleet)
 }
 
 /// Deployments that ask to be followed, and that no ReleaseTarget is about.

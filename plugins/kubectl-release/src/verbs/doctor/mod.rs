@@ -1,7 +1,10 @@
-//! `doctor`: checks of the installation and of every target.
+//! `doctor`: checks of the installation, of every target, and of every release of Helm.
 
 mod fleet;
 mod install;
+mod releases;
+
+use std::collections::BTreeSet;
 
 use kube::ResourceExt as _;
 use serde_json::Value;
@@ -29,25 +32,59 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
     let cluster = session.cluster()?;
     let reader = Reader::new(cluster.clone());
     let prefix = session.global.annotation_prefix.clone();
+    let or_default = prefix.clone().unwrap_or_default();
+    if let Some(name) = &args.release {
+        let (namespace, none) = (&cluster.namespace, BTreeSet::new());
+        let findings = releases::of_release(&reader, namespace, name, &none, &or_default).await?;
+        return conclude(&findings, &format!("Helm release {namespace}/{name}"), args, session);
+    }
     let now = session.out.now();
     let namespace = (!args.all_namespaces).then_some(cluster.namespace.as_str());
     let (installation, fleet) = futures::join!(
-        install::findings(&reader, prefix.clone().unwrap_or_default(), PLUGIN, namespace),
+        install::findings(&reader, or_default.clone(), PLUGIN, namespace),
         fleet::findings(&reader, args, prefix.as_ref(), now),
     );
     let mut findings = installation.findings;
     let is_served =
         !findings.iter().any(|one| one.check == Check::Served && one.level == Level::Error);
+    let mut seen = fleet::Fleet::default();
     match fleet {
-        Ok(fleet) => findings.extend(fleet),
-        // Without the kinds there are no targets, and a finding has said so.
-        Err(_) if !is_served => {}
+        Ok(fleet) => seen = fleet,
+        // Without the kinds there are no targets, and a finding has said so. A name can only be a release.
+        Err(_) if !is_served => {
+            seen.releases.extend(args.name.clone().map(|name| (cluster.namespace.clone(), name)));
+        }
         Err(error) if args.name.is_some() => return Err(error),
         Err(error) => {
             let message = format!("targets: unknown: {}", error.message);
             findings.push(Finding::new(Check::Summary, Level::Error, "", message));
         }
     }
+    findings.append(&mut seen.findings);
+    findings.extend(releases::findings(&reader, args, &seen, &or_default).await);
+    let operators = &installation.operators;
+    let operator = operators.value().and_then(|all| all.first());
+    let operator = operator
+        .and_then(of_operator)
+        .map_or_else(|| "operator not found".to_owned(), |version| format!("operator v{version}"));
+    let place = match &cluster.context {
+        Some(context) => format!("context {context}"),
+        None => cluster.server.clone(),
+    };
+    let server = match &installation.server {
+        Fact::Known(version) => version.clone(),
+        Fact::Unknown(_) => "version unknown".to_owned(),
+    };
+    let heading = format!("{place}, {operator} (plugin v{PLUGIN}), Kubernetes {server}");
+    conclude(&findings, &heading, args, session)
+}
+
+fn conclude(
+    findings: &[Finding],
+    heading: &str,
+    args: &DoctorArgs,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
     let errors = findings.iter().filter(|one| one.level == Level::Error).count();
     let warnings = findings.iter().filter(|one| one.level == Level::Warning).count();
     if let Some(format) = args.output.for_programs() {
@@ -56,22 +93,8 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
             findings.iter().map(|one| format!("{} {}", one.check.id(), one.object)).collect();
         object::print(&value, &names, format, session.out)?;
     } else {
-        let operators = &installation.operators;
-        let operator = operators.value().and_then(|all| all.first());
-        let operator = operator.and_then(of_operator).map_or_else(
-            || "operator not found".to_owned(),
-            |version| format!("operator v{version}"),
-        );
-        let place = match &cluster.context {
-            Some(context) => format!("context {context}"),
-            None => cluster.server.clone(),
-        };
-        let server = match &installation.server {
-            Fact::Known(version) => version.clone(),
-            Fact::Unknown(_) => "version unknown".to_owned(),
-        };
-        session.out.line(format!("{place}, {operator} (plugin v{PLUGIN}), Kubernetes {server}"))?;
-        print(&findings, args.output.is_wide(), session)?;
+        session.out.line(heading.to_owned())?;
+        print(findings, args.output.is_wide() || args.release.is_some(), session)?;
         let plural = |count: usize, word: &str| match count {
             1 => format!("1 {word}"),
             _ => format!("{count} {word}s"),

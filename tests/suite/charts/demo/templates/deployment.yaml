@@ -12,7 +12,7 @@ metadata:
     belay.dev/fail-fast: "true"
     belay.dev/deadline: 60s
 spec:
-  {{- if not .Values.keda }}
+  {{- if or .Values.minReplicas (not .Values.keda) }}
   replicas: 3
   {{- end }}
   selector: {matchLabels: {app: {{ .Release.Name }}}}

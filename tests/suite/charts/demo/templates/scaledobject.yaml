@@ -5,7 +5,7 @@ metadata:
   name: {{ .Release.Name }}
 spec:
   scaleTargetRef: {name: {{ .Release.Name }}}
-  minReplicaCount: 3
+  minReplicaCount: {{ .Values.minReplicas | default 3 }}
   maxReplicaCount: 6
   triggers:
     - type: cron

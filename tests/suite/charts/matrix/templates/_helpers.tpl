@@ -19,7 +19,7 @@ spec:
 
 {{/* The spec of a Deployment, whose pods carry its name as a label. */}}
 {{- define "matrix.spec" -}}
-replicas: {{ .values.replicas }}
+{{ if ne (toString .values.replicas) "none" }}replicas: {{ .values.replicas }}{{ end }}
 selector:
   matchLabels:
     app: {{ .name }}

@@ -119,7 +119,7 @@ impl Bed {
         self.apply_in(&self.namespace, manager, objects)
     }
 
-    fn apply_in(&self, namespace: &str, manager: &str, objects: &str) -> Result<()> {
+    pub(super) fn apply_in(&self, namespace: &str, manager: &str, objects: &str) -> Result<()> {
         let arguments = ["apply", "-f", "-", "--server-side", "--force-conflicts"];
         let tool = self
             .cluster

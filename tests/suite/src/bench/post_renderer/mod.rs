@@ -176,7 +176,7 @@ fn size_of(program: &str) -> Result<f64> {
 /// # Errors
 /// When the API server or an upgrade fails, or an upgrade takes the image from the operator.
 pub fn helm3_upgrade_ratio() -> Result<Ratio> {
-    upgrade::ratio(Binary::Helm3)
+    upgrade::ratio(Binary::Helm3, 0)
 }
 
 /// The same of Helm 4, which applies on the server side.
@@ -184,7 +184,23 @@ pub fn helm3_upgrade_ratio() -> Result<Ratio> {
 /// # Errors
 /// When the API server or an upgrade fails, or an upgrade takes the image from the operator.
 pub fn helm4_upgrade_ratio() -> Result<Ratio> {
-    upgrade::ratio(Binary::Helm4)
+    upgrade::ratio(Binary::Helm4, 0)
+}
+
+/// `helm upgrade` of Helm 3 with `--fields all` and ten foreign fields, against `cat`.
+///
+/// # Errors
+/// When the API server or an upgrade fails, or an upgrade takes a field from its owner.
+pub fn helm3_all_fields_ratio() -> Result<Ratio> {
+    upgrade::ratio(Binary::Helm3, 10)
+}
+
+/// `helm upgrade` of Helm 4 with `--fields all` and ten foreign fields, against `cat`.
+///
+/// # Errors
+/// When the API server or an upgrade fails, or an upgrade takes a field from its owner.
+pub fn helm4_all_fields_ratio() -> Result<Ratio> {
+    upgrade::ratio(Binary::Helm4, 10)
 }
 
 /// Wall-clock time against a script of kubectl and yq that does the same for one target.

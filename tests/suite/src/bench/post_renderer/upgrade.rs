@@ -2,7 +2,7 @@
 
 use std::{ffi::OsString, path::PathBuf};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
 use belay_testkit::wait;
 
@@ -23,19 +23,33 @@ const TARGET: usize = 1;
 ///
 /// Each has a namespace with a release of its own: the operator owns the image and has rolled it.
 /// With belay the chart keeps its old tag; with `cat`, which would fight, it is told the live one.
+/// The same holds for the replicas, which an HPA outside the chart has set, and for `foreign` injected
+/// fields, for which belay gets `--fields all`.
 ///
 /// # Errors
-/// When an upgrade fails, or takes the image from the operator.
-pub(super) fn ratio(helm: Binary) -> Result<Ratio> {
+/// When an upgrade fails, or takes a field from its owner.
+pub(super) fn ratio(helm: Binary, foreign: usize) -> Result<Ratio> {
     let bed = Bed::start()?;
-    let release = Release::new(&bed, helm)?;
-    let cat = release.steady("cat", &["--set".into(), format!("tag={LIVE_TAG}").into()])?;
-    let belay = release.steady("belay", &[])?;
+    let release = Release::new(&bed, helm, foreign)?;
+    let cat = release
+        .steady("cat", &["--set".into(), format!("tag={LIVE_TAG},replicas=5,ca=pem").into()])?;
+    let all = (foreign > 0).then(|| "--post-renderer-args=--fields=all".into());
+    let belay = release.steady("belay", all.as_slice())?;
     let ratio = against(&belay.job, &cat.job, |usage| usage.wall, PAIRS)?;
     for side in [&belay, &cat] {
-        bed.require_rolled(&side.namespace, TARGET)?;
+        release.require_kept(&side.namespace)?;
     }
     Ok(ratio)
+}
+
+/// ConfigMaps with one key each.
+fn injected(count: usize, value: &str) -> String {
+    let one = |index| {
+        format!(
+            "apiVersion: v1\nkind: ConfigMap\nmetadata:\n  name: ca-{index}\ndata:\n  ca: {value}\n"
+        )
+    };
+    (0..count).map(one).collect::<Vec<_>>().join("---\n")
 }
 
 struct Release<'a> {
@@ -43,6 +57,7 @@ struct Release<'a> {
     helm: PathBuf,
     chart: PathBuf,
     nothing: PathBuf,
+    foreign: usize,
     environment: Vec<(&'static str, OsString)>,
 }
 
@@ -52,13 +67,18 @@ struct Side {
 }
 
 impl<'a> Release<'a> {
-    fn new(bed: &'a Bed, helm: Binary) -> Result<Self> {
+    fn new(bed: &'a Bed, helm: Binary, foreign: usize) -> Result<Self> {
         let desk = &bed.desk;
         let chart =
             desk.file("chart/Chart.yaml", "apiVersion: v2\nname: shop\nversion: 0.1.0\n")?;
         let chart = chart.parent().context("a chart has a folder")?.to_owned();
-        desk.file("chart/values.yaml", &format!("tag: {}\n", stream::CHART_TAG))?;
-        let template = stream::target(TARGET, "{{ .Values.tag }}");
+        desk.file(
+            "chart/values.yaml",
+            &format!("tag: {}\nreplicas: 2\nca: none\n", stream::CHART_TAG),
+        )?;
+        let template = stream::target(TARGET, "{{ .Values.tag }}")
+            .replace("replicas: 2", "replicas: {{ .Values.replicas }}");
+        desk.file("chart/templates/injected.yaml", &injected(foreign, "{{ .Values.ca }}"))?;
         desk.file("chart/templates/deployment.yaml", &template)?;
         let others = stream::stream(Size { documents: 4, bytes: 4_000 }, 0).bytes;
         desk.file("chart/templates/others.yaml", &others)?;
@@ -82,7 +102,7 @@ impl<'a> Release<'a> {
         ];
         let nothing = desk.file("nothing", "")?;
         desk.programs.path("belay")?;
-        Ok(Self { bed, helm: bed.tool(helm)?, chart, nothing, environment })
+        Ok(Self { bed, helm: bed.tool(helm)?, chart, nothing, foreign, environment })
     }
 
     fn helm(&self, verb: &str, namespace: &str) -> Result<Job> {
@@ -91,15 +111,37 @@ impl<'a> Release<'a> {
         Ok(job.args([verb, RELEASE]).args([&self.chart]).args(["-n", namespace]))
     }
 
+    fn kubectl(&self, namespace: &str, words: &str) -> Result<String> {
+        let tool = self.bed.cluster.tool(Binary::Kubectl)?.args(["-n", namespace]);
+        Ok(wait::block_on(tool.args(words.split(' ')).ok())??)
+    }
+
+    fn require_kept(&self, namespace: &str) -> Result<()> {
+        let get = "get deployments,configmaps -o jsonpath={..spec.replicas}{..data.ca}";
+        let live = self.kubectl(namespace, get)?.replace(' ', "");
+        ensure!(live == format!("5{}", "pem".repeat(self.foreign)), "an upgrade left {live}");
+        self.bed.require_rolled(namespace, TARGET)
+    }
+
     /// Installs the release, lets the operator roll it, and upgrades it once as it will be measured.
     fn steady(&self, post_renderer: &str, values: &[OsString]) -> Result<Side> {
         let namespace = wait::block_on(self.bed.cluster.namespace(post_renderer))??;
         self.helm("install", &namespace)?.run()?;
         self.bed.roll(&namespace, &[TARGET])?;
+        let name = stream::name(TARGET);
+        self.kubectl(&namespace, &format!("autoscale deployment/{name} --name=outside --max=9"))?;
+        self.kubectl(&namespace, &format!("scale deployment/{name} --replicas=5"))?;
+        if self.foreign > 0 {
+            self.bed.apply_in(
+                &namespace,
+                "cert-manager-cainjector",
+                &injected(self.foreign, "pem"),
+            )?;
+        }
         let job = self.helm("upgrade", &namespace)?.args(["--post-renderer", post_renderer]);
         let job = job.args(values.to_vec());
         job.run().with_context(|| format!("upgrade with {post_renderer}"))?;
-        self.bed.require_rolled(&namespace, TARGET)?;
+        self.require_kept(&namespace)?;
         Ok(Side { namespace, job })
     }
 }

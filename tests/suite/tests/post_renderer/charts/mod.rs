@@ -45,15 +45,15 @@ impl Verb {
         }
     }
 
-    fn edits<'o>(self, manifest: &Manifest<'_>, owned: &'o [Owned]) -> Result<Vec<Edit<'o>>> {
-        let edit = |owned: &'o Owned| {
+    fn edits(self, manifest: &Manifest<'_>, owned: &[Owned]) -> Result<Vec<Edit>> {
+        let edit = |owned: &Owned| {
             let (target, container) = place(manifest, owned)?;
             let image = owned.live.as_str();
             let action = match self {
-                Self::Preserve => Action::Preserve { image },
-                Self::Strip => Action::Strip { image },
+                Self::Preserve => Action::Preserve(image),
+                Self::Strip => Action::Strip(image),
             };
-            Ok(Edit { target, container, action })
+            Ok(Edit::image(manifest, target, container, action))
         };
         owned.iter().map(edit).collect()
     }

@@ -7,7 +7,11 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use belay_testkit::{Cluster, tool::Finished};
+use belay_components::Binary;
+use belay_testkit::{
+    Cluster,
+    tool::{Finished, Tool},
+};
 use kube::api::{DeleteParams, Patch, PatchParams};
 use serde_json::json;
 
@@ -129,6 +133,7 @@ impl Cell<'_> {
         if step.helm.is_some() || !step.expect.is_empty() {
             self.compare_states(&expected, &before, &mut problems);
         }
+        self.compare_values(&expected, &mut problems).await?;
         self.outcome.guides.extend(expected.guide.clone());
         if expected.na == Some(true) {
             self.outcome.not_offered = expected.error;
@@ -182,7 +187,47 @@ impl Cell<'_> {
             let params = DeleteParams::background();
             self.scene.api(place).delete(place.object(), &params).await?;
         }
+        if let Some(replicas) = step.scale {
+            let params = PatchParams::apply("kube-controller-manager");
+            let patch = Patch::Merge(json!({ "spec": { "replicas": replicas } }));
+            self.scene.api(place).patch_scale(WEB, &params, &patch).await?;
+        }
+        if let Some(spec) = &step.paused {
+            let crd = serde_yaml::from_str(include_str!("../../../matrix/scaledobjects.yaml"))?;
+            self.cluster.apply_crds(&[crd]).await?;
+            let annotations = json!({ "autoscaling.keda.sh/paused": "true" });
+            let object = json!({
+                "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "spec": spec,
+                "metadata": { "generateName": "paused-", "annotations": annotations },
+            });
+            let create =
+                "create -f - --raw /apis/keda.sh/v1alpha1/namespaces/NAMESPACE/scaledobjects";
+            self.kubectl(create)?.input(object.to_string()).ok().await?;
+        }
+        if let Some(words) = &step.kubectl {
+            self.kubectl(words)?.ok().await?;
+        }
         Ok(Done::default())
+    }
+
+    fn kubectl(&self, words: &str) -> Result<Tool> {
+        let words = format!("{words} -n NAMESPACE").replace("NAMESPACE", &self.scene.namespace);
+        Ok(self.cluster.tool(Binary::Kubectl)?.args(words.split(' ')))
+    }
+
+    /// Compares other fields than images.
+    async fn compare_values(&self, expected: &Expected, problems: &mut Vec<String>) -> Result<()> {
+        if let Some(wanted) = expected.replicas {
+            let is = &self.scene.api(Place::Web).get(WEB).await?.data["spec"]["replicas"];
+            problems.extend((*is != wanted).then(|| format!("{is} replicas instead of {wanted}")));
+        }
+        for (what, wanted) in expected.values.iter().flatten() {
+            let get = format!("get {}", what.replacen(' ', " -o jsonpath=", 1));
+            let is = self.kubectl(&get)?.ok().await?.replace("registry.example/web:", "");
+            problems
+                .extend((is != *wanted).then(|| format!("{what} is {is:?} instead of {wanted:?}")));
+        }
+        Ok(())
     }
 
     /// Sets the image of one container, and annotations.
@@ -414,9 +459,15 @@ fn decisions(report: &str) -> BTreeMap<String, String> {
     let mut decisions = BTreeMap::new();
     for line in report.lines() {
         let words: Vec<_> = line.split_whitespace().collect();
-        if let [word @ ("preserve" | "strip" | "pass" | "fail"), _kind, object, container, ..] =
-            words[..]
+        if let [
+            word @ ("preserve" | "strip" | "pass" | "fail"),
+            "Deployment",
+            object,
+            container,
+            ..,
+        ] = words[..]
             && object.contains('/')
+            && !container.starts_with('.')
         {
             decisions.insert(format!("{object} {container}"), (*word).to_owned());
         }

@@ -88,7 +88,7 @@ pub(crate) enum Place {
     Custom,
 }
 
-/// One thing that somebody does: one of the first five fields.
+/// One thing that somebody does: one of the first eight fields.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Step {
@@ -107,6 +107,15 @@ pub(crate) struct Step {
     /// Somebody deletes the workload.
     #[serde(default)]
     pub(crate) delete: Option<Place>,
+    /// An autoscaler sets the replicas, with the request that the HPA controller makes.
+    #[serde(default)]
+    pub(crate) scale: Option<u8>,
+    /// A ScaledObject with this spec appears. It is paused, so KEDA would keep no HPA for it.
+    #[serde(default)]
+    pub(crate) paused: Option<serde_json::Value>,
+    /// kubectl is run with these arguments. `NAMESPACE` stands for that of the cell.
+    #[serde(default)]
+    pub(crate) kubectl: Option<String>,
 
     /// The modes and sides in which this is done, with spaces between them; all unless given.
     #[serde(default)]
@@ -157,6 +166,12 @@ pub(crate) struct Expected {
     /// The state of `web`.
     #[serde(default)]
     pub(crate) web: Option<String>,
+    /// The replicas of `web`.
+    #[serde(default)]
+    pub(crate) replicas: Option<i64>,
+    /// Other live values, by object and JSONPath: `job/seed {..image}`.
+    #[serde(default)]
+    pub(crate) values: Option<BTreeMap<String, String>>,
     /// The states of others.
     #[serde(default)]
     pub(crate) also: Option<BTreeMap<Place, String>>,
@@ -172,7 +187,7 @@ pub(crate) struct Expected {
     /// The newest record: `2 deployed`. Follows from verb and exit code, except after a failure.
     #[serde(default)]
     pub(crate) record: Option<String>,
-    /// A heading of `docs/guide/post-renderer.md` that says what to do about this.
+    /// A heading in `docs/guide` that says what to do about this.
     #[serde(default)]
     pub(crate) guide: Option<String>,
 }
@@ -202,8 +217,10 @@ impl Matrix {
     fn check(&self, situation: &Situation) -> Result<()> {
         ensure!(!situation.about.is_empty(), "says nothing about itself");
         for step in &situation.steps {
-            let acts = [&step.helm, &step.operator, &step.person, &step.annotate];
-            let acts = acts.into_iter().flatten().count() + usize::from(step.delete.is_some());
+            let acts = [&step.helm, &step.operator, &step.person, &step.annotate, &step.kubectl];
+            let others = [step.delete.is_some(), step.scale.is_some(), step.paused.is_some()];
+            let acts =
+                acts.into_iter().flatten().count() + others.into_iter().filter(|is| *is).count();
             ensure!(acts == 1, "a step is one act: {step:?}");
             let selectors = step.expect.keys().chain(&step.only);
             for name in selectors.flat_map(|selector| selector.split_whitespace()) {
@@ -229,8 +246,12 @@ impl Matrix {
             }
             let last = steps.iter().rev().find(|step| step.helm.is_some());
             let last = last.with_context(|| format!("{}: Helm is never run", mode.name))?;
-            let state = last.expected(mode)?.web;
-            ensure!(state.is_some(), "{}: the last run of Helm states no `web`", mode.name);
+            let Expected { web, replicas, values, .. } = last.expected(mode)?;
+            ensure!(
+                web.is_some() || replicas.is_some() || values.is_some(),
+                "{}: the last run of Helm states nothing",
+                mode.name
+            );
         }
         Ok(())
     }
@@ -285,6 +306,8 @@ impl Expected {
             decided,
             says,
             web,
+            replicas,
+            values,
             also,
             rolls,
             touched,
@@ -299,6 +322,8 @@ impl Expected {
         set(&mut self.decided, decided);
         set(&mut self.says, says);
         set(&mut self.web, web);
+        set(&mut self.replicas, replicas);
+        set(&mut self.values, values);
         set(&mut self.also, also);
         set(&mut self.rolls, rolls);
         set(&mut self.touched, touched);

@@ -107,8 +107,9 @@ fn line((mode, situation): &Id, outcome: &Result<Outcome>) -> (String, bool) {
 
 #[test]
 fn the_guide_has_every_heading_that_the_matrix_names() -> Result<()> {
-    let path = belay_suite::helms::suite("../../docs/guide/post-renderer.md");
-    let guide = std::fs::read_to_string(&path).with_context(|| path.display().to_string())?;
+    let path = belay_suite::helms::suite("../../docs/guide");
+    let pages = std::fs::read_dir(&path)?.map(|page| std::fs::read_to_string(page?.path()));
+    let guide = pages.collect::<Result<String, _>>()?;
     let anchor = |heading: &str| -> String {
         let words = heading.trim().to_lowercase().replace(' ', "-");
         words.chars().filter(|c| c.is_alphanumeric() || "-_".contains(*c)).collect()

@@ -1,0 +1,111 @@
+//! A decision about one field of any object, and how its values are shown.
+
+use belay_ownership::{FieldPath, Identity};
+use serde_json::Value;
+
+use super::{Apply, Force, Mode, Settings, is_helm, one_line};
+
+/// The most characters of a value in a line.
+const LONGEST: usize = 120;
+
+/// What is done with a field.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FieldDecision {
+    /// Write the live value, also where the manifest has none.
+    Preserve,
+    /// Take the field out of the manifest.
+    Strip,
+    /// Leave the manifest as it is.
+    Pass,
+    /// End the run.
+    Fail,
+}
+
+impl FieldDecision {
+    /// Whether the live value stays.
+    pub fn keeps(self) -> bool {
+        matches!(self, Self::Preserve | Self::Strip)
+    }
+}
+
+/// Why a read gave nothing.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Unread {
+    /// It is not permitted; the words name the permission.
+    Forbidden(String),
+    /// Anything else.
+    Failed(String),
+}
+
+/// A decision with what it was made from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FieldVerdict {
+    /// The decision.
+    pub decision: FieldDecision,
+    /// The field in the manifest.
+    pub path: FieldPath,
+    /// The container, where the field is the image of a hook or Job.
+    pub container: Option<String>,
+    /// The value in the manifest; null for none.
+    pub chart: Value,
+    /// The value to keep; null where it is unknown.
+    pub live: Value,
+    /// Whose value that is, or why it is not kept.
+    pub reason: String,
+}
+
+impl FieldVerdict {
+    /// The line of the report:
+    /// `preserve Deployment shop/web .spec.replicas 2 -> 5 (HorizontalPodAutoscaler web)`.
+    pub fn sentence(&self, kind: &str, namespace: &str, name: &str) -> String {
+        let word = match self.decision {
+            FieldDecision::Preserve => "preserve",
+            FieldDecision::Strip => "strip",
+            FieldDecision::Pass => "pass",
+            FieldDecision::Fail => "fail",
+        };
+        let slash = if namespace.is_empty() { "" } else { "/" };
+        let field = self.container.clone().unwrap_or_else(|| self.path.to_string());
+        let mut values = shown(kind, &self.chart);
+        if self.decision.keeps() {
+            values = format!("{values} -> {}", shown(kind, &self.live));
+        }
+        let reason = &self.reason;
+        one_line(&format!("{word} {kind} {namespace}{slash}{name} {field} {values} ({reason})"))
+    }
+}
+
+/// Whether the values of objects of this kind must not be printed.
+pub fn is_secret(kind: &str) -> bool {
+    kind == "Secret"
+}
+
+/// A value of an object of this kind, as part of a line.
+pub fn shown(kind: &str, value: &Value) -> String {
+    let text = match value {
+        Value::Null => return "(none)".to_owned(),
+        _ if is_secret(kind) => return "(hidden)".to_owned(),
+        Value::String(text) if !text.is_empty() && !text.contains(char::is_whitespace) => {
+            text.clone()
+        }
+        other => other.to_string(),
+    };
+    match text.char_indices().nth(LONGEST) {
+        Some((end, _)) => format!("{}...", &text[..end]),
+        None => text,
+    }
+}
+
+impl Settings {
+    /// How to keep a field that does not vanish when Helm stops applying it.
+    pub(super) fn keep(&self) -> FieldDecision {
+        match (self.apply, self.force, self.mode) {
+            (Apply::ServerSide, Force::No, Mode::Auto | Mode::Strip) => FieldDecision::Strip,
+            _ => FieldDecision::Preserve,
+        }
+    }
+
+    pub(super) fn is_helm(&self, owner: &Identity) -> bool {
+        is_helm(owner.manager()) || owner.manager() == self.helm
+    }
+}

@@ -1,0 +1,163 @@
+//! The objects of a release of Helm, and what dry runs of its manifests say.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use belay_engine::post_render::{
+    Settings, Unread,
+    forecast::Drift,
+    is_secret,
+    owned::Comparison,
+    replicas::{self, AUTOSCALERS},
+};
+use belay_ownership::conflict::ReportedConflict;
+use futures::{StreamExt as _, future::join_all, stream};
+use k8s_openapi::api::core::v1::Secret;
+use kube::{
+    Api, ResourceExt as _,
+    api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams},
+    core::GroupVersion,
+    discovery::{ApiGroup, Scope, pinned_group},
+};
+use serde_json::{Value, json};
+
+use super::{Reader, Why};
+use crate::Error;
+
+/// How many objects are read at a time.
+const AT_ONCE: usize = 8;
+
+/// An object of a release that exists.
+#[derive(Debug)]
+pub struct Installed {
+    /// The live object.
+    pub live: DynamicObject,
+    /// The fields that Helm would change, or why that is unknown.
+    pub drift: Result<Vec<Drift>, String>,
+    /// Its autoscaler; looked for only if it is a workload whose replicas are among those fields.
+    pub autoscaler: Option<Result<Option<String>, Unread>>,
+}
+
+impl Reader {
+    /// The releases of a namespace, or of all, by namespace and name.
+    pub async fn helm_releases(
+        &self,
+        namespace: Option<&str>,
+    ) -> Result<BTreeSet<(String, String)>, Error> {
+        let client = self.cluster.client.clone();
+        let api: Api<Secret> = match namespace {
+            Some(namespace) => Api::namespaced(client, namespace),
+            None => Api::all(client),
+        };
+        let params = ListParams::default().labels("owner=helm,status in (deployed,failed)");
+        let records = self.within("list secrets", api.list_metadata(&params)).await?;
+        Ok(records
+            .iter()
+            .filter_map(|one| Some((one.namespace()?, one.labels().get("name")?.clone())))
+            .collect())
+    }
+
+    /// Reads the objects of a manifest, in their order. Nothing is written.
+    pub async fn installed(
+        &self,
+        objects: &[Value],
+        namespace: &str,
+        settings: &Settings,
+    ) -> Vec<Result<Option<Installed>, String>> {
+        let version = |object: &Value| object["apiVersion"].as_str().unwrap_or_default().to_owned();
+        let versions: BTreeSet<_> = objects.iter().map(version).collect();
+        let groups = join_all(versions.iter().map(|version| self.group(version))).await;
+        let groups: BTreeMap<_, _> = versions.into_iter().zip(groups).collect();
+        let reads: Vec<_> = objects
+            .iter()
+            .map(|object| self.compare(object, &groups[&version(object)], namespace, settings))
+            .collect();
+        stream::iter(reads).buffered(AT_ONCE).collect().await
+    }
+
+    async fn group(&self, api_version: &str) -> Result<ApiGroup, String> {
+        let version = api_version.parse::<GroupVersion>().map_err(|error| error.to_string())?;
+        let found = pinned_group(&self.cluster.client, &version);
+        self.within(&format!("discover {api_version}"), found)
+            .await
+            .map_err(|error| error.message.clone())
+    }
+
+    async fn compare(
+        &self,
+        object: &Value,
+        group: &Result<ApiGroup, String>,
+        namespace: &str,
+        settings: &Settings,
+    ) -> Result<Option<Installed>, String> {
+        let text = |at| object.pointer(at).and_then(Value::as_str).filter(|text| !text.is_empty());
+        let (Some(kind), Some(name)) = (text("/kind"), text("/metadata/name")) else {
+            return Ok(None);
+        };
+        let served = group.as_ref()?.recommended_kind(kind);
+        let (resource, capabilities) = served.ok_or("the server does not serve this kind")?;
+        let namespace = text("/metadata/namespace").unwrap_or(namespace);
+        let scope = (capabilities.scope == Scope::Namespaced).then_some(namespace);
+        let live = self.get(&resource, scope, name).await.map_err(|error| error.message.clone())?;
+        let Some(live) = live else { return Ok(None) };
+        let comparison = Comparison::new(object, json!(live))?;
+        let mut drift = Ok(Vec::new());
+        if comparison.may_drift(settings) {
+            let api = self.api(&resource, scope);
+            let runs = dry_runs(&api, name, &comparison.body, &settings.helm);
+            drift = match self.within("apply it as a dry run", runs).await.map_err(Why::from) {
+                Ok((conflicts, applied)) => comparison.drift(&conflicts, &json!(applied), settings),
+                // A refusal may quote what it refuses.
+                Err(_) if is_secret(kind) => Err("its dry run, which needs patch, failed".into()),
+                Err(why) => Err(format!("its dry run failed: {}", why.words())),
+            };
+        }
+        let is_scaled = drift.iter().flatten().any(|one| one.path == replicas::path());
+        let autoscaler = if is_scaled && resource.group == "apps" {
+            Some(self.autoscaler(namespace, kind, name).await)
+        } else {
+            None
+        };
+        Ok(Some(Installed { live, drift, autoscaler }))
+    }
+
+    async fn autoscaler(
+        &self,
+        namespace: &str,
+        workload: &str,
+        name: &str,
+    ) -> Result<Option<String>, Unread> {
+        let mut found = Ok(None);
+        for (api_version, kind, plural) in AUTOSCALERS {
+            let (group, version) = api_version.split_once('/').unwrap_or_default();
+            let kind = GroupVersion::gv(group, version).with_kind(kind);
+            let resource = ApiResource::from_gvk_with_plural(&kind, plural);
+            let listed = self.list(&resource, Some(namespace), &ListParams::default()).await;
+            let listed = match listed.map_err(Why::from) {
+                Ok(all) => Ok(all.iter().map(|one| json!(one)).collect()),
+                Err(Why::NotServed(_)) => Ok(Vec::new()),
+                Err(Why::Forbidden(why)) => Err(Unread::Forbidden(why)),
+                Err(why) => Err(Unread::Failed(why.words().to_owned())),
+            };
+            let listed = listed.map(|all| replicas::autoscaler(&all, workload, name));
+            found = replicas::either(found, listed);
+        }
+        found
+    }
+}
+
+/// The conflicts of an apply, and the object that it gives by force.
+async fn dry_runs(
+    api: &Api<DynamicObject>,
+    name: &str,
+    body: &Value,
+    manager: &str,
+) -> kube::Result<(Vec<ReportedConflict>, DynamicObject)> {
+    let (params, patch) = (PatchParams::apply(manager).dry_run(), Patch::Apply(body));
+    match api.patch(name, &params, &patch).await {
+        Err(kube::Error::Api(status)) if status.code == 409 => {
+            let conflicts = ReportedConflict::of_status(&json!(status));
+            Ok((conflicts, api.patch(name, &params.force(), &patch).await?))
+        }
+        other => Ok((Vec::new(), other?)),
+    }
+}

@@ -1,0 +1,69 @@
+//! The checks of Helm's releases. They need nothing of Belay in the cluster.
+
+use std::collections::BTreeSet;
+
+use belay_api::AnnotationPrefix;
+use futures::{StreamExt as _, stream};
+
+use super::fleet::Fleet;
+use crate::{
+    Error,
+    cli::doctor::DoctorArgs,
+    error::Class,
+    facts::{
+        doctor::{Check, Finding, Level, Upgrade},
+        helm::{Record, chart},
+    },
+    read::Reader,
+};
+
+/// How many releases are read at a time.
+const AT_ONCE: usize = 4;
+
+/// The findings about the releases of the chosen targets, or about all releases.
+pub(super) async fn findings(
+    reader: &Reader,
+    args: &DoctorArgs,
+    fleet: &Fleet,
+    prefix: &AnnotationPrefix,
+) -> Vec<Finding> {
+    let unknown = |object: String, error: Error| {
+        let message = format!("forecast for Helm: unknown: {}", error.message);
+        vec![Finding::new(Check::Fields, Level::Warning, object, message)]
+    };
+    let mut releases = fleet.releases.clone();
+    if args.name.is_none() && args.selector.is_none() {
+        let namespace = (!args.all_namespaces).then_some(reader.cluster.namespace.as_str());
+        match reader.helm_releases(namespace).await {
+            Ok(all) => releases.extend(all),
+            Err(error) => return unknown(String::new(), error),
+        }
+    }
+    let reads = releases.into_iter().map(|(namespace, name)| async move {
+        let found = of_release(reader, &namespace, &name, &fleet.workloads, prefix).await;
+        found.unwrap_or_else(|error| unknown(format!("{namespace}/{name}"), error))
+    });
+    stream::iter(reads).buffered(AT_ONCE).concat().await
+}
+
+/// The findings about one release. `told` are the UIDs of workloads whose images have theirs already.
+pub(super) async fn of_release(
+    reader: &Reader,
+    namespace: &str,
+    name: &str,
+    told: &BTreeSet<String>,
+    prefix: &AnnotationPrefix,
+) -> Result<Vec<Finding>, Error> {
+    let secrets = reader.records_of_helm(namespace, name).await?;
+    let record = secrets.first().map(Record::of).transpose().map_err(|why| {
+        Error::other(format!("read the newest record of the Helm release {name}: {why}"))
+    })?;
+    let record = record.filter(|record| record.status != "uninstalled").ok_or_else(|| {
+        let message = format!("Helm release \"{name}\" not found in namespace {namespace}");
+        Error::new(Class::NotFound, message).hint(format!("helm list -n {namespace}"))
+    })?;
+    let (objects, unreadable) = chart::objects(&record.manifest);
+    let upgrade = Upgrade::of(&record, prefix, told);
+    let installed = reader.installed(&objects, namespace, &upgrade.settings).await;
+    Ok(upgrade.findings(&objects, &installed, &unreadable))
+}

@@ -1,0 +1,211 @@
+//! Objects of any kind: discovery, reads, lists and dry runs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use belay_engine::post_render::{Unread, is_secret};
+use belay_ownership::conflict::ReportedConflict;
+use futures::{StreamExt as _, stream};
+use http::{Request, StatusCode, header};
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use serde_json::Value;
+
+use crate::cluster::{
+    Cluster, ReadError,
+    live::{IN_FLIGHT, absent, refused, segment},
+};
+
+const JSON: &str = "application/json";
+
+/// Which object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Reference<'o> {
+    pub(crate) api_version: &'o str,
+    pub(crate) kind: &'o str,
+    /// Ignored for a kind that has none.
+    pub(crate) namespace: &'o str,
+    pub(crate) name: &'o str,
+}
+
+impl<'o> Reference<'o> {
+    /// `namespace` is for an object that names none.
+    pub(crate) fn of(object: &'o Value, namespace: &'o str) -> Self {
+        let text = |at| object.pointer(at).and_then(Value::as_str).unwrap_or_default();
+        let own = text("/metadata/namespace");
+        Self {
+            api_version: text("/apiVersion"),
+            kind: text("/kind"),
+            namespace: if own.is_empty() { namespace } else { own },
+            name: text("/metadata/name"),
+        }
+    }
+}
+
+/// A live object, and its path on the API server; none if it is from a file.
+#[derive(Debug)]
+pub(crate) struct Located {
+    pub(crate) value: Value,
+    pub(crate) path: Option<String>,
+}
+
+impl From<ReadError> for Unread {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Forbidden { .. } => Self::Forbidden(error.to_string()),
+            _ => Self::Failed(error.to_string()),
+        }
+    }
+}
+
+/// Awaits requests, several at a time, in their order.
+pub(crate) async fn together<T>(all: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {
+    stream::iter(all).buffered(IN_FLIGHT).collect().await
+}
+
+impl Cluster {
+    /// Reads objects: one GET for each API version, and one for each object.
+    pub(crate) async fn objects(
+        &self,
+        wanted: &[Reference<'_>],
+    ) -> Vec<Result<Option<Located>, Unread>> {
+        let versions: BTreeSet<_> = wanted.iter().map(|one| one.api_version).collect();
+        let discover =
+            async |version| (version, self.discover(version).await.map_err(Unread::from));
+        let served = BTreeMap::from_iter(together(versions.into_iter().map(discover)).await);
+        let read = async |one: &Reference<'_>| {
+            let resources = served[one.api_version].as_ref().map_err(Unread::clone)?;
+            Ok(self.object(*one, resources).await?)
+        };
+        together(wanted.iter().map(read)).await
+    }
+
+    async fn discover(&self, api_version: &str) -> Result<Vec<Value>, ReadError> {
+        let path = base(api_version)?;
+        let rule = || format!("nonResourceURLs: [\"{path}\"], verbs: [\"get\"] in a ClusterRole");
+        Ok(self.page(&path, "resources", rule).await?.0)
+    }
+
+    async fn object(
+        &self,
+        wanted: Reference<'_>,
+        resources: &[Value],
+    ) -> Result<Option<Located>, ReadError> {
+        let Reference { api_version, kind, namespace, name } = wanted;
+        let served = resources.iter().filter(|one| one["kind"] == kind).find_map(|one| {
+            let resource = one["name"].as_str().filter(|name| !name.contains('/'))?;
+            Some((resource, (one["namespaced"] == true).then_some(namespace)))
+        });
+        let Some((resource, namespace)) = served.filter(|_| !name.is_empty()) else {
+            return Ok(None);
+        };
+        let path = format!("{}/{}", collection(api_version, resource, namespace)?, segment(name)?);
+        let (status, body) = self.get(&path, JSON).await?;
+        let value: Value = serde_json::from_slice(&body).unwrap_or_default();
+        match status {
+            StatusCode::OK if value["kind"] == kind && value["metadata"]["name"] == name => {
+                Ok(Some(Located { value, path: Some(path) }))
+            }
+            StatusCode::OK => Err(self.garbage(&path, "it is another object".to_owned())),
+            StatusCode::NOT_FOUND => {
+                absent(name, &body).map(|()| None).map_err(|why| self.garbage(&path, why))
+            }
+            _ => Err(refused(status, &body, self.server.clone(), || {
+                rule(api_version, resource, "get", namespace)
+            })),
+        }
+    }
+
+    /// The objects of a kind in a namespace; none if the kind is not served.
+    pub(crate) async fn list(
+        &self,
+        (api_version, kind, resource): (&str, &str, &str),
+        namespace: &str,
+    ) -> Result<Vec<Value>, ReadError> {
+        let first = format!("{}?limit=500", collection(api_version, resource, Some(namespace))?);
+        let (mut all, mut next) = (Vec::new(), Some(first.clone()));
+        while let Some(path) = next {
+            let rule = || rule(api_version, resource, "list", Some(namespace));
+            let (items, token) = self.page(&path, "items", rule).await?;
+            all.extend(items);
+            next = token.map(|token| {
+                format!("{first}&continue={}", utf8_percent_encode(&token, NON_ALPHANUMERIC))
+            });
+        }
+        for item in all.iter_mut().filter(|item| item.is_object()) {
+            item["apiVersion"] = api_version.into();
+            item["kind"] = kind.into();
+        }
+        Ok(all)
+    }
+
+    /// The array under `key` of an answer, and the token of the next page.
+    async fn page(
+        &self,
+        path: &str,
+        key: &str,
+        rule: impl FnOnce() -> String,
+    ) -> Result<(Vec<Value>, Option<String>), ReadError> {
+        let (status, body) = self.get(path, JSON).await?;
+        let mut list: Value = serde_json::from_slice(&body).unwrap_or_default();
+        // The API server's two ways to say so; the 404 of a proxy is neither.
+        let is_unserved = list["reason"] == "NotFound" || body.starts_with(b"404 page not found");
+        match (status, list.get_mut(key).map(Value::take)) {
+            (StatusCode::OK, Some(Value::Array(items))) => {
+                let token = list["metadata"]["continue"].as_str().filter(|token| !token.is_empty());
+                Ok((items, token.map(str::to_owned)))
+            }
+            (StatusCode::OK, _) => Err(self.garbage(path, format!("it has no {key}"))),
+            (StatusCode::NOT_FOUND, _) if is_unserved => Ok((Vec::new(), None)),
+            _ => Err(refused(status, &body, self.server.clone(), rule)),
+        }
+    }
+
+    /// The conflicts that a server-side apply of `object` as Helm would meet. Nothing is written.
+    pub(crate) async fn dry_run(
+        &self,
+        path: &str,
+        object: &Value,
+    ) -> Result<Vec<ReportedConflict>, ReadError> {
+        let request = Request::patch(format!("{path}?dryRun=All&fieldManager=helm"))
+            .header(header::ACCEPT, JSON)
+            .header(header::CONTENT_TYPE, "application/apply-patch+yaml");
+        let (status, body) = self.send(request, object.to_string().into_bytes().into()).await?;
+        let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let conflicts = ReportedConflict::of_status(&answer);
+        if status.is_success() && answer["kind"] == object["kind"] || !conflicts.is_empty() {
+            return Ok(conflicts);
+        }
+        // A refusal may quote what it refuses.
+        let hides = object["kind"].as_str().is_some_and(is_secret);
+        let words = if hides { b"(hidden)" } else { &body[..] };
+        Err(refused(status, words, self.server.clone(), || format!("\"patch\" on {path}")))
+    }
+
+    fn garbage(&self, path: &str, why: String) -> ReadError {
+        ReadError::Garbage { server: self.server.clone(), wanted: path.to_owned(), why }
+    }
+}
+
+fn base(api_version: &str) -> Result<String, ReadError> {
+    Ok(match api_version.split_once('/') {
+        Some((group, version)) => format!("/apis/{}/{}", segment(group)?, segment(version)?),
+        None => format!("/api/{}", segment(api_version)?),
+    })
+}
+
+fn collection(version: &str, resource: &str, namespace: Option<&str>) -> Result<String, ReadError> {
+    let (base, resource) = (base(version)?, segment(resource)?);
+    Ok(match namespace {
+        Some(namespace) => format!("{base}/namespaces/{}/{resource}", segment(namespace)?),
+        None => format!("{base}/{resource}"),
+    })
+}
+
+/// What RBAC would have to say.
+pub(super) fn rule(version: &str, resource: &str, verb: &str, namespace: Option<&str>) -> String {
+    let group = version.split_once('/').map_or("", |(group, _)| group);
+    let role = namespace
+        .map_or_else(|| "ClusterRole".to_owned(), |name| format!("Role of the namespace {name}"));
+    format!(
+        "apiGroups: [\"{group}\"], resources: [\"{resource}\"], verbs: [\"{verb}\"] in a {role}"
+    )
+}

@@ -1,0 +1,254 @@
+//! The fields beside a workload's image: reads what their rules need, and asks the engine.
+
+use std::collections::BTreeMap;
+
+use belay_engine::post_render::{
+    FieldDecision, FieldVerdict, Settings, Unread, is_secret,
+    jobs::{self, KeptImage},
+    owned::Comparison,
+    replicas::{self, AUTOSCALERS, Replicas},
+};
+use belay_ownership::{FieldPath, conflict::ReportedConflict};
+use memchr::memmem::Finder;
+use serde_json::Value;
+
+use crate::{
+    cluster::{Reference, together},
+    program::{Setting, cli::Fields, observe::Observed},
+    report::FieldLine,
+    scan::{HOOK_ANNOTATION, Manifest, Object, Target},
+    splice::{Action, Edit},
+};
+
+/// A verdict, and where its field stands.
+#[derive(Clone)]
+pub(super) struct Decided {
+    /// The document, and the path from its top.
+    pub(super) at: (usize, FieldPath),
+    pub(super) verdict: FieldVerdict,
+    pub(super) line: FieldLine,
+}
+
+impl Decided {
+    fn new(object: Reference<'_>, at: (usize, FieldPath), verdict: FieldVerdict) -> Self {
+        let Reference { kind, namespace, name, .. } = object;
+        let told = |value: &Value| (!is_secret(kind) && !value.is_null()).then(|| value.clone());
+        let line = FieldLine {
+            decision: verdict.decision.into(),
+            kind: kind.to_owned(),
+            namespace: namespace.to_owned(),
+            name: name.to_owned(),
+            path: verdict.path.to_string(),
+            chart_value: told(&verdict.chart),
+            live_value: told(&verdict.live),
+            reason: verdict.reason.clone(),
+            sentence: verdict.sentence(kind, namespace, name),
+        };
+        Self { at, verdict, line }
+    }
+
+    fn within(object: &Object, reference: Reference<'_>, verdict: FieldVerdict) -> Self {
+        Self::new(reference, (object.document, object.in_document(&verdict.path)), verdict)
+    }
+
+    pub(super) fn edit(&self, manifest: &Manifest<'_>) -> Option<Edit> {
+        let FieldVerdict { decision, chart, live, .. } = &self.verdict;
+        let action = match decision {
+            FieldDecision::Preserve if chart != live => Action::Preserve(live.clone()),
+            FieldDecision::Strip => Action::Strip(live.clone()),
+            _ => return None,
+        };
+        let FieldLine { path, kind, name, .. } = &self.line;
+        let subject = format!("{path} of {kind} {name}");
+        Some(Edit { field: manifest.field(self.at.0, self.at.1.clone(), subject), action })
+    }
+}
+
+/// A workload whose rendered and live replicas differ.
+struct Scaled<'m> {
+    target: &'m Target,
+    reference: Reference<'m>,
+    replicas: Replicas,
+    autoscaler: Result<Option<String>, Unread>,
+}
+
+/// An object of which a listed owner has fields.
+struct Shared {
+    object: Object,
+    comparison: Comparison,
+    conflicts: Option<Vec<ReportedConflict>>,
+}
+
+/// All that was read for the rules.
+#[derive(Default)]
+pub(super) struct Facts<'m> {
+    /// Decided at once: how Helm applies makes no difference to them.
+    jobs: Vec<Decided>,
+    scaled: Vec<Scaled<'m>>,
+    shared: Vec<Shared>,
+    pub(super) notes: Vec<String>,
+}
+
+impl<'m> Facts<'m> {
+    /// Reads what the rules of `--fields` need, and no more.
+    pub(super) fn read(
+        setting: &Setting,
+        manifest: &'m Manifest<'_>,
+        observed: &'m Observed,
+        kept: &[KeptImage],
+        settings: &Settings,
+    ) -> Result<Self, String> {
+        let (cli, mut facts) = (&setting.cli, Self::default());
+        if cli.keeps(Fields::Jobs) && !kept.is_empty() {
+            facts.read_jobs(manifest, observed, kept);
+        }
+        if cli.keeps(Fields::Replicas) {
+            facts.read_autoscalers(setting, manifest, observed, settings)?;
+        }
+        if cli.live.is_some() && facts.scaled.iter().any(|one| one.autoscaler == Ok(None)) {
+            let note = "an autoscaler that the file lacks counts as absent; save \
+                        horizontalpodautoscalers and scaledobjects too";
+            facts.notes.push(note.to_owned());
+        }
+        if cli.keeps(Fields::All) {
+            facts.read_shared(manifest, observed, settings)?;
+        } else if settings.keep_owners != Settings::default().keep_owners {
+            facts.notes.push("--keep-owner has no effect without --fields all".to_owned());
+        }
+        Ok(facts)
+    }
+
+    fn read_jobs(&mut self, manifest: &Manifest<'_>, observed: &Observed, kept: &[KeptImage]) {
+        let words = ["batch/v1", HOOK_ANNOTATION].map(Finder::new);
+        let images: Vec<_> = kept.iter().map(|image| Finder::new(&image.chart)).collect();
+        let (mut objects, unreadable) = manifest.objects(|body| {
+            words.iter().any(|word| word.find(body).is_some())
+                && images.iter().any(|image| image.find(body).is_some())
+        });
+        self.notes
+            .extend(unreadable.iter().map(|why| format!("{why}; its images are the chart's")));
+        objects.retain(|object| jobs::follows(&object.value));
+        let reference = |object| observed.reference(object);
+        let immutable = objects.iter().filter(|object| jobs::is_immutable(&object.value));
+        let mut read = observed.objects(&immutable.map(reference).collect::<Vec<_>>()).into_iter();
+        for object in &objects {
+            let live = if jobs::is_immutable(&object.value) { read.next() } else { None };
+            let live = live.unwrap_or(Ok(None));
+            let live = live.as_ref().map(|job| job.as_ref().map(|job| &job.value));
+            let reference = reference(object);
+            let verdicts = jobs::decide(&object.value, reference.namespace, live, kept);
+            self.jobs.extend(verdicts.into_iter().map(|it| Decided::within(object, reference, it)));
+        }
+    }
+
+    fn read_autoscalers(
+        &mut self,
+        setting: &Setting,
+        manifest: &'m Manifest<'_>,
+        observed: &'m Observed,
+        settings: &Settings,
+    ) -> Result<(), String> {
+        let (mut rendered, mut lists) = (None, BTreeMap::new());
+        for target in manifest.targets.iter().filter(|target| !target.hook) {
+            let Some(replicas) = observed.replicas(target)?.filter(Replicas::differ) else {
+                continue;
+            };
+            let had_none =
+                || observed.deployed(setting, target).is_some_and(|old| old.replicas.is_none());
+            if replicas.is_untouched(settings, had_none) {
+                continue;
+            }
+            let rendered: &Vec<_> = rendered.get_or_insert_with(|| {
+                let word = Finder::new("scaleTargetRef");
+                let (objects, unreadable) = manifest.objects(|body| word.find(body).is_some());
+                self.notes.extend(unreadable.iter().map(|why| format!("{why}; it scales nothing")));
+                objects
+            });
+            let (kind, namespace) = (target.kind.as_str(), observed.namespace_of(target));
+            let name = target.name.as_deref().unwrap_or_default();
+            let beside = rendered.iter().filter(|it| observed.reference(it).namespace == namespace);
+            let mut autoscaler = Ok(replicas::autoscaler(beside.map(|it| &it.value), kind, name));
+            for resource in AUTOSCALERS {
+                if matches!(autoscaler, Ok(Some(_))) {
+                    break;
+                }
+                let list = lists
+                    .entry((resource, namespace))
+                    .or_insert_with(|| observed.list(resource, namespace));
+                let listed = list.as_ref().map(|list| replicas::autoscaler(list, kind, name));
+                autoscaler = replicas::either(autoscaler, listed.map_err(Unread::clone));
+            }
+            let reference = Reference { api_version: "apps/v1", kind, namespace, name };
+            self.scaled.push(Scaled { target, reference, replicas, autoscaler });
+        }
+        Ok(())
+    }
+
+    fn read_shared(
+        &mut self,
+        manifest: &Manifest<'_>,
+        observed: &Observed,
+        settings: &Settings,
+    ) -> Result<(), String> {
+        const ADVICE: &str = "--fields all must read every object of the release";
+        let (mut objects, unreadable) = manifest.objects(|_| true);
+        if let Some(why) = unreadable.first() {
+            return Err(format!("{why}; {ADVICE}"));
+        }
+        objects.retain(|object| !jobs::is_hook(&object.value));
+        let references: Vec<_> = objects.iter().map(|object| observed.reference(object)).collect();
+        let mut paths = Vec::new();
+        for (live, object) in observed.objects(&references).into_iter().zip(objects) {
+            let Reference { kind, name, .. } = observed.reference(&object);
+            let failed = |why: String| format!("read the live {kind} {name}: {why}; {ADVICE}");
+            let live =
+                live.map_err(|(Unread::Forbidden(why) | Unread::Failed(why))| failed(why))?;
+            let Some(live) = live else { continue };
+            let comparison = Comparison::new(&object.value, live.value).map_err(failed)?;
+            if comparison.has_kept_owner(settings) {
+                self.shared.push(Shared { object, comparison, conflicts: None });
+                paths.extend(live.path);
+            }
+        }
+        let Some((cluster, runtime)) = &observed.connection else { return Ok(()) };
+        let runs = paths.iter().zip(&self.shared);
+        let runs = runs.map(|(path, shared)| cluster.dry_run(path, &shared.comparison.body));
+        for (answer, shared) in runtime.block_on(together(runs)).into_iter().zip(&mut self.shared) {
+            let Reference { kind, name, .. } = observed.reference(&shared.object);
+            match answer {
+                Ok(conflicts) => shared.conflicts = Some(conflicts),
+                Err(why) => self.notes.push(format!(
+                    "the dry run of {kind} {name} failed, so its managedFields alone decide: {why}"
+                )),
+            }
+        }
+        Ok(())
+    }
+
+    /// At most one verdict for each field. The rule for any field comes last.
+    pub(super) fn decide(&self, settings: &Settings) -> Vec<Decided> {
+        let (mut all, mut left_over) = (self.jobs.clone(), Vec::new());
+        for Scaled { target, reference, replicas, autoscaler } in &self.scaled {
+            let at = (target.document, target.in_document(&replicas::path()));
+            left_over
+                .extend(replicas::is_left_over(&replicas.owners, autoscaler).then(|| at.clone()));
+            all.push(Decided::new(
+                *reference,
+                at,
+                replicas::decide(replicas, autoscaler, settings),
+            ));
+        }
+        for Shared { object, comparison, conflicts } in &self.shared {
+            for verdict in comparison.decide(conflicts.as_deref(), settings) {
+                let new = Decided::within(object, Reference::of(&comparison.live, ""), verdict);
+                match all.iter_mut().find(|known| known.at == new.at) {
+                    Some(known)
+                        if known.verdict.decision.keeps() || left_over.contains(&new.at) => {}
+                    Some(known) => *known = new,
+                    None => all.push(new),
+                }
+            }
+        }
+        all
+    }
+}

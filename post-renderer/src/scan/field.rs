@@ -1,0 +1,85 @@
+//! Finds where a field of a document is written.
+
+use belay_ownership::{Element, FieldPath};
+
+use crate::scan::{
+    Container, Hindrance, Layout, MOST_ALIASED, Manifest, NOT_STANDARD, TOO_MANY_ALIASES, Target,
+    dialect, extract::Extractor, odd_line_break, tree,
+};
+
+/// An entry of a mapping, which need not be there yet.
+#[derive(Debug, Clone)]
+pub struct Field {
+    /// Which document it stands in.
+    pub document: usize,
+    /// From the top of the document, by keys and positions.
+    pub path: FieldPath,
+    /// What errors call it: `the image of Deployment web app`.
+    pub subject: String,
+    /// An image is never added, and takes nothing but an image reference.
+    pub(crate) is_image: bool,
+    pub(crate) layout: Layout,
+}
+
+/// The step to an item of a sequence.
+pub(super) fn index(at: usize) -> Element {
+    Element::Index(at.try_into().unwrap_or(i64::MAX))
+}
+
+impl Target {
+    /// A path within the workload as one from the top of its document.
+    pub fn in_document(&self, path: &FieldPath) -> FieldPath {
+        let lists = self.items.iter().flat_map(|&at| [Element::field("items"), index(at)]);
+        FieldPath::new(lists.chain(path.elements().iter().cloned()).collect())
+    }
+
+    /// The path of a container's image in the document.
+    pub fn image_path(&self, container: &Container) -> FieldPath {
+        let list = FieldPath::of_fields(["spec", "template", "spec", container.list.as_str()]);
+        self.in_document(&list).join(index(container.index)).join(Element::field("image"))
+    }
+
+    /// The image of one of its containers, which the scan has found already.
+    pub fn image(&self, container: &Container) -> Field {
+        let namespace = self.namespace.as_deref().map(|namespace| format!("{namespace}/"));
+        Field {
+            document: self.document,
+            path: self.image_path(container),
+            subject: format!(
+                "the image of {} {}{} {}",
+                self.kind,
+                namespace.unwrap_or_default(),
+                self.name.as_deref().unwrap_or("(no name)"),
+                container.name.as_deref().unwrap_or("(no name)"),
+            ),
+            is_image: true,
+            layout: container.layout.clone(),
+        }
+    }
+}
+
+impl Manifest<'_> {
+    /// Any field of one of its documents. What stands in the way of an edit is told by the edit.
+    pub fn field(&self, document: usize, path: FieldPath, subject: String) -> Field {
+        let at = self.documents[document].body;
+        let layout = self.layout(document, &path).unwrap_or_else(|what| Layout {
+            hindrance: Some(Hindrance { at, what }),
+            ..Layout::default()
+        });
+        Field { document, path, subject, is_image: false, layout }
+    }
+
+    fn layout(&self, index: usize, path: &FieldPath) -> Result<Layout, &'static str> {
+        let document = &self.documents[index];
+        let body = document.body(self.input);
+        let text = dialect::respelled(str::from_utf8(body).map_err(|_| NOT_STANDARD)?);
+        let (tree, read) = tree::build(&text, document.body, tree::Keep::Everything);
+        if read.is_err() || odd_line_break(body).is_some() {
+            return Err(NOT_STANDARD);
+        }
+        if tree.aliased > MOST_ALIASED {
+            return Err(TOO_MANY_ALIASES);
+        }
+        Extractor::new(&tree, index, &self.prefix).field(path).ok_or("it is no entry of a mapping")
+    }
+}

@@ -1,0 +1,81 @@
+//! Whole objects of a stream, for the rules that need more than a workload's containers.
+
+use belay_connect::file;
+use belay_ownership::{Element, FieldPath};
+use serde_json::Value;
+
+use crate::scan::{FILENAME_ANNOTATION, Manifest, dialect, field::index};
+
+/// An object of any kind.
+#[derive(Debug, Clone)]
+pub struct Object {
+    /// Which document it stands in.
+    pub document: usize,
+    /// Its content, as Helm will apply it.
+    pub value: Value,
+    /// The way to it through Lists.
+    root: FieldPath,
+}
+
+impl Object {
+    /// A path within the object as one from the top of its document, with positions for list keys.
+    pub fn in_document(&self, path: &FieldPath) -> FieldPath {
+        let mut value = &self.value;
+        path.elements().iter().fold(self.root.clone(), |path, element| {
+            let items = value.as_array();
+            value = FieldPath::new(vec![element.clone()]).value_in(value).unwrap_or(&Value::Null);
+            let at = items.and_then(|all| all.iter().position(|item| std::ptr::eq(item, value)));
+            path.join(at.map_or_else(|| element.clone(), index))
+        })
+    }
+}
+
+impl Manifest<'_> {
+    /// The objects of the documents whose bytes are `wanted`, and why some cannot be read.
+    pub fn objects(&self, wanted: impl Fn(&[u8]) -> bool) -> (Vec<Object>, Vec<String>) {
+        let (mut objects, mut unreadable) = (Vec::new(), Vec::new());
+        for (index, document) in self.documents.iter().enumerate() {
+            let body = document.body(self.input);
+            if !document.has_content || !wanted(body) {
+                continue;
+            }
+            let text = String::from_utf8_lossy(body);
+            let read = file::documents(&text).or_else(|error| {
+                let text = dialect::respelled(&text);
+                let as_json = || file::documents(&dialect::as_json(&text)?).ok();
+                file::documents(&text).ok().or_else(as_json).ok_or(error)
+            });
+            match read.map(|values| values.into_iter().next().unwrap_or_default()) {
+                Ok(value) => flatten(index, value, FieldPath::root(), &mut objects),
+                Err(why) => {
+                    unreadable.push(format!("read document {} of the manifest: {why}", index + 1));
+                }
+            }
+        }
+        (objects, unreadable)
+    }
+}
+
+fn flatten(document: usize, mut value: Value, root: FieldPath, into: &mut Vec<Object>) {
+    let Some(kind) = value["kind"].as_str() else { return };
+    let lent = kind.strip_suffix("List").map(|kind| (value["apiVersion"].clone(), kind.to_owned()));
+    if let (Some((api_version, kind)), Some(Value::Array(items))) = (lent, value.get_mut("items")) {
+        for (at, mut item) in items.drain(..).enumerate() {
+            if let Some(fields) = item.as_object_mut() {
+                fields.entry("apiVersion").or_insert_with(|| api_version.clone());
+                fields.entry("kind").or_insert_with(|| kind.clone().into());
+            }
+            flatten(
+                document,
+                item,
+                root.clone().join(Element::field("items")).join(index(at)),
+                into,
+            );
+        }
+        return;
+    }
+    if let Some(Value::Object(annotations)) = value.pointer_mut("/metadata/annotations") {
+        annotations.remove(FILENAME_ANNOTATION);
+    }
+    into.push(Object { document, value, root });
+}
