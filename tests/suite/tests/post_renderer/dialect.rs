@@ -107,7 +107,7 @@ fn edited(text: &[u8], action: Action<&str>) -> Result<String> {
 #[tokio::test]
 async fn helm_reads_the_same_but_for_the_image(
     #[case] major: Major,
-    #[case] action: Action<'static>,
+    #[case] action: Action<&'static str>,
 ) -> Result<()> {
     let (helm, inputs) = (Helm::new(major).await?, generated());
     let edit = |input: &String| {
