@@ -232,11 +232,8 @@ impl<'m> Facts<'m> {
             let at = (target.document, target.in_document(&replicas::path()));
             left_over
                 .extend(replicas::is_left_over(&replicas.owners, autoscaler).then(|| at.clone()));
-            all.push(Decided::new(
-                *reference,
-                at,
-                replicas::decide(replicas, autoscaler, settings),
-            ));
+            let verdict = replicas::decide(replicas, autoscaler, settings);
+            all.extend(verdict.map(|verdict| Decided::new(*reference, at, verdict)));
         }
         for Shared { object, comparison, conflicts } in &self.shared {
             for verdict in comparison.decide(conflicts.as_deref(), settings) {

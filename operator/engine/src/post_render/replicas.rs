@@ -102,12 +102,13 @@ pub fn either(
     }
 }
 
-/// Decides about replicas that [differ](Replicas::differ).
+/// Decides about replicas that [differ](Replicas::differ). Nothing is to be said where the chart just
+/// changes a number that Helm set.
 pub fn decide(
     replicas: &Replicas,
     autoscaler: &Result<Option<String>, Unread>,
     settings: &Settings,
-) -> FieldVerdict {
+) -> Option<FieldVerdict> {
     let live = replicas.live;
     let (decision, reason) = match autoscaler {
         // A field that Helm owns and stops applying falls back to 1.
@@ -120,6 +121,7 @@ pub fn decide(
                  --force-conflicts once"
             ),
         ),
+        Ok(None) if replicas.is_helms(settings) => return None,
         Ok(None) => (FieldDecision::Pass, format!("{live} live, but no autoscaler targets it")),
         Err(Unread::Forbidden(why)) => (
             FieldDecision::Pass,
@@ -130,7 +132,7 @@ pub fn decide(
         }
     };
     let chart = replicas.chart.clone();
-    FieldVerdict { decision, path: path(), container: None, chart, live: live.into(), reason }
+    Some(FieldVerdict { decision, path: path(), container: None, chart, live: live.into(), reason })
 }
 
 #[cfg(test)]

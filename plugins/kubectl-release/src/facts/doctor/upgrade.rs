@@ -86,7 +86,8 @@ impl<'a> Upgrade<'a> {
         if is_quiet && findings.is_empty() {
             let revision = self.record.revision;
             let message = format!(
-                "the manifests of revision {revision} conflict on no field, and reset none"
+                "the manifests of revision {revision} conflict on no field, and reset none; \
+                 if a post-renderer edited them, keep using it"
             );
             findings.push(self.finding(Check::Fields, Level::Ok, message));
         }
