@@ -108,8 +108,8 @@ named_values! {
         Repo = "repo",
         /// The image repository that tags are appended to.
         Image = "image",
-        /// Which containers are moved: a comma list of `NAME` or `init:NAME`, all of one image
-        /// repository, moved in one write or not at all.
+        /// The containers to update: a comma-separated list of `NAME` or `init:NAME`. All must use the
+        /// same image repository, and are updated in one write.
         Container = "container",
         /// The targetName under which Releases and Rollbacks are filed.
         Target = "target",
@@ -118,7 +118,7 @@ named_values! {
         /// Which release tags count, and which part of them is the version; `web/v{version}` in a
         /// repository with several products.
         TagPattern = "tag-pattern",
-        /// How the image tag is made of the release: `{version}`, or `{tag}` for the release's tag
+        /// The image tag of a release: `{version}`, or `{tag}` for the release's tag
         /// as it is. A `+` becomes `_`. `{dashed}` is the version with `-` for `+`, and `{release}` is
         /// the version up to the `+`.
         TagTemplate = "tag-template",
@@ -127,24 +127,24 @@ named_values! {
         Range = "range",
         /// `true`: with `range`, prereleases count too.
         Prereleases = "prereleases",
-        /// How long a release must have been published.
+        /// Minimum time since the release was published.
         MinAge = "min-age",
         /// `true`: write `tag@sha256:…` instead of the tag alone.
         Digest = "digest",
-        /// Whether the registry must show the image before it is written: `required`, or `skip`
-        /// where only nodes can pull and the operator permits it.
+        /// `required`: check that the image exists first. `skip`: don't, if only nodes can pull; needs
+        /// `allowImageCheckSkip`.
         ImageCheck = "image-check",
         /// How the ScaledObject is paused: `scale-in`, `full` or `none`.
         Pause = "pause",
-        /// The longest time that a rollout may make no progress.
+        /// A rollout fails after this long without progress.
         Deadline = "deadline",
-        /// How long success must hold before a Release counts as healthy.
+        /// How long the new pods must stay available before a Release counts as healthy.
         Bake = "bake",
         /// What follows a failed rollout: `rollback` or `stop`.
         OnFailure = "on-failure",
-        /// `apply`, or `observe`: decide and report, but write to no workload.
+        /// `apply`, or `observe`: report the selected release without changing the workload.
         Mode = "mode",
-        /// `true` or a tag: no forward moves.
+        /// `true` or a tag: stop updates. Rollbacks still work.
         Hold = "hold",
         /// The tag of a blocked Release that may be tried once more.
         Allow = "allow",
@@ -175,9 +175,9 @@ impl TargetAnnotation {
         use DefaultValue::{Absent, Derived, Required, Value};
         match self {
             Self::Repo => Required,
-            Self::Image => Derived("the repository last asked for, else that of the live image"),
-            Self::Container => Derived("the only container; an error where there are several"),
-            Self::Target => Derived("the name of a Deployment, `kind.name` of other kinds"),
+            Self::Image => Derived("the last one that Belay applied, or the running image's"),
+            Self::Container => Derived("the only container; required if there are several"),
+            Self::Target => Derived("the Deployment's name"),
             Self::ScaledObject
             | Self::Range
             | Self::Hold
@@ -263,11 +263,11 @@ named_values! {
     pub enum OwnAnnotation {
         /// On a workload, in the same write as the image: the name of the Release that runs.
         Release = "release",
-        /// On a Release: the interval that leaving it has blocked, until when, and how often.
+        /// On a Release: the range of versions that it blocks, the expiry, and a count.
         Blocked = "blocked",
         /// On a ScaledObject: who claims the pause.
         PauseOwner = "pause-owner",
-        /// On a ScaledObject: when the claim ends by itself (RFC 3339).
+        /// On a ScaledObject: when the pause expires (RFC 3339).
         PauseExpires = "pause-expires",
         /// On Belay's CRDs: the version of their schema.
         Schema = "schema",

@@ -40,13 +40,13 @@ named_values! {
         Active = "Active",
         /// The Release works; it returns to Unknown at each activation.
         Healthy = "Healthy",
-        /// The target should go back from it.
+        /// It should be rolled back.
         RollbackRequired = "RollbackRequired",
-        /// Belay refuses to go to it.
+        /// Belay will not deploy it.
         Blocked = "Blocked",
-        /// Its annotations were read and mirrored.
+        /// Its annotations were read and copied to its status.
         AnnotationsValid = "AnnotationsValid",
-        /// The summary: its reason is the one word to read.
+        /// The summary. Its reason is the READY column of `kubectl get releases`.
         Ready = "Ready",
     }
 }
@@ -60,9 +60,9 @@ named_values! {
     "condition of a Rollback";
     /// The conditions of a Rollback.
     pub enum RollbackCondition {
-        /// The move is under way.
+        /// The Rollback is running.
         InProgress = "InProgress",
-        /// The move ended, well or badly; Unknown until then.
+        /// The Rollback's result; Unknown until it ends.
         Succeeded = "Succeeded",
     }
 }
@@ -82,13 +82,13 @@ named_values! {
     "condition of a ReleaseTarget";
     /// The conditions of a ReleaseTarget. Notes ([`Note`]) come beside them.
     pub enum TargetCondition {
-        /// The summary: what should run does run. Its reason is the STATUS of the target.
+        /// The summary: the desired version is running. Its reason is the STATUS of the target.
         Ready = "Ready",
-        /// Belay moves the target, or judges a move.
+        /// An update or a rollback is in progress.
         Progressing = "Progressing",
-        /// Nothing moves until somebody acts; there only while that is so.
+        /// Updates have stopped until you act. Present only while true.
         Stalled = "Stalled",
-        /// A person holds the target; there only while it is held.
+        /// The target is on hold. Present only while true.
         Held = "Held",
     }
 }

@@ -10,48 +10,47 @@ named_values! {
     /// Reasons of events, in the order in which a move meets them. A target that stalls is told of
     /// under the reason of its condition [`Stalled`](crate::reasons::StalledReason) instead.
     pub enum EventReason {
-        /// The target was followed by another operator, which the message names, and is followed by
-        /// this one from now on.
+        /// This operator took the target over from the one named in the message.
         TakenOver = "TakenOver",
-        /// The image that runs is on another host than the one asked for, and counts as its mirror.
+        /// The running image is on a different host, which Belay treats as a mirror.
         MirrorHost = "MirrorHost",
-        /// A pause of the ScaledObject is claimed, before the image moves.
+        /// Belay pauses the ScaledObject before it updates the image.
         Pausing = "Pausing",
-        /// Somebody took the pause of the ScaledObject away in the middle; it is claimed again.
+        /// The pause was removed during the rollout; Belay sets it again.
         PauseLost = "PauseLost",
         /// The rollout goes on without a pause of the ScaledObject; the message says why.
         RolledUnpaused = "RolledUnpaused",
         /// The image of a new release was applied.
         Applying = "Applying",
-        /// The workload came back with a lower version, and the image of the last good Release was
+        /// The workload was recreated with a lower version, and the image of the last good Release was
         /// applied.
         Restored = "Restored",
-        /// An apply left the operator as owner of other fields than those that it applied.
+        /// After an apply, the operator owns different fields than it applied.
         UnexpectedOwnership = "UnexpectedOwnership",
         /// A Release became active; the message says by whom.
         Active = "Active",
-        /// Pods may not be watched; they are listed every 10 seconds while a rollout is under way.
+        /// The operator is not allowed to watch pods, so it lists them every 10 seconds while a rollout
+        /// is in progress.
         PodsNotWatched = "PodsNotWatched",
         /// The pause of the ScaledObject was dropped.
         Resuming = "Resuming",
-        /// Autoscaling has not been seen to resume after the pause.
+        /// Belay could not confirm that autoscaling resumed after the pause.
         ResumeUnproven = "ResumeUnproven",
-        /// A pause is there after its time, because it cannot be dropped or renewed; the message has
-        /// why.
+        /// A pause is past its expiry, because Belay cannot remove or renew it; see the message.
         PauseOverdue = "PauseOverdue",
         /// The active Release was judged healthy.
         Healthy = "Healthy",
-        /// The active Release was judged to have failed; the message says why.
+        /// The active Release failed; the message says why.
         Failed = "Failed",
-        /// A Rollback begins; the message says from where to where.
+        /// A Rollback started; the message names both Releases.
         RollingBack = "RollingBack",
         /// A Rollback reached its Release.
         RolledBack = "RolledBack",
         /// A Rollback ended without reaching its Release.
         RollbackFailed = "RollbackFailed",
-        /// Another manager changed the image to one that is not of the active Release.
+        /// Another manager changed the image away from the active Release.
         ImageChanged = "ImageChanged",
-        /// Another manager put an earlier image back; Belay applies its own again after a while.
+        /// Another field manager reverted the image; Belay reapplies it after a delay.
         ImageReverted = "ImageReverted",
         /// The target is not stalled any more.
         Resumed = "Resumed",

@@ -16,31 +16,31 @@ named_values! {
             => ["set `prereleases: \"true\"` with `range` to follow those too"],
         /// The release's tag does not match `tag-pattern`.
         Pattern = "Pattern" => ["correct the `tag-pattern` annotation if it should count"],
-        /// `tag-template` makes no valid image tag of it.
+        /// `tag-template` does not produce a valid image tag for it.
         InvalidTag = "InvalidTag" => ["correct the `tag-template` annotation"],
-        /// The version is outside `range`, or is no semantic version.
+        /// The version is outside `range`, or is not a semantic version.
         Range = "Range" => ["widen the `range` annotation if it should count"],
         /// The release is younger than `min-age`.
         Age = "Age",
-        /// Belay refuses it: the target left it, or a version above it, for a lower one.
+        /// The release is blocked, because it or a higher version failed or was rolled back.
         Blocked = "Blocked" => [ALLOW, "publish a newer release"],
-        /// A person holds the target.
+        /// The target is on hold.
         Hold = "Hold" => [RESUME],
-        /// The version is not above the one that runs.
+        /// The version is not higher than the running one.
         Lower = "Lower" => [ROLLBACK_TO_TAG],
         /// A better candidate passes every gate.
         Outranked = "Outranked",
         /// The release failed on another target of the namespace.
         FailedElsewhere = "FailedElsewhere" => [ALLOW],
-        /// A rollout or a Rollback is under way, and it waits for the verdict.
+        /// A rollout or a Rollback must finish first.
         InFlight = "InFlight" => [WATCH],
-        /// As many rollouts as the operator permits are under way.
+        /// The operator has reached `maxConcurrentRollouts`.
         ConcurrencyLimit = "ConcurrencyLimit",
         /// The registry does not have the image yet.
         WaitingForImage = "WaitingForImage" => ["check that the build pushed the image"],
-        /// The registry refuses the credential that was used.
+        /// The registry denies access.
         RegistryDenied = "RegistryDenied" => ["check the pull secret that the message names"],
-        /// The registry cannot be reached, fails, or asked for patience.
+        /// The registry is unreachable, failing or rate-limiting requests.
         RegistryUnavailable = "RegistryUnavailable",
         /// The image lacks the platform of a node that the pods can run on.
         PlatformMissing = "PlatformMissing" => ["push the image for that platform too"],
@@ -54,35 +54,35 @@ named_values! {
     /// What a target waits for (`status.waiting.reason`): a deadline, a back-off or a limit, never
     /// the ordinary poll.
     pub enum WaitReason {
-        /// The rollout must make progress until then.
+        /// The rollout fails unless it has made progress.
         Deadline = "Deadline",
-        /// Success must hold until then.
+        /// The `bake` time ends.
         Bake = "Bake",
-        /// The candidate becomes old enough then.
+        /// The release reaches `min-age`.
         MinAge = "MinAge",
-        /// A temporary block ends then.
+        /// A temporary block ends.
         BlockExpires = "BlockExpires",
-        /// The registry is asked for the image again then.
+        /// Belay checks the image again.
         ImageBackoff = "ImageBackoff",
-        /// The registry asked not to be called before then.
+        /// The registry's rate limit allows the next request.
         RegistryThrottled = "RegistryThrottled",
-        /// GitHub asked not to be called before then.
+        /// GitHub's rate limit allows the next request.
         GitHubThrottled = "GitHubThrottled",
-        /// The pause must be proven until then.
+        /// The time for the pause to take effect runs out.
         PauseProof = "PauseProof",
-        /// Autoscaling must be seen to resume until then.
+        /// The time for autoscaling to resume runs out.
         ResumeProof = "ResumeProof",
-        /// The image that was put back is applied again then.
+        /// Belay reapplies the reverted image.
         ReassertBackoff = "ReassertBackoff",
-        /// The Rollback is tried again then.
+        /// Belay retries the Rollback.
         RollbackBackoff = "RollbackBackoff",
-        /// The Rollback must end until then.
+        /// The Rollback times out.
         RollbackTimeout = "RollbackTimeout",
-        /// The breaker closes then.
+        /// The circuit breaker closes, and updates resume.
         BreakerOpen = "BreakerOpen" => [ALLOW],
-        /// As many rollouts as the operator permits are under way.
+        /// The operator has reached `maxConcurrentRollouts`.
         ConcurrencyLimit = "ConcurrencyLimit",
-        /// The API server is called again then.
+        /// Belay retries a request to the API server.
         ApiBackoff = "ApiBackoff",
     }
 }
@@ -94,9 +94,9 @@ named_values! {
     pub enum ForgeBudget {
         /// Enough.
         Ok = "ok",
-        /// Little: GitHub is asked less often.
+        /// Few requests are left, so Belay polls less often.
         Low = "low",
-        /// None: GitHub is not asked before the reset.
+        /// No requests are left, so Belay waits for the reset.
         Exhausted = "exhausted" => ["give the operator a token, or a longer `pollInterval`"],
     }
 }
@@ -109,7 +109,7 @@ named_values! {
         Healthy = "Healthy",
         /// Its rollout or its bake failed.
         Failed = "Failed",
-        /// It was taken back before it was judged.
+        /// It was rolled back before it was judged.
         RolledBack = "RolledBack",
         /// Another image took its place before it was judged.
         Superseded = "Superseded",

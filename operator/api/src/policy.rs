@@ -213,7 +213,7 @@ pub struct TemplateSpec {
     pub timeout: Option<Duration>,
 }
 
-/// What the operator knows of a policy.
+/// The observed state of a policy.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct PolicyStatus {
@@ -227,7 +227,7 @@ pub struct PolicyStatus {
     #[schemars(length(min = 1, max = limits::OBJECT_NAME), pattern(schema::SUBDOMAIN))]
     pub latched_for: Option<String>,
 
-    /// What is known about it.
+    /// The current conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]
     pub conditions: Vec<Condition>,

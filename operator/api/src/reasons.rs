@@ -16,20 +16,19 @@ named_values! {
     pub enum ActiveReason {
         /// True: the API server accepted Belay's apply of this Release's image.
         Applied = "Applied",
-        /// True: it is what ran when Belay first saw the workload.
+        /// True: it was running when Belay first saw the workload.
         Baseline = "Baseline",
-        /// True: the workload came back with a version below it, and Belay restored it.
+        /// True: the workload was recreated with a lower version, and Belay restored this one.
         Restored = "Restored",
         /// True: another manager wrote exactly the image of this Release.
         WrittenByOther = "WrittenByOther",
-        /// True or False: as the Release's own annotations say; no workload that Belay follows has
-        /// its target.
+        /// True or False: set by the Release's annotations, because a pipeline deploys its target.
         Annotated = "Annotated",
         /// Unknown: it was never active.
         NotActivated = "NotActivated",
         /// False: another Release of the target became active.
         Superseded = "Superseded",
-        /// False: the target went back from it to an earlier Release.
+        /// False: the target was rolled back from it.
         RolledBack = "RolledBack",
         /// False: the workload's image was changed to one that no Release names.
         ImageChanged = "ImageChanged" => [WHY],
@@ -42,21 +41,21 @@ named_values! {
     pub enum HealthyReason {
         /// Unknown: it was never active.
         [reserved] NotActivated = "NotActivated",
-        /// Unknown: its rollout is under way.
+        /// Unknown: its rollout is in progress.
         Rolling = "Rolling" => [WATCH],
-        /// Unknown: its rollout succeeded and must now hold for the target's `bake`.
+        /// Unknown: its rollout succeeded, and its pods must stay available for the `bake` time.
         Baking = "Baking" => [WATCH],
-        /// Unknown: the workload has no replicas, so nothing shows whether it works.
+        /// Unknown: the workload has no replicas, so its health cannot be checked.
         ScaledToZero = "ScaledToZero",
         /// Unknown: its activation ended before there was a verdict.
         Superseded = "Superseded",
-        /// Unknown: no analysis selects it, and nothing else judges it.
+        /// Unknown: no analysis applies to it, and there is no other health check.
         AnalysisMissing = "AnalysisMissing" => ["label an AnalysisTemplate for it"],
         /// Unknown: an analysis ended in an error, was inconclusive or was terminated.
         AnalysisError = "AnalysisError" => ["kubectl get analysisruns"],
         /// Unknown: an analysis has not ended.
         AnalysisInProgress = "AnalysisInProgress",
-        /// True: its rollout succeeded and held for the target's `bake`.
+        /// True: its rollout succeeded, and its pods stayed available for the `bake` time.
         Baked = "Baked",
         /// True: every analysis of its health succeeded.
         AnalysisSuccessful = "AnalysisSuccessful",
@@ -66,25 +65,25 @@ named_values! {
         /// False: a container cannot be created from its configuration.
         CreateContainerConfigError = "CreateContainerConfigError"
             => ["check the ConfigMaps and Secrets that the container names", STATUS],
-        /// False: there is no such image for its pods: it is not found, denied, or of another
-        /// platform.
+        /// False: its image cannot be pulled: it is missing, access is denied, or the platform is
+        /// wrong.
         ImagePullFailed = "ImagePullFailed" => ["check the image and the pull secret", STATUS],
-        /// False: its image could not be pulled until the deadline, for a cause that may pass.
+        /// False: a temporary error prevented the image pull, and the deadline passed.
         ImagePullTimedOut = "ImagePullTimedOut" => [STATUS],
-        /// False: its containers crash again and again.
+        /// False: its containers keep crashing.
         CrashLoopBackOff = "CrashLoopBackOff"
             => ["kubectl logs POD --previous", STATUS],
-        /// False: its pods fitted no node until the deadline.
+        /// False: its pods were still unschedulable at the deadline.
         Unschedulable = "Unschedulable" => [STATUS],
-        /// False: a quota refused its pods until the deadline.
+        /// False: a quota still rejected its pods at the deadline.
         QuotaExceeded = "QuotaExceeded" => ["raise the quota of the namespace"],
-        /// False: admission refused its pods until the deadline.
+        /// False: admission control still rejected its pods at the deadline.
         AdmissionDenied = "AdmissionDenied" => [STATUS],
         /// False: its rollout made no progress for the target's `deadline`.
         DeadlineExceeded = "DeadlineExceeded" => [STATUS],
-        /// False: its pods failed while it baked.
+        /// False: its pods failed during the `bake` time.
         BakeFailed = "BakeFailed" => [STATUS],
-        /// False: success came and went until three bakes and a deadline were over.
+        /// False: its pods did not stay available within three `bake` times plus the `deadline`.
         BakeUnstable = "BakeUnstable" => [STATUS],
         /// False: an analysis of its health failed.
         AnalysisFailed = "AnalysisFailed" => ["kubectl get analysisruns"],
@@ -118,18 +117,18 @@ named_values! {
     "reason of Blocked";
     /// Reasons of a Release's `Blocked`, and of the blocks that a ReleaseTarget lists.
     pub enum BlockedReason {
-        /// True: a Rollback left it for an earlier Release.
+        /// True: a Rollback replaced it with an earlier Release.
         RolledBack = "RolledBack" => [ALLOW],
         /// True: its rollout or its bake failed.
         RolloutFailed = "RolloutFailed" => [ALLOW],
-        /// True: Helm put an earlier Release back while this one was not healthy for long.
+        /// True: Helm restored an earlier Release within `revertWindow`.
         RolledBackByHelm = "RolledBackByHelm" => [ALLOW],
-        /// True: a person put an earlier image back.
+        /// True: a user restored an earlier image.
         RolledBackByPerson = "RolledBackByPerson" => [ALLOW],
-        /// True: a person's Rollback pre-empted its rollout.
+        /// True: a manual Rollback interrupted its rollout.
         Superseded = "Superseded" => [ALLOW],
-        /// True, for one hour and at most twice: it failed for a cause outside itself, such as an
-        /// unschedulable pod, a quota, a refused admission, a pull error or a missing Secret.
+        /// True, for one hour and at most twice: the environment made it fail, for example through
+        /// scheduling, a quota, admission control, a pull error or a missing Secret.
         BlockedTemporarily = "BlockedTemporarily" => [ALLOW],
         /// False: `allow` named it and it may be tried once more.
         [reserved] Allowed = "Allowed",
@@ -144,9 +143,9 @@ named_values! {
     "reason of AnnotationsValid";
     /// Reasons of a Release's `AnnotationsValid`.
     pub enum AnnotationsValidReason {
-        /// True: its annotations were read and mirrored.
+        /// True: its annotations were read and copied to its status.
         Valid = "Valid",
-        /// False: an annotation cannot be read; the value read before stays.
+        /// False: an annotation is invalid; its previous value still applies.
         Unparsable = "Unparsable" => ["correct the annotation that the message names"],
         /// False: a workload that Belay follows has its target, so the operator alone decides.
         [reserved] OperatorOwned = "OperatorOwned" => ["remove the annotations from the Release"],
@@ -161,9 +160,9 @@ named_values! {
     pub enum ReleaseReadyReason {
         /// The ScaledObject is being paused before its rollout.
         Pausing = "Pausing",
-        /// Its rollout is under way.
+        /// Its rollout is in progress.
         Rolling = "Rolling",
-        /// Its rollout succeeded and must now hold.
+        /// Its rollout succeeded, and the pods must stay available for the `bake` time.
         Baking = "Baking",
         /// It is active on a workload without replicas.
         ScaledToZero = "ScaledToZero",
@@ -171,11 +170,11 @@ named_values! {
         Healthy = "Healthy",
         /// Its rollout or its bake failed.
         Failed = "Failed" => [ROLLBACK, STATUS],
-        /// The target went back from it.
+        /// The target was rolled back from it.
         RolledBack = "RolledBack",
         /// Another Release took its place.
         Superseded = "Superseded",
-        /// Belay refuses to go to it.
+        /// Belay will not deploy it.
         Blocked = "Blocked" => [ALLOW],
     }
 }
@@ -201,17 +200,17 @@ named_values! {
     pub enum InProgressReason {
         /// False: an older Rollback of the target goes first.
         Queued = "Queued" => [WATCH],
-        /// True: the driver was told to go to the Release.
+        /// True: the driver is deploying the Release.
         DeploymentTriggered = "DeploymentTriggered" => [WATCH],
         /// True: an attempt failed and another one follows.
         Retrying = "Retrying" => [WATCH],
         /// True: the workload is paused (`spec.paused`), so nothing can roll.
         TargetPaused = "TargetPaused" => ["kubectl rollout resume deployment {t}"],
-        /// False: it ended as asked.
+        /// False: it completed.
         Completed = "Completed",
         /// False: it ended without reaching the Release.
         Failed = "Failed" => [HISTORY],
-        /// False: another move took its place.
+        /// False: another change replaced it.
         Superseded = "Superseded" => [HISTORY],
     }
 }
@@ -222,15 +221,15 @@ named_values! {
     pub enum SucceededReason {
         /// Unknown: it has not ended.
         Pending = "Pending" => [WATCH],
-        /// True: the Release runs and was judged healthy, or the driver says so.
+        /// True: the Release is running and healthy, or the driver reported success.
         DeploymentSucceeded = "DeploymentSucceeded",
         /// False: the Release was tried and failed, or the driver gave up.
         DeploymentFailed = "DeploymentFailed" => [STATUS, ROLLBACK_TO_RELEASE],
-        /// False: somebody else moved the target meanwhile.
+        /// False: something else changed the target in the meantime.
         DeploymentSuperseded = "DeploymentSuperseded" => [HISTORY],
         /// False: `spec.timeout` passed.
         DeadlineExceeded = "DeadlineExceeded" => [STATUS],
-        /// False: it was never begun; `status.rejection` says why.
+        /// False: it never started; see `status.rejection`.
         Rejected = "Rejected" => [WHY],
     }
 }
@@ -239,7 +238,7 @@ named_values! {
     "rejection";
     /// Why a Rollback was rejected (`status.rejection`).
     pub enum Rejection {
-        /// No earlier Release of the target can be gone to.
+        /// The target has no earlier Release to roll back to.
         NoReleaseToGoTo = "NoReleaseToGoTo" => [HISTORY],
         /// The named Release does not exist.
         ReleaseNotFound = "ReleaseNotFound" => [HISTORY],
@@ -247,17 +246,16 @@ named_values! {
         OtherTarget = "OtherTarget" => [HISTORY],
         /// The named Release is active already.
         AlreadyActive = "AlreadyActive" => [HISTORY],
-        /// The named Release was not judged healthy when it last ran; `force` goes there all the
-        /// same.
+        /// The named Release was not healthy when it last ran; `force` overrides this.
         NotHealthy = "NotHealthy" => [FORCE, HISTORY],
-        /// The named Release is blocked; `force` goes there all the same.
+        /// The named Release is blocked; `force` overrides this.
         Blocked = "Blocked" => [FORCE, HISTORY],
-        /// The named Release is of another repository, which not even `force` permits.
+        /// The named Release is from another repository; `force` does not override this.
         OtherRepository = "OtherRepository" => [HISTORY],
-        /// A GitOps controller owns the image and would put its own back.
+        /// A GitOps controller owns the image and would revert the change.
         ManagedByGitOps = "ManagedByGitOps" => ["roll back in the GitOps repository", OWNERS],
         /// The operator's configuration does not permit it, or the thing named does not exist.
-        NotAllowed = "NotAllowed" => ["ask whoever runs the operator"],
+        NotAllowed = "NotAllowed" => ["ask the cluster admin"],
         /// The driver is `native` and no workload that Belay follows has this target.
         NotFollowed = "NotFollowed"
             => ["kubectl release status", "annotate the workload with `repo`"],
@@ -274,7 +272,7 @@ named_values! {
     "reason of Automated";
     /// Reasons of a policy's `Automated`: does it act?
     pub enum AutomatedReason {
-        /// True or False: as `spec.enabled` says.
+        /// True or False: set by `spec.enabled`.
         SetByUser = "SetByUser",
         /// False: it has fired, and waits until a newer Release reaches the opposite status.
         DisabledByController = "DisabledByController",
@@ -290,9 +288,9 @@ named_values! {
     "reason of RollbackBlocked";
     /// Reasons of a policy's `RollbackBlocked`: it should fire, can it?
     pub enum RollbackBlockedReason {
-        /// True: no earlier Release can be gone to.
+        /// True: there is no earlier Release to roll back to.
         NoReleaseToGoTo = "NoReleaseToGoTo" => [HISTORY],
-        /// False: a Release to go to exists, or nothing asks for one.
+        /// False: a rollback is possible, or none is needed.
         NotBlocked = "NotBlocked",
     }
 }
@@ -303,17 +301,17 @@ named_values! {
     "reason of Ready";
     /// Reasons of a ReleaseTarget's `Ready`: the STATUS that `kubectl release status` shows.
     pub enum TargetReadyReason {
-        /// What should run does run and is healthy.
+        /// The desired version is running and healthy.
         Ready = "Ready",
-        /// Belay is moving the target, or judging a move.
+        /// An update or a rollback is in progress.
         Progressing = "Progressing" => [WATCH],
-        /// Nothing moves until somebody acts.
+        /// Updates have stopped until you act.
         Stalled = "Stalled" => [WHY],
-        /// A person holds the target.
+        /// The target is on hold.
         Held = "Held" => [RESUME],
-        /// The last move failed and was left in place.
+        /// The last update failed and was not rolled back.
         Failed = "Failed" => [ROLLBACK, WHY],
-        /// The last move failed, and the target went back.
+        /// The last update failed and was rolled back.
         RolledBack = "RolledBack" => [WHY, HISTORY],
         /// A read failed, so the state is not known.
         Unknown = "Unknown" => [WHY],
@@ -326,33 +324,33 @@ named_values! {
     pub enum ProgressingReason {
         /// False: there is nothing to do.
         Idle = "Idle",
-        /// True: Belay sees the workload for the first time and waits until its own rollout ends.
+        /// True: the workload is new to Belay, which waits for its current rollout to finish.
         FirstSight = "FirstSight" => [WATCH],
         /// True: the ScaledObject is being paused before the rollout.
         Pausing = "Pausing" => [WATCH],
-        /// True: the pause that was asked for cannot be proven, so the rollout waits.
-        CouldNotFreeze = "CouldNotFreeze" => ["look at KEDA and the ScaledObject", WHY],
-        /// True: pods of the new image come up.
+        /// True: the required pause has not taken effect, so the rollout waits.
+        CouldNotFreeze = "CouldNotFreeze" => ["check KEDA and the ScaledObject", WHY],
+        /// True: pods with the new image are starting.
         Rolling = "Rolling" => [WATCH],
-        /// True: somebody set spec.paused; Belay's clock stands still until it is gone.
+        /// True: the Deployment has spec.paused set, which also suspends the deadline.
         TargetPaused = "TargetPaused" => ["kubectl rollout resume deployment {t}"],
-        /// True: an image cannot be pulled, for a cause that may pass.
+        /// True: an image cannot be pulled; the error may be temporary.
         ImagePullFailed = "ImagePullFailed" => [WATCH, ROLLBACK],
-        /// True: new pods fit no node.
-        Unschedulable = "Unschedulable" => ["make room, or lower the requests", STATUS],
-        /// True: a quota refuses new pods.
+        /// True: new pods cannot be scheduled.
+        Unschedulable = "Unschedulable" => ["add capacity, or lower the requests", STATUS],
+        /// True: a quota rejects new pods.
         QuotaExceeded = "QuotaExceeded" => ["raise the quota of the namespace"],
-        /// True: admission refuses new pods.
+        /// True: admission control rejects new pods.
         AdmissionDenied = "AdmissionDenied" => [STATUS],
         /// True: the pause of the ScaledObject is being dropped.
         Resuming = "Resuming" => [WATCH],
-        /// True: the rollout succeeded and must now hold.
+        /// True: the rollout succeeded, and the pods must stay available for the `bake` time.
         Baking = "Baking" => [WATCH],
-        /// True: a Rollback is under way.
+        /// True: a Rollback is in progress.
         RollingBack = "RollingBack" => [WATCH],
-        /// True: the workload came back with a lower version, and the last good one is restored.
+        /// True: the workload was recreated with a lower version, and the last good one is restored.
         Restoring = "Restoring" => [WATCH],
-        /// True: another manager put its image back; Belay applies its own again after a while.
+        /// True: another field manager reverted the image; Belay reapplies it after a delay.
         ImageReverted = "ImageReverted" => [OWNERS, "run Helm with --post-renderer belay"],
     }
 }
@@ -362,9 +360,9 @@ named_values! {
     /// Reasons of a ReleaseTarget's `Stalled`: nothing moves until somebody acts. The condition is
     /// there only while that is so.
     pub enum StalledReason {
-        /// An annotation, or the workload's own configuration, cannot be followed.
+        /// An annotation or the workload's configuration is invalid.
         InvalidConfig = "InvalidConfig" => ["correct what the message names"],
-        /// An older workload has this target's name, or an older target its ScaledObject.
+        /// An older workload uses the same target name or ScaledObject.
         DuplicateTarget = "DuplicateTarget"
             => ["give this workload another `target` or `scaledobject` annotation"],
         /// Another instance of the operator follows this target.
@@ -372,14 +370,14 @@ named_values! {
             => ["stop one of the two", "annotate the workload with adopt: instance=NS/NAME"],
         /// The operator's allow-lists do not permit the repository, registry or host, or it does not exist.
         NotAllowed = "NotAllowed"
-            => ["ask whoever runs the operator for --allow-repo, --allow-registry or --allow-host"],
-        /// The live image is of another repository than the one asked for.
+            => ["check the name, and the chart's allowRepos, registry.allow and allowHosts"],
+        /// The running image is not from the expected repository; Belay never changes repositories.
         RepositoryDiffers = "RepositoryDiffers"
-            => ["set the `image` annotation to the repository that should run"],
+            => ["set the `image` annotation to the running image's repository"],
         /// Another GitHub repository has taken the name of the one that was followed.
         RepositoryReplaced = "RepositoryReplaced"
             => ["check the `repo` annotation", "kubectl release leave {t}"],
-        /// GitHub shows no repository of this name to the operator.
+        /// GitHub has no such repository, or the operator has no access to it.
         RepositoryNotFound = "RepositoryNotFound"
             => ["check the `repo` annotation and the operator's GitHub credential"],
         /// The running image has no version that a release can be compared with.
@@ -390,14 +388,14 @@ named_values! {
             => [HISTORY, "give the workload another `target` annotation"],
         /// A rollout made no progress for the deadline and was left in place; a newer release may start.
         Broken = "Broken" => [ROLLBACK, STATUS],
-        /// Two moves were taken back within 24 hours, so nothing new starts.
+        /// Two updates were rolled back within 24 hours, so no new one starts.
         BreakerOpen = "BreakerOpen" => [ALLOW, HISTORY],
         /// The Rollback failed too.
         RollbackFailed = "RollbackFailed" => [STATUS, ROLLBACK_TO_RELEASE],
         /// A GitOps controller owns the image; Belay does not fight it.
         ManagedByGitOps = "ManagedByGitOps"
             => ["take the workload out of the GitOps controller", "kubectl release leave {t}", OWNERS],
-        /// Another manager put its image back each time that Belay applied its own.
+        /// Another field manager keeps reverting the image.
         TugOfWar = "TugOfWar" => ["run Helm with --post-renderer belay", ROLLBACK_TO_TAG, OWNERS],
         /// A person changed the image, and Belay leaves it alone.
         ChangedByPerson = "ChangedByPerson"
@@ -407,7 +405,7 @@ named_values! {
         /// The API server does not permit the operator to read or write what it must.
         [reserved] Forbidden = "Forbidden"
             => ["compare the operator's Role with its chart", "kubectl release doctor {t}"],
-        /// The API server or an admission check refuses the change of the workload.
+        /// The API server or an admission check rejects the change to the workload.
         ApplyRefused = "ApplyRefused" => ["correct what the message names", WHY],
     }
 }
@@ -416,7 +414,7 @@ named_values! {
     "reason of Held";
     /// Reasons of a ReleaseTarget's `Held`. The condition is there only while the target is held.
     pub enum HeldReason {
-        /// True: forward moves stand still as asked.
+        /// True: updates are on hold.
         OnHold = "OnHold" => [RESUME],
         /// True: the tag that is held is not the one that runs.
         Mismatch = "Mismatch" => [ROLLBACK_TO_TAG, RESUME],
@@ -428,32 +426,33 @@ named_values! {
     /// Notes on a ReleaseTarget: conditions that are there only while they are true, hinder
     /// nothing, and have their own name as reason.
     pub enum Note {
-        /// Admission changed the image that Belay asked for; what was stored is followed.
+        /// Admission changed the image that Belay applied; Belay accepts the result.
         ChangedByAdmission = "ChangedByAdmission",
-        /// GitHub is asked without a credential, so new releases are seen later.
+        /// The operator has no GitHub credentials, so it finds new releases later.
         Unauthenticated = "Unauthenticated" => ["give the operator a GitHub token or App"],
-        /// The repository has more releases than are read; older ones were not looked at.
-        ListTruncated = "ListTruncated" => ["narrow `tag-pattern`, or remove old releases"],
-        /// The tag that runs names another image now; nothing is written.
+        /// The repository has more releases than Belay reads; the oldest are ignored.
+        ListTruncated = "ListTruncated" => ["remove old releases"],
+        /// The running tag now points to another image; Belay changes nothing.
         TagMoved = "TagMoved" => ["publish a new release instead of moving a tag"],
         /// A container of the repository is not followed, because `container` leaves it out.
         ContainerLeftOut = "ContainerLeftOut"
             => ["add it to the `container` annotation if it should move too"],
-        /// The rollout goes on without a pause, because the pause could not be proven.
-        RolledUnpaused = "RolledUnpaused" => ["look at KEDA and the ScaledObject"],
-        /// The pause was dropped, but autoscaling has not been seen to resume.
-        ResumeUnproven = "ResumeUnproven" => ["look at KEDA and the ScaledObject"],
-        /// A pause is there after its time, because it cannot be dropped or renewed.
+        /// The rollout continues without a pause, because the pause did not take effect.
+        RolledUnpaused = "RolledUnpaused" => ["check KEDA and the ScaledObject"],
+        /// The pause was removed, but Belay could not confirm that autoscaling resumed.
+        ResumeUnproven = "ResumeUnproven" => ["check KEDA and the ScaledObject"],
+        /// A pause is past its expiry, because Belay cannot remove or renew it.
         PauseOverdue = "PauseOverdue"
-            => ["grant the operator `patch` of ScaledObjects, as the chart does"],
-        /// Nodes may not be read, so platforms of the image were not checked.
-        PlatformsNotChecked = "PlatformsNotChecked",
-        /// Pods may not be watched; they are listed every 10 seconds during a rollout.
-        PodsListed = "PodsListed" => ["grant the operator `watch` of pods"],
-        /// The namespace's release limit cannot be read; the default is used.
+            => ["grant the operator `patch` on ScaledObjects, as the chart does"],
+        /// The operator cannot list nodes, so the image's platforms were not checked.
+        PlatformsNotChecked = "PlatformsNotChecked" => ["set the chart's `rbac.nodes` to true"],
+        /// The operator is not allowed to watch pods, so it lists them every 10 seconds during a
+        /// rollout.
+        PodsListed = "PodsListed" => ["grant the operator `watch` on pods"],
+        /// The namespace's release limit is invalid; the default is used.
         ReleaseLimitInvalid = "ReleaseLimitInvalid"
             => ["correct the namespace's `release-limit` annotation"],
-        /// Annotations under the prefix mean nothing to this version of the operator.
+        /// The workload has Belay annotations that this operator does not know.
         UnknownAnnotation = "UnknownAnnotation" => ["correct or remove them"],
     }
 }

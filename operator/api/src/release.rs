@@ -117,7 +117,7 @@ impl JsonSchema for Release {
     }
 }
 
-/// What is deployed. Immutable, but for the metadata of revisions.
+/// What is deployed. Immutable, except for the metadata of revisions.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = config_rules()))]
@@ -130,7 +130,7 @@ pub struct ReleaseConfig {
     )]
     pub target_name: String,
 
-    /// What is deployed, one to ten things.
+    /// One to ten deployed artifacts.
     #[schemars(
         length(min = 1, max = limits::REVISIONS),
         extend(
@@ -173,7 +173,7 @@ fn revision_list_rules() -> Value {
     )])
 }
 
-/// One thing of a Release: an image, a commit, a chart.
+/// One artifact of a Release: an image, a commit, a chart.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = revision_rules()))]
@@ -191,12 +191,12 @@ pub struct Revision {
     #[schemars(length(min = 1, max = limits::URL))]
     pub source: Option<String>,
 
-    /// What kind of thing it is: `github`, `git`, `container_image`, `helm_chart`, or any word.
+    /// Its type: `github`, `git`, `container_image`, `helm_chart`, or any word.
     #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub type_: Option<String>,
 
-    /// About it, for people. May change.
+    /// Descriptive metadata. Mutable.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: Option<RevisionMetadata>,
 }
@@ -211,7 +211,7 @@ fn revision_rules() -> Value {
     )])
 }
 
-/// About a revision, for people.
+/// Descriptive metadata of a revision.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct RevisionMetadata {
@@ -254,7 +254,7 @@ pub struct WorkloadRef {
     pub container: Option<String>,
 }
 
-/// What the operator knows of a Release.
+/// The observed state of a Release.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct ReleaseStatus {
@@ -292,7 +292,7 @@ pub struct ReleaseStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
 
-    /// What is known about it.
+    /// The current conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]
     pub conditions: Vec<Condition>,
@@ -346,12 +346,12 @@ pub struct Activation {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Open<Verdict>>,
 
-    /// Why, in words for people; `ChangedBy:MANAGER` where another manager changed the image.
+    /// A human-readable reason; `ChangedBy:MANAGER` where another manager changed the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ITEM_MESSAGE))]
     pub message: Option<String>,
 
-    /// Which workload it was active on. Another one of the same target, or one that was made anew,
+    /// Which workload it was active on. Another one of the same target, or one that was recreated,
     /// begins an activation of its own.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload: Option<ActivationWorkload>,
@@ -438,7 +438,7 @@ pub struct Progress {
     #[schemars(range(min = 1))]
     pub wanted: Option<i32>,
 
-    /// When one of the marks moved last; the deadline counts from here.
+    /// When the rollout last made progress; the deadline counts from here.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_progress_time: Option<Time>,
 
@@ -447,15 +447,15 @@ pub struct Progress {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub succeeded_time: Option<Time>,
 
-    /// Since when the present stretch of success holds.
+    /// When the current period of availability began.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bake_since: Option<Time>,
 
-    /// The success of earlier stretches, in sum.
+    /// The total length of earlier periods of availability.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bake_total: Option<Duration>,
 
-    /// Since when success has been broken.
+    /// When availability was lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub broken_since: Option<Time>,
 }

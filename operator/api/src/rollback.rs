@@ -124,11 +124,11 @@ named_values! {
 )]
 #[serde(rename_all = "camelCase")]
 pub struct RollbackSpec {
-    /// Where to go. Immutable.
+    /// The Release to roll back to. Immutable.
     #[schemars(extend("x-kubernetes-validations" = immutable()))]
     pub to_release_ref: ToReleaseRef,
 
-    /// Why, in words for people.
+    /// A human-readable reason.
     #[schemars(length(min = 1, max = limits::ROLLBACK_REASON))]
     pub reason: String,
 
@@ -144,7 +144,7 @@ pub struct RollbackSpec {
     #[schemars(schema_with = "schema::any_map")]
     pub deployment_options: BTreeMap<String, Value>,
 
-    /// Go there even if the Release is unhealthy or blocked; never to another repository, and never
+    /// Roll back even if the Release is unhealthy or blocked; never to another repository, and never
     /// past the operator's allow-lists.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
@@ -220,7 +220,7 @@ pub struct Initiator {
     pub type_: InitiatorType,
 }
 
-/// What the operator knows of a Rollback. Once `Succeeded` is True or False, none of it changes.
+/// The observed state of a Rollback. Once `Succeeded` is True or False, none of it changes.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct RollbackStatus {
@@ -267,12 +267,12 @@ pub struct RollbackStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejection: Option<Open<Rejection>>,
 
-    /// What happens or happened, in words for people.
+    /// A human-readable summary.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::CONDITION_MESSAGE))]
     pub message: Option<String>,
 
-    /// What is known about it.
+    /// The current conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]
     pub conditions: Vec<Condition>,

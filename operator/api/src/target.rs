@@ -113,7 +113,7 @@ impl JsonSchema for ReleaseTarget {
     }
 }
 
-/// What the operator knows of a target.
+/// The observed state of a target.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct TargetStatus {
@@ -174,7 +174,7 @@ pub struct TargetStatus {
     )]
     pub blocked: Vec<BlockStatus>,
 
-    /// How others put their own image back lately.
+    /// Recent reverts of the image by other field managers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = limits::REVERTS),
@@ -190,11 +190,11 @@ pub struct TargetStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<Waiting>,
 
-    /// How GitHub can be asked.
+    /// The state of GitHub's rate limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub forge: Option<ForgeStatus>,
 
-    /// What is known about it.
+    /// The current conditions.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "schema::conditions")]
     pub conditions: Vec<Condition>,
@@ -282,7 +282,7 @@ pub struct CandidateStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gate: Option<Open<Gate>>,
 
-    /// Why, in words for people.
+    /// A human-readable reason.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ITEM_MESSAGE))]
     pub message: Option<String>,
@@ -296,11 +296,11 @@ pub struct CandidateStatus {
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct BlockStatus {
-    /// The tag that was left: the highest that is refused.
+    /// The highest blocked tag.
     #[schemars(length(min = 1, max = limits::TAG))]
     pub from: String,
 
-    /// The tag that was gone to, which is not refused itself; absent if `from` alone is refused.
+    /// The tag rolled back to, which is not blocked; absent if only `from` is blocked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::TAG))]
     pub to: Option<String>,
@@ -308,7 +308,7 @@ pub struct BlockStatus {
     /// Why.
     pub reason: Open<BlockedReason>,
 
-    /// When it ends by itself.
+    /// When it expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Time>,
 
@@ -349,7 +349,7 @@ pub struct PauseStatus {
     #[schemars(length(min = 1, max = limits::OBJECT_NAME), pattern(schema::SUBDOMAIN))]
     pub release: String,
 
-    /// When the claim ends by itself.
+    /// When the claim expires.
     pub expires: Time,
 }
 
@@ -365,7 +365,7 @@ pub struct Waiting {
     pub until: Option<Time>,
 }
 
-/// How GitHub can be asked. Exact numbers are metrics.
+/// The state of GitHub's rate limit. Exact numbers are metrics.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = forge_rules()))]
@@ -373,7 +373,7 @@ pub struct ForgeStatus {
     /// What is left of the rate limit.
     pub budget: Open<ForgeBudget>,
 
-    /// When there is a new one; only if it is exhausted.
+    /// When the rate limit resets; set only if it is exhausted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reset_time: Option<Time>,
 }

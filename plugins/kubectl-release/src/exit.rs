@@ -7,11 +7,11 @@ use std::process::ExitCode;
 pub enum Exit {
     /// Done, the condition is met, or there was nothing to do.
     Done,
-    /// An error: the API server, rights, the connection, or something was not found.
+    /// An error: the API server, permissions, the connection, or something was not found.
     Error,
     /// Wrong usage, or a confirmation was needed and not given.
     Usage,
-    /// It ran to its end and what it found is bad.
+    /// The target, Rollback or check has a problem.
     Bad,
     /// A write was refused by a conflict.
     Conflict,
@@ -41,14 +41,14 @@ impl Exit {
         match self {
             Self::Done => "done, the condition is met, or there was nothing to do",
             Self::Error => {
-                "an error: the API server, rights, the connection, or something was not found"
+                "an error, such as not found or forbidden; for history --diff --exit-code, a difference"
             }
             Self::Usage => "wrong usage, or a confirmation was needed and not given",
-            Self::Bad => "it ran to its end and what it found is bad",
-            Self::Conflict => "a write was refused by a conflict",
+            Self::Bad => "the target, Rollback or check has a problem",
+            Self::Conflict => "a write failed with a conflict",
             Self::Timeout => "--timeout passed",
             Self::Interrupted => "interrupted",
-            Self::ClosedPipe => "nobody reads the output any more",
+            Self::ClosedPipe => "the output pipe was closed",
         }
     }
 

@@ -70,7 +70,7 @@ spec:
         description: The status of one workload that Belay follows, under the name of its target.
         properties:
           status:
-            description: What the operator knows of a target.
+            description: The observed state of a target.
             properties:
               active:
                 description: The name of the active Release.
@@ -95,7 +95,7 @@ spec:
                       minimum: 1.0
                       type: integer
                     from:
-                      description: "The tag that was left: the highest that is refused."
+                      description: The highest blocked tag.
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -113,14 +113,12 @@ spec:
                       - NotBlocked
                       type: string
                     to:
-                      description: >-
-                        The tag that was gone to, which is not refused itself; absent if `from` alone
-                        is refused.
+                      description: The tag rolled back to, which is not blocked; absent if only `from` is blocked.
                       maxLength: 512
                       minLength: 1
                       type: string
                     until:
-                      description: When it ends by itself.
+                      description: When it expires.
                       format: date-time
                       type: string
                   required:
@@ -158,7 +156,7 @@ spec:
                       - TagMoved
                       type: string
                     message:
-                      description: Why, in words for people.
+                      description: A human-readable reason.
                       maxLength: 1024
                       type: string
                     since:
@@ -179,7 +177,7 @@ spec:
                 - tag
                 x-kubernetes-list-type: map
               conditions:
-                description: What is known about it.
+                description: The current conditions.
                 items:
                   properties:
                     lastTransitionTime:
@@ -262,7 +260,7 @@ spec:
                     type: string
                 type: object
               forge:
-                description: How GitHub can be asked.
+                description: The state of GitHub's rate limit.
                 properties:
                   budget:
                     description: What is left of the rate limit.
@@ -272,7 +270,7 @@ spec:
                     - exhausted
                     type: string
                   resetTime:
-                    description: When there is a new one; only if it is exhausted.
+                    description: When the rate limit resets; set only if it is exhausted.
                     format: date-time
                     type: string
                 required:
@@ -297,7 +295,7 @@ spec:
                 description: The pause that Belay claims.
                 properties:
                   expires:
-                    description: When the claim ends by itself.
+                    description: When the claim expires.
                     format: date-time
                     type: string
                   mode:
@@ -326,7 +324,7 @@ spec:
                 - scaledObject
                 type: object
               reverts:
-                description: How others put their own image back lately.
+                description: Recent reverts of the image by other field managers.
                 items:
                   description: Another manager put its image back.
                   properties:

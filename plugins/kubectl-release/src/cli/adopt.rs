@@ -9,7 +9,7 @@ use super::change::ChangeArgs;
 pub struct AdoptArgs {
     /// Name of the target
     pub name: String,
-    /// Do not ask
+    /// Skip the confirmation
     #[arg(short, long)]
     pub yes: bool,
     /// How it is written, and said.

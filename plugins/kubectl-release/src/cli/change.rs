@@ -7,19 +7,19 @@ use super::output::OutputArgs;
 /// What is written with `--dry-run`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum DryRun {
-    /// Everything: no dry run
+    /// Not a dry run
     #[default]
     None,
-    /// Nothing: what would be done is said
+    /// Print the plan
     Client,
-    /// Nothing, but the API server is asked whether it would accept it
+    /// Also validate on the API server
     Server,
 }
 
 /// Arguments of a change.
 #[derive(Debug, Clone, Args)]
 pub struct ChangeArgs {
-    /// Only say what would be done
+    /// Change nothing
     #[arg(
         long,
         value_enum,

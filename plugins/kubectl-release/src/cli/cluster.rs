@@ -24,7 +24,7 @@ pub struct ClusterArgs {
     /// User of the kubeconfig
     #[arg(long, global = true, value_name = "NAME", hide_short_help = true)]
     pub user: Option<String>,
-    /// Namespace; by default that of the context
+    /// Namespace; default: the context's
     #[arg(short, long, global = true, value_name = "NAME")]
     pub namespace: Option<String>,
     /// Address of the API server
@@ -45,7 +45,7 @@ pub struct ClusterArgs {
     /// Password of that user
     #[arg(long, global = true, value_name = "PASSWORD", hide_short_help = true)]
     pub password: Option<Hidden>,
-    /// Proxy before the API server: http, https or socks5
+    /// Proxy for the API server: http, https or socks5
     #[arg(long, global = true, value_name = "URL", hide_short_help = true)]
     pub proxy_url: Option<String>,
     /// User to impersonate
@@ -60,7 +60,7 @@ pub struct ClusterArgs {
     /// Extra value to impersonate, KEY=VALUE; may be repeated
     #[arg(long, global = true, value_name = "KEY=VALUE", hide_short_help = true)]
     pub as_user_extra: Vec<String>,
-    /// File with the certificate of the authority
+    /// CA certificate file
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     pub certificate_authority: Option<PathBuf>,
     /// File with the client's certificate
@@ -83,7 +83,7 @@ pub struct ClusterArgs {
         hide_short_help = true
     )]
     pub insecure_skip_tls_verify: Option<bool>,
-    /// How long each request may take; 0 for as long as it takes
+    /// Time limit for each request; 0 for none
     #[arg(
         long,
         global = true,
@@ -92,10 +92,10 @@ pub struct ClusterArgs {
         value_parser = crate::cli::duration
     )]
     pub request_timeout: Duration,
-    /// Accepted for kubectl's sake: nothing is cached
+    /// Ignored; accepted for compatibility with kubectl
     #[arg(long, global = true, value_name = "DIR", hide = true)]
     pub cache_dir: Option<PathBuf>,
-    /// Accepted for kubectl's sake: answers are never asked for compressed
+    /// Ignored; responses are never compressed
     #[arg(
         long,
         global = true,

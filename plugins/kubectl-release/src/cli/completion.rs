@@ -16,7 +16,7 @@ completes itself. With krew that folder is ${KREW_ROOT:-$HOME/.krew}/bin:
 
 The other shells complete `kubectl-release …`.")]
 pub struct CompletionArgs {
-    /// For what
+    /// The program to complete in
     #[arg(value_enum)]
     pub shell: Shell,
 }

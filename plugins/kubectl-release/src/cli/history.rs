@@ -18,13 +18,13 @@ pub struct HistoryArgs {
     /// Show what differs between the pod templates of two Releases: names, or -1 for the newest
     #[arg(long, value_name = "A,B", allow_hyphen_values = true)]
     pub diff: Option<String>,
-    /// How many Releases at most
+    /// Maximum number of Releases
     #[arg(long, value_name = "N")]
     pub limit: Option<usize>,
     /// No headers
     #[arg(long)]
     pub no_headers: bool,
-    /// With --diff: end with 1 if something differs, and with more if that cannot be said
+    /// With --diff: exit with 1 if they differ, and with a higher code on errors
     #[arg(long, requires = "diff")]
     pub exit_code: bool,
     /// Format.

@@ -9,7 +9,7 @@ use super::change::ChangeArgs;
 pub struct HoldArgs {
     /// Name of the target
     pub name: String,
-    /// The tag to stay at; without one, forward moves just stop
+    /// The tag to stay at; without one, stay at the running version
     pub tag: Option<String>,
     /// How it is written, and said.
     #[command(flatten)]
@@ -21,10 +21,10 @@ pub struct HoldArgs {
 pub struct ResumeArgs {
     /// Name of the target
     pub name: String,
-    /// A blocked tag that may be tried once more
+    /// Retry this blocked tag once
     #[arg(long, value_name = "TAG")]
     pub allow: Option<String>,
-    /// Do not ask
+    /// Skip the confirmation
     #[arg(short, long)]
     pub yes: bool,
     /// How it is written, and said.

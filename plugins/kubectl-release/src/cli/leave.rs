@@ -16,7 +16,7 @@ pub struct LeaveArgs {
     /// With --all: in all namespaces
     #[arg(short = 'A', long, requires = "all")]
     pub all_namespaces: bool,
-    /// Do not ask
+    /// Skip the confirmation
     #[arg(short, long)]
     pub yes: bool,
     /// How it is written, and said.

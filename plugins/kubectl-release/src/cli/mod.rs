@@ -26,18 +26,18 @@ use crate::exit::Exit;
 
 const EXAMPLES: &str = "\
 Read:
-  status       what runs, what should run, and what stands in the way
+  status       the running and desired versions, and any problem
   history      the Releases of a target, newest first
   owners       who owns each field of an object
 Change:
   rollback     go back to an earlier Release
-  hold         stop forward moves
+  hold         stop updates
   resume       follow new releases again
-  adopt        let Belay take the image over from the manager that has it now
+  adopt        let Belay take the image over from its current field manager
   leave        hand the image back to Helm
   record       record what a pipeline has deployed
 Diagnose:
-  why          the chain of decisions, and its first broken link
+  why          each step of an update, and where it stops
   doctor       checks of the installation and of every target
   version      versions of plugin and operator
   completion   completion for shells
@@ -49,19 +49,14 @@ Examples:
   kubectl release owners web --path image
 ";
 
-/// What ends the help.
-const DOCUMENTATION: &str = "Documentation: https://github.com/belay-dev/belay/tree/main/docs";
-
 /// What follows the options in the help.
 fn after_help() -> String {
-    let codes = Exit::ALL.iter().filter(|exit| **exit != Exit::ClosedPipe);
-    let codes: Vec<_> =
-        codes.map(|exit| format!("  {:<4} {}", exit.code(), exit.describe())).collect();
-    format!("{EXAMPLES}\nExit codes:\n{}\n\n{DOCUMENTATION}", codes.join("\n"))
+    let codes = Exit::ALL.map(|exit| format!("  {:<4} {}", exit.code(), exit.describe()));
+    format!("{EXAMPLES}\nExit codes:\n{}", codes.join("\n"))
 }
 
-/// Shows what image a workload runs, what it should run, who owns the field and why it does not
-/// move; rolls back safely next to Helm.
+/// Shows which image a workload runs, who owns that field and why an update is stuck, and rolls back
+/// without conflicts with Helm.
 #[derive(Debug, Parser)]
 #[command(
     name = "kubectl-release",
@@ -90,10 +85,10 @@ pub struct GlobalArgs {
     /// How it looks.
     #[command(flatten)]
     pub style: StyleArgs,
-    /// Prefix of Belay's annotations; by default what the ReleaseTarget says, else belay.dev
+    /// Prefix of Belay's annotations; default: from the ReleaseTarget, otherwise belay.dev
     #[arg(long, global = true, value_name = "PREFIX", help_heading = "Global")]
     pub annotation_prefix: Option<AnnotationPrefix>,
-    /// Say more about errors; kubectl's levels are accepted
+    /// Show details of errors; accepts kubectl's levels
     #[arg(
         short = 'v',
         long = "v",
@@ -112,20 +107,20 @@ pub struct GlobalArgs {
 /// What to do.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
-    /// Show what runs, what should run, and what stands in the way
+    /// Show the running and desired versions, and any problem
     #[command(aliases = ["get", "ls"])]
     Status(status::StatusArgs),
     /// List the Releases of a target, newest first
     #[command(alias = "hist")]
     History(history::HistoryArgs),
-    /// Go back to an earlier Release, after a plan and a confirmation
+    /// Roll back to an earlier Release; shows the plan and asks for confirmation
     #[command(alias = "undo")]
     Rollback(rollback::RollbackArgs),
-    /// Stop forward moves of a target
+    /// Stop updates of a target
     Hold(hold::HoldArgs),
     /// Follow new releases again
     Resume(hold::ResumeArgs),
-    /// Let Belay take the image over, once, from the manager that has it now
+    /// Let Belay take the image over, once, from its current field manager
     Adopt(adopt::AdoptArgs),
     /// Hand the image back to Helm, without a rollout
     Leave(leave::LeaveArgs),
@@ -134,7 +129,7 @@ pub enum Verb {
     /// Show who owns the fields of an object
     #[command(alias = "who")]
     Owners(owners::OwnersArgs),
-    /// Show the chain of decisions about a target, and its first broken link
+    /// Show each step of a target's update, and where it stops
     Why(why::WhyArgs),
     /// Check the installation and every target
     Doctor(doctor::DoctorArgs),
@@ -168,7 +163,7 @@ pub fn for_people(name: &'static str) -> clap::Command {
 /// # Errors
 /// It is none.
 pub fn duration(text: &str) -> Result<Duration, String> {
-    let wrong = || format!("{text:?} is no duration such as 30s, 5m or 1h30m");
+    let wrong = || format!("{text:?} is not a duration such as 30s, 5m or 1h30m");
     if let Ok(seconds) = text.parse::<u64>() {
         return Ok(Duration::from_secs(seconds));
     }

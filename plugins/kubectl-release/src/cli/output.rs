@@ -82,7 +82,7 @@ pub struct StyleArgs {
     /// The same as --color=never
     #[arg(long, global = true, hide = true)]
     pub no_color: bool,
-    /// ASCII characters alone; by default where the locale is not UTF-8
+    /// Print only ASCII; the default if the locale is not UTF-8
     #[arg(long, global = true, help_heading = "Global")]
     pub ascii: bool,
     /// Times instead of ages

@@ -24,7 +24,7 @@ pub struct OwnersArgs {
     /// With --blame: the whole object instead of spec.template
     #[arg(long, requires = "blame")]
     pub all: bool,
-    /// End with 3 unless this manager alone owns the field: MANAGER or MANAGER/Apply
+    /// Exit with 3 unless this manager is the field's only owner: MANAGER or MANAGER/Apply
     #[arg(long, value_name = "MANAGER", requires = "path")]
     pub expect: Option<String>,
     /// No headers

@@ -21,7 +21,7 @@ pub struct RecordArgs {
     /// The GitHub repository that it is from; the driver github needs it
     #[arg(long, value_name = "OWNER/NAME")]
     pub repo: Option<RepoSlug>,
-    /// Where else it is from: the address of a repository, or the name of a chart
+    /// Its source, if not GitHub: a repository URL or a chart name
     #[arg(long, value_name = "SOURCE", conflicts_with = "repo")]
     pub source: Option<String>,
     /// Something else that was deployed with it; repeatable

@@ -26,13 +26,13 @@ pub struct RollbackArgs {
     /// All targets with these labels; needs --yes
     #[arg(short = 'l', long, value_name = "LABELS", requires = "yes")]
     pub selector: Option<String>,
-    /// Where to: a Release, a tag, or -N for N Releases back
+    /// Roll back to a Release, a tag, or -N for N Releases back
     #[arg(long, value_name = "RELEASE|TAG|-N", allow_hyphen_values = true)]
     pub to: Option<String>,
-    /// Stay there: hold the target at that tag
+    /// Also hold the target at that tag
     #[arg(long)]
     pub hold: bool,
-    /// Go there even if that Release is unhealthy or blocked
+    /// Roll back even if that Release is unhealthy or blocked
     #[arg(long)]
     pub force: bool,
     /// For a target that a pipeline deploys: github or argocd; by default that of its policy
@@ -41,10 +41,10 @@ pub struct RollbackArgs {
     /// An option of the driver; true and false are booleans; repeatable
     #[arg(long, value_name = "KEY=VALUE", value_parser = option)]
     pub option: Vec<(String, Value)>,
-    /// Why, for those who read the history
+    /// The reason to record
     #[arg(long, value_name = "TEXT")]
     pub reason: Option<String>,
-    /// Follow it to its end
+    /// Wait until the Rollback ends
     #[arg(
         long,
         num_args = 0..=1,
@@ -54,7 +54,7 @@ pub struct RollbackArgs {
         value_name = "DURATION"
     )]
     pub wait: Option<Duration>,
-    /// Do not ask
+    /// Skip the confirmation
     #[arg(short, long)]
     pub yes: bool,
     /// How it is written, and said.

@@ -20,12 +20,12 @@ Examples:
 Exit codes: 3 for a target that is Failed, RolledBack or Stalled; with --exit-code for each that is
 not Ready; 124 if --timeout passed.")]
 pub struct StatusArgs {
-    /// Name of the target; all of the namespace without one
+    /// Name of the target; default: all in the namespace
     pub name: Option<String>,
     /// In all namespaces
     #[arg(short = 'A', long)]
     pub all_namespaces: bool,
-    /// Labels that the ReleaseTarget must have
+    /// Label selector for ReleaseTargets
     #[arg(short = 'l', long, value_name = "LABELS")]
     pub selector: Option<String>,
     /// Statuses to list: status=Stalled, status!=Ready, status=Stalled,Failed
@@ -37,19 +37,19 @@ pub struct StatusArgs {
     /// Older revisions too
     #[arg(long)]
     pub all_revisions: bool,
-    /// Follow it
+    /// Watch for changes
     #[arg(short, long)]
     pub watch: bool,
-    /// With -w on a list: draw the table anew instead of appending rows
+    /// With -w on a list: redraw the table instead of appending rows
     #[arg(long, requires = "watch")]
     pub refresh: bool,
-    /// Follow it until it is so
+    /// Watch until the target reaches this state
     #[arg(long, value_enum, requires = "name", value_name = "CONDITION")]
     pub until: Option<Until>,
-    /// How long to follow it at most
+    /// Time limit for --watch and --until
     #[arg(long, value_parser = crate::cli::duration, value_name = "DURATION")]
     pub timeout: Option<Duration>,
-    /// End with 3 unless everything shown is Ready
+    /// Exit with 3 unless everything shown is Ready
     #[arg(long)]
     pub exit_code: bool,
     /// Format.
@@ -60,10 +60,10 @@ pub struct StatusArgs {
 /// What `--until` waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Until {
-    /// What should run does run and was judged healthy
+    /// The desired version is running and healthy
     Ready,
-    /// A person holds it, and nothing is under way
+    /// It is on hold, and no rollout is in progress
     Held,
-    /// Every replica runs the new image; it may still have to hold
+    /// Every replica runs the new image; the bake time may not be over
     RolledOut,
 }

@@ -7,7 +7,7 @@ use super::output::OutputArgs;
 /// Arguments of `version`.
 #[derive(Debug, Clone, Args)]
 pub struct VersionArgs {
-    /// That of the plugin alone; no server is asked
+    /// Only the plugin's version; contacts no server
     #[arg(long)]
     pub client: bool,
     /// Format.

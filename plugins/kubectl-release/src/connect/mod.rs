@@ -97,7 +97,7 @@ fn overrides(args: &ClusterArgs) -> Result<Overrides, Error> {
         ..AuthInfo::default()
     };
     if login.token.is_some() && (login.username.is_some() || login.password.is_some()) {
-        return Err(Error::usage("--token goes without --username and --password"));
+        return Err(Error::usage("--token cannot be used with --username or --password"));
     }
     if args.certificate_authority.is_some() && args.insecure_skip_tls_verify == Some(true) {
         return Err(Error::usage(

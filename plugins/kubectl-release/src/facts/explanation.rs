@@ -65,7 +65,7 @@ mod tests {
     #[test]
     fn an_explanation_fits_into_a_sentence_about_one_target() {
         let hold = Explanation::of(HeldReason::OnHold);
-        assert_eq!(hold.why(), "forward moves stand still as asked");
+        assert_eq!(hold.why(), "updates are on hold");
         assert_eq!(hold.commands("web", Some("pay")), ["kubectl release resume web -n pay"]);
         assert!(Explanation::of(StalledReason::RepositoryNotFound).why().starts_with("GitHub"));
         assert_eq!(explain::<HeldReason>("OfANewerOperator"), None);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use belay_api::{
     AnnotationPrefix,
-    annotations::{OwnAnnotation, TargetAnnotation},
+    annotations::{Mode, OwnAnnotation, TargetAnnotation},
 };
 use belay_engine::{annotations::ContainerName, image::ImageRef};
 use belay_ownership::{FieldPath, Identity, Operation, Ownership};
@@ -104,6 +104,12 @@ impl Live {
         annotation: TargetAnnotation,
     ) -> Option<&str> {
         self.annotations.get(&prefix.key(annotation)).map(String::as_str)
+    }
+
+    /// Whether it is in `observe` mode.
+    pub fn is_observed(&self, prefix: &AnnotationPrefix) -> bool {
+        let mode = self.annotation(prefix, TargetAnnotation::Mode);
+        mode.is_some_and(|mode| mode.trim().parse() == Ok(Mode::Observe))
     }
 
     /// The followed containers, by the names of the ReleaseTarget; where that says nothing, by the

@@ -23,13 +23,13 @@ pub fn held(pause: &PauseStatus) -> String {
     format!("ScaledObject {}, {what} for {}", pause.scaled_object, pause.release)
 }
 
-/// When it ends by itself, and whether that is over.
+/// When it expires, and whether that is over.
 pub fn end(pause: &PauseStatus, now: Timestamp) -> (String, bool) {
     let expires = pause.expires.0;
     if expires <= now {
         (format!("should have ended {} ago", age::between(expires, now)), true)
     } else {
-        (format!("ends by itself in {}", age::between(now, expires)), false)
+        (format!("expires in {}", age::between(now, expires)), false)
     }
 }
 
@@ -74,7 +74,7 @@ mod tests {
     }
 
     #[rstest]
-    #[case(880, "ends by itself in 2m", false)]
+    #[case(880, "expires in 2m", false)]
     #[case(1000, "should have ended 0s ago", true)]
     #[case(1130, "should have ended 2m10s ago", true)]
     fn it_has_an_end(#[case] now: i64, #[case] expected: &str, #[case] is_over: bool) {

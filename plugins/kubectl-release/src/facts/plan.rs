@@ -39,7 +39,7 @@ impl To {
     /// Reads `--to`.
     ///
     /// # Errors
-    /// `-0`, or `-` with something that is no number.
+    /// `-0`, or `-` with something that is not a number.
     pub fn read(text: Option<&str>) -> Result<Self, String> {
         let Some(text) = text else { return Ok(Self::Latest) };
         let Some(number) = text.strip_prefix('-') else { return Ok(Self::Named(text.to_owned())) };
@@ -173,7 +173,7 @@ pub(super) fn route<'s>(
                 None => {
                     return Err(NoPlan::Rejected(
                         Rejection::NoReleaseToGoTo,
-                        format!("only {} can be gone to", all.ways.len()),
+                        format!("only {} to roll back to", all.ways.len()),
                     ));
                 }
             }
@@ -397,8 +397,7 @@ fn next(
 
 fn ownership(snapshot: &Snapshot, live: &Live, prefix: &AnnotationPrefix) -> String {
     if !live.has_owners {
-        return "the workload does not say who wrote its fields: the operator takes the image over"
-            .to_owned();
+        return "the workload has no managedFields: the operator takes the image over".to_owned();
     }
     let mut others: Vec<_> = Vec::new();
     let mut is_ours = true;

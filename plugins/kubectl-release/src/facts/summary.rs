@@ -50,7 +50,7 @@ impl Summary {
                 word: TargetReadyReason::Unknown.as_str().to_owned(),
                 reason: Some(TargetReadyReason::Unknown),
                 since: None,
-                message: "the operator has not written anything about it yet".to_owned(),
+                message: "the operator has not written a status yet".to_owned(),
                 stalled: None,
                 progressing: None,
             };

@@ -145,10 +145,7 @@ fn plan(target: &Target, adoption: &Adoption) -> Vec<Line> {
         Line::new(),
         row("container", format!("{}  {}", adoption.container, adoption.image)),
         row("held by", adoption.said.clone()),
-        row(
-            "once",
-            "Belay's next move takes the image from it; counts only while it holds this value",
-        ),
+        row("once", "Belay's next update takes the image over, unless it changes before then"),
     ];
     let source = Source::of(&target.live, &target.snapshot.helm);
     let owners = [belay_ownership::Identity::applier(&target.live.operator)];

@@ -116,7 +116,7 @@ fn plan(target: &Target) -> Vec<Line> {
         lines.push(row("container", words));
     }
     lines.push(row("pods", "no rollout: the pod template is not touched"));
-    lines.push(row("removes", format!("{}; the ReleaseTarget goes", keys.join(", "))));
+    lines.push(row("removes", format!("{}; the ReleaseTarget is deleted", keys.join(", "))));
     lines.push(row("", format!("the entry of {} in managedFields", target.live.operator)));
     let ownership = Ownership::decode(target.workload.managed_fields());
     let repo = target.prefix.key(TargetAnnotation::Repo);

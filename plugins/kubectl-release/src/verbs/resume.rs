@@ -173,7 +173,7 @@ async fn forget_use(
         Ok(Err(error)) => Err(Error::other(format!("watch the blocked Releases: {error}"))),
         Err(_) => Err(Error::new(
             Class::Timeout,
-            format!("the operator has not let go of the used `allow: {tag}` within 30s"),
+            format!("the operator has not cleared the used `allow: {tag}` within 30s"),
         )
         .hint("kubectl release doctor")
         .hint(format!(

@@ -82,7 +82,7 @@ pub fn warn(operator: Option<&str>, session: &mut Session<'_>) -> Result<(), Err
         Skew::PluginIsNewer => "newer: it may ask for what the operator does not know yet",
     };
     session.out.note(format!(
-        "warning: the plugin (v{PLUGIN}) is of another minor version than the operator \
+        "warning: the plugin (v{PLUGIN}) has a different minor version than the operator \
          (v{operator}), and {words}"
     ))?;
     Ok(())

@@ -73,6 +73,11 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
     let trouble = trouble.map(|pod| pod.sentence());
     let all: Vec<_> = releases.iter().map(|one| &one.value).collect();
     let fallen = active.and_then(|active| history::fallen(&all, &active.value));
+    let is_observed = live.as_ref().is_some_and(|live| live.is_observed(&prefix));
+    let end_observing = status.workload.as_ref().filter(|_| is_observed).map(|workload| {
+        let key = prefix.key(TargetAnnotation::Mode);
+        format!("kubectl annotate -n {} deployment/{} {key}-", snapshot.namespace, workload.name)
+    });
     let ground = Ground {
         namespace: &snapshot.namespace,
         name: &snapshot.name,
@@ -83,6 +88,7 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
         source: &source,
         trouble: trouble.as_deref(),
         fallen: fallen.as_deref(),
+        end_observing: end_observing.as_deref(),
         now: session.out.now(),
     };
     let namespace = session.global.cluster.namespace.as_deref().filter(|name| !name.is_empty());

@@ -41,7 +41,7 @@ async fn a_field_a_summary_and_blame_agree_on_a_live_object() -> Result<()> {
     let blame = run(&["owners", "deployment/web", "--blame"]).await.ok()?;
     let line = blame.lines().find(|line| line.contains("image:") && line.contains("web:1.1.0"));
     has(line.unwrap_or_default(), &[OPERATOR, " A "])?;
-    has(&blame, &["# API default"])?;
+    has(&blame, &["# no owner: an API default"])?;
 
     let met = run(&["owners", "web", "--path", "image", "--expect", "belay-operator/Apply"]).await;
     ensure!(met.exit == Exit::Done, "{met:?}");
@@ -149,7 +149,7 @@ async fn hostile_and_broken_entries_are_harmless() -> Result<()> {
         ensure!(!all.contains(['\u{1b}', '\u{7}', '\r']), "{all:?}");
     }
     let decided = run(&["owners", "-f", "-", "--path", "data.a", "--expect", "red \u{1b}[31m"]);
-    has(&decided.await.stderr, &["cannot be decoded, so nobody knows"])?;
+    has(&decided.await.stderr, &["cannot be decoded, so the owner is unknown"])?;
     let no_path = run(&["owners", "-f", "-", "--path", "data["]).await;
     ensure!(no_path.exit == Exit::Usage, "{no_path:?}");
     let no_image = run(&["owners", "-f", "-", "--path", "image"]).await;

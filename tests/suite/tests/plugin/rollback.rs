@@ -61,7 +61,7 @@ async fn the_plan_names_every_consequence_and_nothing_happens_without_a_yes() ->
     ensure!(unknown.exit == Exit::Error, "{unknown:?}");
     has(&unknown.stderr, &["the named Release does not exist", "kubectl release history web"])?;
     let too_far = cli(&bed, &["rollback", "web", "--to", "-2", "--yes"]).run().await;
-    has(&too_far.stderr, &["only 1 can be gone to"])?;
+    has(&too_far.stderr, &["only 1 to roll back to"])?;
     ensure!(bed.rollbacks().list(&ListParams::default()).await?.items.is_empty());
     operator.stop().await
 }
@@ -86,7 +86,7 @@ async fn a_rollback_is_followed_to_its_end_and_stays() -> Result<()> {
     // Undo twice does not toggle back: what was left is blocked.
     let again = cli(&bed, &["rollback", "web", "--yes"]).run().await;
     ensure!(again.exit == Exit::Error, "{again:?}");
-    has(&again.stderr, &["no earlier Release of the target can be gone to"])?;
+    has(&again.stderr, &["the target has no earlier Release to roll back to"])?;
     operator.stop().await
 }
 
@@ -109,7 +109,7 @@ async fn two_people_at_once_make_one_rollback() -> Result<()> {
     };
     has(&first.stdout, &[" created"])?;
     has(&second.stdout, &[" joined"])?;
-    let by = format!("{} began it", only.spec.initiated_by.principal);
+    let by = format!("started by {}", only.spec.initiated_by.principal);
     has(&second.stderr, &[&by])?;
     let operator = bed.operator()?;
     bed.wait_for_image("web", &bed.image("1.0.0")).await?;

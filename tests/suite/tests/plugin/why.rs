@@ -22,7 +22,7 @@ async fn the_first_broken_link_is_named_with_its_cause_and_the_next_command() ->
     let operator = bed.following(Wiring::default()).await?;
     bed.wait_for_condition("web", "Ready", "Ready").await?;
     let well = cli(&bed, &["why", "web"]).run().await.ok()?;
-    has(&well, &["web runs 1.0.0, as it should", "policy", "GitHub acme/web", "health"])?;
+    has(&well, &["web runs 1.0.0 and is up to date", "policy", "GitHub acme/web", "health"])?;
 
     // A release whose image is not there yet.
     bed.publish("v1.1.0")?;

@@ -4,6 +4,7 @@ mod links;
 
 use belay_api::{
     Release,
+    annotations::Mode,
     conditions::find,
     gates::{Gate, WaitReason},
     reasons::{HealthyReason, HeldReason, ProgressingReason, StalledReason, TargetReadyReason},
@@ -60,7 +61,7 @@ impl Step {
 pub struct Link {
     /// Which one.
     pub step: Step,
-    /// Good, bad, busy, or none where it was not come to.
+    /// Good, bad, busy, or none where it was not reached.
     pub icon: Icon,
     /// What is the case.
     pub text: String,
@@ -100,6 +101,8 @@ pub struct Ground<'a> {
     pub trouble: Option<&'a str>,
     /// What failed before the active Release took its place again.
     pub fallen: Option<&'a str>,
+    /// The command that ends `observe` mode, if the target is in it.
+    pub end_observing: Option<&'a str>,
     /// The time.
     pub now: Timestamp,
 }
@@ -139,6 +142,8 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
     let standing = Summary::of(Some(status));
     let selected = Selected::of(status);
     let broken = first_break(ground, &standing, &selected);
+    let end_observing = ground.end_observing.filter(|_| broken.is_none());
+    let broken = broken.or_else(|| end_observing.map(|_| observing()));
     let at = broken.as_ref().map(|broken| broken.step);
     let links = Step::ALL
         .into_iter()
@@ -172,7 +177,28 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
     };
     let unstick = Stuck::of(status).and_then(|stuck| stuck.command(ground.name, namespace));
     chain.next.extend(unstick.filter(|command| !chain.next.contains(command)));
+    if let Some(command) = end_observing {
+        let update =
+            selected.tag().map_or("no update".to_owned(), |tag| format!("an update to {tag}"));
+        chain.title = format!(
+            "{}/{} is only observed; Belay would start {update}.",
+            ground.namespace, ground.name
+        );
+        chain.cause = Some("the workload is in observe mode.".to_owned());
+        chain.next.push(command.to_owned());
+    }
     chain
+}
+
+/// In `observe` mode the operator stops after the selection, so later links must not look checked.
+fn observing() -> Break {
+    Break {
+        step: Step::Release,
+        icon: Icon::Idle,
+        word: Mode::Observe.to_string(),
+        message: "Belay does not change the workload".to_owned(),
+        explanation: None,
+    }
 }
 
 fn first_break(ground: &Ground<'_>, standing: &Summary, selected: &Selected<'_>) -> Option<Break> {
@@ -288,7 +314,7 @@ fn title(
     let since = since.map(|since| format!(" for {since}")).unwrap_or_default();
     let busy = broken.is_some_and(|broken| broken.icon == Icon::Busy);
     match (broken, wanted) {
-        (None, _) => format!("{place} runs {runs}, as it should."),
+        (None, _) => format!("{place} runs {runs} and is up to date."),
         (Some(_), Some(wanted)) if busy => format!("{place} is moving to {wanted}."),
         (Some(_), Some(wanted)) if !is_same(wanted, &runs) => {
             format!("{place} has not moved to {wanted}{since}; it runs {runs}.")
@@ -323,21 +349,21 @@ fn good(step: Step, ground: &Ground<'_>, selected: &Selected<'_>) -> String {
             };
             match selected.tag() {
                 Some(tag) => format!("selected {tag} ({}{ignored})", ground.source),
-                None => format!("nothing newer than what runs ({}{ignored})", ground.source),
+                None => format!("no newer release ({}{ignored})", ground.source),
             }
         }
         Step::Release => match status.wanted.as_ref() {
             Some(wanted) => {
                 let tag = wanted.tag.as_deref().or(wanted.image.as_deref()).unwrap_or("-");
-                format!("wants {tag}, nothing holds it")
+                format!("wants {tag}, not held or blocked")
             }
-            None => "nothing holds it".to_owned(),
+            None => "not held or blocked".to_owned(),
         },
         Step::Image => {
             let current = status.current.as_ref().and_then(|current| current.digest.as_deref());
             match current {
                 Some(digest) => format!("found, {}", super::live::short_digest(digest)),
-                None => "nothing wrong is known of it".to_owned(),
+                None => "no known problem".to_owned(),
             }
         }
         Step::Apply => owners(ground),
@@ -346,14 +372,14 @@ fn good(step: Step, ground: &Ground<'_>, selected: &Selected<'_>) -> String {
     }
 }
 
-/// What a link says that was not come to.
+/// What a link says that was not reached.
 fn not_yet(step: Step, ground: &Ground<'_>) -> String {
     match step {
         Step::Apply => owners(ground),
         Step::Rollout => replicas(ground),
         // What keeps it from being judged stands in the link before.
         Step::Health => health(ground, false),
-        Step::Policy | Step::Release | Step::Image => "not come to".to_owned(),
+        Step::Policy | Step::Release | Step::Image => "not reached".to_owned(),
     }
 }
 

@@ -46,6 +46,7 @@ fn of(status: &TargetStatus) -> Chain {
         source: "GitHub acme/cart, range ^0.5",
         trouble: None,
         fallen: None,
+        end_observing: None,
         now: at(1020),
     };
     chain(&ground, None)
@@ -119,7 +120,7 @@ fn nothing_is_broken_where_all_is_well() {
     let ready = condition(TargetReadyReason::Ready, "");
     let chain = of(&status(vec![ready], &[("v0.4.0", Some(Gate::Lower))]));
     assert_eq!(broken(&chain), None);
-    assert_eq!(chain.title, "shop/cart runs 0.4.0, as it should.");
+    assert_eq!(chain.title, "shop/cart runs 0.4.0 and is up to date.");
     assert_eq!((chain.cause, chain.next.len()), (None, 0));
 }
 

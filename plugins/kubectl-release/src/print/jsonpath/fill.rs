@@ -110,11 +110,11 @@ fn below(value: &Value) -> Vec<&Value> {
     std::iter::once(value).chain(inner.into_iter().flat_map(below)).collect()
 }
 
-/// What is absent is passed over; what is no list is an error.
+/// What is absent is passed over; what is not a list is an error.
 fn lists(input: Found<'_>) -> Result<Found<'_>, String> {
     let there: Found<'_> = input.into_iter().filter(|value| !value.is_null()).collect();
     match there.iter().find(|value| !value.is_array()) {
-        Some(other) => Err(format!("{} is no list", clipped(other))),
+        Some(other) => Err(format!("{} is not a list", clipped(other))),
         None => Ok(there),
     }
 }

@@ -157,7 +157,7 @@ fn number(rest: &mut &str) -> Result<Node, String> {
     let text = take(rest, digits.find(is_other).map_or(rest.len(), |end| sign + end));
     let whole = text.parse::<i64>().ok().map(Value::from);
     let value = whole.or_else(|| text.parse::<f64>().ok().map(Value::from));
-    value.map(Node::Literal).ok_or_else(|| format!("{text:?} is no number"))
+    value.map(Node::Literal).ok_or_else(|| format!("{text:?} is not a number"))
 }
 
 /// Text up to its quote, with Go's escapes.
@@ -221,7 +221,7 @@ fn one_bracket(text: &str) -> Nodes {
 fn slice(text: &str) -> Result<Node, String> {
     let number = |text: &str| match text {
         "" => Ok(None),
-        text => text.parse::<i64>().map(Some).map_err(|_| format!("[{text}] is no index")),
+        text => text.parse::<i64>().map(Some).map_err(|_| format!("[{text}] is not an index")),
     };
     let mut numbers = text.split(':').map(number);
     let from = numbers.next().transpose()?.flatten();
@@ -232,7 +232,7 @@ fn slice(text: &str) -> Result<Node, String> {
     };
     let step = numbers.next().transpose()?.flatten();
     if numbers.next().is_some() {
-        return Err(format!("[{text}] is no index"));
+        return Err(format!("[{text}] is not an index"));
     }
     Ok(Node::Slice { from, to, step })
 }
@@ -250,7 +250,7 @@ fn filter(rest: &mut &str) -> Result<Node, String> {
             let length = right.find(|char| !is_operator(char)).unwrap_or(right.len());
             let (operator, right) = right.split_at(length);
             if !matches!(operator, "<" | ">" | "==" | "!=" | "<=" | ">=") {
-                return Err(format!("{operator:?} is no comparison"));
+                return Err(format!("{operator:?} is not a comparison"));
             }
             if right.is_empty() {
                 return Err(format!("[?({text})] compares with nothing"));

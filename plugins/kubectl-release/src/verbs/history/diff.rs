@@ -37,9 +37,9 @@ pub(super) fn run(
     let (old, new) = (entry(old)?, entry(new)?);
     let (old_text, new_text, is_whole) = texts(snapshot, old, new)?;
     if !is_whole {
-        session.out.note(
-            "note: not both Releases have a ReplicaSet any more, so their images alone are compared",
-        )?;
+        session
+            .out
+            .note("note: a Release has no ReplicaSet any more, so only the images are compared")?;
     }
     let differs = old_text != new_text;
     if let Some(program) = session.out.variable("KUBECTL_EXTERNAL_DIFF").map(str::to_owned) {

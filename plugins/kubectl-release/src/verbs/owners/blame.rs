@@ -143,7 +143,7 @@ impl Walk<'_> {
         let answer = self.subject.ownership.at(path);
         let is_default = !is_inner && answer.state == State::Unowned;
         let owner = gutter(&answer, is_inner);
-        let comment = if is_default { "API default, or let go: nobody owns it" } else { "" };
+        let comment = if is_default { "no owner: an API default, or released" } else { "" };
         self.rows.push(Row { owner, text, comment });
     }
 }

@@ -109,7 +109,7 @@ pub(super) fn print(
                 session.out.line("Nobody is known to own it: the object has no managedFields.")?;
             }
         }
-        claims("Also claim what holds it, not this field", &answer.parents, session)?;
+        claims("Own a parent, but not this field", &answer.parents, session)?;
         claims("Own something inside it only", &answer.below, session)?;
     }
     Ok(())
@@ -117,7 +117,7 @@ pub(super) fn print(
 
 fn unowned(subject: &Subject) -> &'static str {
     if subject.ownership.undecodable().is_empty() {
-        "Nobody owns it: a default of the API server, or let go by its last owner."
+        "Nobody owns it: a default of the API server, or released by its last owner."
     } else {
         "Nobody is known to own it; entries that cannot be decoded may."
     }
@@ -238,7 +238,7 @@ pub(super) fn expect(
                 format!("{path}: expected {expected}, {also} {}", names.join(", "))
             }
             Expectation::Undecided { undecodable } => {
-                format!("{path}: {undecodable} entries cannot be decoded, so nobody knows")
+                format!("{path}: {undecodable} entries cannot be decoded, so the owner is unknown")
             }
         };
         met = false;

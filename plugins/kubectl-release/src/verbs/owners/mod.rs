@@ -134,7 +134,7 @@ fn hide_secrets(value: &mut Value) {
 /// The object cannot be had, or the path is none.
 pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     if args.blame && args.output.for_programs().is_some() {
-        return Err(Error::usage("--blame is for people; leave out -o, or ask with --path"));
+        return Err(Error::usage("--blame cannot be used with -o; use --path instead"));
     }
     let expected = args.expect.as_deref().map(expected).transpose()?;
     let subjects = load::subjects(args, session).await?;

@@ -281,7 +281,7 @@ fn lines(target: &Target, plan: &Plan) -> Vec<Line> {
 fn say(begun: &Begun, args: &RollbackArgs, session: &mut Session<'_>) -> Result<(), Error> {
     let named = object::name("belay.dev/v1alpha1", "Rollback", &begun.name);
     if let Some(by) = &begun.joined {
-        session.out.note(format!("{named} is under way already: {by} began it; joining"))?;
+        session.out.note(format!("{named} is already in progress, started by {by}; joining"))?;
     }
     if let Some(format) = args.change.output.for_programs() {
         let mut value = begun.object.clone();

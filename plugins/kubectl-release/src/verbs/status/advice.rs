@@ -138,7 +138,7 @@ impl Seen<'_> {
         let told = self.status.current.as_ref()?.image.as_deref()?;
         let container = self.followed().into_iter().next()?;
         (container.image != told).then(|| {
-            format!("the operator last saw {told}; it has not answered to {} yet", container.image)
+            format!("the operator last saw {told}; it has not processed {} yet", container.image)
         })
     }
 }

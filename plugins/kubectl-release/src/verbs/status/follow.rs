@@ -38,7 +38,7 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
     let is_json = match args.output.for_programs() {
         None => false,
         Some(Format::Json) => true,
-        Some(_) => return Err(Error::usage("-w knows no other format for programs than json")),
+        Some(_) => return Err(Error::usage("-w supports only -o json and -o wide")),
     };
     let selector = args.status_selector.as_deref().map(StatusSelector::parse).transpose()?;
     let reader = Reader::new(session.cluster()?);

@@ -116,7 +116,7 @@ impl<'s> Seen<'s> {
         let (end, is_over) = pause::end(claim, options.now);
         let paint = if is_over { Paint::Bad } else { Paint::Plain };
         let end = match (is_over, options.absolute_time) {
-            (false, true) => format!("ends by itself at {}", seconds(claim.expires.0)),
+            (false, true) => format!("expires at {}", seconds(claim.expires.0)),
             _ => end,
         };
         Some(options.line("Pause", Line::from(pause::held(claim)), Line::new().with(paint, end)))
@@ -368,7 +368,8 @@ impl<'s> Seen<'s> {
             (Some(repo), None) => format!("GitHub {repo}, latest release"),
             (None, _) => format!("none: the annotation {}/repo is gone", self.prefix),
         };
-        Some(options.line("Source", text.into(), Line::new()))
+        let mode = if live.is_observed(&self.prefix) { " (observe mode: no updates)" } else { "" };
+        Some(options.line("Source", (text + mode).into(), Line::new()))
     }
 
     pub(super) fn helm(&self, options: &Options) -> Option<Line> {

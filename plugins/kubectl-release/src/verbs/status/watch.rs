@@ -51,7 +51,7 @@ pub(super) async fn run(
     snapshot.required_target()?;
     let mut show = match args.output.for_programs() {
         Some(Format::Json) => Show::Json { last: None },
-        Some(_) => return Err(Error::usage("-w knows no other format for programs than json")),
+        Some(_) => return Err(Error::usage("-w supports only -o json and -o wide")),
         None if session.out.terminal.stdout => Show::Frames(Screen::default()),
         None => Show::Lines(line::Lines::default()),
     };
