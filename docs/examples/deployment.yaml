@@ -6,7 +6,7 @@ metadata:
   annotations:
     belay.dev/repo: acme/web
     belay.dev/range: ^1
-    # How long success must hold. One minute unless said; here short, so that you need not wait.
+    # How long new pods must stay available. The default is 1m; this is short for the examples.
     belay.dev/bake: 2s
 spec:
   replicas: 2

@@ -1,4 +1,4 @@
-# The same with KEDA: scale-in is held while a release is rolled out.
+# With KEDA: Belay pauses scale-in during each rollout.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

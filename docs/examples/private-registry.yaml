@@ -1,12 +1,11 @@
-# The same from a registry that wants a password. Belay asks it with the pull secret that the kubelet uses,
-# where the namespace grants it: docs/guide/private.md.
+# With a private registry. Belay uses the pod's pull secret if the namespace allows it: docs/guide/private.md.
 apiVersion: v1
 kind: Secret
 metadata:
   name: ghcr
 type: kubernetes.io/dockerconfigjson
 stringData:
-  # Yours: `kubectl create secret docker-registry` writes it.
+  # Create your own with `kubectl create secret docker-registry`.
   .dockerconfigjson: '{"auths":{"ghcr.io":{"username":"acme-bot","password":"a token that may read packages"}}}'
 ---
 apiVersion: apps/v1

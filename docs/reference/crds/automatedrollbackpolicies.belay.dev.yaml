@@ -161,10 +161,10 @@ spec:
             - targetName
             type: object
           status:
-            description: What the operator knows of a policy.
+            description: The observed state of a policy.
             properties:
               conditions:
-                description: What is known about it.
+                description: The current conditions.
                 items:
                   properties:
                     lastTransitionTime:

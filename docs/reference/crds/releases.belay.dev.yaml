@@ -52,12 +52,12 @@ spec:
         description: One thing that was, or is being, deployed.
         properties:
           config:
-            description: What is deployed. Immutable, but for the metadata of revisions.
+            description: What is deployed. Immutable, except for the metadata of revisions.
             properties:
               revisions:
-                description: What is deployed, one to ten things.
+                description: One to ten deployed artifacts.
                 items:
-                  description: "One thing of a Release: an image, a commit, a chart."
+                  description: "One artifact of a Release: an image, a commit, a chart."
                   properties:
                     id:
                       description: "Which one it is: a release tag as published, a commit, a digest, a chart version."
@@ -65,7 +65,7 @@ spec:
                       minLength: 1
                       type: string
                     metadata:
-                      description: About it, for people. May change.
+                      description: Descriptive metadata. Mutable.
                       properties:
                         author:
                           description: Who made it.
@@ -97,7 +97,7 @@ spec:
                       minLength: 1
                       type: string
                     type:
-                      description: "What kind of thing it is: `github`, `git`, `container_image`, `helm_chart`, or any word."
+                      description: "Its type: `github`, `git`, `container_image`, `helm_chart`, or any word."
                       maxLength: 63
                       minLength: 1
                       type: string
@@ -165,7 +165,7 @@ spec:
                 has(self.workloadRef) == has(oldSelf.workloadRef) && (!has(self.workloadRef) ||
                 self.workloadRef == oldSelf.workloadRef)
           status:
-            description: What the operator knows of a Release.
+            description: The observed state of a Release.
             properties:
               activations:
                 description: Each time it became active, oldest first.
@@ -183,7 +183,7 @@ spec:
                       type: string
                     message:
                       description: >-
-                        Why, in words for people; `ChangedBy:MANAGER` where another manager changed the
+                        A human-readable reason; `ChangedBy:MANAGER` where another manager changed the
                         image.
                       maxLength: 1024
                       type: string
@@ -207,7 +207,7 @@ spec:
                     workload:
                       description: >-
                         Which workload it was active on. Another one of the same target, or one that
-                        was made anew, begins an activation of its own.
+                        was recreated, begins an activation of its own.
                       properties:
                         uid:
                           description: Its uid.
@@ -231,7 +231,7 @@ spec:
                 - ordinal
                 x-kubernetes-list-type: map
               conditions:
-                description: What is known about it.
+                description: The current conditions.
                 items:
                   properties:
                     lastTransitionTime:
@@ -352,21 +352,21 @@ spec:
                     minimum: 0.0
                     type: integer
                   bakeSince:
-                    description: Since when the present stretch of success holds.
+                    description: When the current period of availability began.
                     format: date-time
                     type: string
                   bakeTotal:
-                    description: The success of earlier stretches, in sum.
+                    description: The total length of earlier periods of availability.
                     maxLength: 24
                     minLength: 2
                     pattern: ^([0-9]{1,7}h)?([0-9]{1,7}m)?([0-9]{1,7}s)?$
                     type: string
                   brokenSince:
-                    description: Since when success has been broken.
+                    description: When availability was lost.
                     format: date-time
                     type: string
                   lastProgressTime:
-                    description: When one of the marks moved last; the deadline counts from here.
+                    description: When the rollout last made progress; the deadline counts from here.
                     format: date-time
                     type: string
                   old:

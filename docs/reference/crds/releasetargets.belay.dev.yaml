@@ -66,7 +66,7 @@ spec:
         description: The status of one workload that Belay follows, under the name of its target.
         properties:
           status:
-            description: What the operator knows of a target.
+            description: The observed state of a target.
             properties:
               active:
                 description: The name of the active Release.
@@ -91,7 +91,7 @@ spec:
                       minimum: 1.0
                       type: integer
                     from:
-                      description: "The tag that was left: the highest that is refused."
+                      description: The highest blocked tag.
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -109,14 +109,12 @@ spec:
                       - NotBlocked
                       type: string
                     to:
-                      description: >-
-                        The tag that was gone to, which is not refused itself; absent if `from` alone
-                        is refused.
+                      description: The tag rolled back to, which is not blocked; absent if only `from` is blocked.
                       maxLength: 512
                       minLength: 1
                       type: string
                     until:
-                      description: When it ends by itself.
+                      description: When it expires.
                       format: date-time
                       type: string
                   required:
@@ -154,7 +152,7 @@ spec:
                       - TagMoved
                       type: string
                     message:
-                      description: Why, in words for people.
+                      description: A human-readable reason.
                       maxLength: 1024
                       type: string
                     since:
@@ -175,7 +173,7 @@ spec:
                 - tag
                 x-kubernetes-list-type: map
               conditions:
-                description: What is known about it.
+                description: The current conditions.
                 items:
                   properties:
                     lastTransitionTime:
@@ -258,7 +256,7 @@ spec:
                     type: string
                 type: object
               forge:
-                description: How GitHub can be asked.
+                description: The state of GitHub's rate limit.
                 properties:
                   budget:
                     description: What is left of the rate limit.
@@ -268,7 +266,7 @@ spec:
                     - exhausted
                     type: string
                   resetTime:
-                    description: When there is a new one; only if it is exhausted.
+                    description: When the rate limit resets; set only if it is exhausted.
                     format: date-time
                     type: string
                 required:
@@ -293,7 +291,7 @@ spec:
                 description: The pause that Belay claims.
                 properties:
                   expires:
-                    description: When the claim ends by itself.
+                    description: When the claim expires.
                     format: date-time
                     type: string
                   mode:
@@ -322,7 +320,7 @@ spec:
                 - scaledObject
                 type: object
               reverts:
-                description: How others put their own image back lately.
+                description: Recent reverts of the image by other field managers.
                 items:
                   description: Another manager put its image back.
                   properties:

@@ -88,7 +88,7 @@ spec:
                 type: string
               force:
                 description: >-
-                  Go there even if the Release is unhealthy or blocked; never to another
+                  Roll back even if the Release is unhealthy or blocked; never to another
                   repository, and never past the operator's allow-lists.
                 type: boolean
               initiatedBy:
@@ -110,7 +110,7 @@ spec:
                 - type
                 type: object
               reason:
-                description: Why, in words for people.
+                description: A human-readable reason.
                 maxLength: 512
                 minLength: 1
                 type: string
@@ -125,7 +125,7 @@ spec:
                 - message: must be between 1s and 24h
                   rule: duration(self) >= duration('1s') && duration(self) <= duration('24h')
               toReleaseRef:
-                description: Where to go. Immutable.
+                description: The Release to roll back to. Immutable.
                 properties:
                   name:
                     description: The name of the Release; absent or empty for the latest that was healthy.
@@ -151,8 +151,8 @@ spec:
             type: object
           status:
             description: >-
-              What the operator knows of a Rollback. Once `Succeeded` is True or False, none
-              of it changes.
+              The observed state of a Rollback. Once `Succeeded` is True or False, none of it
+              changes.
             properties:
               attemptCount:
                 description: How often the driver was called; counted before the call.
@@ -167,7 +167,7 @@ spec:
                 format: date-time
                 type: string
               conditions:
-                description: What is known about it.
+                description: The current conditions.
                 items:
                   properties:
                     lastTransitionTime:
@@ -244,7 +244,7 @@ spec:
                 - target
                 type: object
               message:
-                description: What happens or happened, in words for people.
+                description: A human-readable summary.
                 maxLength: 32768
                 type: string
               nextAttemptTime:

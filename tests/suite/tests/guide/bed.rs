@@ -5,7 +5,11 @@
 //! lead to both. A page has the namespace `shop` and the owner `acme` for itself, by other names, and
 //! finds the release v1.0.0 of `acme/web` published.
 
-use std::{fs, path::Path, sync::Arc};
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
@@ -31,6 +35,9 @@ use super::{
 /// The namespace of the operator on all pages.
 const HOME: &str = "belay-system";
 
+/// The public project that the quick start follows. Here it is scripted like the others.
+const SAMPLE: &str = "stefanprodan/podinfo";
+
 /// A cluster with what its pages need around it.
 pub(crate) struct Bed {
     pub(crate) cluster: &'static Cluster,
@@ -48,6 +55,10 @@ impl Bed {
         let none: [&str; 0] = [];
         let token = github.create_token("guide", &Rights::read(none).everywhere())?;
         let desk = Arc::new(Desk { github, registry: Registry::start(cluster).await? });
+        desk.github.create_repository(SAMPLE)?;
+        for tag in ["6.7.0", "6.7.1"] {
+            desk.publish(SAMPLE, NewRelease::new(tag)).await?;
+        }
         let port = desk.open()?;
         Ok(Self { cluster, desk, port, token, node: ChartNode::start(cluster)? })
     }
@@ -86,10 +97,17 @@ impl Bed {
             let four = self.play_with(name, &text, Major::Four, "-4");
             return tokio::try_join!(three, four).map(drop).map_err(told);
         }
-        self.play_with(name, &text, Major::Four, "").await.map_err(told)
+        self.play_with(name, &text, Major::Four, "").await.map(drop).map_err(told)
     }
 
-    async fn play_with(&self, name: &str, text: &str, major: Major, more: &str) -> Result<()> {
+    /// Runs the commands of a text, and returns the folder that they ran in.
+    pub(crate) async fn play_with(
+        &self,
+        name: &str,
+        text: &str,
+        major: Major,
+        more: &str,
+    ) -> Result<PathBuf> {
         let owner = format!("acme-{name}{more}");
         let text = text.replace("acme", &owner).replace("shop", &format!("shop-{name}{more}"));
         let page = Page::read(&text, major)?;
@@ -117,15 +135,13 @@ impl Bed {
             work,
             folder,
         };
-        session.run(&page).await
+        session.run(&page).await?;
+        Ok(session.work)
     }
 
     /// What a clone of this repository has that pages name, with the defaults of this bed.
     fn furnish(&self, work: &Path, owner: &str) -> Result<()> {
         fs::create_dir_all(work.join("docs"))?;
-        for folder in ["plugins", "tests"] {
-            std::os::unix::fs::symlink(top(folder), work.join(folder))?;
-        }
         copy(&top("charts"), &work.join("charts"), &|text| text)?;
         let own = |text: String| text.replace("acme", owner);
         copy(&top("docs/examples"), &work.join("docs/examples"), &own)?;

@@ -69,6 +69,10 @@ fn a_page_that_would_not_be_run_whole_is_an_error(#[case] page: &str) {
 #[case::any_text(&["v…: … b"], "v1: a a b\n", true)]
 #[case::text_that_differs(&["v…: b"], "v1: c\n", false)]
 #[case::text_behind(&["v…: b"], "v1: b c\n", false)]
+#[case::other_times(&["2026-01-01T00:00:00Z (5s) 2s"], "2027-02-02T10:00:00Z (2m3s) -", true)]
+#[case::other_hashes(&["web-7bddcbd5df-wnfx6 @sha256:1"], "web-5b8bc84bd-29qmg @sha256:2", true)]
+#[case::another_version(&["web:1.0.0@sha256:1"], "web:1.1.0@sha256:1", false)]
+#[case::another_count(&["2/2 5s"], "1/2 5s", false)]
 fn what_is_shown_is_compared_with_what_is_printed(
     #[case] shown: &[&str],
     #[case] printed: &str,

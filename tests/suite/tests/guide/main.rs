@@ -7,5 +7,6 @@ mod examples;
 mod executor_tests;
 mod page;
 mod pages;
+mod picture;
 mod session;
 mod shown;

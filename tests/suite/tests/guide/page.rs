@@ -6,8 +6,8 @@ use belay_suite::helms::Major;
 /// What a block of commands that nothing runs is marked as.
 const TEXT: [&str; 4] = ["json", "sh", "text", "yaml"];
 
-/// Why a command may be left out: it needs a cloud, GitHub itself, or a container engine.
-const REASONS: [&str; 3] = ["cloud", "github", "engine"];
+/// Why a command may be left out: it needs a cloud, or GitHub itself.
+const REASONS: [&str; 2] = ["cloud", "github"];
 
 /// A page, as one Helm runs it.
 #[derive(Debug, Default, PartialEq, Eq)]

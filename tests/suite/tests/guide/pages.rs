@@ -14,14 +14,14 @@ use rstest::rstest;
 use super::{bed::Bed, page::Page, session::top};
 
 /// Pages that begin where Belay is not installed, in this order.
-const FROM_NOTHING: [&str; 5] = ["install", "keda", "private", "migrate", "uninstall"];
+const FROM_NOTHING: [&str; 6] = ["install", "upgrade", "keda", "private", "migrate", "uninstall"];
 
 /// Pages that begin where it is.
-const INSTALLED: [&str; 6] =
-    ["annotate", "helm", "hold", "pipelines", "rollback", "troubleshooting"];
+const INSTALLED: [&str; 7] =
+    ["annotate", "helm", "hold", "pipelines", "quickstart", "rollback", "troubleshooting"];
 
-/// The tests of the post-renderer run the first. `demo --rollouts` plays what the second describes.
-const ELSEWHERE: [&str; 2] = ["post-renderer", "analysis"];
+/// Pages that the tests of the post-renderer run.
+const ELSEWHERE: [&str; 2] = ["post-renderer", "ci"];
 
 /// Commands that no page runs, with the page and the reason.
 const NOT_RUN: &str = include_str!("not-run.txt");
@@ -31,6 +31,7 @@ const NOT_RUN: &str = include_str!("not-run.txt");
 #[case("helm")]
 #[case("hold")]
 #[case("pipelines")]
+#[case("quickstart")]
 #[case("rollback")]
 #[case("troubleshooting")]
 #[tokio::test]
@@ -60,9 +61,19 @@ fn names() -> Result<BTreeSet<String>> {
 }
 
 #[test]
-fn every_page_is_run() -> Result<()> {
-    let run = FROM_NOTHING.iter().chain(&INSTALLED).chain(&ELSEWHERE);
-    assert_eq!(names()?, run.map(|&name| name.to_owned()).collect());
+fn every_page_with_commands_is_run() -> Result<()> {
+    let run = [&FROM_NOTHING[..], &INSTALLED, &ELSEWHERE].concat();
+    let index = fs::read_to_string(top("docs/guide/README.md"))?;
+    for name in names()? {
+        let text = fs::read_to_string(top(&format!("docs/guide/{name}.md")))?;
+        let page = Page::read(&text, Major::Four).with_context(|| name.clone())?;
+        let has_commands = page.for_each_helm || !page.steps.is_empty();
+        assert_eq!(has_commands, run.contains(&name.as_str()), "{name}");
+        assert!(
+            name == "README" || index.contains(&format!("({name}.md)")),
+            "the index lacks {name}"
+        );
+    }
     Ok(())
 }
 

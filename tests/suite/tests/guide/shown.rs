@@ -1,7 +1,7 @@
 //! What a page shows of a command's output, compared with what the command printed.
 //!
 //! `…` is any text, and any lines where it stands alone. A command fails if and only if an error is
-//! shown. Blank lines and the width of blanks do not count.
+//! shown. Blank lines and spacing are ignored, and so is whatever differs between runs: see [`mask`].
 
 use anyhow::{Result, ensure};
 
@@ -21,7 +21,7 @@ pub(crate) fn check(
     code: &str,
     output: &str,
 ) -> Result<()> {
-    let words = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let words = |text: &str| text.split_whitespace().map(mask).collect::<Vec<_>>().join(" ");
     let printed: Vec<String> = output.lines().map(words).filter(|line| !line.is_empty()).collect();
     let wanted: Vec<String> =
         shown.iter().map(|line| words(line)).filter(|line| !line.is_empty()).collect();
@@ -35,6 +35,28 @@ pub(crate) fn check(
         shown.join("\n")
     );
     Ok(())
+}
+
+/// Replaces an age, a time, a digest or the random part of a pod's name, so pages can show real ones.
+fn mask(word: &str) -> String {
+    let core = word.trim_matches(|c| "(),;.\"".contains(c));
+    let is_age = core.starts_with(|c: char| c.is_ascii_digit())
+        && core.ends_with(['s', 'm'])
+        && core.chars().all(|c| c.is_ascii_digit() || "sm".contains(c));
+    // Tables print `-` for a duration under a second.
+    if is_age || core == "-" || core.parse::<jiff::Timestamp>().is_ok() {
+        return word.replace(core, "TIME");
+    }
+    if let Some((image, _)) = word.split_once("sha256:") {
+        return format!("{image}DIGEST");
+    }
+    let is_random = |part: &str| part.chars().all(|c| "bcdfghjklmnpqrstvwxz2456789".contains(c));
+    match word.rsplitn(3, '-').collect::<Vec<_>>()[..] {
+        [pod, hash, name] if pod.len() == 5 && is_random(pod) && is_random(hash) => {
+            format!("{name}-POD")
+        }
+        _ => word.to_owned(),
+    }
 }
 
 fn lines_match(shown: &[String], printed: &[String]) -> bool {

@@ -1,4 +1,4 @@
-//! The commands of `docs/guide/post-renderer.md`, run in their order with each Helm, by the executor of
+//! The commands of `post-renderer.md` and then `ci.md`, run with each Helm by the executor of
 //! the guide. Here, and not with the other pages, because no operator may take part.
 //!
 //! All blocks of one Helm share a shell, a home, and a namespace, which stands where the page says
@@ -32,14 +32,16 @@ use self::{
 async fn the_commands_of_the_guide_do_what_it_shows(#[case] major: Major) -> Result<()> {
     let cluster = Cluster::shared().await?;
     let namespace = cluster.namespace("shop").await?;
-    let text = fs::read_to_string(top("docs/guide/post-renderer.md"))?;
+    let text = fs::read_to_string(top("docs/guide/post-renderer.md"))?
+        + &fs::read_to_string(top("docs/guide/ci.md"))?;
     let page = Page::read(&text.replace("shop", &namespace), major)?;
     ensure!(page.for_each_helm && page.not_run.is_empty(), "the page is not what is tested here");
     let folder = tempfile::tempdir()?;
+    std::os::unix::fs::symlink(top("tests/suite/charts/guide"), folder.path().join("chart"))?;
     let component = |binary| cluster.components().binary(binary);
     let session = Session {
         folder: folder.path().to_owned(),
-        work: top(""),
+        work: folder.path().to_owned(),
         programs: vec![
             ("belay", belay()?),
             ("helm", component(major.binary())?),

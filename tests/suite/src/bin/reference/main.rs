@@ -4,6 +4,7 @@
 mod command_line;
 mod exits;
 mod metrics;
+mod picture;
 mod plugin;
 mod rbac;
 
@@ -25,6 +26,7 @@ fn main() -> Result<()> {
         ("kubectl-release.md", plugin::page()?),
         ("metrics.md", metrics::page()?),
         ("rbac.md", rbac::page()?),
+        ("status.svg", picture::rollback()?),
     ]);
     writeln!(std::io::stdout(), "{}", serde_json::to_string_pretty(&files)?)?;
     Ok(())
@@ -44,8 +46,9 @@ fn post_renderer() -> Result<String> {
     page.push_str(&about(&command));
     writeln!(
         page,
-        "An option wins over its variable. [The guide](../guide/post-renderer.md) says how to use \
-         them; [a schema](belay-report.schema.json) describes what `--report json` prints.\n"
+        "An option overrides its variable. See also [the guide](../guide/post-renderer.md), \
+         [`belay install-plugin`](../guide/packages.md), and [the \
+         schema](belay-report.schema.json) of `--report json`.\n"
     )?;
     page.push_str(&table(command.get_arguments()));
     Ok(page)
@@ -59,8 +62,8 @@ fn operator() -> Result<String> {
     page.push_str(&about(&command));
     writeln!(
         page,
-        "An option wins over its variable; a variable that is empty is not set. The chart sets them by \
-         its values. [Metrics](metrics.md) are served at `--health-bind`.\n"
+        "An option overrides its variable, and an empty variable counts as unset. The chart sets \
+         these options from its values. [Metrics](metrics.md) are served at `--health-bind`.\n"
     )?;
     for command in command.get_subcommands() {
         if command.is_hide_set() || command.get_name() == "help" {
@@ -76,7 +79,7 @@ fn operator() -> Result<String> {
         if !annotations.is_empty() {
             writeln!(
                 page,
-                "\nEach [annotation of a workload](annotations.md) is an option of the same name, but \
+                "\nEach [annotation of a workload](annotations.md) is an option of the same name, except \
                  `repo`: `--range '^1'` stands for `range`, `--prereleases` alone for \
                  `prereleases: \"true\"`."
             )?;

@@ -24,38 +24,38 @@ const OPERATOR: [Purpose; 25] = [
         "nodes",
         "list watch",
         false,
-        "platforms that an image must be there for; not with `rbac.nodes: false`",
+        "the platforms that an image must support; not with `rbac.nodes: false`",
     ),
     (
         "deployments.apps",
         "get list watch patch",
         false,
-        "workloads; the patch writes images and the annotations beside them",
+        "workloads; the patch writes images and Belay's annotations",
     ),
-    ("replicasets.apps", "list watch", false, "which pods are of the new image"),
+    ("replicasets.apps", "list watch", false, "which pods belong to the rollout"),
     ("pods", "list watch", false, "whether the pods of a rollout run"),
     (
         "scaledobjects.keda.sh",
         "get list watch patch",
         false,
-        "pauses; the patch writes annotations alone",
+        "pauses; the patch writes only annotations",
     ),
     (
         "horizontalpodautoscalers.autoscaling",
         "get",
         false,
-        "the proof that a pause took hold, and that autoscaling resumed",
+        "confirm that a pause took effect, and that autoscaling resumed",
     ),
     ("releases.belay.dev", KEEPS, false, "the records of what ran; old ones are deleted"),
     (
         "rollbacks.belay.dev",
         "list watch create patch delete",
         false,
-        "people's are carried out, automatic ones are made; their status is saved for backups; old ones are deleted",
+        "run them, create automatic ones, save their status for backups, delete old ones",
     ),
     ("releasetargets.belay.dev", KEEPS, false, "the status of each workload that is followed"),
-    ("releases/status.belay.dev", "update", false, "what became of a Release"),
-    ("rollbacks/status.belay.dev", "update", false, "how far a Rollback is"),
+    ("releases/status.belay.dev", "update", false, "a Release's status"),
+    ("rollbacks/status.belay.dev", "update", false, "a Rollback's progress"),
     ("releasetargets/status.belay.dev", "update", false, "the status itself"),
     ("automatedrollbackpolicies.belay.dev", "list watch", false, "when to roll back"),
     ("automatedrollbackpolicies/status.belay.dev", "update", false, "whether a policy acts"),
@@ -65,23 +65,18 @@ const OPERATOR: [Purpose; 25] = [
         "leases.coordination.k8s.io",
         "get",
         false,
-        "whether another operator, which the status of a target names, still lives",
+        "whether another operator of a target is still running",
     ),
     (
         "leases.coordination.k8s.io",
         "create",
         false,
-        "its own Lease; a name cannot limit who creates",
+        "its own Lease; RBAC cannot limit `create` to a name",
     ),
-    (
-        "leases.coordination.k8s.io",
-        "get update",
-        true,
-        "its own Lease, by which others see that it lives",
-    ),
+    ("leases.coordination.k8s.io", "get update", true, "leader election, and showing that it runs"),
     ("secrets", "get", false, "pull secrets, by the names that pods and ServiceAccounts have"),
     ("serviceaccounts", "get", false, "which pull secrets they name"),
-    ("scaledobjects.keda.sh", "list patch", false, "pauses that are claimed, and are ended"),
+    ("scaledobjects.keda.sh", "list patch", false, "remove Belay's pauses"),
     ("deployments/scale.apps", "patch", true, "the operator is stopped first"),
     ("leases.coordination.k8s.io", "get", true, "whether it has stopped"),
 ];
@@ -89,8 +84,8 @@ const OPERATOR: [Purpose; 25] = [
 /// What the rights of people are for.
 const PEOPLE: [Purpose; 7] = [
     ("releases.belay.dev", "get list watch", false, "see what runs and ran"),
-    ("rollbacks.belay.dev", "get list watch", false, "see who went back, and how it ended"),
-    ("releasetargets.belay.dev", "get list watch", false, "see what Belay thinks of a workload"),
+    ("rollbacks.belay.dev", "get list watch", false, "see who rolled back, and how it ended"),
+    ("releasetargets.belay.dev", "get list watch", false, "see a workload's status"),
     ("automatedrollbackpolicies.belay.dev", "get list watch", false, "see policies"),
     ("releases.belay.dev", "patch", false, "annotate Releases"),
     (
@@ -102,102 +97,95 @@ const PEOPLE: [Purpose; 7] = [
     ("rollbacks.belay.dev", "create", false, "roll back: only with `rbac.editCanRollback: true`"),
 ];
 
-/// A part of the page: a heading, what is to be known of it, the table that tests compare, the purposes.
-struct Part {
-    heading: &'static str,
-    words: &'static str,
-    table: &'static str,
-    purposes: &'static [Purpose],
-}
+/// A column of a table: its heading, and the roles that the chart's tests expect.
+type Column = (&'static str, &'static str);
 
-/// All parts.
-const PARTS: [Part; 4] = [
-    Part {
-        heading: "`scope: cluster`, the default",
-        words: "With `registry.readPullSecrets: true`, which adds the role of pull secrets: each namespace binds \
-                it [by itself](../guide/private.md#private-registries). The role `release-pauses` is there only \
-                while the release is uninstalled.",
-        table: include_str!("../../../tests/chart/rbac/cluster-pull-secrets.txt"),
-        purposes: &OPERATOR,
-    },
-    Part {
-        heading: "`scope: namespace`",
-        words: "`secrets` and `serviceaccounts` are left out by `registry.readPullSecrets: false`, `nodes` by \
-                `rbac.nodes: false`.",
-        table: include_str!("../../../tests/chart/rbac/namespace.txt"),
-        purposes: &OPERATOR,
-    },
-    Part {
-        heading: "`scope: namespace` with `rbac.clusterWide: false`",
-        words: "No ClusterRole is made. The operator does not become ready before somebody grants its account \
-                what the one above has; `helm template --show-only templates/clusterrole.yaml` shows it.",
-        table: include_str!("../../../tests/chart/rbac/namespace-alone.txt"),
-        purposes: &OPERATOR,
-    },
-    Part {
-        heading: "People",
-        words: "With `rbac.aggregateToPeople`, the default, and `rbac.clusterWide`: the first is added to the \
-                cluster's roles `view`, `edit` and `admin`, the second to `edit` and `admin`. The plugin has no \
-                rights but those of whoever runs it.",
-        table: include_str!("../../../tests/chart/rbac/people.txt"),
-        purposes: &PEOPLE,
-    },
+/// The ways to install the operator.
+const INSTALLATIONS: [Column; 3] = [
+    ("`scope: cluster`", include_str!("../../../tests/chart/rbac/cluster-pull-secrets.txt")),
+    ("`scope: namespace`", include_str!("../../../tests/chart/rbac/namespace.txt")),
+    (
+        "and `rbac.clusterWide: false`",
+        include_str!("../../../tests/chart/rbac/namespace-alone.txt"),
+    ),
 ];
+
+/// The roles that are aggregated to Kubernetes' default roles.
+const AGGREGATED: [Column; 1] = [("role", include_str!("../../../tests/chart/rbac/people.txt"))];
 
 /// The page.
 pub(crate) fn page() -> Result<String> {
-    let mut page = String::from(
-        "<!-- Generated by `cargo xtask generate`. Do not edit. -->\n\n# Rights\n\n\
-         What `charts/belay` grants, installed as `belay` in the namespace `belay-system`. No role has a \
-         wildcard, and none may create, update or delete a workload. On Kubernetes 1.33 \
-         or newer, unless `rbac.clusterWide` is `false`, the chart \
-         [limits each patch](../security.md#what-the-operator-may-do) to fields, which a role cannot.\n",
-    );
-    for Part { heading, words, table, purposes } in &PARTS {
-        writeln!(page, "\n## {heading}\n\n{words}")?;
-        for block in table.trim().split("\n\n") {
-            role(block, purposes, &mut page)
-                .with_context(|| format!("read the table of {heading}"))?;
-        }
-    }
-    Ok(page)
+    Ok(format!(
+        "<!-- Generated by `cargo xtask generate`. Do not edit. -->\n\n# Permissions\n\n\
+         What `charts/belay` grants when installed as `belay` in `belay-system`. No role has a \
+         wildcard, or can create, update or delete a workload. \
+         [Admission policies](../security.md) also limit which fields the operator can patch.\n\n\
+         ClusterRoles are named `belay-system:belay-operator[:SUFFIX]`, and Roles \
+         `belay-operator[-SUFFIX]`. The tables show the kind and the suffix.\n\n\
+         ## The operator\n\n{}\n\
+         - Roles without a suffix are bound to the ServiceAccount `belay-operator`.\n\
+         - `secrets` and `serviceaccounts` need `registry.readPullSecrets`. The chart does not bind \
+         `pull-secrets`: [each namespace does](../guide/private.md#private-registries).\n\
+         - `release-pauses` has its own ServiceAccount, and exists only during `helm uninstall`.\n\
+         - With `rbac.clusterWide: false`, the operator is not ready until a cluster admin grants the \
+         missing rows. `helm template --show-only templates/clusterrole.yaml` prints them with `true`.\n\n\
+         ## Users\n\n\
+         With `rbac.aggregateToPeople` and `rbac.clusterWide`, both on by default, these rules extend \
+         the default role of the same name and those above it. `kubectl release` runs with its \
+         user's permissions.\n\n{}",
+        table(&INSTALLATIONS, &OPERATOR)?,
+        table(&AGGREGATED, &PEOPLE)?,
+    ))
 }
 
-/// One role: a line of what it is and whose, and a line for each right.
-fn role(block: &str, purposes: &[Purpose], page: &mut String) -> Result<()> {
-    let mut lines = block.lines();
-    let (name, bound) = lines
-        .next()
-        .and_then(|line| line.split_once(", bound to "))
-        .context("a role does not begin with its name and whom it is bound to")?;
-    let (kind, name) = name.split_once(' ').context("a role without a name")?;
-    let (name, place) = name.split_once(" in ").unwrap_or((name, ""));
-    let place = if place.is_empty() { String::new() } else { format!(" in `{place}`") };
-    let bound = match bound.split_once(' ') {
-        Some((kind, name)) => format!("bound to the {kind} `{name}`"),
-        None => "bound to nobody".to_owned(),
-    };
-    writeln!(page, "\n{kind} `{name}`{place}, {bound}:\n")?;
-    writeln!(page, "| group | resource | verbs | names | for |\n| --- | --- | --- | --- | --- |")?;
-    for line in lines {
-        let (resource, verbs, names) = right(line)?;
-        let has_names = !names.is_empty();
-        let purpose = purposes
+/// One row for each rule, with the role that holds it in each column.
+fn table(columns: &[Column], purposes: &[Purpose]) -> Result<String> {
+    let mut rows = Vec::new();
+    for (column, (_, roles)) in columns.iter().enumerate() {
+        for block in roles.trim().split("\n\n") {
+            let (title, lines) = block.split_once('\n').context("a role without rules")?;
+            for line in lines.lines() {
+                let rule = right(line)?;
+                let row = rows.iter().position(|(known, _)| *known == rule).unwrap_or(rows.len());
+                if row == rows.len() {
+                    rows.push((rule, vec![Vec::new(); columns.len()]));
+                }
+                rows[row].1[column].push(role(title)?);
+            }
+        }
+    }
+    let headings: Vec<_> = columns.iter().map(|(heading, _)| *heading).collect();
+    let mut table = format!("| resource | verbs | {} | purpose |\n", headings.join(" | "));
+    writeln!(table, "|{}", " --- |".repeat(columns.len() + 3))?;
+    for ((resource, verbs, names), roles) in rows {
+        let (.., purpose) = purposes
             .iter()
-            .find(|(a, b, c, _)| (*a, *b, *c) == (resource, verbs.as_str(), has_names))
+            .find(|(a, b, c, _)| (*a, *b, *c) == (resource, verbs.as_str(), !names.is_empty()))
             .with_context(|| format!("nothing says what {verbs} of {resource} is for"))?;
-        let (short, group) = resource.split_once('.').unwrap_or((resource, ""));
-        let group = if group.is_empty() { "–".to_owned() } else { format!("`{group}`") };
-        let names: Vec<_> = names.iter().map(|name| format!("`{name}`")).collect();
-        let names = if has_names { names.join(" ") } else { "–".to_owned() };
+        let only = if names.is_empty() {
+            String::new()
+        } else {
+            format!(", only `{}`", names.join("` `"))
+        };
+        let cell = |roles: &Vec<String>| {
+            if roles.is_empty() { "–".to_owned() } else { roles.join(", ") }
+        };
+        let roles = roles.iter().map(cell).collect::<Vec<_>>().join(" | ");
         writeln!(
-            page,
-            "| {group} | `{short}` | {} | {names} | {} |",
-            verbs.replace(' ', ", "),
-            purpose.3
+            table,
+            "| `{resource}`{only} | {} | {roles} | {purpose} |",
+            verbs.replace(' ', ", ")
         )?;
     }
-    Ok(())
+    Ok(table)
+}
+
+/// The kind of a role and the suffix of its name, from the first line of its block.
+fn role(title: &str) -> Result<String> {
+    let mut words = title.split([' ', ',']);
+    let (kind, name) = words.next().zip(words.next()).context("a role without a name")?;
+    let (_, suffix) = name.split_once("belay-operator").context("a role with a foreign name")?;
+    Ok(suffix.get(1..).map_or(kind.to_owned(), |suffix| format!("{kind} `{suffix}`")))
 }
 
 /// Resource, verbs and names, which are set apart by two blanks or more.
@@ -211,48 +199,27 @@ fn right(line: &str) -> Result<(&str, String, Vec<&str>)> {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     #[test]
     fn every_right_of_the_tables_has_its_row() {
         let page = page().unwrap();
-        let rows = page.lines().filter(|line| line.contains(" | `") && line.starts_with("| "));
-        let rights = PARTS.iter().flat_map(|part| part.table.lines());
-        let rights = rights.filter(|line| line.starts_with("  ")).count();
-        assert!(rights > 60, "{rights}");
-        assert_eq!(
-            rows.inspect(|row| assert_eq!(row.matches('|').count(), 6, "{row}")).count(),
-            rights
-        );
-        let row = "| `coordination.k8s.io` | `leases` | get, update | `belay-operator` | its own";
-        assert!(page.contains(row), "{page}");
-        assert!(
-            page.contains("`belay-system:belay-operator:pull-secrets`, bound to nobody:"),
-            "{page}"
-        );
+        for row in [
+            "| `nodes` | list, watch | ClusterRole | ClusterRole | – | ",
+            "| `secrets` | get | ClusterRole `pull-secrets` | Role | Role | ",
+            "| `deployments/scale.apps`, only `belay-operator` | patch | Role `release-pauses` | ",
+            "| `rollbacks.belay.dev` | create | ClusterRole `edit` | ",
+        ] {
+            assert!(page.contains(row), "{row} is not in {page}");
+        }
+        let rows = page.lines().filter(|line| line.starts_with("| `"));
+        assert_eq!(rows.count(), OPERATOR.len() + PEOPLE.len(), "a purpose is unused");
     }
 
     #[test]
     fn a_right_that_nobody_explains_is_an_error() {
-        let block = "ClusterRole x, bound to nobody\n  pods                  list watch delete";
-        let error = role(block, &OPERATOR, &mut String::new()).unwrap_err().to_string();
+        let block = "ClusterRole belay-operator, bound to nobody\n  pods                  list watch delete";
+        let error = table(&[("", block)], &OPERATOR).unwrap_err().to_string();
         assert_eq!(error, "nothing says what list watch delete of pods is for");
-    }
-
-    #[test]
-    fn every_sentence_explains_a_right() {
-        let mut unused = BTreeSet::new();
-        for purposes in [&OPERATOR[..], &PEOPLE[..]] {
-            unused.extend(purposes.iter().map(|(a, b, c, _)| (*a, (*b).to_owned(), *c)));
-            let of = |part: &&Part| part.purposes.len() == purposes.len();
-            let lines = PARTS.iter().filter(of).flat_map(|part| part.table.lines());
-            for line in lines.filter(|line| line.starts_with("  ")) {
-                let (resource, verbs, names) = right(line).unwrap();
-                unused.remove(&(resource, verbs, !names.is_empty()));
-            }
-            assert!(unused.is_empty(), "{unused:?}");
-        }
     }
 }

@@ -102,3 +102,11 @@ fn the_schema_describes_the_report() {
     assert_eq!(schema["title"], "Report");
     assert!(schema["properties"]["decisions"]["items"].is_object(), "{schema}");
 }
+
+#[test]
+fn a_picture_keeps_columns_and_colours() {
+    let picture = picture::draw("✔  \x1b[31m<a&\x1b[0m b").unwrap();
+    let spans = r##"<tspan x="42" fill="#ff7b72">&lt;a&amp;</tspan><tspan x="74">b</tspan>"##;
+    assert!(picture.contains(spans), "{picture}");
+    picture::draw("\x1b[5mblinking").unwrap_err();
+}
