@@ -84,7 +84,7 @@ enum Task {
     },
     /// Measures figures in a release build.
     Bench {
-        /// Only figures whose name starts with this.
+        /// Only figures whose name starts with this; several prefixes are separated by commas.
         #[arg(long)]
         only: Option<String>,
         /// Prints one JSON document and nothing else on standard output.

@@ -16,7 +16,7 @@ pub(super) struct Accepted {
 }
 
 /// Every accepted duplicate.
-pub(super) const ACCEPTED: [Accepted; 16] = [
+pub(super) const ACCEPTED: [Accepted; 17] = [
     Accepted {
         name: "base64",
         series: &["0.22", "0.23"],
@@ -76,6 +76,12 @@ pub(super) const ACCEPTED: [Accepted; 16] = [
         series: &["0.16", "0.17"],
         date: "2026-11-30",
         reason: "kube-runtime 5.0 asks for 0.16, indexmap for 0.17",
+    },
+    Accepted {
+        name: "hmac",
+        series: &["0.12", "0.13"],
+        date: "2026-12-25",
+        reason: "octocrab 0.54 asks for 0.12, aws-sigv4 for 0.13",
     },
     Accepted {
         name: "pem",

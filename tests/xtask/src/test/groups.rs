@@ -38,10 +38,13 @@ pub(crate) enum Group {
 /// Tables of which only some cases are in their usual group, with parts of those cases' names. The
 /// other cases are exhaustive.
 const SAMPLED: &[(&str, &[&str])] = &[
+    ("operator/adapters:registry own::thirty_days", &["IRSA"]),
+    ("operator/adapters:registry own::under_every_fault", &["POD_IDENTITY", "GOOGLE"]),
     ("operator/engine:model cuts::without_keda", &["Story__Roll"]),
     ("operator/engine:model cuts::wherever", &["mode_1"]),
+    ("tests/suite:chart failover::", &["killed"]),
     ("tests/suite:chart upgrade::", &["_1"]),
-    ("tests/suite:crashes", &["the_main_paths"]),
+    ("tests/suite:crashes", &["the_main_paths", "sample"]),
     ("tests/suite:hostile forge::a_wait_without_an_end", &["case_1"]),
     ("tests/suite:image_chart an_upgrade_keeps", &["Major__Four", "case_1"]),
     ("tests/suite:operator containers::a_bad_annotation", &["_1"]),

@@ -117,7 +117,8 @@ impl<'a> Release<'a> {
     }
 
     fn require_kept(&self, namespace: &str) -> Result<()> {
-        let get = "get deployments,configmaps -o jsonpath={..spec.replicas}{..data.ca}";
+        let get =
+            "get deployments,configmaps -o jsonpath={.items[*].spec.replicas}{.items[*].data.ca}";
         let live = self.kubectl(namespace, get)?.replace(' ', "");
         ensure!(live == format!("5{}", "pem".repeat(self.foreign)), "an upgrade left {live}");
         self.bed.require_rolled(namespace, TARGET)
