@@ -78,7 +78,7 @@ async fn compare(cluster: &Cluster, born: Major, then: Major) -> Result<()> {
         let tool = tool.args([verb, "web", "-n", &namespace]).arg(suite("charts/forecast"));
         anyhow::Ok(tool.args(more.split_whitespace()).run().await?)
     };
-    let doctor = |words: &str| Cli::new(cluster, &namespace, &Vec::from_iter(words.split(' ')));
+    let doctor = |words: &str| Cli::new(cluster, &namespace, &words.split(' ').collect::<Vec<_>>());
     let values = async || {
         let all = kubectl("get deployment/web configmap/web secret/web scaledobject/web -o json");
         let all: Value = serde_json::from_str(&all.await?)?;

@@ -1,22 +1,24 @@
 //! Full histories, made of copies of a Release that the operator itself has rolled out and replaced.
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use belay_api::{AnnotationPrefix, Release, crd};
 use belay_testkit::wait;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use kube::{
-    Api,
-    api::{ListParams, ObjectMeta, PostParams},
+    Api, ResourceExt as _,
+    api::{ListParams, ObjectMeta, Patch, PatchParams, PostParams},
 };
 use serde_json::json;
 
 use super::{
     moves::size,
-    scene::{AT_ONCE, Scene, WEB},
+    scene::{AT_ONCE, PATIENCE, Scene, WEB},
 };
 
 /// With the one that runs, the default limit.
 const EARLIER: usize = 29;
+const DRY_RUN: PostParams = PostParams { dry_run: true, field_manager: None };
 
 /// The Release v1.1.0 of the first target, as JSON.
 pub(super) async fn model() -> Result<String> {
@@ -64,7 +66,23 @@ pub(super) async fn fill(scene: &Scene, model: &str) -> Result<()> {
         .map_ok(drop)
         .try_collect::<()>()
         .await?;
-    Ok(scene.cluster.apply_crds(&usual).await?)
+    // `apply_crds` would list all Releases in one request, which times out.
+    let crds = Api::<CustomResourceDefinition>::all(scene.client.clone());
+    for one in usual {
+        crds.patch(&one.name_any(), &PatchParams::default(), &Patch::Merge(&one)).await?;
+    }
+    let (releases, cached) = (
+        Api::<Release>::namespaced(scene.client.clone(), "default"),
+        ListParams::default().match_any(),
+    );
+    Ok(wait::until("Releases to be served again", PATIENCE, || async {
+        ensure!(
+            releases.create(&DRY_RUN, &copy(model, 0, 0, repository)?).await?.status.is_none(),
+            "the status is still kept"
+        );
+        Ok(releases.list(&cached).await.map(drop)?)
+    })
+    .await?)
 }
 
 /// What differs between real Releases differs here too, so that they do not compress better.
