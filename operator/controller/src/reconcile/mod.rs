@@ -15,15 +15,16 @@ use std::{
 };
 
 use belay_adapters::cluster::{LEASE_RETRY, Place};
-use belay_engine::plan::{Demand, Slot, plan};
+use belay_api::annotations::OwnAnnotation;
+use belay_engine::plan::{Demand, Plan, Slot, Step, plan};
 
 use self::act::Outcome;
 use crate::{key::Key, operator::Operator, stores::CachedTarget};
 
-/// Workloads that are adopted at a time. The watch of each one's pods takes two connections and about 90 KiB.
+/// Workloads that are adopted at a time. The watch of each one's pods takes two connections and about 110 KiB.
 const ADOPTIONS: usize = 400;
 /// How soon a reconcile that was put off is tried again.
-const LATER: Duration = Duration::from_secs(5);
+const LATER: Duration = Duration::from_secs(10);
 
 impl Operator {
     /// Makes at most one write: for the workload, or else for what has its name and no workload.
@@ -46,10 +47,6 @@ impl Operator {
             self.memory.forget(key);
             return Outcome::NotFollowed;
         }
-        if seen.target.is_none() && seen.workload.is_some() && self.is_crowded(key) {
-            self.queue.enqueue_after(key, LATER);
-            return Outcome::Nothing;
-        }
         let prefetched = self.prefetch(key, &seen).await;
         let (seen, observed, mut plan) = {
             // No two targets may decide by the same count of rollouts.
@@ -57,6 +54,10 @@ impl Operator {
             let seen = self.stores.look(key);
             let observed = self.observe(key, &seen, &prefetched);
             let plan = plan(&observed, &self.settings, self.clock.now());
+            if self.must_queue(key, &seen, &plan) {
+                self.queue.enqueue_after(key, LATER);
+                return Outcome::Nothing;
+            }
             self.reserve(key, &seen, plan.demand);
             (seen, observed, plan)
         };
@@ -73,9 +74,18 @@ impl Operator {
         }
     }
 
-    /// Whether a workload that is seen for the first time must wait for room to watch its pods.
-    fn is_crowded(&self, key: &Key) -> bool {
-        self.memory.of(key, |of| of.pods.is_none()) && self.memory.pod_watches() >= ADOPTIONS
+    /// Whether a workload that Belay has never moved must wait for room to watch its pods. No move waits.
+    fn must_queue(&self, key: &Key, seen: &CachedTarget, plan: &Plan) -> bool {
+        let moved = || self.settings.prefix.key(OwnAnnotation::Release);
+        plan.pods
+            && !matches!(plan.step, Some(Step::Apply(_) | Step::CreateRollback(_)))
+            && seen.rollbacks.is_empty()
+            && seen
+                .workload
+                .as_ref()
+                .is_some_and(|one| !one.facts.annotations.contains_key(&moved()))
+            && self.memory.of(key, |of| of.pods.is_none())
+            && self.memory.pod_watches() >= ADOPTIONS
     }
 
     fn reserve(&self, key: &Key, seen: &CachedTarget, demand: Demand) {
