@@ -10,7 +10,7 @@ image:
 # Pull secrets for the operator's image.
 imagePullSecrets: []
 
-# 1 or 2. The second replica stands by, and takes over within 20 seconds.
+# 1 or 2. The second replica stands by, and takes the Lease within 20 seconds.
 replicas: 1
 
 # Name of the Deployment, of the roles and of the Lease. Empty: RELEASE-operator if the release's name contains
