@@ -25,6 +25,7 @@ mod release_pauses;
 pub mod replay;
 pub mod run;
 mod scaler;
+mod slots;
 pub mod start;
 mod stores;
 mod watch;

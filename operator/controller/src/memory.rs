@@ -22,10 +22,7 @@ use belay_engine::{
 use jiff::SignedDuration;
 use tokio::time::Instant;
 
-use crate::{
-    key::Key,
-    stores::{TargetId, Workload},
-};
+use crate::{key::Key, stores::Workload};
 
 /// How long an answer of a registry is kept that no pass has asked for again.
 const ANSWER_KEPT: SignedDuration = SignedDuration::from_hours(2);
@@ -35,16 +32,7 @@ const LONGEST_WAIT: Duration = Duration::from_mins(5);
 
 /// All of it.
 #[derive(Default)]
-pub(crate) struct Memory(Mutex<All>);
-
-#[derive(Default)]
-struct All {
-    workloads: HashMap<Key, OfWorkload>,
-    /// The target of each workload whose rollout was decided and does not show in a Release yet.
-    starting: HashMap<Key, TargetId>,
-    /// Workloads whose next step depends on other targets.
-    waiting_for_others: HashSet<Key>,
-}
+pub(crate) struct Memory(Mutex<HashMap<Key, OfWorkload>>);
 
 /// What is remembered of one workload.
 #[derive(Default)]
@@ -101,72 +89,35 @@ pub(crate) struct Scaling {
 }
 
 impl Memory {
-    fn all(&self) -> MutexGuard<'_, All> {
+    fn all(&self) -> MutexGuard<'_, HashMap<Key, OfWorkload>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Works on what is remembered of one workload.
     pub(crate) fn of<T>(&self, key: &Key, work: impl FnOnce(&mut OfWorkload) -> T) -> T {
-        work(self.all().workloads.entry(key.clone()).or_default())
+        work(self.all().entry(key.clone()).or_default())
     }
 
     /// Works on it, unless nothing is remembered.
     pub(crate) fn peek<T>(&self, key: &Key, work: impl FnOnce(&OfWorkload) -> T) -> Option<T> {
-        self.all().workloads.get(key).map(work)
+        self.all().get(key).map(work)
     }
 
     /// The same, to change it.
     pub(crate) fn with<T>(&self, key: &Key, work: impl FnOnce(&mut OfWorkload) -> T) -> Option<T> {
-        self.all().workloads.get_mut(key).map(work)
+        self.all().get_mut(key).map(work)
     }
 
     /// Forgets a workload that is not followed any more.
     pub(crate) fn forget(&self, key: &Key) {
-        let mut all = self.all();
-        all.workloads.remove(key);
-        all.starting.remove(key);
-        all.waiting_for_others.remove(key);
+        self.all().remove(key);
     }
 
-    /// Remembers the target of a workload whose rollout begins; none once it shows by itself, or the
-    /// workload has no target any more.
-    pub(crate) fn set_starting(&self, key: &Key, target: Option<&TargetId>) {
-        let mut all = self.all();
-        if let Some(target) = target {
-            all.starting.insert(key.clone(), target.clone());
-        } else {
-            all.starting.remove(key);
-        }
-    }
-
-    /// Whether a workload's rollout has begun that does not show yet.
-    pub(crate) fn is_starting(&self, key: &Key) -> bool {
-        self.all().starting.contains_key(key)
-    }
-
-    /// The targets whose rollouts have begun and do not show yet.
-    pub(crate) fn starting(&self) -> Vec<TargetId> {
-        self.all().starting.values().cloned().collect()
-    }
-
-    /// Remembers whether a workload waits for what others do.
-    pub(crate) fn set_waiting(&self, key: &Key, is_waiting: bool) {
-        let mut all = self.all();
-        if is_waiting {
-            all.waiting_for_others.insert(key.clone());
-        } else {
-            all.waiting_for_others.remove(key);
-        }
-    }
-
-    /// For how many workloads pods are watched.
-    pub(crate) fn pod_watches(&self) -> usize {
-        self.all().workloads.values().filter(|of| of.pods.is_some()).count()
-    }
-
-    /// Those that wait for what others do.
-    pub(crate) fn waiting(&self) -> Vec<Key> {
-        self.all().waiting_for_others.iter().cloned().collect()
+    /// Whether a workload's pods are watched already, or those of fewer than `most` others are.
+    pub(crate) fn may_watch_pods(&self, key: &Key, most: usize) -> bool {
+        let all = self.all();
+        all.get(key).is_some_and(|of| of.pods.is_some())
+            || all.values().filter(|of| of.pods.is_some()).count() < most
     }
 }
 
@@ -246,35 +197,4 @@ impl OfWorkload {
 /// The first wait of a workload whose write failed at `now`, until `until`.
 pub(crate) fn wait_until(now: Timestamp, until: Timestamp) -> Duration {
     Duration::try_from(until.duration_since(now)).unwrap_or_default()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn id(target: &str) -> TargetId {
-        ("shop".to_owned(), target.to_owned())
-    }
-
-    #[test]
-    fn a_rollout_that_begins_is_forgotten_with_its_workload() {
-        let memory = Memory::default();
-        let (web, api) = (Key::new("shop", "web"), Key::new("shop", "api"));
-        memory.set_starting(&web, Some(&id("web")));
-        memory.set_starting(&api, Some(&id("api")));
-        memory.forget(&web);
-        assert_eq!(memory.starting(), [id("api")]);
-        assert!(!memory.is_starting(&web) && memory.is_starting(&api));
-    }
-
-    #[test]
-    fn a_workload_begins_one_rollout_at_a_time_whatever_its_target_is_called() {
-        let memory = Memory::default();
-        let web = Key::new("shop", "web");
-        memory.set_starting(&web, Some(&id("web")));
-        memory.set_starting(&web, Some(&id("renamed")));
-        assert_eq!(memory.starting(), [id("renamed")]);
-        memory.set_starting(&web, None);
-        assert_eq!(memory.starting(), []);
-    }
 }

@@ -1,9 +1,14 @@
 //! The annotations of namespaces, which are read when needed and not watched.
 
-use std::{collections::HashMap, sync::Mutex, time::Duration};
+use std::{
+    collections::HashMap,
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
 
 use belay_api::{AnnotationPrefix, annotations::NamespaceAnnotation};
 use belay_connect::error_chain;
+use belay_engine::observed::ReleaseLimit;
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
 use tokio::time::Instant;
@@ -13,22 +18,18 @@ const NAMESPACE_KEPT: Duration = Duration::from_mins(5);
 
 /// Answers about namespaces, each used for a while.
 #[derive(Default)]
-pub(crate) struct Namespaces(Mutex<HashMap<String, (Instant, Option<String>)>>);
+pub(crate) struct Namespaces(Mutex<HashMap<String, (Instant, ReleaseLimit)>>);
 
 impl Namespaces {
     /// What the namespace says about how many Releases are kept. Without the permission to read it, the
-    /// default counts. After any other failure the limit is unknown, so all are kept.
+    /// default counts.
     pub(crate) async fn release_limit(
         &self,
         client: &Client,
         prefix: &AnnotationPrefix,
         namespace: &str,
-    ) -> Option<String> {
-        let known = {
-            let known = self.0.lock();
-            let known = known.unwrap_or_else(std::sync::PoisonError::into_inner);
-            known.get(namespace).cloned()
-        };
+    ) -> ReleaseLimit {
+        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(namespace).cloned();
         if let Some((read, limit)) = known
             && read.elapsed() < NAMESPACE_KEPT
         {
@@ -38,19 +39,22 @@ impl Namespaces {
         let limit = match api.get_metadata_opt(namespace).await {
             Ok(found) => {
                 let key = prefix.key(NamespaceAnnotation::ReleaseLimit);
-                found.and_then(|found| found.metadata.annotations?.remove(&key))
+                found
+                    .and_then(|found| found.metadata.annotations?.remove(&key))
+                    .map_or(ReleaseLimit::Unset, ReleaseLimit::Set)
             }
-            Err(kube::Error::Api(status)) if status.code == 403 => None,
+            Err(kube::Error::Api(status)) if status.code == 403 => ReleaseLimit::Unset,
             Err(error) => {
+                let why = error_chain(&error);
                 tracing::warn!(
                     namespace,
-                    error = error_chain(&error),
+                    error = why,
                     "read the release limit; no Release is deleted for now"
                 );
-                Some(usize::MAX.to_string())
+                ReleaseLimit::Unknown { why }
             }
         };
-        let mut known = self.0.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         known.insert(namespace.to_owned(), (Instant::now(), limit.clone()));
         limit
     }

@@ -17,6 +17,7 @@ use crate::{
     metrics::Metrics,
     namespaces::Namespaces,
     queue::Queue,
+    slots::Slots,
     stores::Stores,
 };
 
@@ -27,6 +28,7 @@ pub(crate) struct Operator {
     pub(crate) clock: ServerClock,
     pub(crate) stores: Arc<Stores>,
     pub(crate) memory: Memory,
+    pub(crate) slots: Slots,
     pub(crate) queue: Queue,
     pub(crate) poller: Arc<Poller>,
     pub(crate) images: Images,

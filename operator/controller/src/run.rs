@@ -16,7 +16,7 @@ use belay_adapters::{
     forge::{Forge, Poller, PollerSettings},
     registry::Registry,
 };
-use belay_api::{AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
+use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback};
 use belay_connect::error_chain;
 use belay_engine::{analysis::activation_label, plan::plan, settings::Settings};
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Node};
@@ -36,7 +36,8 @@ use crate::{
     queue,
     reconcile::observe::Prefetched,
     replay::DebugFile,
-    stores::Stores,
+    slots::Slots,
+    stores::{Stores, WatchedRelease},
     watch::Watches,
 };
 
@@ -245,6 +246,7 @@ async fn follow(
         settings,
         clock,
         memory: Memory::default(),
+        slots: Slots::default(),
         poller: poller.clone(),
         images,
         writer,
@@ -262,7 +264,7 @@ async fn follow(
     });
     let (waiting, due) = (Arc::downgrade(&operator), queue.clone());
     stores.when_freed(move || {
-        for key in waiting.upgrade().iter().flat_map(|operator| operator.memory.waiting()) {
+        for key in waiting.upgrade().iter().flat_map(|operator| operator.slots.waiting()) {
             due.enqueue(&key);
         }
     });
@@ -317,7 +319,7 @@ async fn until_the_schema_fits(client: &kube::Client, settings: &Settings, handl
 fn start_watches(mut watches: Watches<'_>, operator: &Operator) {
     watches.start(watches.api::<AutomatedRollbackPolicy>(), None);
     watches.start(watches.api::<ScaledObject>(), None);
-    watches.start(watches.api::<Release>(), None);
+    watches.start(watches.api::<WatchedRelease>(), None);
     watches.start(watches.api::<Rollback>(), None);
     watches.start(watches.api::<ReleaseTarget>(), None);
     watches.start(watches.api::<Deployment>(), None);

@@ -14,8 +14,6 @@ use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::stores::{Kept, Stores};
 
-/// Objects of a page. Few, because a page is in memory as a whole, and most of it is dropped at once.
-const PAGE: u32 = 25;
 /// How soon an optional kind that is missing or forbidden is listed again.
 const AGAIN: Duration = Duration::from_secs(30);
 /// After so many failures the operator starts without the first list of an optional kind.
@@ -50,7 +48,7 @@ impl Watches<'_> {
         let feed = Feed { stores: self.stores.clone(), starting, failures: 0, refused: None };
         let config = watcher::Config {
             label_selector: labels,
-            ..watcher::Config::default().page_size(PAGE)
+            ..watcher::Config::default().page_size(K::PAGE)
         };
         self.tasks.spawn(watch(api, config, feed));
     }

@@ -15,8 +15,7 @@ use std::{
 };
 
 use belay_adapters::cluster::{LEASE_RETRY, Place};
-use belay_api::annotations::OwnAnnotation;
-use belay_engine::plan::{Demand, Plan, Slot, Step, plan};
+use belay_engine::plan::{Demand, plan};
 
 use self::act::Outcome;
 use crate::{key::Key, operator::Operator, stores::CachedTarget};
@@ -45,6 +44,7 @@ impl Operator {
         self.follow(key, &seen);
         if seen.workload.is_none() && seen.former.is_empty() {
             self.memory.forget(key);
+            self.reserve(key, &seen, Demand::default());
             return Outcome::NotFollowed;
         }
         let prefetched = self.prefetch(key, &seen).await;
@@ -54,7 +54,8 @@ impl Operator {
             let seen = self.stores.look(key);
             let observed = self.observe(key, &seen, &prefetched);
             let plan = plan(&observed, &self.settings, self.clock.now());
-            if self.must_queue(key, &seen, &plan) {
+            if plan.demand.is_adoption && !self.memory.may_watch_pods(key, ADOPTIONS) {
+                self.reserve(key, &seen, Demand::default());
                 self.queue.enqueue_after(key, LATER);
                 return Outcome::Nothing;
             }
@@ -74,28 +75,10 @@ impl Operator {
         }
     }
 
-    /// Whether a workload that Belay has never moved must wait for room to watch its pods. No move waits.
-    fn must_queue(&self, key: &Key, seen: &CachedTarget, plan: &Plan) -> bool {
-        let moved = || self.settings.prefix.key(OwnAnnotation::Release);
-        plan.pods
-            && !matches!(plan.step, Some(Step::Apply(_) | Step::CreateRollback(_)))
-            && seen.rollbacks.is_empty()
-            && seen
-                .workload
-                .as_ref()
-                .is_some_and(|one| !one.facts.annotations.contains_key(&moved()))
-            && self.memory.of(key, |of| of.pods.is_none())
-            && self.memory.pod_watches() >= ADOPTIONS
-    }
-
     fn reserve(&self, key: &Key, seen: &CachedTarget, demand: Demand) {
-        let holds = match demand.slot {
-            Slot::Hold => true,
-            Slot::Keep => self.memory.is_starting(key),
-            Slot::Free => false,
-        };
-        self.memory.set_starting(key, seen.id.as_ref().filter(|_| holds));
-        self.memory.set_waiting(key, demand.waits_for_neighbours);
+        if let Some(next) = self.slots.update(key, seen.id.as_ref(), demand) {
+            self.queue.enqueue(&next);
+        }
     }
 }
 

@@ -5,7 +5,8 @@ use belay_connect::error_chain;
 use belay_engine::{
     analysis::Templates,
     observed::{
-        Fact, Forge, Limitations, Neighbours, Observed, Registries, TargetRecord, WorkloadFacts,
+        Fact, Forge, Limitations, Neighbours, Observed, Registries, ReleaseLimit, TargetRecord,
+        WorkloadFacts,
     },
     selection::ForgeAsk,
 };
@@ -24,8 +25,7 @@ use crate::{
 pub(crate) struct Prefetched {
     /// A workload that the stores do not keep, since it is not followed.
     workload: Option<Fact<Option<WorkloadFacts>>>,
-    /// The namespace's annotation `release-limit`.
-    release_limit: Option<String>,
+    release_limit: ReleaseLimit,
     /// The other operator's Lease, if it is held.
     held_leases: Vec<String>,
     templates: Option<Templates>,
@@ -163,7 +163,7 @@ impl Operator {
         let mut rolling = seen.rolling_elsewhere.clone();
         let is_elsewhere =
             |one: &TargetId| Some(one) != seen.id.as_ref() && self.stores.is_followed(one);
-        rolling.extend(self.memory.starting().into_iter().filter(is_elsewhere));
+        rolling.extend(self.slots.starting().into_iter().filter(is_elsewhere));
         Neighbours {
             duplicate_of: seen.duplicate_of.clone(),
             scaled_object_of: seen.scaled_object_of.clone(),

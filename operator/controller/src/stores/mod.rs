@@ -11,6 +11,7 @@ mod records;
 mod releases;
 mod runs;
 mod version;
+mod watched_release;
 mod workloads;
 
 use std::{
@@ -34,7 +35,9 @@ use self::{
     records::{Record as _, Records},
     workloads::Workloads,
 };
-pub(crate) use self::{index::CachedTarget, records::TargetId, workloads::Workload};
+pub(crate) use self::{
+    index::CachedTarget, records::TargetId, watched_release::WatchedRelease, workloads::Workload,
+};
 use crate::key::Key;
 
 /// What the stores ask for when something changed.
@@ -44,6 +47,8 @@ pub(crate) type Change = Box<dyn Fn(&Key) + Send + Sync>;
 pub(crate) trait Kept: kube::Resource<DynamicType = ()> + Sized {
     /// For a kind that a cluster need not have: what follows if it cannot be listed.
     const IF_MISSING: Option<&str> = None;
+    /// Objects of a page. Few, because a page is in memory as a whole, and most of it is dropped at once.
+    const PAGE: u32 = 25;
 
     /// Its namespace and name.
     fn id(&self) -> (String, String) {

@@ -111,20 +111,22 @@ impl Releases {
         self.by_target.entry(id.clone()).or_default().insert(name, self.packer.pack(release));
     }
 
+    /// Removes `release`, which is what [`Self::get`] has returned for this name.
     fn remove(
         &mut self,
         id: &TargetId,
         name: &str,
+        release: &Release,
         prefix: &AnnotationPrefix,
-    ) -> Option<Arc<Release>> {
+    ) -> Option<()> {
         let of_target = self.by_target.get_mut(id)?;
-        let release = of_target.remove(name)?.unpack()?;
+        of_target.remove(name);
         if of_target.is_empty() {
             self.by_target.remove(id);
         }
         self.recent.get_mut().retain(|(of, _)| of != id);
         self.rolling.remove(&(id.clone(), name.into()));
-        if let Some((repo, tag, _)) = Trial::of(&release, prefix) {
+        if let Some((repo, tag, _)) = Trial::of(release, prefix) {
             let key = (id.0.clone(), repo);
             let tags = self.trials.get_mut(&key)?;
             tags.get_mut(tag)?.retain(|(of, _)| **of != *name);
@@ -133,7 +135,7 @@ impl Releases {
                 self.trials.remove(&key);
             }
         }
-        Some(release)
+        Some(())
     }
 }
 
@@ -144,16 +146,14 @@ impl Kept for Release {
         let (namespace, name) = self.id();
         let (id, new) = (id_of(&namespace, &name), Arc::new(self));
         let mut inner = stores.inner();
-        if let Some(old) = inner.releases.get(&namespace, &name)
-            && old.metadata.uid == new.metadata.uid
-            && !replaces(
-                old.metadata.resource_version.as_deref(),
-                new.metadata.resource_version.as_deref(),
-            )
-        {
-            return;
+        let old = inner.releases.get(&namespace, &name);
+        if let Some(old) = &old {
+            let [before, after] = [old, &new].map(|one| one.metadata.resource_version.as_deref());
+            if old.metadata.uid == new.metadata.uid && !replaces(before, after) {
+                return;
+            }
+            inner.releases.remove(&id, &name, old, &stores.prefix);
         }
-        let old = inner.releases.remove(&id, &name, &stores.prefix);
         inner.releases.insert(&id, name.into(), &new, &stores.prefix);
         let keys = index::concerned(&inner, Some(id));
         drop(inner);
@@ -165,7 +165,8 @@ impl Kept for Release {
 
     fn remove(stores: &Stores, namespace: &str, name: &str) {
         let (id, mut inner) = (id_of(namespace, name), stores.inner());
-        let Some(old) = inner.releases.remove(&id, name, &stores.prefix) else { return };
+        let Some(old) = inner.releases.get(namespace, name) else { return };
+        inner.releases.remove(&id, name, &old, &stores.prefix);
         let keys = index::concerned(&inner, Some(id));
         drop(inner);
         stores.changed_and_freed(is_rolling(&old), keys);

@@ -99,7 +99,7 @@ pub struct PipelineFacts {
     /// Its policies and analysis.
     pub automation: Automation,
     /// The namespace's annotation `release-limit`.
-    pub release_limit: Option<String>,
+    pub release_limit: ReleaseLimit,
     /// Which drivers it may use.
     pub drivers: Drivers,
     /// What a driver said last, to which request, and when.
@@ -190,9 +190,26 @@ pub struct Neighbours {
     /// namespace, and have succeeded nowhere since.
     pub failed_elsewhere: Vec<String>,
     /// The namespace's annotation `release-limit`.
-    pub release_limit: Option<String>,
+    #[serde(default)]
+    pub release_limit: ReleaseLimit,
     /// Which registries images may be of.
     pub registries: Registries,
+}
+
+/// What a namespace says about how many Releases are kept.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(untagged)]
+pub enum ReleaseLimit {
+    /// Nothing, so the default counts.
+    #[default]
+    Unset,
+    /// The annotation as it is written.
+    Set(String),
+    /// The namespace could not be read, so no Release is deleted.
+    Unknown {
+        /// Why not.
+        why: String,
+    },
 }
 
 /// Which registries the operator's configuration permits.

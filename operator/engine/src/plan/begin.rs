@@ -149,7 +149,7 @@ impl<'a> Inputs<'a> {
         let _ = planner.run();
         planner.end_pause();
         let status = planner.target_status();
-        let (pods, demand) = (planner.needs_pods(), planner.draft.demand());
+        let (pods, demand) = (planner.needs_pods(), planner.draft.demand(planner.is_adopting()));
         let is_idle = planner.draft.step.is_none()
             && wants.mode == Mode::Apply
             && !planner.draft.is_foreign

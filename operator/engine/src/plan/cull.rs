@@ -11,6 +11,7 @@ use super::{
     resolve::was_healthy,
     view::{Planner, is_same, name, precondition, rollback_name},
 };
+use crate::observed::ReleaseLimit;
 
 const RELEASES: usize = 30;
 const ROLLBACKS: usize = 10;
@@ -21,8 +22,10 @@ fn parse_limit(text: &str) -> Option<usize> {
 
 impl Planner<'_> {
     pub(super) fn cull(&mut self) -> Flow {
-        let limit = self.neighbours.release_limit.as_deref();
-        if let Some(text) = limit.filter(|text| parse_limit(text).is_none()) {
+        let limit = &self.neighbours.release_limit;
+        if let ReleaseLimit::Set(text) = limit
+            && parse_limit(text).is_none()
+        {
             let message =
                 format!("{:?} is not a valid release limit; {RELEASES} is used", clip(text, 100));
             self.draft.note(Note::ReleaseLimitInvalid, message);
@@ -45,11 +48,16 @@ impl History<'_, '_> {
     /// Deletes the oldest Release or Rollback that is over its limit and not needed.
     pub(super) fn cull(
         &self,
-        limit: Option<&str>,
+        limit: &ReleaseLimit,
         is_needed: impl Fn(&Release) -> bool,
         by_age: impl Fn(&Release, &Release) -> Ordering,
     ) -> Option<Step> {
-        if self.releases.len() > limit.and_then(parse_limit).unwrap_or(RELEASES) {
+        let kept = match limit {
+            ReleaseLimit::Unset => RELEASES,
+            ReleaseLimit::Set(text) => parse_limit(text).unwrap_or(RELEASES),
+            ReleaseLimit::Unknown { .. } => self.releases.len(),
+        };
+        if self.releases.len() > kept {
             let all = || self.releases.iter().copied();
             let newest_healthy = all().filter(|one| was_healthy(one)).max_by(|a, b| by_age(a, b));
             let is_kept = |release: &Release| {

@@ -87,8 +87,12 @@ pub struct Plan {
 pub struct Demand {
     /// Its place among the rollouts that may be under way at once.
     pub slot: Slot,
-    /// Whether a candidate waits until another target's rollout has ended.
-    pub waits_for_neighbours: bool,
+    /// Whether a candidate waits until fewer rollouts are under way.
+    pub waits_for_slot: bool,
+    /// Whether a candidate that failed on another target waits until it succeeds on one.
+    pub waits_for_success: bool,
+    /// Whether pods must be watched only to judge a workload that Belay has never moved. That can wait.
+    pub is_adoption: bool,
 }
 
 /// A move holds a place from its first step until its Release says that it is rolling.

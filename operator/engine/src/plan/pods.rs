@@ -14,8 +14,18 @@ use crate::judge::RolloutState;
 impl Planner<'_> {
     /// Whether a rollout or a Rollback is under way, or begins with this pass's step.
     pub(super) fn needs_pods(&self) -> bool {
-        let begins = matches!(self.draft.step, Some(Step::Apply(_) | Step::CreateRollback(_)));
-        begins || self.draft.awaits_pods || self.is_rolling()
+        self.begins_move() || self.draft.awaits_pods || self.is_rolling()
+    }
+
+    pub(super) fn is_adopting(&self) -> bool {
+        self.needs_pods()
+            && !self.begins_move()
+            && self.rollbacks.is_empty()
+            && self.annotated().is_none()
+    }
+
+    fn begins_move(&self) -> bool {
+        matches!(self.draft.step, Some(Step::Apply(_) | Step::CreateRollback(_)))
     }
 
     fn is_rolling(&self) -> bool {

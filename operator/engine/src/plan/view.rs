@@ -87,7 +87,7 @@ pub(super) struct Draft {
 }
 
 impl Draft {
-    pub(super) fn demand(&self) -> Demand {
+    pub(super) fn demand(&self, is_adoption: bool) -> Demand {
         let slot = match (&self.step, &self.progressing) {
             (Some(Step::CreateRelease(_) | Step::ClaimPause(_) | Step::Apply(_)), _) => Slot::Hold,
             (Some(_), _) => Slot::Keep,
@@ -97,10 +97,13 @@ impl Draft {
             // A pause that cannot be proven takes no place from others.
             _ => Slot::Free,
         };
-        let waits = |one: &Candidate| {
-            matches!(one.gate, Some(Gate::ConcurrencyLimit | Gate::FailedElsewhere))
-        };
-        Demand { slot, waits_for_neighbours: self.candidates.iter().any(waits) }
+        let waits_at = |gate| self.candidates.iter().any(|one| one.gate == Some(gate));
+        Demand {
+            slot,
+            waits_for_slot: waits_at(Gate::ConcurrencyLimit),
+            waits_for_success: waits_at(Gate::FailedElsewhere),
+            is_adoption,
+        }
     }
 
     pub(super) fn step(&mut self, step: Step) -> Flow {

@@ -202,6 +202,11 @@ impl Case {
         value
     }
 
+    pub(crate) fn limit_releases(&mut self, limit: &str) {
+        self.neighbours().release_limit =
+            belay_engine::observed::ReleaseLimit::Set(limit.to_owned());
+    }
+
     pub(crate) fn releases(&mut self) -> &mut Vec<Release> {
         let Fact::Known { value, .. } = &mut self.observed.releases else { panic!() };
         value

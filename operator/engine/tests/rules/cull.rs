@@ -4,7 +4,7 @@ use belay_api::{
     gates::Verdict,
     rollback::InitiatorType::{System, User},
 };
-use belay_engine::plan::Step;
+use belay_engine::{observed::ReleaseLimit, plan::Step};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use rstest::rstest;
 
@@ -59,7 +59,8 @@ fn the_oldest_go_first_and_as_many_as_are_too_many(
     #[case] is_noted: bool,
 ) {
     let mut case = many(count);
-    case.neighbours().release_limit = limit.map(ToOwned::to_owned);
+    // As a debug file spells it.
+    case.neighbours().release_limit = serde_json::from_value(limit.into()).unwrap();
     let expected: Vec<_> = (0..gone).map(|number| name_of(&tag(number))).collect();
     assert_eq!(deleted(&case.work(DAY)), expected);
     let note = case.condition("ReleaseLimitInvalid");
@@ -73,7 +74,7 @@ fn the_oldest_go_first_and_as_many_as_are_too_many(
 fn age_is_that_of_the_last_activation() {
     let mut case = many(4);
     case.has_run(&tag(0), -3 * HOUR, Some(-2 * HOUR), Some(Verdict::Healthy));
-    case.neighbours().release_limit = Some("3".to_owned());
+    case.limit_releases("3");
     assert_eq!(deleted(&case.passes()), [name_of(&tag(1))]);
 }
 
@@ -92,7 +93,7 @@ fn of_one_second_the_first_to_go_is_the_one(#[case] has_ends: bool) {
         let end = if has_ends { 4 * DAY + number } else { 4 * DAY };
         last.end_time = Some(Time(at(now - end)));
     }
-    case.neighbours().release_limit = Some("3".to_owned());
+    case.limit_releases("3");
     let mut expected: Vec<_> = (0..8).map(|number| name_of(&tag(number))).collect();
     if has_ends {
         expected.reverse();
@@ -104,7 +105,7 @@ fn of_one_second_the_first_to_go_is_the_one(#[case] has_ends: bool) {
 #[test]
 fn the_active_one_and_the_newest_healthy_one_are_never_culled() {
     let mut case = many(5);
-    case.neighbours().release_limit = Some("1".to_owned());
+    case.limit_releases("1");
     // The active one has failed, and the one before it too.
     for number in [3, 4] {
         let status = case.release_mut(&tag(number)).status.as_mut().unwrap();
@@ -119,7 +120,7 @@ fn the_active_one_and_the_newest_healthy_one_are_never_culled() {
 #[test]
 fn what_was_healthy_once_and_failed_since_is_not_the_newest_healthy_one() {
     let mut case = many(4);
-    case.neighbours().release_limit = Some("1".to_owned());
+    case.limit_releases("1");
     case.has_run(&tag(1), -3 * HOUR, Some(-2 * HOUR), Some(Verdict::Failed));
     let status = case.release_mut(&tag(3)).status.as_mut().unwrap();
     status.activations.last_mut().unwrap().verdict = Some(Verdict::Failed.into());
@@ -134,7 +135,7 @@ fn what_a_block_left_is_kept_until_something_above_it_runs() {
     case.ask_back("by-hand", &name_of(&tag(1)), User);
     case.work(HOUR);
     assert_eq!(case.live(), image(&version(1)));
-    case.neighbours().release_limit = Some("1".to_owned());
+    case.limit_releases("1");
     case.work(HOUR);
     // Between them nothing is needed; both ends are.
     assert!(case.has_release(&tag(3)) && case.has_release(&tag(1)));
@@ -148,7 +149,7 @@ fn what_a_block_left_is_kept_until_something_above_it_runs() {
 #[test]
 fn what_a_waiting_rollback_names_is_kept() {
     let mut case = many(6);
-    case.neighbours().release_limit = Some("2".to_owned());
+    case.limit_releases("2");
     case.workload().rollout.paused = true;
     case.ask_back("waits", &name_of(&tag(0)), User);
     let gone = deleted(&case.work(60));
@@ -208,4 +209,11 @@ fn those_that_the_breaker_counts_are_kept_for_a_day() {
         case.work(10);
     }
     assert!(case.rollbacks().iter().all(|one| one.metadata.name.as_deref() != Some("s0")));
+}
+
+#[test]
+fn no_release_goes_while_the_limit_is_unknown() {
+    let mut case = many(32);
+    case.neighbours().release_limit = ReleaseLimit::Unknown { why: "timed out".to_owned() };
+    assert_eq!(deleted(&case.work(DAY)), [""; 0]);
 }

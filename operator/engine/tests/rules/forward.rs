@@ -127,6 +127,7 @@ fn no_more_rollouts_at_once_than_permitted(#[case] elsewhere: u32, #[case] moves
         assert_eq!(case.gate("v1.1.0"), Some(Gate::ConcurrencyLimit));
         let waiting = case.status().waiting.clone().unwrap();
         assert_eq!(waiting.reason.known(), Some(WaitReason::ConcurrencyLimit));
+        assert!(case.plan().demand.waits_for_slot);
         case.neighbours().rollouts_elsewhere = 0;
         assert!(writes_workload(&case.work(60)));
     }
@@ -311,4 +312,14 @@ fn an_activation_begins_with_its_apply_however_late_it_is_seen() {
     let (old, new) = (case.last("v1.0.0"), case.last("v1.1.0"));
     let ended = old.end_time.map(|time| time.0.as_second());
     assert_eq!((ended, new.start_time.0.as_second()), (Some(applied), applied));
+}
+
+#[rstest]
+#[case::never_moved(Case::bare("1.0.0"), true)]
+#[case::moved(Case::moved(10, None), false)]
+fn only_an_adoption_may_be_put_off(#[case] mut case: Case, #[case] is_adoption: bool) {
+    case.hang();
+    case.work(1);
+    let plan = case.plan();
+    assert_eq!((plan.pods, plan.demand.is_adoption), (true, is_adoption));
 }

@@ -75,7 +75,7 @@ fn situations() -> Vec<Observed> {
         case.work(1);
     });
     keep(&|case| {
-        case.neighbours().release_limit = Some("1".to_owned());
+        case.limit_releases("1");
         case.neighbours().failed_elsewhere = vec!["v1.2.0".to_owned()];
         case.annotate(TargetAnnotation::Hold, "v1.0.0");
         case.publish("v1.2.0");

@@ -96,7 +96,7 @@ fn releases_that_are_not_the_pipelines_are_left_alone() {
     let mut left_behind = Case::moved(DAY, Some(DAY));
     let mut case = Case::pipeline(&["a"]);
     left_behind.outside.drivers.clone_from(&case.outside.drivers);
-    left_behind.neighbours().release_limit = Some("1".to_owned());
+    left_behind.limit_releases("1");
     assert_eq!(left_behind.passes(), []);
     case.record("b", "active", "true");
     case.release_mut("b").metadata.deletion_timestamp = Some(Time(at(9)));
@@ -112,7 +112,7 @@ fn releases_that_are_not_the_pipelines_are_left_alone() {
 #[case::invalid("0", "abcd")]
 fn the_oldest_are_culled_at_the_limit(#[case] limit: &str, #[case] kept: &str) {
     let mut case = Case::pipeline(&["a", "b", "c", "d"]);
-    case.neighbours().release_limit = Some(limit.to_owned());
+    case.limit_releases(limit);
     case.passes();
     assert_eq!(
         case.releases().iter().map(|one| &*one.config().revisions[0].id).collect::<String>(),

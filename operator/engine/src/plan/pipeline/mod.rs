@@ -145,7 +145,7 @@ impl<'a> Pipeline<'_, 'a> {
                 let newest = history.releases.iter().max_by_key(|one| created(&one.metadata))?;
                 let is_needed =
                     |one: &Release| [way_back, Some(name(newest))].contains(&Some(name(one)));
-                history.cull(facts.release_limit.as_deref(), is_needed, by_age)
+                history.cull(&facts.release_limit, is_needed, by_age)
             })
     }
 
