@@ -62,8 +62,8 @@ pub(crate) struct OfWorkload {
     pub(crate) proven: Option<Timestamp>,
     /// What the last pass wanted to tell, so that it is told once.
     pub(crate) recorded: Vec<Notice>,
-    /// Writes that failed in a row.
-    failures: u32,
+    /// When the write that failed is due again, and after how long a wait.
+    retry: Option<(Instant, Duration)>,
     /// The last status that the API server did not keep as it was sent.
     unkept: Option<TargetStatus>,
 }
@@ -144,16 +144,21 @@ impl OfWorkload {
         }
     }
 
-    /// Counts a write that failed; returns how long to wait before the next.
-    pub(crate) fn failed(&mut self) -> Duration {
-        let doublings = self.failures.min(16);
-        self.failures = self.failures.saturating_add(1);
-        FIRST_WAIT.saturating_mul(1 << doublings).min(LONGEST_WAIT)
+    /// Counts a write that failed; returns how long to wait before the next. One that an event has brought
+    /// forward does not count: the events of one rollout would turn seconds of outage into minutes of waiting.
+    pub(crate) fn failed(&mut self, now: Instant) -> Duration {
+        let wait = match self.retry {
+            Some((due, _)) if now < due => return due - now,
+            Some((_, wait)) => (wait * 2).min(LONGEST_WAIT),
+            None => FIRST_WAIT,
+        };
+        self.retry = Some((now + wait, wait));
+        wait
     }
 
     /// A write succeeded.
     pub(crate) fn succeeded(&mut self) {
-        self.failures = 0;
+        self.retry = None;
     }
 
     /// Remembers a status that was not kept as it was sent.
@@ -197,4 +202,19 @@ impl OfWorkload {
 /// The first wait of a workload whose write failed at `now`, until `until`.
 pub(crate) fn wait_until(now: Timestamp, until: Timestamp) -> Duration {
     Duration::try_from(until.duration_since(now)).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_wait_doubles_only_once_it_has_passed() {
+        let (mut of, start) = (OfWorkload::default(), Instant::now());
+        let waits = [0, 0, 0, 1, 2, 3, 7, 8, 15, 31, 63, 127, 255, 511]
+            .map(|second| of.failed(start + Duration::from_secs(second)).as_secs());
+        assert_eq!(waits, [1, 1, 1, 2, 1, 4, 8, 7, 16, 32, 64, 128, 256, 300]);
+        of.succeeded();
+        assert_eq!(of.failed(start), FIRST_WAIT);
+    }
 }

@@ -7,7 +7,7 @@ use http::{Request, Response};
 use kube::client::Body;
 use tower::{BoxError, Service, ServiceExt as _};
 
-use super::ServerClock;
+use super::{ServerClock, pace::PaceWatches};
 use crate::retry_after;
 
 /// What the operator calls itself.
@@ -64,7 +64,7 @@ where
             Ok::<_, S::Error>(answer)
         }
     });
-    kube::Client::new(service, &config.default_namespace)
+    kube::Client::new(PaceWatches(service), &config.default_namespace)
 }
 
 #[cfg(test)]

@@ -21,6 +21,7 @@ mod events;
 #[cfg(test)]
 mod fake;
 mod lease;
+mod pace;
 mod pods;
 mod scaler;
 mod schema;

@@ -254,7 +254,7 @@ impl Operator {
             }
             Class::Transient | Class::Denied | Class::Invalid | Class::Bug => {
                 tracing::warn!(workload = %key, error = error_chain(error), "write");
-                self.memory.of(key, crate::memory::OfWorkload::failed).max(least)
+                self.memory.of(key, |of| of.failed(tokio::time::Instant::now())).max(least)
             }
         };
         self.queue.enqueue_after(key, wait);

@@ -74,10 +74,11 @@ async fn an_operator_that_ends_differently_is_noticed() -> Result<()> {
 #[case::all(None)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_fault_of_any_call_breaks_a_rule(#[case] sample: Option<usize>) -> Result<()> {
-    for scenario in [&ROLL, &ROLLBACK] {
+    let mut reports = Vec::new();
+    for scenario in [&ROLLBACK, &ROLL] {
         let report = belay_suite::crashes::fault_matrix(scenario, &settings(), sample).await?;
         show(&report)?;
-        report.check()?;
+        reports.push(report);
     }
-    Ok(())
+    reports.iter().try_for_each(Report::check)
 }
