@@ -1,6 +1,9 @@
 //! The objects of a release of Helm, and what dry runs of its manifests say.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use belay_engine::post_render::{
     Settings, Unread,
@@ -19,6 +22,7 @@ use kube::{
     discovery::{ApiGroup, Scope, pinned_group},
 };
 use serde_json::{Value, json};
+use tokio::sync::{Mutex, OnceCell};
 
 use super::{Reader, Why};
 use crate::Error;
@@ -36,6 +40,13 @@ pub struct Installed {
     /// Its autoscaler; looked for only if it is a workload whose replicas are among those fields.
     pub autoscaler: Option<Result<Option<String>, Unread>>,
 }
+
+/// The objects of one kind in a namespace.
+type Listed = Result<Vec<Value>, Unread>;
+
+/// The autoscalers of each namespace, listed when the first workload needs them.
+#[derive(Debug, Default)]
+pub struct Autoscalers(Mutex<BTreeMap<String, Arc<OnceCell<Vec<Listed>>>>>);
 
 impl Reader {
     /// The releases of a namespace, or of all, by namespace and name.
@@ -62,6 +73,7 @@ impl Reader {
         objects: &[Value],
         namespace: &str,
         settings: &Settings,
+        autoscalers: &Autoscalers,
     ) -> Vec<Result<Option<Installed>, String>> {
         let version = |object: &Value| object["apiVersion"].as_str().unwrap_or_default().to_owned();
         let versions: BTreeSet<_> = objects.iter().map(version).collect();
@@ -69,7 +81,9 @@ impl Reader {
         let groups: BTreeMap<_, _> = versions.into_iter().zip(groups).collect();
         let reads: Vec<_> = objects
             .iter()
-            .map(|object| self.compare(object, &groups[&version(object)], namespace, settings))
+            .map(|object| {
+                self.compare(object, &groups[&version(object)], namespace, settings, autoscalers)
+            })
             .collect();
         stream::iter(reads).buffered(AT_ONCE).collect().await
     }
@@ -88,6 +102,7 @@ impl Reader {
         group: &Result<ApiGroup, String>,
         namespace: &str,
         settings: &Settings,
+        autoscalers: &Autoscalers,
     ) -> Result<Option<Installed>, String> {
         let text = |at| object.pointer(at).and_then(Value::as_str).filter(|text| !text.is_empty());
         let (Some(kind), Some(name)) = (text("/kind"), text("/metadata/name")) else {
@@ -113,35 +128,33 @@ impl Reader {
         }
         let is_scaled = drift.iter().flatten().any(|one| one.path == replicas::path());
         let autoscaler = if is_scaled && resource.group == "apps" {
-            Some(self.autoscaler(namespace, kind, name).await)
+            let cell = autoscalers.0.lock().await.entry(namespace.to_owned()).or_default().clone();
+            let lists = cell.get_or_init(|| self.autoscalers(namespace)).await;
+            let search = |listed: &Listed| {
+                Ok(replicas::autoscaler(listed.as_ref().map_err(Unread::clone)?, kind, name))
+            };
+            lists.iter().map(search).reduce(replicas::either)
         } else {
             None
         };
         Ok(Some(Installed { live, drift, autoscaler }))
     }
 
-    async fn autoscaler(
-        &self,
-        namespace: &str,
-        workload: &str,
-        name: &str,
-    ) -> Result<Option<String>, Unread> {
-        let mut found = Ok(None);
+    async fn autoscalers(&self, namespace: &str) -> Vec<Listed> {
+        let mut lists = Vec::new();
         for (api_version, kind, plural) in AUTOSCALERS {
             let (group, version) = api_version.split_once('/').unwrap_or_default();
             let kind = GroupVersion::gv(group, version).with_kind(kind);
             let resource = ApiResource::from_gvk_with_plural(&kind, plural);
             let listed = self.list(&resource, Some(namespace), &ListParams::default()).await;
-            let listed = match listed.map_err(Why::from) {
+            lists.push(match listed.map_err(Why::from) {
                 Ok(all) => Ok(all.iter().map(|one| json!(one)).collect()),
                 Err(Why::NotServed(_)) => Ok(Vec::new()),
                 Err(Why::Forbidden(why)) => Err(Unread::Forbidden(why)),
                 Err(why) => Err(Unread::Failed(why.words().to_owned())),
-            };
-            let listed = listed.map(|all| replicas::autoscaler(&all, workload, name));
-            found = replicas::either(found, listed);
+            });
         }
-        found
+        lists
     }
 }
 

@@ -18,7 +18,7 @@ use crate::{
         version::of_operator,
     },
     print::{Line, Paint, object, width},
-    read::{Fact, Reader},
+    read::{Fact, Reader, helm_release::Autoscalers},
 };
 
 /// Where a line is so long that its fix stands in the next one.
@@ -35,7 +35,10 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
     let or_default = prefix.clone().unwrap_or_default();
     if let Some(name) = &args.release {
         let (namespace, none) = (&cluster.namespace, BTreeSet::new());
-        let findings = releases::of_release(&reader, namespace, name, &none, &or_default).await?;
+        let autoscalers = Autoscalers::default();
+        let findings =
+            releases::of_release(&reader, namespace, name, &none, &or_default, &autoscalers)
+                .await?;
         return conclude(&findings, &format!("Helm release {namespace}/{name}"), args, session);
     }
     let now = session.out.now();

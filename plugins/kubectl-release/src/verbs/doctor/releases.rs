@@ -14,7 +14,7 @@ use crate::{
         doctor::{Check, Finding, Level, Upgrade},
         helm::{Record, chart},
     },
-    read::Reader,
+    read::{Reader, helm_release::Autoscalers},
 };
 
 /// How many releases are read at a time.
@@ -39,8 +39,10 @@ pub(super) async fn findings(
             Err(error) => return unknown(String::new(), error),
         }
     }
+    let autoscalers = &Autoscalers::default();
     let reads = releases.into_iter().map(|(namespace, name)| async move {
-        let found = of_release(reader, &namespace, &name, &fleet.workloads, prefix).await;
+        let found =
+            of_release(reader, &namespace, &name, &fleet.workloads, prefix, autoscalers).await;
         found.unwrap_or_else(|error| unknown(format!("{namespace}/{name}"), error))
     });
     stream::iter(reads).buffered(AT_ONCE).concat().await
@@ -53,6 +55,7 @@ pub(super) async fn of_release(
     name: &str,
     told: &BTreeSet<String>,
     prefix: &AnnotationPrefix,
+    autoscalers: &Autoscalers,
 ) -> Result<Vec<Finding>, Error> {
     let secrets = reader.records_of_helm(namespace, name).await?;
     let record = secrets.first().map(Record::of).transpose().map_err(|why| {
@@ -64,6 +67,6 @@ pub(super) async fn of_release(
     })?;
     let (objects, unreadable) = chart::objects(&record.manifest);
     let upgrade = Upgrade::of(&record, prefix, told);
-    let installed = reader.installed(&objects, namespace, &upgrade.settings).await;
+    let installed = reader.installed(&objects, namespace, &upgrade.settings, autoscalers).await;
     Ok(upgrade.findings(&objects, &installed, &unreadable))
 }
