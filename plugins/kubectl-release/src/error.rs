@@ -27,8 +27,6 @@ pub enum Class {
     Unreachable,
     /// `--timeout` passed.
     Timeout,
-    /// Ctrl-C.
-    Interrupted,
     /// Nobody reads the output any more; nothing is printed.
     ClosedPipe,
     /// Everything else.
@@ -42,7 +40,6 @@ impl Class {
             Self::Usage => Exit::Usage,
             Self::Conflict => Exit::Conflict,
             Self::Timeout => Exit::Timeout,
-            Self::Interrupted => Exit::Interrupted,
             Self::ClosedPipe => Exit::ClosedPipe,
             Self::NotFound | Self::Forbidden | Self::Unreachable | Self::Other => Exit::Error,
         }

@@ -6,21 +6,21 @@ use std::process::ExitCode;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
     /// Done, the condition is met, or there was nothing to do.
-    Done,
+    Done = 0,
     /// An error: the API server, permissions, the connection, or something was not found.
-    Error,
+    Error = 1,
     /// Wrong usage, or a confirmation was needed and not given.
-    Usage,
+    Usage = 2,
     /// The target, Rollback or check has a problem.
-    Bad,
+    Bad = 3,
     /// A write was refused by a conflict.
-    Conflict,
+    Conflict = 4,
     /// `--timeout` passed.
-    Timeout,
+    Timeout = 124,
     /// Interrupted by the user.
-    Interrupted,
+    Interrupted = 130,
     /// Nobody reads the output any more: what a shell reports of a program that SIGPIPE ended.
-    ClosedPipe,
+    ClosedPipe = 141,
 }
 
 impl Exit {
@@ -54,16 +54,7 @@ impl Exit {
 
     /// The number.
     pub const fn code(self) -> u8 {
-        match self {
-            Self::Done => 0,
-            Self::Error => 1,
-            Self::Usage => 2,
-            Self::Bad => 3,
-            Self::Conflict => 4,
-            Self::Timeout => 124,
-            Self::Interrupted => 130,
-            Self::ClosedPipe => 141,
-        }
+        self as u8
     }
 }
 

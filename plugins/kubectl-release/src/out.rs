@@ -25,15 +25,6 @@ pub struct Terminal {
     pub height: Option<u16>,
 }
 
-/// The time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Clock {
-    /// That of the machine.
-    System,
-    /// Always the same.
-    Fixed(Timestamp),
-}
-
 /// A variable of the environment, by name.
 pub use belay_connect::Environment;
 
@@ -46,7 +37,8 @@ pub struct Out {
     pub terminal: Terminal,
     /// The environment as it was at the start.
     pub environment: Environment,
-    clock: Clock,
+    /// The time, if it is not that of the machine.
+    fixed_time: Option<Timestamp>,
     /// Colour and characters of standard output.
     pub style: Style,
     /// Colour and characters of standard error.
@@ -111,7 +103,7 @@ impl Out {
             stderr: Box::new(io::stderr()),
             terminal,
             environment,
-            clock: Clock::System,
+            fixed_time: None,
             style: Style::default(),
             error_style: Style::default(),
         }
@@ -131,7 +123,7 @@ impl Out {
             stderr: Box::new(captured.stderr.clone()),
             terminal,
             environment,
-            clock: Clock::Fixed(now),
+            fixed_time: Some(now),
             style: Style::default(),
             error_style: Style::default(),
         };
@@ -140,19 +132,16 @@ impl Out {
 
     /// The time now.
     pub fn now(&self) -> Timestamp {
-        match self.clock {
-            Clock::System => Timestamp::now(),
-            Clock::Fixed(time) => time,
-        }
+        self.fixed_time.unwrap_or_else(Timestamp::now)
     }
 
     /// Columns and rows of the terminal now; a usual size where it is not known.
     pub fn size(&self) -> (usize, usize) {
         let known = (self.terminal.width, self.terminal.height);
-        let (width, height) = match self.clock {
-            Clock::System => terminal_size::terminal_size()
+        let (width, height) = match self.fixed_time {
+            None => terminal_size::terminal_size()
                 .map_or(known, |(width, height)| (Some(width.0), Some(height.0))),
-            Clock::Fixed(_) => known,
+            Some(_) => known,
         };
         (width.map_or(80, usize::from), height.map_or(24, usize::from))
     }
@@ -163,18 +152,12 @@ impl Out {
     }
 
     /// A line of the answer, on standard output.
-    ///
-    /// # Errors
-    /// It cannot be written.
     pub fn line(&mut self, line: impl Into<Line>) -> io::Result<()> {
         let text = line.into().render(self.style);
         writeln!(self.stdout, "{text}")
     }
 
     /// A line for people beside the answer, on standard error: a warning, a hint, a note.
-    ///
-    /// # Errors
-    /// It cannot be written.
     pub fn note(&mut self, line: impl Into<Line>) -> io::Result<()> {
         self.stdout.flush()?;
         let text = line.into().render(self.error_style);
@@ -183,9 +166,6 @@ impl Out {
 
     /// Asks on standard error and reads one line of standard input; `None` at its end. Whoever asks
     /// has made sure that both are terminals.
-    ///
-    /// # Errors
-    /// The streams cannot be used.
     pub fn ask(&mut self, question: impl Into<Line>) -> io::Result<Option<String>> {
         self.stdout.flush()?;
         let text = question.into().render(self.error_style);
@@ -211,17 +191,11 @@ impl Out {
     }
 
     /// Text of the answer as it is, for programs: nothing of it is cleaned or coloured.
-    ///
-    /// # Errors
-    /// It cannot be written.
     pub fn raw(&mut self, text: &str) -> io::Result<()> {
         self.stdout.write_all(text.as_bytes())
     }
 
     /// Sends what is buffered.
-    ///
-    /// # Errors
-    /// It cannot be written.
     pub fn flush(&mut self) -> io::Result<()> {
         self.stdout.flush()?;
         self.stderr.flush()

@@ -21,13 +21,6 @@ pub enum Format {
     JsonPath(String),
 }
 
-impl Format {
-    /// Whether a program reads it: then it is neither cleaned nor coloured.
-    pub fn is_for_programs(&self) -> bool {
-        !matches!(self, Self::Wide)
-    }
-}
-
 impl FromStr for Format {
     type Err = String;
 
@@ -62,7 +55,7 @@ impl OutputArgs {
 
     /// The format for programs, if one was asked for.
     pub fn for_programs(&self) -> Option<&Format> {
-        self.output.as_ref().filter(|format| format.is_for_programs())
+        self.output.as_ref().filter(|_| !self.is_wide())
     }
 }
 

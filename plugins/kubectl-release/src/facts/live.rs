@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use belay_api::{
     AnnotationPrefix,
     annotations::{Mode, OwnAnnotation, TargetAnnotation},
+    names::IMAGE_FIELD_MANAGER,
 };
 use belay_engine::{annotations::ContainerName, image::ImageRef};
 use belay_ownership::{FieldPath, Identity, Operation, Ownership};
@@ -12,9 +13,6 @@ use kube::{ResourceExt as _, api::DynamicObject};
 use serde_json::Value;
 
 use crate::print::object;
-
-/// The field manager of an operator that was not told another one.
-pub const OPERATOR: &str = "belay-operator";
 
 /// A workload.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -31,7 +29,7 @@ pub struct Live {
     pub containers: Vec<LiveContainer>,
     /// Whether it says who wrote its fields.
     pub has_owners: bool,
-    /// The operator's field manager: who applied the `release` annotation, else [`OPERATOR`].
+    /// The operator's field manager: who applied the `release` annotation, else [`IMAGE_FIELD_MANAGER`].
     pub operator: String,
     /// Its replicas.
     pub replicas: Replicas,
@@ -57,14 +55,10 @@ pub struct LiveContainer {
 pub struct Replicas {
     /// How many should be.
     pub wanted: i64,
-    /// How many are, old ones included.
-    pub all: i64,
     /// How many are of the current template.
     pub updated: i64,
     /// How many are available.
     pub available: i64,
-    /// How many are ready.
-    pub ready: i64,
     /// Whether the controller has seen the current template: otherwise the numbers are about another.
     pub is_observed: bool,
 }
@@ -208,7 +202,7 @@ fn operator(ownership: &Ownership, prefix: &AnnotationPrefix) -> String {
         .iter()
         .map(|owner| owner.entry.identity())
         .find(|owner| owner.operation() == Operation::Apply)
-        .map_or_else(|| OPERATOR.to_owned(), |owner| owner.manager().to_owned())
+        .map_or_else(|| IMAGE_FIELD_MANAGER.to_owned(), |owner| owner.manager().to_owned())
 }
 
 fn replicas(object: &DynamicObject) -> Replicas {
@@ -221,20 +215,16 @@ fn replicas(object: &DynamicObject) -> Replicas {
     if is_daemon_set {
         return Replicas {
             wanted: status("desiredNumberScheduled"),
-            all: status("currentNumberScheduled"),
             updated: status("updatedNumberScheduled"),
             available: status("numberAvailable"),
-            ready: status("numberReady"),
             is_observed,
         };
     }
     Replicas {
         // The API server's default.
         wanted: number("/spec/replicas").unwrap_or(1),
-        all: status("replicas"),
         updated: status("updatedReplicas"),
         available: status("availableReplicas"),
-        ready: status("readyReplicas"),
         is_observed,
     }
 }
@@ -295,10 +285,7 @@ mod tests {
         let live = live(deployment());
         assert_eq!(live.resource, "deployment.apps/web");
         assert_eq!((live.operator.as_str(), live.revision.as_deref()), ("roller", Some("14")));
-        assert_eq!(
-            live.replicas,
-            Replicas { wanted: 4, all: 5, updated: 2, ..Replicas::default() }
-        );
+        assert_eq!(live.replicas, Replicas { wanted: 4, updated: 2, ..Replicas::default() });
         let followed = live.followed(&[], &AnnotationPrefix::default());
         let names: Vec<_> = followed.iter().map(|one| one.name.to_string()).collect();
         assert_eq!(names, ["init:setup", "app"]);

@@ -76,9 +76,6 @@ impl Table {
     }
 
     /// Prints it.
-    ///
-    /// # Errors
-    /// It cannot be written.
     pub fn print(&self, out: &mut Out, headers: bool) -> io::Result<()> {
         let style = out.style;
         for line in self.lines(style, &self.widths(style), headers) {

@@ -21,11 +21,10 @@ use super::{
     fact::{Fact, Why},
     snapshot::{Object, Parts, Snapshot},
 };
-use crate::error::{Class, Error};
-
-/// Helm's annotations of what belongs to a release.
-const HELM_NAME: &str = "meta.helm.sh/release-name";
-const HELM_NAMESPACE: &str = "meta.helm.sh/release-namespace";
+use crate::{
+    error::{Class, Error},
+    facts::helm::{RELEASE_NAME, RELEASE_NAMESPACE},
+};
 
 /// The labels of the chart's Deployment.
 const OPERATOR: &str = "app.kubernetes.io/name=belay";
@@ -255,10 +254,10 @@ impl Reader {
         wanted: bool,
     ) -> Fact<Vec<Secret>> {
         let told = |key: &str| workload.annotations().get(key).cloned();
-        let Some(release) = told(HELM_NAME).filter(|_| wanted) else {
+        let Some(release) = told(RELEASE_NAME).filter(|_| wanted) else {
             return if wanted { Fact::Known(Vec::new()) } else { Fact::default() };
         };
-        let namespace = told(HELM_NAMESPACE).unwrap_or_else(|| namespace.to_owned());
+        let namespace = told(RELEASE_NAMESPACE).unwrap_or_else(|| namespace.to_owned());
         self.records_of_helm(&namespace, &release).await.into()
     }
 

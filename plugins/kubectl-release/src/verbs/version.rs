@@ -16,9 +16,6 @@ use crate::{
 pub const PLUGIN: &str = env!("CARGO_PKG_VERSION");
 
 /// Runs it. What cannot be read is said, and no error.
-///
-/// # Errors
-/// The output cannot be written.
 pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let (operators, server) = if args.client {
         (Fact::default(), Fact::default())
@@ -71,9 +68,6 @@ fn print(all: &[Deployment], session: &mut Session<'_>) -> Result<(), Error> {
 }
 
 /// Says once, on standard error, that plugin and operator are of different minor versions.
-///
-/// # Errors
-/// The output cannot be written.
 pub fn warn(operator: Option<&str>, session: &mut Session<'_>) -> Result<(), Error> {
     let Some(operator) = operator else { return Ok(()) };
     let words = match skew(PLUGIN, operator) {

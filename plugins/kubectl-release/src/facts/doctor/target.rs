@@ -8,7 +8,7 @@ use belay_api::{
     target::TargetStatus,
 };
 use belay_engine::annotations::is_gitops;
-use belay_ownership::{FieldPath, Operation, Ownership};
+use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Operation, Ownership};
 use jiff::Timestamp;
 use kube::{ResourceExt as _, api::DynamicObject};
 
@@ -182,7 +182,7 @@ fn owners(target: &Examined<'_>, live: &Live, container: &LiveContainer) -> Opti
     let is_taken = |manager: &str, operation| {
         belay_engine::post_render::is_helm(manager)
             || (manager == "kubectl-client-side-apply" && operation == Operation::Update)
-            || manager == "before-first-apply"
+            || manager == BEFORE_FIRST_APPLY
             || take_over.split(',').any(|one| one.trim() == manager)
     };
     let person = others.iter().find(|one| !is_taken(one.manager(), one.operation()));

@@ -139,16 +139,6 @@ impl Forecast {
         })
     }
 
-    /// All four, each with the words for the command that it is about.
-    pub fn all(&self) -> [(&'static str, &Outcome); 4] {
-        [
-            ("Helm 3", &self.three),
-            ("Helm 4", &self.four),
-            ("Helm 3 with --post-renderer belay", &self.three_rendered),
-            ("Helm 4 with --post-renderer belay", &self.four_rendered),
-        ]
-    }
-
     /// In a few lines, the same outcomes together.
     pub fn lines(&self) -> Vec<String> {
         let shown = crate::facts::live::tag(&self.live);

@@ -32,9 +32,6 @@ exec kubectl-release __complete \"$@\"
 ";
 
 /// Prints the shim or a script.
-///
-/// # Errors
-/// The output cannot be written.
 pub fn run(args: &CompletionArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let shell = match args.shell {
         Shell::Kubectl => {
@@ -59,9 +56,6 @@ pub fn run(args: &CompletionArgs, session: &mut Session<'_>) -> Result<Exit, Err
 }
 
 /// Answers kubectl.
-///
-/// # Errors
-/// The output cannot be written.
 pub async fn complete(args: &CompleteArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let answer = tokio::time::timeout(LIMIT, candidates(&args.words, session)).await;
     for (value, description) in answer.unwrap_or_default() {

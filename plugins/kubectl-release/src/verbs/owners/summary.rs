@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use belay_api::names::{IMAGE_FIELD_MANAGER, PLUGIN_FIELD_MANAGER};
 use belay_engine::annotations::is_gitops;
-use belay_ownership::{Element, Entry, FieldPath, Operation};
+use belay_ownership::{BEFORE_FIRST_APPLY, Element, Entry, FieldPath, Operation};
 use serde_json::{Value, json};
 
 use super::{REPORT_VERSION, Subject};
@@ -172,7 +172,7 @@ fn looks_like(entry: &Entry<'_>) -> &'static str {
         ("kubectl-annotate", _) => "kubectl annotate",
         ("kubectl-label", _) => "kubectl label",
         ("kubectl-last-applied", _) => "kubectl apply --server-side",
-        ("before-first-apply", _) => "everybody before server-side apply began",
+        (BEFORE_FIRST_APPLY, _) => "everybody before server-side apply began",
         ("ancient-changes", _) => "older writers, merged",
         ("unknown", _) => "a writer without a name",
         (manager, _) if is_gitops(manager) => "GitOps controller",
