@@ -21,6 +21,7 @@ pub mod verbs;
 mod run;
 
 pub use crate::{
+    connect::Cluster,
     error::{Class, Error},
     exit::Exit,
     out::Out,

@@ -34,6 +34,18 @@ pub struct Cluster {
     pub timeout: Option<Duration>,
 }
 
+impl Cluster {
+    /// The namespace to list in; `None` with `-A`.
+    pub fn scope(&self, all_namespaces: bool) -> Option<&str> {
+        (!all_namespaces).then_some(&self.namespace)
+    }
+
+    /// For headings: the context, or else the server.
+    pub fn place(&self) -> String {
+        self.context.as_ref().map_or_else(|| self.server.clone(), |name| format!("context {name}"))
+    }
+}
+
 impl std::fmt::Debug for Cluster {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Cluster").field("server", &self.server).finish_non_exhaustive()

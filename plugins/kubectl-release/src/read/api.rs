@@ -5,28 +5,17 @@ use std::time::Duration;
 use kube::{
     Api, Resource,
     api::{ApiResource, DynamicObject, ListParams, TypeMeta},
+    core::NamespaceResourceScope,
 };
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::{
-    connect::Cluster,
+    Cluster,
     error::{Class, Error},
 };
 
-/// Reads of one cluster.
-#[derive(Debug, Clone)]
-pub struct Reader {
-    /// The cluster.
-    pub cluster: Cluster,
-}
-
-impl Reader {
-    /// Reads of that cluster.
-    pub fn new(cluster: Cluster) -> Self {
-        Self { cluster }
-    }
-
+impl Cluster {
     /// Runs one read under the deadline of `--request-timeout`; `attempt` says what it is, such as
     /// `get deployments.apps "web"`.
     ///
@@ -37,7 +26,7 @@ impl Reader {
         attempt: &str,
         read: impl Future<Output = kube::Result<T>>,
     ) -> Result<T, Error> {
-        let result = match self.cluster.timeout {
+        let result = match self.timeout {
             None => read.await,
             Some(limit) => tokio::time::timeout(limit, read)
                 .await
@@ -46,7 +35,7 @@ impl Reader {
         result.map_err(|error| {
             let error = Error::of_kube(attempt, &error);
             if error.class == Class::Unreachable && error.hints.is_empty() {
-                return error.hint(format!("the API server is {}", self.cluster.server));
+                return error.hint(format!("the API server is {}", self.server));
             }
             error
         })
@@ -54,8 +43,8 @@ impl Reader {
 
     fn no_answer(&self, attempt: &str, limit: Duration) -> Error {
         let seconds = limit.as_secs_f64();
-        let server = &self.cluster.server;
-        let proxy = self.cluster.proxy.as_ref();
+        let server = &self.server;
+        let proxy = self.proxy.as_ref();
         let way = proxy.map_or_else(String::new, |proxy| format!(" through the proxy {proxy}"));
         Error::new(
             Class::Unreachable,
@@ -86,7 +75,7 @@ impl Reader {
     /// Lists objects as they are.
     ///
     /// # Errors
-    /// As [`Reader::get`].
+    /// As [`Cluster::get`].
     pub async fn list(
         &self,
         kind: &ApiResource,
@@ -99,7 +88,7 @@ impl Reader {
     /// One page of a list, and the token of the next one.
     ///
     /// # Errors
-    /// As [`Reader::get`].
+    /// As [`Cluster::get`].
     pub async fn page(
         &self,
         kind: &ApiResource,
@@ -115,9 +104,17 @@ impl Reader {
         }
     }
 
+    /// Access to a type in a namespace.
+    pub fn namespaced<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
+        &self,
+        namespace: &str,
+    ) -> Api<K> {
+        Api::namespaced(self.client.clone(), namespace)
+    }
+
     /// Access to a kind, in a namespace or in all.
     pub fn api(&self, kind: &ApiResource, namespace: Option<&str>) -> Api<DynamicObject> {
-        let client = self.cluster.client.clone();
+        let client = self.client.clone();
         match namespace {
             Some(namespace) => Api::namespaced_with(client, namespace, kind),
             None => Api::all_with(client, kind),

@@ -17,11 +17,12 @@ use kube::{
 use serde::de::DeserializeOwned;
 
 use super::{
-    api::{Reader, kind_of, typed},
+    api::{kind_of, typed},
     fact::{Fact, Why},
     snapshot::{Object, Parts, Snapshot},
 };
 use crate::{
+    Cluster,
     error::{Class, Error},
     facts::helm::{RELEASE_NAME, RELEASE_NAMESPACE},
 };
@@ -29,7 +30,7 @@ use crate::{
 /// The labels of the chart's Deployment.
 const OPERATOR: &str = "app.kubernetes.io/name=belay";
 
-impl Reader {
+impl Cluster {
     /// Everything that `parts` names about the Target `name` of `namespace`. What cannot be read is
     /// unknown in the snapshot, with the reason.
     pub async fn snapshot(&self, namespace: &str, name: &str, parts: Parts) -> Snapshot {
@@ -159,7 +160,7 @@ impl Reader {
         }
         let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
         let gvk = GroupVersionKind::gvk(group, version, kind);
-        let client = &self.cluster.client;
+        let client = &self.client;
         let attempt = format!("look up the resource of {kind} in {api_version}");
         let found = self.within(&attempt, kube::discovery::pinned_kind(client, &gvk)).await?;
         Ok(found.0)
@@ -214,7 +215,7 @@ impl Reader {
             Ok(selector) => selector,
             Err(why) => return Fact::Unknown(why.clone()),
         };
-        let api: Api<ReplicaSet> = Api::namespaced(self.cluster.client.clone(), namespace);
+        let api = self.namespaced::<ReplicaSet>(namespace);
         let params = ListParams::default().labels_from(selector);
         let listed = self.within("list replicasets.apps", api.list(&params)).await;
         let uid = workload.uid();
@@ -241,7 +242,7 @@ impl Reader {
             Ok(selector) => selector,
             Err(why) => return Fact::Unknown(why.clone()),
         };
-        let api: Api<Pod> = Api::namespaced(self.cluster.client.clone(), namespace);
+        let api = self.namespaced::<Pod>(namespace);
         let params = ListParams::default().labels_from(selector);
         Fact::from(self.within("list pods", api.list(&params)).await).map(|all| all.items)
     }
@@ -267,7 +268,7 @@ impl Reader {
         namespace: &str,
         release: &str,
     ) -> Result<Vec<Secret>, Error> {
-        let api: Api<Secret> = Api::namespaced(self.cluster.client.clone(), namespace);
+        let api = self.namespaced::<Secret>(namespace);
         let params = ListParams::default().labels(&format!("owner=helm,name={release}"));
         let listed = self.within("list secrets", api.list_metadata(&params)).await?;
         let number = |labels: &std::collections::BTreeMap<String, String>| {
@@ -301,7 +302,7 @@ impl Reader {
 
     /// The version of Kubernetes.
     pub async fn server_version(&self) -> Fact<String> {
-        let read = self.cluster.client.apiserver_version();
+        let read = self.client.apiserver_version();
         let version = self.within("get the version of the API server", read).await;
         Fact::from(version).map(|version| version.git_version)
     }
@@ -311,14 +312,12 @@ impl Reader {
             return Fact::default();
         }
         let params = ListParams::default().labels(OPERATOR);
-        let client = || self.cluster.client.clone();
-        let all: Api<Deployment> = Api::all(client());
+        let all: Api<Deployment> = Api::all(self.client.clone());
         let listed = self.within("list deployments.apps", all.list(&params)).await;
         let near = instance.and_then(|instance| instance.split_once('/')).map(|(space, _)| space);
         let listed = match (listed, near) {
             (Err(error), Some(near)) if error.class == Class::Forbidden => {
-                let own: Api<Deployment> = Api::namespaced(client(), near);
-                self.within("list deployments.apps", own.list(&params)).await
+                self.within("list deployments.apps", self.namespaced(near).list(&params)).await
             }
             (listed, _) => listed,
         };

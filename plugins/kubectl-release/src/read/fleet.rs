@@ -11,11 +11,11 @@ use kube::{
 use serde_json::Value;
 
 use super::{
-    api::{Reader, kind_of},
+    api::kind_of,
     fact::{Fact, Why},
     snapshot::Object,
 };
-use crate::{error::Error, facts::live::Live, print::object};
+use crate::{Cluster, error::Error, facts::live::Live, print::object};
 
 /// How many objects come with one answer.
 const PAGE: u32 = 500;
@@ -50,7 +50,7 @@ pub enum Depth {
     Workload,
 }
 
-impl Reader {
+impl Cluster {
     /// The Targets of a namespace, or of all.
     ///
     /// # Errors

@@ -24,8 +24,8 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, OnceCell};
 
-use super::{Reader, Why};
-use crate::Error;
+use super::Why;
+use crate::{Cluster, Error};
 
 /// How many objects are read at a time.
 const AT_ONCE: usize = 8;
@@ -48,17 +48,14 @@ type Listed = Result<Vec<Value>, Unread>;
 #[derive(Debug, Default)]
 pub struct Autoscalers(Mutex<BTreeMap<String, Arc<OnceCell<Vec<Listed>>>>>);
 
-impl Reader {
+impl Cluster {
     /// The releases of a namespace, or of all, by namespace and name.
     pub async fn helm_releases(
         &self,
         namespace: Option<&str>,
     ) -> Result<BTreeSet<(String, String)>, Error> {
-        let client = self.cluster.client.clone();
-        let api: Api<Secret> = match namespace {
-            Some(namespace) => Api::namespaced(client, namespace),
-            None => Api::all(client),
-        };
+        let api: Api<Secret> =
+            namespace.map_or_else(|| Api::all(self.client.clone()), |name| self.namespaced(name));
         let params = ListParams::default().labels("owner=helm,status in (deployed,failed)");
         let records = self.within("list secrets", api.list_metadata(&params)).await?;
         Ok(records
@@ -90,7 +87,7 @@ impl Reader {
 
     async fn group(&self, api_version: &str) -> Result<ApiGroup, String> {
         let version = api_version.parse::<GroupVersion>().map_err(|error| error.to_string())?;
-        let found = pinned_group(&self.cluster.client, &version);
+        let found = pinned_group(&self.client, &version);
         self.within(&format!("discover {api_version}"), found)
             .await
             .map_err(|error| error.message.clone())

@@ -9,7 +9,6 @@ pub mod helm_release;
 pub mod snapshot;
 
 pub use self::{
-    api::Reader,
     fact::{Fact, Why},
     snapshot::{Object, Parts, Snapshot},
 };

@@ -2,7 +2,7 @@
 
 use belay_api::{ReleaseTarget, annotations::TargetAnnotation};
 use belay_engine::{annotations::is_gitops, post_render::is_helm};
-use kube::{Api, runtime::wait::await_condition};
+use kube::runtime::wait::await_condition;
 
 use super::change::{OPERATOR_PATIENCE, Target, agreed, say};
 use crate::{
@@ -119,7 +119,7 @@ pub(super) fn adoption(target: &Target) -> Result<Option<Adoption>, Error> {
 async fn await_operator(target: &Target) -> Result<(), Error> {
     let stall = |record: Option<&ReleaseTarget>| Summary::of(record?.status.as_ref()).stalled;
     let Some(before) = stall(target.snapshot.target()) else { return Ok(()) };
-    let api = Api::namespaced(target.reader.cluster.client.clone(), &target.snapshot.namespace);
+    let api = target.cluster.namespaced(&target.snapshot.namespace);
     let goes_on = await_condition(api, &target.snapshot.name, |record: Option<&ReleaseTarget>| {
         stall(record).is_none()
     });

@@ -9,16 +9,16 @@ use serde_json::{Map, Value, json};
 
 use super::owners::{Kind, discover};
 use crate::{
-    Error, Exit, FIELD_MANAGER, Session,
+    Cluster, Error, Exit, FIELD_MANAGER, Session,
     cli::change::{ChangeArgs, DryRun},
     facts::live::Live,
     print::{Line, object},
-    read::{Fact, Parts, Reader, Snapshot},
+    read::{Fact, Parts, Snapshot},
 };
 
 /// A target that is to be changed, and its workload.
 pub(super) struct Target {
-    pub(super) reader: Reader,
+    pub(super) cluster: Cluster,
     pub(super) snapshot: Snapshot,
     pub(super) prefix: AnnotationPrefix,
     pub(super) workload: DynamicObject,
@@ -38,11 +38,10 @@ impl Target {
         session: &mut Session<'_>,
     ) -> Result<Self, Error> {
         let cluster = session.cluster()?;
-        let reader = Reader::new(cluster.clone());
         let namespace = namespace.unwrap_or(&cluster.namespace);
-        let snapshot = reader.snapshot(namespace, name, parts).await;
+        let snapshot = cluster.snapshot(namespace, name, parts).await;
         snapshot.required_target()?;
-        Self::of(reader, snapshot, session).await
+        Self::of(cluster, snapshot, session).await
     }
 
     /// The target of a snapshot.
@@ -50,7 +49,7 @@ impl Target {
     /// # Errors
     /// Its workload could not be read.
     pub(super) async fn of(
-        reader: Reader,
+        cluster: Cluster,
         snapshot: Snapshot,
         session: &Session<'_>,
     ) -> Result<Self, Error> {
@@ -69,13 +68,13 @@ impl Target {
         };
         let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
         let word = workload.types.as_ref().map(|types| types.kind.to_ascii_lowercase());
-        let kind = discover(&reader, &word.unwrap_or_default()).await?;
+        let kind = discover(&cluster, &word.unwrap_or_default()).await?;
         let live = Live::of(&workload, &prefix);
-        Ok(Self { reader, snapshot, prefix, workload, live, kind })
+        Ok(Self { cluster, snapshot, prefix, workload, live, kind })
     }
 
     pub(super) fn subject(&self) -> Subject<'_> {
-        Subject { reader: &self.reader, snapshot: &self.snapshot }
+        Subject { cluster: &self.cluster, snapshot: &self.snapshot }
     }
 
     /// The value of an annotation.
@@ -119,24 +118,24 @@ impl Target {
             },
             ..PatchParams::default()
         };
-        let api = self.reader.api(&self.kind.resource, Some(&self.snapshot.namespace));
+        let api = self.cluster.api(&self.kind.resource, Some(&self.snapshot.namespace));
         let name = &self.live.name;
         let attempt = format!("patch {}", self.live.resource);
-        self.reader.within(&attempt, api.patch(name, &params, patch)).await
+        self.cluster.within(&attempt, api.patch(name, &params, patch)).await
     }
 }
 
 /// A target, whether or not it has a workload.
 #[derive(Clone, Copy)]
 pub(super) struct Subject<'a> {
-    pub(super) reader: &'a Reader,
+    pub(super) cluster: &'a Cluster,
     pub(super) snapshot: &'a Snapshot,
 }
 
 impl Subject<'_> {
     /// `web -n shop`, or `web` in the namespace of the context.
     pub(super) fn said(self) -> String {
-        let cluster = &self.reader.cluster;
+        let cluster = self.cluster;
         if self.snapshot.namespace == cluster.namespace && !cluster.is_namespace_told {
             return self.snapshot.name.clone();
         }
@@ -145,10 +144,7 @@ impl Subject<'_> {
 
     /// `Roll back shop/web in context prod-eu`: what every prompt begins with.
     pub(super) fn heading(self, what: &str) -> String {
-        let place = match &self.reader.cluster.context {
-            Some(context) => format!("context {context}"),
-            None => self.reader.cluster.server.clone(),
-        };
+        let place = self.cluster.place();
         format!("{what} {}/{} in {place}", self.snapshot.namespace, self.snapshot.name)
     }
 }

@@ -31,7 +31,7 @@ use crate::{
         plan::{followed, is_pending},
     },
     print::{Line, Paint},
-    read::{Parts, Reader, api::kind_of},
+    read::{Parts, api::kind_of},
 };
 
 /// How often a write is tried again that met a newer object.
@@ -83,9 +83,8 @@ async fn names(
     if let Some(name) = &args.name {
         return Ok(vec![(cluster.namespace.clone(), name.clone())]);
     }
-    let namespace = Some(cluster.namespace.as_str()).filter(|_| !args.all_namespaces);
-    let reader = Reader::new(cluster.clone());
-    let all = reader.list(&kind_of::<ReleaseTarget>(), namespace, &ListParams::default()).await?;
+    let namespace = cluster.scope(args.all_namespaces);
+    let all = cluster.list(&kind_of::<ReleaseTarget>(), namespace, &ListParams::default()).await?;
     Ok(all.iter().map(|one| (one.namespace().unwrap_or_default(), one.name_any())).collect())
 }
 

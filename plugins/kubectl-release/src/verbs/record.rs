@@ -19,7 +19,7 @@ use super::change::say;
 use crate::{
     Error, Exit, FIELD_MANAGER, Session,
     cli::{change::DryRun, record::RecordArgs},
-    read::{Reader, api::kind_of, snapshot::installed},
+    read::{api::kind_of, snapshot::installed},
 };
 
 /// Runs it.
@@ -31,9 +31,9 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
     if args.change.dry_run == DryRun::Client {
         return say(&release, "recorded", &args.change, session);
     }
-    let reader = Reader::new(session.cluster()?);
-    let (namespace, target) = (Some(&*reader.cluster.namespace), args.name.as_str());
-    if reader
+    let cluster = session.cluster()?;
+    let (namespace, target) = (Some(&*cluster.namespace), args.name.as_str());
+    if cluster
         .get(&kind_of::<ReleaseTarget>(), namespace, target)
         .await
         .map_err(installed)?
@@ -44,15 +44,15 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
         ))
         .hint(format!("kubectl release leave {target}")));
     }
-    let (api, name) = (reader.api(&kind_of::<Release>(), namespace), release.name_any());
+    let (api, name) = (cluster.api(&kind_of::<Release>(), namespace), release.name_any());
     let (dry_run, field_manager) =
         (args.change.dry_run == DryRun::Server, Some(FIELD_MANAGER.to_owned()));
     let attempt = format!("record releases.belay.dev \"{name}\"");
     let create = PostParams { dry_run, field_manager: field_manager.clone() };
-    let written = match reader.within(&attempt, api.create(&create, &release)).await {
+    let written = match cluster.within(&attempt, api.create(&create, &release)).await {
         Err(error) if error.reason.as_deref() == Some("AlreadyExists") => {
             let params = PatchParams { dry_run, field_manager, ..PatchParams::default() };
-            reader.within(&attempt, api.patch(&name, &params, &Patch::Merge(patch))).await
+            cluster.within(&attempt, api.patch(&name, &params, &Patch::Merge(patch))).await
         }
         created => created,
     };

@@ -11,10 +11,7 @@ use belay_api::{
 };
 use belay_engine::block::Block;
 use futures::TryStreamExt as _;
-use kube::{
-    Api,
-    runtime::{WatchStreamExt as _, watcher},
-};
+use kube::runtime::{WatchStreamExt as _, watcher};
 
 use super::{
     adopt::{adoption, row},
@@ -154,8 +151,7 @@ async fn forget_use(
         "{tag} was allowed and used up before; asking the operator to forget that"
     ))?;
     target.annotate(&[(TargetAnnotation::Allow, None)], dry_run).await?;
-    let api: Api<Release> =
-        Api::namespaced(target.reader.cluster.client.clone(), &target.snapshot.namespace);
+    let api = target.cluster.namespaced::<Release>(&target.snapshot.namespace);
     let forgotten = async {
         for name in &used {
             let config = watcher::Config::default().fields(&format!("metadata.name={name}"));

@@ -9,7 +9,7 @@ use crate::{
     cli::version::VersionArgs,
     facts::version::{Skew, of_operator, skew},
     print::object,
-    read::{Fact, Reader},
+    read::Fact,
 };
 
 /// The version of the plugin.
@@ -20,8 +20,8 @@ pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, 
     let (operators, server) = if args.client {
         (Fact::default(), Fact::default())
     } else {
-        let reader = Reader::new(session.cluster()?);
-        futures::join!(reader.operators(), reader.server_version())
+        let cluster = session.cluster()?;
+        futures::join!(cluster.operators(), cluster.server_version())
     };
     if let Some(format) = args.output.for_programs() {
         let report = json!({

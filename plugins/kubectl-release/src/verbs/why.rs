@@ -17,7 +17,7 @@ use crate::{
         pods::PodLine,
     },
     print::{Icon, Line, Paint, object},
-    read::{Parts, Reader, Snapshot},
+    read::{Parts, Snapshot},
 };
 
 /// Runs it.
@@ -26,9 +26,8 @@ use crate::{
 /// The target cannot be read.
 pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
-    let reader = Reader::new(cluster.clone());
     let parts = Parts { releases: true, pods: true, policies: true, ..Parts::default() };
-    let snapshot = reader.snapshot(&cluster.namespace, &args.name, parts).await;
+    let snapshot = cluster.snapshot(&cluster.namespace, &args.name, parts).await;
     let (mut chain, rows) = if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref())
     {
         (Chain { title: rows::title(&snapshot), ..Chain::default() }, pipeline::rows(&snapshot))

@@ -7,10 +7,11 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::{ResourceExt, api::ListParams};
 
 use crate::{
+    Cluster,
     cli::{Cli, cluster},
-    connect::{Cluster, Entry},
+    connect::Entry,
     facts::{history::entries, live::tag},
-    read::{Parts, Reader, api::kind_of, fleet::Depth},
+    read::{Parts, api::kind_of, fleet::Depth},
 };
 
 /// What kind of name it is.
@@ -160,16 +161,15 @@ pub(super) fn cluster_flags(words: &[String]) -> Vec<String> {
 /// The names that there are; none where they cannot be read.
 pub(super) async fn find(wanted: &Wanted, cluster: Cluster) -> Vec<(String, Option<String>)> {
     let namespace = cluster.namespace.clone();
-    let reader = Reader::new(cluster);
     match &wanted.what {
         What::Config(_) => Vec::new(),
         What::Namespace => {
-            let listed = reader.list(&kind_of::<Namespace>(), None, &ListParams::default()).await;
+            let listed = cluster.list(&kind_of::<Namespace>(), None, &ListParams::default()).await;
             let names = listed.unwrap_or_default().into_iter().map(|one| (one.name_any(), None));
             names.collect()
         }
         What::Target => {
-            let listed = reader.fleet(Some(&namespace), None, Depth::Target, None).await;
+            let listed = cluster.fleet(Some(&namespace), None, Depth::Target, None).await;
             let members = listed.map(|fleet| fleet.members).unwrap_or_default();
             members
                 .into_iter()
@@ -182,7 +182,7 @@ pub(super) async fn find(wanted: &Wanted, cluster: Cluster) -> Vec<(String, Opti
         }
         What::Release(target) | What::Tag(target) => {
             let parts = Parts { releases: true, ..Parts::default() };
-            let snapshot = reader.snapshot(&namespace, target, parts).await;
+            let snapshot = cluster.snapshot(&namespace, target, parts).await;
             let releases = snapshot.releases.value().map(Vec::as_slice).unwrap_or_default();
             let releases: Vec<_> = releases.iter().map(|one| &one.value).collect();
             let is_tag = matches!(wanted.what, What::Tag(_));
@@ -195,7 +195,7 @@ pub(super) async fn find(wanted: &Wanted, cluster: Cluster) -> Vec<(String, Opti
                 .collect()
         }
         What::Manager(target) => {
-            let snapshot = reader.snapshot(&namespace, target, Parts::default()).await;
+            let snapshot = cluster.snapshot(&namespace, target, Parts::default()).await;
             let workload = snapshot.workload();
             let entries = workload.map(ResourceExt::managed_fields).unwrap_or_default();
             let mut names: Vec<String> =

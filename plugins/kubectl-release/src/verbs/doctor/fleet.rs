@@ -11,11 +11,11 @@ use kube::{ResourceExt as _, api::ListParams};
 
 use super::place;
 use crate::{
-    Error,
+    Cluster, Error,
     cli::doctor::DoctorArgs,
     error::Class,
     facts::doctor::{Check, Examined, Finding, Level, examine},
-    read::{Parts, Reader, api::kind_of},
+    read::{Parts, api::kind_of},
 };
 
 /// How many targets are read at a time.
@@ -33,16 +33,16 @@ pub(super) struct Fleet {
 
 /// All findings about targets.
 pub(super) async fn findings(
-    reader: &Reader,
+    cluster: &Cluster,
     args: &DoctorArgs,
     asked: Option<&AnnotationPrefix>,
     now: Timestamp,
 ) -> Result<Fleet, Error> {
-    let own = reader.cluster.namespace.as_str();
-    let namespace = Some(own).filter(|_| !args.all_namespaces);
+    let own = cluster.namespace.as_str();
+    let namespace = cluster.scope(args.all_namespaces);
     let kind = kind_of::<ReleaseTarget>();
     let targets = if let Some(name) = &args.name {
-        let found = reader.get(&kind, Some(own), name).await?;
+        let found = cluster.get(&kind, Some(own), name).await?;
         let found = found.ok_or_else(|| {
             let message =
                 format!("releasetargets.belay.dev \"{name}\" not found in namespace {own}");
@@ -50,11 +50,8 @@ pub(super) async fn findings(
         })?;
         vec![found]
     } else {
-        let params = match &args.selector {
-            Some(labels) => ListParams::default().labels(labels),
-            None => ListParams::default(),
-        };
-        reader.list(&kind, namespace, &params).await?
+        let params = ListParams { label_selector: args.selector.clone(), ..ListParams::default() };
+        cluster.list(&kind, namespace, &params).await?
     };
     let parts = Parts { helm: true, ..Parts::default() };
     let names: Vec<(String, String)> = targets
@@ -62,7 +59,7 @@ pub(super) async fn findings(
         .map(|one| (one.namespace().unwrap_or_else(|| own.to_owned()), one.name_any()))
         .collect();
     let reads = names.iter().map(|(space, name)| async move {
-        let snapshot = reader.snapshot(space, name, parts).await;
+        let snapshot = cluster.snapshot(space, name, parts).await;
         let prefix = snapshot.prefix(asked);
         let said = Some(space.as_str()).filter(|space| *space != own);
         let findings =
@@ -80,14 +77,14 @@ pub(super) async fn findings(
     }
     if args.name.is_none() && args.selector.is_none() {
         let prefix = asked.cloned().unwrap_or_default();
-        fleet.findings.extend(unfollowed(reader, namespace, &names, &prefix).await);
+        fleet.findings.extend(unfollowed(cluster, namespace, &names, &prefix).await);
     }
     Ok(fleet)
 }
 
 /// Deployments that ask to be followed, and that no ReleaseTarget is about.
 async fn unfollowed(
-    reader: &Reader,
+    cluster: &Cluster,
     namespace: Option<&str>,
     targets: &[(String, String)],
     prefix: &AnnotationPrefix,
@@ -95,7 +92,7 @@ async fn unfollowed(
     let known: BTreeSet<(&str, &str)> =
         targets.iter().map(|(space, name)| (space.as_str(), name.as_str())).collect();
     let kind = kind_of::<Deployment>();
-    let all = match reader.list(&kind, namespace, &ListParams::default()).await {
+    let all = match cluster.list(&kind, namespace, &ListParams::default()).await {
         Ok(all) => all,
         Err(error) => {
             let message =

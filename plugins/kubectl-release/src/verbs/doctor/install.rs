@@ -20,12 +20,13 @@ use kube::{
 };
 
 use crate::{
+    Cluster,
     facts::{
         doctor::{Check, Finding, Level},
         version::{Skew, of_operator, skew},
     },
     read::{
-        Fact, Reader, Why,
+        Fact, Why,
         api::{kind_of, resource},
     },
 };
@@ -48,17 +49,17 @@ fn kinds() -> [ApiResource; 4] {
 
 /// All checks of the installation.
 pub(super) async fn findings(
-    reader: &Reader,
+    cluster: &Cluster,
     prefix: AnnotationPrefix,
     plugin: &str,
     namespace: Option<&str>,
 ) -> Installation {
     let (served, schema, operators, server, rights) = futures::join!(
-        served(reader),
-        schema(reader, &prefix),
-        reader.operators(),
-        reader.server_version(),
-        rights(reader, namespace),
+        served(cluster),
+        schema(cluster, &prefix),
+        cluster.operators(),
+        cluster.server_version(),
+        rights(cluster, namespace),
     );
     let mut findings = vec![served];
     findings.extend(schema);
@@ -67,11 +68,11 @@ pub(super) async fn findings(
     Installation { findings, operators, server }
 }
 
-async fn served(reader: &Reader) -> Finding {
+async fn served(cluster: &Cluster) -> Finding {
     let lists = kinds().map(|kind| async move {
         let params = ListParams::default().limit(1);
-        let namespace = Some(reader.cluster.namespace.as_str());
-        (resource(&kind), reader.list(&kind, namespace, &params).await)
+        let namespace = Some(cluster.namespace.as_str());
+        (resource(&kind), cluster.list(&kind, namespace, &params).await)
     });
     let answers = join_all(lists).await;
     let mut missing = Vec::new();
@@ -95,13 +96,13 @@ async fn served(reader: &Reader) -> Finding {
     Finding::new(Check::Served, Level::Ok, "", format!("CRDs installed, served {VERSION}"))
 }
 
-async fn schema(reader: &Reader, prefix: &AnnotationPrefix) -> Option<Finding> {
-    let api: Api<CustomResourceDefinition> = Api::all(reader.cluster.client.clone());
+async fn schema(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<Finding> {
+    let api: Api<CustomResourceDefinition> = Api::all(cluster.client.clone());
     let api = &api;
     let reads = kinds().map(|kind| async move {
         let name = resource(&kind);
         let attempt = format!("get customresourcedefinitions.apiextensions.k8s.io \"{name}\"");
-        let found = reader.within(&attempt, api.get(&name)).await;
+        let found = cluster.within(&attempt, api.get(&name)).await;
         (name, found)
     });
     let mut older = Vec::new();
@@ -211,8 +212,8 @@ const NEEDS: [(&str, &str, &str, bool); 9] = [
 ];
 
 /// In a namespace, or in all.
-async fn rights(reader: &Reader, namespace: Option<&str>) -> Finding {
-    let api: Api<SelfSubjectAccessReview> = Api::all(reader.cluster.client.clone());
+async fn rights(cluster: &Cluster, namespace: Option<&str>) -> Finding {
+    let api: Api<SelfSubjectAccessReview> = Api::all(cluster.client.clone());
     let api = &api;
     let asks = NEEDS.map(|(verb, group, resource, optional)| async move {
         let review = SelfSubjectAccessReview {
@@ -229,7 +230,7 @@ async fn rights(reader: &Reader, namespace: Option<&str>) -> Finding {
             ..SelfSubjectAccessReview::default()
         };
         let attempt = format!("create {}", SelfSubjectAccessReview::plural(&()));
-        let asked = reader.within(&attempt, api.create(&PostParams::default(), &review)).await;
+        let asked = cluster.within(&attempt, api.create(&PostParams::default(), &review)).await;
         let allowed = asked.map(|review| review.status.is_some_and(|status| status.allowed));
         (format!("{verb} {resource}"), optional, allowed)
     });

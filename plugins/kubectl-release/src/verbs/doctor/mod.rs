@@ -18,7 +18,7 @@ use crate::{
         version::of_operator,
     },
     print::{Line, Paint, object, width},
-    read::{Fact, Reader, helm_release::Autoscalers},
+    read::{Fact, helm_release::Autoscalers},
 };
 
 /// Where a line is so long that its fix stands in the next one.
@@ -30,22 +30,21 @@ const WIDEST: usize = 160;
 /// Nothing at all can be read, or the target is not there.
 pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
-    let reader = Reader::new(cluster.clone());
     let prefix = session.global.annotation_prefix.clone();
     let or_default = prefix.clone().unwrap_or_default();
     if let Some(name) = &args.release {
         let (namespace, none) = (&cluster.namespace, BTreeSet::new());
         let autoscalers = Autoscalers::default();
         let findings =
-            releases::of_release(&reader, namespace, name, &none, &or_default, &autoscalers)
+            releases::of_release(&cluster, namespace, name, &none, &or_default, &autoscalers)
                 .await?;
         return conclude(&findings, &format!("Helm release {namespace}/{name}"), args, session);
     }
     let now = session.out.now();
-    let namespace = (!args.all_namespaces).then_some(cluster.namespace.as_str());
+    let namespace = cluster.scope(args.all_namespaces);
     let (installation, fleet) = futures::join!(
-        install::findings(&reader, or_default.clone(), PLUGIN, namespace),
-        fleet::findings(&reader, args, prefix.as_ref(), now),
+        install::findings(&cluster, or_default.clone(), PLUGIN, namespace),
+        fleet::findings(&cluster, args, prefix.as_ref(), now),
     );
     let mut findings = installation.findings;
     let is_served =
@@ -64,16 +63,13 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
         }
     }
     findings.append(&mut seen.findings);
-    findings.extend(releases::findings(&reader, args, &seen, &or_default).await);
+    findings.extend(releases::findings(&cluster, args, &seen, &or_default).await);
     let operators = &installation.operators;
     let operator = operators.value().and_then(|all| all.first());
     let operator = operator
         .and_then(of_operator)
         .map_or_else(|| "operator not found".to_owned(), |version| format!("operator v{version}"));
-    let place = match &cluster.context {
-        Some(context) => format!("context {context}"),
-        None => cluster.server.clone(),
-    };
+    let place = cluster.place();
     let server = match &installation.server {
         Fact::Known(version) => version.clone(),
         Fact::Unknown(_) => "version unknown".to_owned(),

@@ -7,14 +7,14 @@ use futures::{StreamExt as _, stream};
 
 use super::fleet::Fleet;
 use crate::{
-    Error,
+    Cluster, Error,
     cli::doctor::DoctorArgs,
     error::Class,
     facts::{
         doctor::{Check, Finding, Level, Upgrade},
         helm::{Record, chart},
     },
-    read::{Reader, helm_release::Autoscalers},
+    read::helm_release::Autoscalers,
 };
 
 /// How many releases are read at a time.
@@ -22,7 +22,7 @@ const AT_ONCE: usize = 4;
 
 /// The findings about the releases of the chosen targets, or about all releases.
 pub(super) async fn findings(
-    reader: &Reader,
+    cluster: &Cluster,
     args: &DoctorArgs,
     fleet: &Fleet,
     prefix: &AnnotationPrefix,
@@ -33,8 +33,8 @@ pub(super) async fn findings(
     };
     let mut releases = fleet.releases.clone();
     if args.name.is_none() && args.selector.is_none() {
-        let namespace = (!args.all_namespaces).then_some(reader.cluster.namespace.as_str());
-        match reader.helm_releases(namespace).await {
+        let namespace = cluster.scope(args.all_namespaces);
+        match cluster.helm_releases(namespace).await {
             Ok(all) => releases.extend(all),
             Err(error) => return unknown(String::new(), error),
         }
@@ -42,7 +42,7 @@ pub(super) async fn findings(
     let autoscalers = &Autoscalers::default();
     let reads = releases.into_iter().map(|(namespace, name)| async move {
         let found =
-            of_release(reader, &namespace, &name, &fleet.workloads, prefix, autoscalers).await;
+            of_release(cluster, &namespace, &name, &fleet.workloads, prefix, autoscalers).await;
         found.unwrap_or_else(|error| unknown(format!("{namespace}/{name}"), error))
     });
     stream::iter(reads).buffered(AT_ONCE).concat().await
@@ -50,14 +50,14 @@ pub(super) async fn findings(
 
 /// The findings about one release. `told` are the UIDs of workloads whose images have theirs already.
 pub(super) async fn of_release(
-    reader: &Reader,
+    cluster: &Cluster,
     namespace: &str,
     name: &str,
     told: &BTreeSet<String>,
     prefix: &AnnotationPrefix,
     autoscalers: &Autoscalers,
 ) -> Result<Vec<Finding>, Error> {
-    let secrets = reader.records_of_helm(namespace, name).await?;
+    let secrets = cluster.records_of_helm(namespace, name).await?;
     let record = secrets.first().map(Record::of).transpose().map_err(|why| {
         Error::other(format!("read the newest record of the Helm release {name}: {why}"))
     })?;
@@ -67,6 +67,6 @@ pub(super) async fn of_release(
     })?;
     let (objects, unreadable) = chart::objects(&record.manifest);
     let upgrade = Upgrade::of(&record, prefix, told);
-    let installed = reader.installed(&objects, namespace, &upgrade.settings, autoscalers).await;
+    let installed = cluster.installed(&objects, namespace, &upgrade.settings, autoscalers).await;
     Ok(upgrade.findings(&objects, &installed, &unreadable))
 }

@@ -13,7 +13,7 @@ use crate::{
         history::{Entry, entries, removed},
     },
     print::{Column, Line, Table, object},
-    read::{Parts, Reader, Snapshot},
+    read::{Parts, Snapshot},
     verbs::status::seconds,
 };
 
@@ -41,7 +41,7 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
         rollbacks: true,
         ..Parts::default()
     };
-    let snapshot = Reader::new(cluster).snapshot(&namespace, &args.name, parts).await;
+    let snapshot = cluster.snapshot(&namespace, &args.name, parts).await;
     let releases = match snapshot.releases.get() {
         Ok(releases) => releases,
         Err(why) => {

@@ -8,7 +8,7 @@ use kube::{
     },
 };
 
-use crate::{Error, error::Class, read::Reader};
+use crate::{Cluster, Error, error::Class};
 
 /// A kind that the API server serves.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,13 +24,13 @@ pub struct Kind {
 ///
 /// # Errors
 /// The API server cannot be asked, or serves no such kind.
-pub async fn discover(reader: &Reader, word: &str) -> Result<Kind, Error> {
+pub async fn discover(cluster: &Cluster, word: &str) -> Result<Kind, Error> {
     if let Some(kind) = common(word) {
         return Ok(kind);
     }
-    let client = &reader.cluster.client;
-    let core = reader.within("list core resources", client.list_core_api_versions_aggregated());
-    let groups = reader.within("list resources", client.list_api_groups_aggregated());
+    let client = &cluster.client;
+    let core = cluster.within("list core resources", client.list_core_api_versions_aggregated());
+    let groups = cluster.within("list resources", client.list_api_groups_aggregated());
     let (core, groups) = futures::future::join(core, groups).await;
     let groups = groups?;
     let core = core?;

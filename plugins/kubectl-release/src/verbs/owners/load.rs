@@ -8,13 +8,10 @@ use serde_json::Value;
 
 use super::{Subject, discover};
 use crate::{
-    Error, Session,
+    Cluster, Error, Session,
     cli::owners::OwnersArgs,
     error::Class,
-    read::{
-        Reader,
-        api::{kind_of, resource},
-    },
+    read::api::{kind_of, resource},
 };
 
 /// All objects that the command line names.
@@ -64,12 +61,11 @@ async fn live(
         [kind, name, ..] => (Some(kind.as_str()), name.as_str()),
     };
     let cluster = session.cluster()?;
-    let reader = Reader::new(cluster.clone());
     let namespace = cluster.namespace.as_str();
     let kind = if let Some(word) = word {
-        discover(&reader, word).await?
+        discover(&cluster, word).await?
     } else {
-        let target = reader.get(&kind_of::<ReleaseTarget>(), Some(namespace), name).await;
+        let target = cluster.get(&kind_of::<ReleaseTarget>(), Some(namespace), name).await;
         // Without Belay, or the right to read its kinds, a bare name is that of a Deployment.
         let target = target.ok().flatten();
         let status = |at: &str| {
@@ -78,24 +74,24 @@ async fn live(
         };
         let told = status("/status/annotationPrefix").and_then(|text| text.parse().ok());
         let kind = status("/status/workload/kind").zip(status("/status/workload/name"));
-        return found(&reader, kind, namespace, name).await.map(|value| (value, told));
+        return found(&cluster, kind, namespace, name).await.map(|value| (value, told));
     };
     let namespace = kind.namespaced.then_some(namespace);
-    let object = reader.get(&kind.resource, namespace, name).await?;
+    let object = cluster.get(&kind.resource, namespace, name).await?;
     let object = object.ok_or_else(|| missing(&resource(&kind.resource), name))?;
     Ok((to_value(&object)?, None))
 }
 
 /// The workload of a target, or the Deployment of that name.
 async fn found(
-    reader: &Reader,
+    cluster: &Cluster,
     workload: Option<(String, String)>,
     namespace: &str,
     name: &str,
 ) -> Result<Value, Error> {
     let (kind, name) = workload.unwrap_or_else(|| ("Deployment".to_owned(), name.to_owned()));
-    let kind = discover(reader, &kind.to_ascii_lowercase()).await?;
-    let object = reader.get(&kind.resource, Some(namespace), &name).await?;
+    let kind = discover(cluster, &kind.to_ascii_lowercase()).await?;
+    let object = cluster.get(&kind.resource, Some(namespace), &name).await?;
     let object = object.ok_or_else(|| {
         missing(&resource(&kind.resource), &name)
             .hint("for another kind: kubectl release owners KIND/NAME")

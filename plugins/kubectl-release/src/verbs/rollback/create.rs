@@ -38,7 +38,7 @@ pub(super) async fn create(
     {
         return Ok(begun);
     }
-    let principal = who::principal(target.reader, session).await;
+    let principal = who::principal(target.cluster, session).await;
     for name in &plan.names {
         let body = body(target, plan, args, name, &principal)?;
         if args.change.dry_run == DryRun::Client {
@@ -51,9 +51,9 @@ pub(super) async fn create(
             field_manager: Some(FIELD_MANAGER.to_owned()),
         };
         let kind = kind_of::<Rollback>();
-        let api = target.reader.api(&kind, Some(&target.snapshot.namespace));
+        let api = target.cluster.api(&kind, Some(&target.snapshot.namespace));
         let attempt = format!("create rollbacks.belay.dev \"{name}\"");
-        match target.reader.within(&attempt, api.create(&params, &sent)).await {
+        match target.cluster.within(&attempt, api.create(&params, &sent)).await {
             Ok(created) => {
                 let object = serde_json::to_value(created)
                     .map_err(|error| Error::other(format!("read the Rollback: {error}")))?;
@@ -76,7 +76,7 @@ pub(super) async fn create(
 async fn join(target: Subject<'_>, plan: &Plan, name: &str) -> Result<Option<Begun>, Error> {
     let kind = kind_of::<Rollback>();
     let namespace = Some(target.snapshot.namespace.as_str());
-    let Some(found) = target.reader.get(&kind, namespace, name).await? else { return Ok(None) };
+    let Some(found) = target.cluster.get(&kind, namespace, name).await? else { return Ok(None) };
     let object = serde_json::to_value(found)
         .map_err(|error| Error::other(format!("read the Rollback: {error}")))?;
     let status = object.get("status").and_then(|status| RollbackStatus::deserialize(status).ok());

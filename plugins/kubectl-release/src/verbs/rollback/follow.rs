@@ -10,10 +10,7 @@ use belay_api::{
     values::NamedValue as _,
 };
 use futures::TryStreamExt as _;
-use kube::{
-    Api,
-    runtime::{WatchStreamExt as _, watcher},
-};
+use kube::runtime::{WatchStreamExt as _, watcher};
 
 use super::super::change::Subject;
 use crate::{Error, Exit, Session, error::Class, facts::explanation::explain};
@@ -36,8 +33,7 @@ pub(super) async fn follow(
 }
 
 async fn watch(target: Subject<'_>, name: &str, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let client = target.reader.cluster.client.clone();
-    let api: Api<Rollback> = Api::namespaced(client, &target.snapshot.namespace);
+    let api = target.cluster.namespaced::<Rollback>(&target.snapshot.namespace);
     let mut changes = pin!(watcher::watch_object(api, name).default_backoff());
     let mut last = String::new();
     let mut was_there = false;

@@ -22,7 +22,7 @@ use crate::{
         plan::{NoPlan, Plan, To, Wish, plan},
     },
     print::{Line, Paint, object},
-    read::{Parts, Reader, api::kind_of},
+    read::{Parts, api::kind_of},
 };
 
 const REFUSAL: &str = "refusing to roll back without confirmation; pass --yes";
@@ -60,13 +60,9 @@ async fn names(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Vec<Str
         return Ok(args.names.clone());
     }
     let cluster = session.cluster()?;
-    let reader = Reader::new(cluster.clone());
-    let params = match &args.selector {
-        Some(labels) => ListParams::default().labels(labels),
-        None => ListParams::default(),
-    };
+    let params = ListParams { label_selector: args.selector.clone(), ..ListParams::default() };
     let namespace = Some(cluster.namespace.as_str());
-    let all = reader.list(&kind_of::<ReleaseTarget>(), namespace, &params).await?;
+    let all = cluster.list(&kind_of::<ReleaseTarget>(), namespace, &params).await?;
     Ok(all.iter().map(kube::ResourceExt::name_any).collect())
 }
 
@@ -103,12 +99,17 @@ async fn one(
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
     let parts = Parts { releases: true, rollbacks: true, helm: true, ..Parts::default() };
-    let reader = Reader::new(session.cluster()?);
-    let snapshot = reader.snapshot(&reader.cluster.namespace, name, parts).await;
+    let cluster = session.cluster()?;
+    let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
     let wish = Wish { to, force: args.force, hold: args.hold };
     if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
-        return of_pipeline(Subject { reader: &reader, snapshot: &snapshot }, &wish, args, session)
-            .await;
+        return of_pipeline(
+            Subject { cluster: &cluster, snapshot: &snapshot },
+            &wish,
+            args,
+            session,
+        )
+        .await;
     }
     snapshot.required_target()?;
     if args.driver.is_some_and(|driver| driver != Driver::Native) || !args.option.is_empty() {
@@ -116,7 +117,7 @@ async fn one(
             "Belay follows the workload of {name}: leave out --driver and --option"
         )));
     }
-    let target = Target::of(reader, snapshot, session).await?;
+    let target = Target::of(cluster, snapshot, session).await?;
     let now = session.out.now();
     let plan = match plan(&target.snapshot, &target.live, &target.prefix, &wish, now) {
         Ok(plan) => plan,

@@ -21,7 +21,6 @@ use crate::{
     cli::{output::Format, status::StatusArgs},
     print::{Line, object},
     read::{
-        Reader,
         api::kind_of,
         fleet::{Depth, Fleet, Member},
         snapshot::installed,
@@ -41,14 +40,13 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
         Some(_) => return Err(Error::usage("-w supports only -o json and -o wide")),
     };
     let selector = args.status_selector.as_deref().map(StatusSelector::parse).transpose()?;
-    let reader = Reader::new(session.cluster()?);
-    let namespace = reader.cluster.namespace.clone();
-    let scope = (!args.all_namespaces).then_some(namespace.as_str());
+    let cluster = session.cluster()?;
+    let scope = cluster.scope(args.all_namespaces);
     let mut config = watcher::Config::default();
     if let Some(labels) = &args.selector {
         config = config.labels(labels);
     }
-    let target = reader.api(&kind_of::<belay_api::ReleaseTarget>(), scope);
+    let target = cluster.api(&kind_of::<belay_api::ReleaseTarget>(), scope);
     let mut pulse = Refresh::new(changes(target, config), RATE, args.timeout);
     let refreshes = args.refresh && session.out.terminal.stdout && !is_json;
     let mut show = Rows { seen: BTreeMap::new(), widths: None, is_json, screen: Screen::default() };
@@ -60,7 +58,7 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
     loop {
         let read = Instant::now();
         let labels = args.selector.as_deref();
-        match reader.fleet(scope, labels, depth, prefix.as_ref()).await {
+        match cluster.fleet(scope, labels, depth, prefix.as_ref()).await {
             Ok(mut fleet) => {
                 if let Some(selector) = &selector {
                     let word = |one: &Member| list::standing(&one.target.value).word;
@@ -85,7 +83,7 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
         }
         is_first = false;
         loop {
-            let news = vigil.look(&reader, instances.clone(), session.out.now()).await;
+            let news = vigil.look(&cluster, instances.clone(), session.out.now()).await;
             if !news.is_empty() && refreshes {
                 // The table has room for it.
                 break;

@@ -9,15 +9,14 @@ use std::{
 
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
-use kube::{Api, ResourceExt as _};
+use kube::ResourceExt as _;
 use tokio::time::Instant;
 
 use super::view::{Options, seconds};
 use crate::{
-    Error,
+    Cluster, Error,
     error::Class,
     print::{Line, Paint},
-    read::Reader,
 };
 
 /// How long a Lease holds that does not say so; how long passes between two looks at most; and how long
@@ -63,7 +62,7 @@ impl OperatorLiveness {
     /// each silence is told once.
     pub(super) async fn look(
         &mut self,
-        reader: &Reader,
+        cluster: &Cluster,
         instances: BTreeSet<String>,
         clock: Timestamp,
     ) -> Vec<String> {
@@ -81,9 +80,9 @@ impl OperatorLiveness {
             if now < watched.due {
                 continue;
             }
-            let api: Api<Lease> = Api::namespaced(reader.cluster.client.clone(), namespace);
+            let api = cluster.namespaced::<Lease>(namespace);
             let attempt = format!("get leases.coordination.k8s.io \"{name}\"");
-            let read = reader.within(&attempt, api.get_opt(name)).await;
+            let read = cluster.within(&attempt, api.get_opt(name)).await;
             news.extend(watched.hear(
                 &instance,
                 read.map(|lease| lease.as_ref().map(Seen::of)),

@@ -26,7 +26,7 @@ use crate::{
     facts::{automation, version::of_operator},
     print::object,
     read::{
-        Parts, Reader, Snapshot, Why,
+        Parts, Snapshot, Why,
         fleet::{Depth, Fleet, Member},
         snapshot::installed,
     },
@@ -75,13 +75,12 @@ pub fn options(args: &StatusArgs, session: &Session<'_>) -> Options {
 
 async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
-    let namespace = cluster.namespace.clone();
     let parts = if args.output.for_programs().is_some() {
         Parts::default()
     } else {
         Parts { operator: true, policies: true, ..PARTS }
     };
-    let snapshot = Reader::new(cluster).snapshot(&namespace, name, parts).await;
+    let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
     if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
         return pipelines::one(args, &snapshot, session);
     }
@@ -112,17 +111,16 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
 async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let selector = args.status_selector.as_deref().map(StatusSelector::parse).transpose()?;
     let cluster = session.cluster()?;
-    let namespace = cluster.namespace.clone();
-    let scope = (!args.all_namespaces).then_some(namespace.as_str());
+    let scope = cluster.scope(args.all_namespaces);
     let depth = if args.output.for_programs().is_some() { Depth::Target } else { Depth::Workload };
     let prefix = session.global.annotation_prefix.clone();
     let labels = args.selector.as_deref();
-    let reader = Reader::new(cluster);
-    let mut fleet = reader.fleet(scope, labels, depth, prefix.as_ref()).await.map_err(installed)?;
+    let mut fleet =
+        cluster.fleet(scope, labels, depth, prefix.as_ref()).await.map_err(installed)?;
     if let Some(selector) = &selector {
         fleet.members.retain(|member| selector.shows(&list::standing(&member.target.value).word));
     }
-    let pipelines = pipelines::table(args, &reader, session).await?;
+    let pipelines = pipelines::table(args, &cluster, session).await?;
     if let Some(format) = args.output.for_programs() {
         object::print(&fleet.raw(), &fleet.names(), format, session.out)?;
     } else if fleet.members.is_empty() && pipelines.is_empty() {

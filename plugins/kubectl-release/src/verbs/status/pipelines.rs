@@ -5,11 +5,11 @@ use belay_engine::plan::pipeline_label;
 use kube::{ResourceExt as _, api::ListParams};
 
 use crate::{
-    Error, Exit, Session,
+    Cluster, Error, Exit, Session,
     cli::status::StatusArgs,
     facts::{automation, history::Entry, pipeline, plan},
     print::{Icon, Line, Table, object},
-    read::{Reader, Snapshot, api::kind_of},
+    read::{Snapshot, api::kind_of},
     verbs::rows,
 };
 
@@ -43,7 +43,7 @@ pub(super) fn one(
 /// The active Release of each. Empty where a script may read the list, or a selector narrows it.
 pub(super) async fn table(
     args: &StatusArgs,
-    reader: &Reader,
+    cluster: &Cluster,
     session: &mut Session<'_>,
 ) -> Result<Table, Error> {
     let first = usize::from(!args.all_namespaces);
@@ -56,9 +56,9 @@ pub(super) async fn table(
         return Ok(table);
     }
     let label = pipeline_label(&session.global.annotation_prefix.clone().unwrap_or_default());
-    let scope = (!args.all_namespaces).then_some(&*reader.cluster.namespace);
+    let scope = cluster.scope(args.all_namespaces);
     let listed =
-        reader.list(&kind_of::<Release>(), scope, &ListParams::default().labels(&label)).await;
+        cluster.list(&kind_of::<Release>(), scope, &ListParams::default().labels(&label)).await;
     if let Err(error) = &listed {
         session.out.note(format!("note: targets of pipelines are unknown: {}", error.message))?;
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::{StreamExt as _, stream::BoxStream};
 use k8s_openapi::api::core::v1::Pod;
-use kube::{Api, runtime::watcher};
+use kube::runtime::watcher;
 use tokio::time::Instant;
 
 use super::{
@@ -18,7 +18,7 @@ use super::{
     view::Seen,
 };
 use crate::{
-    Error, Exit, Session,
+    Cluster, Error, Exit, Session,
     cli::{
         output::Format,
         status::{StatusArgs, Until},
@@ -26,7 +26,7 @@ use crate::{
     error::Class,
     facts::summary::Summary,
     print::object,
-    read::{Fact, Parts, Reader, Snapshot, api::kind_of, collect::selector_of},
+    read::{Fact, Parts, Snapshot, api::kind_of, collect::selector_of},
 };
 
 /// At most five frames a second.
@@ -44,10 +44,10 @@ pub(super) async fn run(
     name: &str,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let reader = Reader::new(session.cluster()?);
-    let namespace = reader.cluster.namespace.clone();
+    let cluster = session.cluster()?;
+    let namespace = cluster.namespace.clone();
     let parts = Parts { helm: false, ..PARTS };
-    let mut snapshot = reader.snapshot(&namespace, name, parts).await;
+    let mut snapshot = cluster.snapshot(&namespace, name, parts).await;
     snapshot.required_target()?;
     let mut show = match args.output.for_programs() {
         Some(Format::Json) => Show::Json { last: None },
@@ -55,7 +55,7 @@ pub(super) async fn run(
         None if session.out.terminal.stdout => Show::Frames(Screen::default()),
         None => Show::Lines(line::Lines::default()),
     };
-    let signals = signals(&reader, &namespace, name, &snapshot);
+    let signals = signals(&cluster, &namespace, name, &snapshot);
     let mut pulse = Refresh::new(signals, RATE, args.timeout);
     pulse.poll_if(snapshot.workload().is_none());
     let mut read = Instant::now();
@@ -63,13 +63,13 @@ pub(super) async fn run(
     loop {
         let instance =
             snapshot.target().and_then(|target| target.status.as_ref()?.instance.clone());
-        let news = vigil.look(&reader, instance.into_iter().collect(), session.out.now()).await;
+        let news = vigil.look(&cluster, instance.into_iter().collect(), session.out.now()).await;
         let seen = Seen::of(&snapshot, session.global.annotation_prefix.as_ref());
         // What the operator says of an image that is gone ends nothing.
         let verdict = verdict(&seen.standing, args.until).filter(|_| seen.behind().is_none());
         if verdict.is_some() && matches!(show, Show::Frames(_)) {
             // The frame that stays has everything in it.
-            let whole = reader.snapshot(&namespace, name, PARTS).await;
+            let whole = cluster.snapshot(&namespace, name, PARTS).await;
             if whole.target().is_some() {
                 snapshot = whole;
             }
@@ -88,7 +88,7 @@ pub(super) async fn run(
         }
         pulse.keep_pace(read).await;
         read = Instant::now();
-        let next = reader.snapshot(&namespace, name, parts).await;
+        let next = cluster.snapshot(&namespace, name, parts).await;
         match &next.target {
             Fact::Known(Some(_)) => {
                 pulse.poll_if(next.workload().is_none());
@@ -182,25 +182,23 @@ fn timed_out(args: &StatusArgs, snapshot: &Snapshot) -> Error {
 }
 
 fn signals(
-    reader: &Reader,
+    cluster: &Cluster,
     namespace: &str,
     name: &str,
     snapshot: &Snapshot,
 ) -> BoxStream<'static, Signal> {
-    let client = || reader.cluster.client.clone();
     let named = |name: &str| watcher::Config::default().fields(&format!("metadata.name={name}"));
-    let target = reader.api(&kind_of::<belay_api::ReleaseTarget>(), Some(namespace));
+    let target = cluster.api(&kind_of::<belay_api::ReleaseTarget>(), Some(namespace));
     let mut all = vec![changes(target, named(name))];
     if let Some(workload) = snapshot.workload() {
         let types = workload.types.clone().unwrap_or_default();
         let kind = snapshot.resource.clone().filter(|kind| kind.kind == types.kind);
         if let (Some(kind), Some(name)) = (kind, &workload.metadata.name) {
-            all.push(changes(reader.api(&kind, Some(namespace)), named(name)));
+            all.push(changes(cluster.api(&kind, Some(namespace)), named(name)));
         }
         if let Ok(selector) = selector_of(workload) {
-            let pods: Api<Pod> = Api::namespaced(client(), namespace);
             let config = watcher::Config::default().labels(&selector.to_string());
-            all.push(changes(pods, config));
+            all.push(changes(cluster.namespaced::<Pod>(namespace), config));
         }
     }
     futures::stream::select_all(all).boxed()
