@@ -358,7 +358,7 @@ pub fn followed<'l>(
     live: &'l Live,
     prefix: &AnnotationPrefix,
 ) -> Vec<&'l super::live::LiveContainer> {
-    let told = snapshot.target().and_then(|target| target.status.as_ref());
+    let told = snapshot.status();
     let names = told.map(|status| status.containers.clone()).unwrap_or_default();
     live.followed(&names, prefix)
 }

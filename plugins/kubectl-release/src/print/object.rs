@@ -1,6 +1,6 @@
 //! Objects for programs: JSON, YAML, names.
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{
     json::{escaped, go, sorted},
@@ -66,18 +66,29 @@ pub fn name(api_version: &str, kind: &str, name: &str) -> String {
 }
 
 /// kubectl leaves managedFields out unless it is asked for them.
-pub fn without_managed_fields(object: &mut Value) {
+pub fn without_managed_fields(mut object: Value) -> Value {
     if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.shift_remove("managedFields");
     }
+    object
 }
 
-/// kubectl's list of objects of any kind.
-pub fn list(items: &[Value]) -> Value {
-    serde_json::json!({
-        "apiVersion": "v1",
-        "items": items,
-        "kind": "List",
-        "metadata": { "resourceVersion": "" },
-    })
+/// The [`name`] of an object.
+pub fn name_of(object: &Value) -> String {
+    let text = |at| object.pointer(at).and_then(Value::as_str).unwrap_or_default();
+    name(text("/apiVersion"), text("/kind"), text("/metadata/name"))
+}
+
+/// Prints an object as kubectl does.
+pub fn print_one(object: Value, format: &Format, out: &mut Out) -> Result<(), Error> {
+    let object = without_managed_fields(object);
+    print(&object, &[name_of(&object)], format, out)
+}
+
+/// Prints objects as kubectl's list of any kind.
+pub fn print_list(items: &[&Value], format: &Format, out: &mut Out) -> Result<(), Error> {
+    let names: Vec<_> = items.iter().copied().map(name_of).collect();
+    let metadata = json!({ "resourceVersion": "" });
+    let list = json!({ "apiVersion": "v1", "items": items, "kind": "List", "metadata": metadata });
+    print(&list, &names, format, out)
 }

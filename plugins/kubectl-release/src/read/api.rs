@@ -138,11 +138,8 @@ pub fn resource(kind: &ApiResource) -> String {
 /// The API server says `the server could not find the requested resource` of a path that it does not
 /// know, and names the object otherwise.
 fn is_unserved(error: &Error) -> bool {
-    error.class == Class::NotFound && says_so(&error.message)
-}
-
-fn says_so(message: &str) -> bool {
-    message.contains("could not find the requested resource") || message.contains("page not found")
+    let phrases = ["could not find the requested resource", "page not found"];
+    error.class == Class::NotFound && phrases.iter().any(|phrase| error.message.contains(phrase))
 }
 
 fn unserved(kind: &ApiResource) -> Error {

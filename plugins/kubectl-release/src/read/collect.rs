@@ -1,6 +1,8 @@
 //! How a [`Snapshot`] is read: the ReleaseTarget first, then everything else side by side.
 
-use belay_api::{AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback, target::Workload};
+use std::cmp::Reverse;
+
+use belay_api::{Release, ReleaseTarget, Rollback, target::Workload};
 use futures::join;
 use k8s_openapi::{
     api::{
@@ -25,6 +27,7 @@ use crate::{
     Cluster,
     error::{Class, Error},
     facts::helm::{RELEASE_NAME, RELEASE_NAMESPACE},
+    print::object::without_managed_fields,
 };
 
 /// The labels of the chart's Deployment.
@@ -74,26 +77,23 @@ impl Cluster {
             namespace: namespace.to_owned(),
             name: name.to_owned(),
             target: target.into(),
-            workload: behind.workload,
-            resource: behind.resource,
             releases: releases.map(newest_first),
             rollbacks: rollbacks.map(newest_first),
             policies: policies.map(|all| keep(all, &mut unread)),
-            replica_sets: behind.replica_sets,
-            pods: behind.pods,
-            helm: behind.helm,
             operator,
             unread,
+            ..behind
         }
     }
 
+    /// The part of a snapshot that is the workload and what hangs below it.
     async fn workload_and_below(
         &self,
         namespace: &str,
         name: &str,
         told: Option<Workload>,
         parts: Parts,
-    ) -> Behind {
+    ) -> Snapshot {
         // Where nobody has said anything yet, a target has the name of its Deployment.
         let told = told.unwrap_or_else(|| Workload {
             api_version: "apps/v1".to_owned(),
@@ -101,7 +101,7 @@ impl Cluster {
             name: name.to_owned(),
             uid: String::new(),
         });
-        let mut behind = Behind::default();
+        let mut behind = Snapshot::default();
         let workload: Fact<_> = match self.resource_of(&told.api_version, &told.kind).await {
             Ok(kind) => {
                 let read = self.get(&kind, Some(namespace), &told.name).await;
@@ -110,40 +110,19 @@ impl Cluster {
             }
             Err(error) => Fact::Unknown(error.into()),
         };
-        let why = match &workload {
-            Fact::Known(Some(found)) => {
-                let selector = selector_of(found);
-                (behind.replica_sets, behind.pods, behind.helm) = join!(
-                    self.replica_sets(namespace, found, selector.as_ref(), parts.replica_sets),
-                    self.pods(namespace, selector.as_ref(), parts.pods),
-                    self.helm(namespace, found, parts.helm),
-                );
-                None
-            }
-            Fact::Known(None) => Some("there is no workload".to_owned()),
-            Fact::Unknown(why) => Some(format!("the workload could not be read: {}", why.words())),
+        let found = match &workload {
+            Fact::Known(Some(found)) => Ok(found),
+            Fact::Known(None) => Err("there is no workload".to_owned()),
+            Fact::Unknown(why) => Err(format!("the workload could not be read: {}", why.words())),
         };
-        if let Some(why) = why {
-            let why = Why::Depends(why);
-            behind.replica_sets = unless(parts.replica_sets, &why);
-            behind.pods = unless(parts.pods, &why);
-            behind.helm = unless(parts.helm, &why);
-        }
+        let found = || found.clone().map_err(Why::Depends);
+        (behind.replica_sets, behind.pods, behind.helm) = join!(
+            read_if(parts.replica_sets, async { self.replica_sets(namespace, found()?).await }),
+            read_if(parts.pods, async { self.pods(namespace, found()?).await }),
+            read_if(parts.helm, async { self.helm(namespace, found()?).await }),
+        );
         behind.workload = workload;
         behind
-    }
-
-    /// The workload that a ReleaseTarget names.
-    ///
-    /// # Errors
-    /// It could not be read.
-    pub async fn workload(
-        &self,
-        namespace: &str,
-        told: &Workload,
-    ) -> Result<Option<DynamicObject>, Error> {
-        let kind = self.resource_of(&told.api_version, &told.kind).await?;
-        self.get(&kind, Some(namespace), &told.name).await
     }
 
     /// The resource of a kind; those of Kubernetes itself without asking.
@@ -174,7 +153,7 @@ impl Cluster {
         wanted: bool,
     ) -> Fact<Vec<Result<Object<K>, String>>>
     where
-        K: Resource<DynamicType = ()> + DeserializeOwned + OfTarget,
+        K: Resource<DynamicType = ()> + DeserializeOwned,
     {
         if !wanted {
             return Fact::default();
@@ -188,6 +167,8 @@ impl Cluster {
             }
             listed => listed,
         };
+        let is_of_target =
+            |one: &Object<K>| field.split('.').fold(&one.raw, |at, key| &at[key]) == target;
         Fact::from(listed).map(|all| {
             all.into_iter()
                 .map(|one| {
@@ -195,7 +176,7 @@ impl Cluster {
                     Object::<K>::read(one)
                         .map_err(|error| format!("{} {name}: {}", K::kind(&()), error.message))
                 })
-                .filter(|one| one.as_ref().map_or(true, |one| one.value.target() == target))
+                .filter(|one| one.as_ref().map_or(true, is_of_target))
                 .collect()
         })
     }
@@ -204,62 +185,29 @@ impl Cluster {
         &self,
         namespace: &str,
         workload: &DynamicObject,
-        selector: Result<&Selector, &Why>,
-        wanted: bool,
-    ) -> Fact<Vec<ReplicaSet>> {
-        let is_deployment = workload.types.as_ref().is_some_and(|types| types.kind == "Deployment");
-        if !wanted || !is_deployment {
-            return Fact::default();
+    ) -> Result<Vec<ReplicaSet>, Why> {
+        if workload.types.as_ref().is_none_or(|types| types.kind != "Deployment") {
+            return Err(Why::NotAsked);
         }
-        let selector = match selector {
-            Ok(selector) => selector,
-            Err(why) => return Fact::Unknown(why.clone()),
-        };
         let api = self.namespaced::<ReplicaSet>(namespace);
-        let params = ListParams::default().labels_from(selector);
-        let listed = self.within("list replicasets.apps", api.list(&params)).await;
-        let uid = workload.uid();
-        Fact::from(listed).map(|all| {
-            let is_own = |one: &ReplicaSet| {
-                one.owner_references().iter().any(|owner| Some(&owner.uid) == uid.as_ref())
-            };
-            let mut own: Vec<_> = all.items.into_iter().filter(is_own).collect();
-            own.sort_by_key(|one| std::cmp::Reverse(revision(one)));
-            own
-        })
+        let params = ListParams::default().labels_from(&selector_of(workload)?);
+        let mut sets = self.within("list replicasets.apps", api.list(&params)).await?.items;
+        let uid = workload.metadata.uid.as_ref();
+        sets.retain(|one| one.owner_references().iter().any(|owner| Some(&owner.uid) == uid));
+        sets.sort_by_key(|one| Reverse(revision(one)));
+        Ok(sets)
     }
 
-    async fn pods(
-        &self,
-        namespace: &str,
-        selector: Result<&Selector, &Why>,
-        wanted: bool,
-    ) -> Fact<Vec<Pod>> {
-        if !wanted {
-            return Fact::default();
-        }
-        let selector = match selector {
-            Ok(selector) => selector,
-            Err(why) => return Fact::Unknown(why.clone()),
-        };
-        let api = self.namespaced::<Pod>(namespace);
-        let params = ListParams::default().labels_from(selector);
-        Fact::from(self.within("list pods", api.list(&params)).await).map(|all| all.items)
+    async fn pods(&self, namespace: &str, workload: &DynamicObject) -> Result<Vec<Pod>, Why> {
+        let params = ListParams::default().labels_from(&selector_of(workload)?);
+        Ok(self.within("list pods", self.namespaced(namespace).list(&params)).await?.items)
     }
 
     /// The newest of Helm's records and, if that is another one, the newest that is deployed.
-    async fn helm(
-        &self,
-        namespace: &str,
-        workload: &DynamicObject,
-        wanted: bool,
-    ) -> Fact<Vec<Secret>> {
-        let told = |key: &str| workload.annotations().get(key).cloned();
-        let Some(release) = told(RELEASE_NAME).filter(|_| wanted) else {
-            return if wanted { Fact::Known(Vec::new()) } else { Fact::default() };
-        };
-        let namespace = told(RELEASE_NAMESPACE).unwrap_or_else(|| namespace.to_owned());
-        self.records_of_helm(&namespace, &release).await.into()
+    async fn helm(&self, namespace: &str, workload: &DynamicObject) -> Result<Vec<Secret>, Why> {
+        let told = |key| workload.annotations().get(key).map(String::as_str);
+        let Some(release) = told(RELEASE_NAME) else { return Ok(Vec::new()) };
+        Ok(self.records_of_helm(told(RELEASE_NAMESPACE).unwrap_or(namespace), release).await?)
     }
 
     /// The newest record of a release, then the deployed one if that is another.
@@ -271,12 +219,11 @@ impl Cluster {
         let api = self.namespaced::<Secret>(namespace);
         let params = ListParams::default().labels(&format!("owner=helm,name={release}"));
         let listed = self.within("list secrets", api.list_metadata(&params)).await?;
-        let number = |labels: &std::collections::BTreeMap<String, String>| {
-            labels.get("version").and_then(|version| version.parse::<u64>().ok())
-        };
-        let mut records: Vec<_> =
-            listed.items.iter().filter_map(|one| Some((number(one.labels())?, one))).collect();
-        records.sort_by_key(|(version, _)| std::cmp::Reverse(*version));
+        let mut records: Vec<_> = listed
+            .iter()
+            .filter_map(|one| Some((one.labels().get("version")?.parse::<u64>().ok()?, one)))
+            .collect();
+        records.sort_by_key(|(version, _)| Reverse(*version));
         let is_deployed = |(_, one): &&(u64, &kube::core::PartialObjectMeta<Secret>)| {
             one.labels().get("status").is_some_and(|status| status == "deployed")
         };
@@ -325,62 +272,17 @@ impl Cluster {
     }
 }
 
-/// A workload, and what hangs below it.
-#[derive(Default)]
-struct Behind {
-    workload: Fact<Option<DynamicObject>>,
-    resource: Option<ApiResource>,
-    replica_sets: Fact<Vec<ReplicaSet>>,
-    pods: Fact<Vec<Pod>>,
-    helm: Fact<Vec<Secret>>,
-}
-
-fn unless<T>(wanted: bool, why: &Why) -> Fact<T> {
-    if wanted { Fact::Unknown(why.clone()) } else { Fact::default() }
-}
-
-/// What belongs to a target.
-trait OfTarget {
-    fn target(&self) -> &str;
-}
-
-impl OfTarget for Release {
-    fn target(&self) -> &str {
-        &self.config().target_name
-    }
-}
-
-impl OfTarget for AutomatedRollbackPolicy {
-    fn target(&self) -> &str {
-        &self.spec.target_name
-    }
-}
-
-impl OfTarget for Rollback {
-    fn target(&self) -> &str {
-        &self.spec.to_release_ref.target
-    }
+/// Makes a read only if it is wanted.
+async fn read_if<T>(wanted: bool, read: impl Future<Output = Result<T, Why>>) -> Fact<T> {
+    if wanted { read.await.map_or_else(Fact::Unknown, Fact::Known) } else { Fact::default() }
 }
 
 fn keep<T>(all: Vec<Result<T, String>>, unread: &mut Vec<String>) -> Vec<T> {
-    let mut kept = Vec::new();
-    for one in all {
-        match one {
-            Ok(one) => kept.push(one),
-            Err(why) => unread.push(why),
-        }
-    }
-    kept
+    all.into_iter().filter_map(|one| one.map_err(|why| unread.push(why)).ok()).collect()
 }
 
 fn newest_first<K: Resource>(mut all: Vec<Object<K>>) -> Vec<Object<K>> {
-    all.sort_by(|one, other| {
-        let created =
-            |object: &Object<K>| object.value.meta().creation_timestamp.as_ref().map(|time| time.0);
-        created(other)
-            .cmp(&created(one))
-            .then_with(|| one.value.meta().name.cmp(&other.value.meta().name))
-    });
+    all.sort_by_key(|one| (Reverse(one.value.creation_timestamp()), one.value.name_any()));
     all
 }
 
@@ -413,6 +315,6 @@ impl<T: DeserializeOwned> Object<T> {
     pub fn read(object: DynamicObject) -> Result<Self, Error> {
         let raw = serde_json::to_value(object)
             .map_err(|error| Error::other(format!("read the object: {error}")))?;
-        Ok(Self { value: typed(&raw)?, raw })
+        Ok(Self { value: typed(&raw)?, raw: without_managed_fields(raw) })
     }
 }

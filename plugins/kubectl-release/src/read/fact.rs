@@ -50,18 +50,12 @@ impl Why {
 impl<T> Fact<T> {
     /// What was read, if it was.
     pub fn value(&self) -> Option<&T> {
-        match self {
-            Self::Known(value) => Some(value),
-            Self::Unknown(_) => None,
-        }
+        self.get().ok()
     }
 
     /// Why it is not known.
     pub fn why(&self) -> Option<&Why> {
-        match self {
-            Self::Known(_) => None,
-            Self::Unknown(why) => Some(why),
-        }
+        self.get().err()
     }
 
     /// The same of what was read.
@@ -84,6 +78,13 @@ impl<T> Fact<T> {
     }
 }
 
+impl<T> Fact<Vec<T>> {
+    /// The items that are known.
+    pub fn items(&self) -> &[T] {
+        self.value().map_or(&[], Vec::as_slice)
+    }
+}
+
 impl<T> Default for Fact<T> {
     fn default() -> Self {
         Self::Unknown(Why::NotAsked)
@@ -92,10 +93,7 @@ impl<T> Default for Fact<T> {
 
 impl<T> From<Result<T, Error>> for Fact<T> {
     fn from(result: Result<T, Error>) -> Self {
-        match result {
-            Ok(value) => Self::Known(value),
-            Err(error) => Self::Unknown(Why::from(error)),
-        }
+        result.map_or_else(|error| Self::Unknown(error.into()), Self::Known)
     }
 }
 

@@ -8,14 +8,13 @@ use kube::{
     ResourceExt as _,
     api::{ApiResource, DynamicObject, ListParams},
 };
-use serde_json::Value;
 
 use super::{
     api::kind_of,
     fact::{Fact, Why},
     snapshot::Object,
 };
-use crate::{Cluster, error::Error, facts::live::Live, print::object};
+use crate::{Cluster, error::Error, facts::live::Live};
 
 /// How many objects come with one answer.
 const PAGE: u32 = 500;
@@ -68,9 +67,7 @@ impl Cluster {
         for one in listed {
             let name = format!("{}/{}", one.namespace().unwrap_or_default(), one.name_any());
             match Object::<ReleaseTarget>::read(one) {
-                Ok(target) => {
-                    fleet.members.push(Member { target, live: Fact::default() });
-                }
+                Ok(target) => fleet.members.push(Member { target, live: Fact::default() }),
                 Err(error) => fleet.unread.push(format!("releasetarget {name}: {}", error.message)),
             }
         }
@@ -88,9 +85,7 @@ impl Cluster {
         selector: Option<&str>,
     ) -> Result<Vec<DynamicObject>, Error> {
         let mut params = ListParams::default().limit(PAGE);
-        if let Some(selector) = selector {
-            params = params.labels(selector);
-        }
+        params.label_selector = selector.map(str::to_owned);
         let mut all = Vec::new();
         loop {
             let (mut items, next) = self.page(kind, namespace, &params).await?;
@@ -108,29 +103,24 @@ impl Cluster {
         members: &mut [Member],
         prefix: Option<&AnnotationPrefix>,
     ) {
-        let mut kinds: BTreeMap<(String, String), Vec<usize>> = BTreeMap::new();
-        for (index, member) in members.iter_mut().enumerate() {
+        let mut kinds: BTreeMap<(String, String), Vec<&mut Member>> = BTreeMap::new();
+        for member in members {
             let status = member.target.value.status.as_ref();
             if let Some(told) = status.and_then(|status| status.workload.as_ref()) {
                 let kind = (told.api_version.clone(), told.kind.clone());
-                kinds.entry(kind).or_default().push(index);
+                kinds.entry(kind).or_default().push(member);
             } else {
                 let why = "the operator has not named its workload yet".to_owned();
                 member.live = Fact::Unknown(Why::Depends(why));
             }
         }
-        let reads = kinds.iter().map(|((api_version, kind), indexes)| {
-            let wanted: BTreeSet<(String, String)> =
-                indexes.iter().filter_map(|index| key(members.get(*index)?)).collect();
-            async move {
-                let found = self.found(api_version, kind, namespace, &wanted).await;
-                (indexes, found)
-            }
-        });
-        let found = join_all(reads).await;
-        for (indexes, found) in found {
-            for index in indexes {
-                let Some(member) = members.get_mut(*index) else { continue };
+        let read = |(api_version, kind): (String, String), members: &[&mut Member]| {
+            let wanted = members.iter().filter_map(|member| key(member)).collect();
+            async move { self.found(&api_version, &kind, namespace, &wanted).await }
+        };
+        let found = join_all(kinds.iter().map(|(kind, members)| read(kind.clone(), members))).await;
+        for (members, found) in kinds.into_values().zip(found) {
+            for member in members {
                 member.live = match &found {
                     Ok(objects) => {
                         let object = key(member).and_then(|key| objects.get(&key));
@@ -176,28 +166,4 @@ fn key(member: &Member) -> Option<(String, String)> {
     let target = &member.target.value;
     let workload = target.status.as_ref()?.workload.as_ref()?;
     Some((target.namespace().unwrap_or_default(), workload.name.clone()))
-}
-
-impl Fleet {
-    /// As kubectl prints a list.
-    pub fn raw(&self) -> Value {
-        let items: Vec<Value> = self
-            .members
-            .iter()
-            .map(|member| {
-                let mut raw = member.target.raw.clone();
-                object::without_managed_fields(&mut raw);
-                raw
-            })
-            .collect();
-        object::list(&items)
-    }
-
-    /// The lines of `-o name`.
-    pub fn names(&self) -> Vec<String> {
-        let name = |member: &Member| {
-            object::name("belay.dev/v1alpha1", "ReleaseTarget", &member.target.value.name_any())
-        };
-        self.members.iter().map(name).collect()
-    }
 }

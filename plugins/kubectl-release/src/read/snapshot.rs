@@ -2,7 +2,7 @@
 
 use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback,
-    annotations::DEFAULT_PREFIX,
+    annotations::DEFAULT_PREFIX, target::TargetStatus,
 };
 use belay_engine::plan::is_from_pipeline;
 use k8s_openapi::api::{
@@ -20,7 +20,7 @@ use crate::error::{Class, Error};
 pub struct Object<T> {
     /// As this version understands it.
     pub value: T,
-    /// As it was read, with fields that only another version knows.
+    /// As it was read, with fields that only another version knows, but without managedFields.
     pub raw: Value,
 }
 
@@ -87,6 +87,11 @@ impl Snapshot {
         Some(&self.target.value()?.as_ref()?.value)
     }
 
+    /// What the operator says about the target.
+    pub fn status(&self) -> Option<&TargetStatus> {
+        self.target()?.status.as_ref()
+    }
+
     /// The ReleaseTarget.
     ///
     /// # Errors
@@ -142,8 +147,7 @@ impl Snapshot {
     /// The prefix of Belay's annotations: the one that was asked for, else what the ReleaseTarget
     /// says, else the default.
     pub fn prefix(&self, asked: Option<&AnnotationPrefix>) -> AnnotationPrefix {
-        let told =
-            self.target().and_then(|target| target.status.as_ref()?.annotation_prefix.clone());
+        let told = self.status().and_then(|status| status.annotation_prefix.clone());
         asked.cloned().or_else(|| told?.parse().ok()).unwrap_or_default()
     }
 }

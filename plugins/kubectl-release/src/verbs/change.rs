@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use belay_api::{AnnotationPrefix, annotations::Annotation};
 use kube::api::{DynamicObject, Patch, PatchParams};
+use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::owners::{Kind, discover};
@@ -188,27 +189,16 @@ pub(super) fn agreed(
 
 /// Says what became of an object: `deployment.apps/web held`, or the object itself.
 pub(super) fn say(
-    object: &DynamicObject,
+    object: &impl Serialize,
     verb: &str,
     change: &ChangeArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let (version, kind) = match &object.types {
-        Some(types) => (types.api_version.as_str(), types.kind.as_str()),
-        None => ("", ""),
-    };
-    let name = object.metadata.name.as_deref().unwrap_or_default();
-    let named = object::name(version, kind, name);
+    let object = json!(object);
+    let named = object::name_of(&object);
     match change.output.for_programs() {
         None => session.out.line(format!("{named} {verb}{}", suffix(change.dry_run)))?,
-        Some(format) => {
-            let mut value = serde_json::to_value(object)
-                .map_err(|error| Error::other(format!("print the object: {error}")))?;
-            if let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut) {
-                metadata.shift_remove("managedFields");
-            }
-            object::print(&value, &[named], format, session.out)?;
-        }
+        Some(format) => object::print_one(object, format, session.out)?,
     }
     Ok(Exit::Done)
 }

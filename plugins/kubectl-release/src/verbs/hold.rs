@@ -28,7 +28,7 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
         target.annotate(&[(TargetAnnotation::Hold, Some(value))], args.change.dry_run).await?;
     let exit = say(&object, "held", &args.change, session)?;
     if value != HERE && !runs(&target, value) {
-        let runs = target.snapshot.target().and_then(|one| one.status.as_ref()?.current.clone());
+        let runs = target.snapshot.status().and_then(|status| status.current.clone());
         let runs = runs.and_then(|current| current.tag.or(current.image)).unwrap_or_default();
         session
             .out
@@ -42,7 +42,7 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
 
 /// Whether a tag, of the release or of the image, is the one that runs.
 fn runs(target: &Target, tag: &str) -> bool {
-    let status = target.snapshot.target().and_then(|one| one.status.as_ref());
+    let status = target.snapshot.status();
     let current = status.and_then(|status| status.current.as_ref());
     let running = current.and_then(|current| current.tag.as_deref());
     let is_same = |running: &str| {

@@ -130,8 +130,7 @@ fn plan(target: &Target) -> Vec<Line> {
             break;
         }
     }
-    let pending = target.snapshot.rollbacks.value().map(Vec::as_slice).unwrap_or_default();
-    if pending.iter().any(|one| is_pending(&one.value)) {
+    if target.snapshot.rollbacks.values().any(is_pending) {
         lines.push(row("warning", "a Rollback is under way and will not be finished"));
     }
     let forecasts = forecasts(target);

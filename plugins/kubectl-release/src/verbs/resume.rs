@@ -11,7 +11,10 @@ use belay_api::{
 };
 use belay_engine::block::Block;
 use futures::TryStreamExt as _;
-use kube::runtime::{WatchStreamExt as _, watcher};
+use kube::{
+    ResourceExt,
+    runtime::{WatchStreamExt as _, watcher},
+};
 
 use super::{
     adopt::{adoption, row},
@@ -33,7 +36,7 @@ use crate::{
 pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let parts = Parts { releases: true, ..Parts::default() };
     let target = Target::read(&args.name, None, parts, session).await?;
-    let status = target.snapshot.target().and_then(|one| one.status.as_ref());
+    let status = target.snapshot.status();
     let standing = Summary::of(status);
     let stalled = standing.stalled.as_ref().and_then(|cause| cause.reason);
     let taken = match stalled {
@@ -87,7 +90,7 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
 
 /// What moves once nothing holds the target.
 fn next(target: &Target, allow: Option<&str>) -> String {
-    let status = target.snapshot.target().and_then(|one| one.status.as_ref());
+    let status = target.snapshot.status();
     let candidates = status.map(|status| status.candidates.as_slice()).unwrap_or_default();
     let runs = status.and_then(|status| status.current.as_ref()?.tag.clone());
     let is_allowed = |tag: &str| {
@@ -138,12 +141,8 @@ async fn forget_use(
         let text = release.metadata.annotations.as_ref().and_then(|all| all.get(&key));
         text.and_then(|text| Block::parse(text).ok()?.allowed).is_some_and(|used| used.value == tag)
     };
-    let releases = target.snapshot.releases.value().map(Vec::as_slice).unwrap_or_default();
-    let used: Vec<String> = releases
-        .iter()
-        .filter(|one| uses(&one.value))
-        .filter_map(|one| one.value.metadata.name.clone())
-        .collect();
+    let releases = target.snapshot.releases.values();
+    let used: Vec<_> = releases.filter(|one| uses(one)).map(ResourceExt::name_any).collect();
     if used.is_empty() || dry_run != DryRun::None {
         return Ok(());
     }

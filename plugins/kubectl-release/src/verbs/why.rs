@@ -60,14 +60,14 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
 fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
     let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
     let live = snapshot.workload().map(|workload| Live::of(workload, &prefix));
-    let status = snapshot.target().and_then(|target| target.status.clone()).unwrap_or_default();
+    let status = snapshot.status().cloned().unwrap_or_default();
     let containers =
         live.as_ref().map(|live| followed(snapshot, live, &prefix)).unwrap_or_default();
-    let releases = snapshot.releases.value().map(Vec::as_slice).unwrap_or_default();
+    let releases = snapshot.releases.items();
     let is_active = |name: &Option<String>| name.is_some() && *name == status.active;
     let active = releases.iter().find(|one| is_active(&one.value.metadata.name));
     let source = source(live.as_ref(), &prefix);
-    let pods = snapshot.pods.value().map(Vec::as_slice).unwrap_or_default();
+    let pods = snapshot.pods.items();
     let trouble = pods.iter().map(PodLine::of).find(PodLine::is_trouble);
     let trouble = trouble.map(|pod| pod.sentence());
     let all: Vec<_> = releases.iter().map(|one| &one.value).collect();

@@ -55,7 +55,7 @@ impl Examined<'_> {
 /// All findings about a target.
 pub fn examine(target: &Examined<'_>, now: Timestamp) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let status = target.snapshot.target().and_then(|one| one.status.clone()).unwrap_or_default();
+    let status = target.snapshot.status().cloned().unwrap_or_default();
     findings.push(standing(target, &status));
     findings.extend(Stuck::of(&status).map(|stuck| {
         let fix = stuck.command(&target.snapshot.name, target.namespace);

@@ -183,8 +183,7 @@ pub(super) async fn find(wanted: &Wanted, cluster: Cluster) -> Vec<(String, Opti
         What::Release(target) | What::Tag(target) => {
             let parts = Parts { releases: true, ..Parts::default() };
             let snapshot = cluster.snapshot(&namespace, target, parts).await;
-            let releases = snapshot.releases.value().map(Vec::as_slice).unwrap_or_default();
-            let releases: Vec<_> = releases.iter().map(|one| &one.value).collect();
+            let releases: Vec<_> = snapshot.releases.values().collect();
             let is_tag = matches!(wanted.what, What::Tag(_));
             entries(&releases, &[])
                 .into_iter()

@@ -71,12 +71,9 @@ fn chosen(word: &str, all: &[Entry]) -> Result<usize, Error> {
 }
 
 fn texts(snapshot: &Snapshot, old: &Entry, new: &Entry) -> Result<(String, String, bool), Error> {
-    let releases = snapshot.releases.value().map(Vec::as_slice).unwrap_or_default();
-    let release = |entry: &Entry| {
-        let found = releases.iter().find(|one| one.value.name_any() == entry.name);
-        found.map(|one| &one.value)
-    };
-    let sets = snapshot.replica_sets.value().map(Vec::as_slice).unwrap_or_default();
+    let release =
+        |entry: &Entry| snapshot.releases.values().find(|one| one.name_any() == entry.name);
+    let sets = snapshot.replica_sets.items();
     let template = |entry: &Entry| template(release(entry)?, sets);
     if let (Some(old), Some(new)) = (template(old), template(new)) {
         return Ok((object::yaml(&old)?, object::yaml(&new)?, true));

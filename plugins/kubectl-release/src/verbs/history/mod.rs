@@ -2,7 +2,6 @@
 
 mod diff;
 
-use belay_api::{Release, Rollback};
 use kube::ResourceExt as _;
 
 use crate::{
@@ -13,7 +12,7 @@ use crate::{
         history::{Entry, entries, removed},
     },
     print::{Column, Line, Table, object},
-    read::{Parts, Snapshot},
+    read::Parts,
     verbs::status::seconds,
 };
 
@@ -56,15 +55,19 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
         session.out.note(format!("No Releases of {name} found in {namespace} namespace."))?;
         return Ok(Exit::Done);
     }
-    let rollbacks = rollbacks(&snapshot);
-    let all = story(&snapshot, &rollbacks);
+    let values: Vec<_> = snapshot.releases.values().collect();
+    // The newest come first; the story wants the last one that fits.
+    let rollbacks: Vec<_> = snapshot.rollbacks.values().rev().collect();
+    let all = entries(&values, &rollbacks);
     if let Some(pair) = &args.diff {
         return diff::run(pair, args, &snapshot, &all, session);
     }
     let shown = all.len().min(args.limit.unwrap_or(usize::MAX));
     let all = all.get(..shown).unwrap_or_default();
     if let Some(format) = args.output.for_programs() {
-        print_raw(&snapshot, all, format, session)?;
+        let find = |entry: &Entry| releases.iter().find(|one| one.value.name_any() == entry.name);
+        let items: Vec<_> = all.iter().filter_map(find).map(|one| &one.raw).collect();
+        object::print_list(&items, format, session.out)?;
     } else {
         print_table(args, all, session)?;
     }
@@ -77,46 +80,10 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
     let count = releases.len();
     if shown < count {
         session.out.note(format!("note: {shown} of {count} Releases (--limit)"))?;
-    } else if let Some(name) = removed(&values(&snapshot)) {
+    } else if let Some(name) = removed(&values) {
         session.out.note(format!("note: older releases were removed: {name} is gone"))?;
     }
     Ok(Exit::Done)
-}
-
-fn values(snapshot: &Snapshot) -> Vec<&Release> {
-    let all = snapshot.releases.value().map(Vec::as_slice).unwrap_or_default();
-    all.iter().map(|one| &one.value).collect()
-}
-
-fn rollbacks(snapshot: &Snapshot) -> Vec<&Rollback> {
-    let all = snapshot.rollbacks.value().map(Vec::as_slice).unwrap_or_default();
-    // The newest come first; the story wants the last one that fits.
-    all.iter().rev().map(|one| &one.value).collect()
-}
-
-fn story(snapshot: &Snapshot, rollbacks: &[&Rollback]) -> Vec<Entry> {
-    entries(&values(snapshot), rollbacks)
-}
-
-fn print_raw(
-    snapshot: &Snapshot,
-    all: &[Entry],
-    format: &crate::cli::output::Format,
-    session: &mut Session<'_>,
-) -> Result<(), Error> {
-    let releases = snapshot.releases.value().map(Vec::as_slice).unwrap_or_default();
-    let raw = all.iter().filter_map(|entry| {
-        let found = releases.iter().find(|one| one.value.name_any() == entry.name)?;
-        let mut raw = found.raw.clone();
-        object::without_managed_fields(&mut raw);
-        Some(raw)
-    });
-    let raw: Vec<_> = raw.collect();
-    let names: Vec<String> = all
-        .iter()
-        .map(|entry| object::name("belay.dev/v1alpha1", "Release", &entry.name))
-        .collect();
-    object::print(&object::list(&raw), &names, format, session.out)
 }
 
 fn print_table(args: &HistoryArgs, all: &[Entry], session: &mut Session<'_>) -> Result<(), Error> {

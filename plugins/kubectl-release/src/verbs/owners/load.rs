@@ -4,11 +4,11 @@ use std::path::Path;
 
 use belay_api::ReleaseTarget;
 use belay_connect::file::{self, FileError};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Subject, discover};
 use crate::{
-    Cluster, Error, Session,
+    Error, Session,
     cli::owners::OwnersArgs,
     error::Class,
     read::api::{kind_of, resource},
@@ -62,47 +62,25 @@ async fn live(
     };
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.as_str();
-    let kind = if let Some(word) = word {
-        discover(&cluster, word).await?
-    } else {
-        let target = cluster.get(&kind_of::<ReleaseTarget>(), Some(namespace), name).await;
-        // Without Belay, or the right to read its kinds, a bare name is that of a Deployment.
-        let target = target.ok().flatten();
-        let status = |at: &str| {
-            let text = target.as_ref()?.data.pointer(at)?.as_str()?;
-            Some(text.to_owned())
-        };
-        let told = status("/status/annotationPrefix").and_then(|text| text.parse().ok());
-        let kind = status("/status/workload/kind").zip(status("/status/workload/name"));
-        return found(&cluster, kind, namespace, name).await.map(|value| (value, told));
+    // Without Belay, or the right to read its kinds, a bare name is that of a Deployment.
+    let target = match word {
+        Some(_) => None,
+        None => {
+            cluster.get(&kind_of::<ReleaseTarget>(), Some(namespace), name).await.ok().flatten()
+        }
     };
-    let namespace = kind.namespaced.then_some(namespace);
-    let object = cluster.get(&kind.resource, namespace, name).await?;
-    let object = object.ok_or_else(|| missing(&resource(&kind.resource), name))?;
-    Ok((to_value(&object)?, None))
-}
-
-/// The workload of a target, or the Deployment of that name.
-async fn found(
-    cluster: &Cluster,
-    workload: Option<(String, String)>,
-    namespace: &str,
-    name: &str,
-) -> Result<Value, Error> {
-    let (kind, name) = workload.unwrap_or_else(|| ("Deployment".to_owned(), name.to_owned()));
-    let kind = discover(cluster, &kind.to_ascii_lowercase()).await?;
-    let object = cluster.get(&kind.resource, Some(namespace), &name).await?;
+    let status = |at: &str| target.as_ref()?.data.pointer(at)?.as_str();
+    let workload = status("/status/workload/kind").zip(status("/status/workload/name"));
+    let (kind, name) = workload.unwrap_or(("Deployment", name));
+    let kind = discover(&cluster, word.unwrap_or(&kind.to_ascii_lowercase())).await?;
+    let object = cluster.get(&kind.resource, kind.namespaced.then_some(namespace), name).await?;
     let object = object.ok_or_else(|| {
-        missing(&resource(&kind.resource), &name)
-            .hint("for another kind: kubectl release owners KIND/NAME")
+        let message = format!("{} \"{name}\" not found", resource(&kind.resource));
+        let error = Error::new(Class::NotFound, message).reason("NotFound");
+        match word {
+            Some(_) => error,
+            None => error.hint("for another kind: kubectl release owners KIND/NAME"),
+        }
     })?;
-    to_value(&object)
-}
-
-fn missing(resource: &str, name: &str) -> Error {
-    Error::new(Class::NotFound, format!("{resource} \"{name}\" not found")).reason("NotFound")
-}
-
-fn to_value(object: &kube::api::DynamicObject) -> Result<Value, Error> {
-    serde_json::to_value(object).map_err(|error| Error::other(format!("read the object: {error}")))
+    Ok((json!(object), status("/status/annotationPrefix").and_then(|text| text.parse().ok())))
 }

@@ -14,7 +14,10 @@ pub use self::discover::{Kind, discover};
 use crate::{
     Error, Exit, Session,
     cli::owners::OwnersArgs,
-    print::{Line, Paint, object},
+    print::{
+        Line, Paint,
+        object::{self, name_of},
+    },
 };
 
 /// The version of the reports that this plugin computes.
@@ -31,15 +34,12 @@ struct Subject {
 
 impl Subject {
     fn new(value: Value, is_live: bool, prefix: AnnotationPrefix) -> Result<Self, Error> {
-        let mut value = value;
         let entries = value.pointer("/metadata/managedFields").cloned().unwrap_or_default();
         let ownership = Ownership::from_value(&entries).map_err(|error| {
             Error::other(format!("{}: {error}", name_of(&value)))
                 .hint("its metadata.managedFields must be a list")
         })?;
-        if let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut) {
-            metadata.shift_remove("managedFields");
-        }
+        let mut value = object::without_managed_fields(value);
         hide_secrets(&mut value);
         Ok(Self { value, ownership, is_live, prefix })
     }
@@ -101,11 +101,6 @@ impl Subject {
         }
         warnings
     }
-}
-
-fn name_of(value: &Value) -> String {
-    let text = |at: &str| value.pointer(at).and_then(Value::as_str).unwrap_or_default();
-    object::name(text("/apiVersion"), text("/kind"), text("/metadata/name"))
 }
 
 /// The values of a Secret are nobody's business here; who owns them is.

@@ -55,9 +55,7 @@ pub(super) async fn create(
         let attempt = format!("create rollbacks.belay.dev \"{name}\"");
         match target.cluster.within(&attempt, api.create(&params, &sent)).await {
             Ok(created) => {
-                let object = serde_json::to_value(created)
-                    .map_err(|error| Error::other(format!("read the Rollback: {error}")))?;
-                return Ok(Begun { name: name.clone(), object, joined: None });
+                return Ok(Begun { name: name.clone(), object: json!(created), joined: None });
             }
             Err(error) if error.reason.as_deref() == Some("AlreadyExists") => {
                 if let Some(begun) = join(target, plan, name).await? {
@@ -77,8 +75,7 @@ async fn join(target: Subject<'_>, plan: &Plan, name: &str) -> Result<Option<Beg
     let kind = kind_of::<Rollback>();
     let namespace = Some(target.snapshot.namespace.as_str());
     let Some(found) = target.cluster.get(&kind, namespace, name).await? else { return Ok(None) };
-    let object = serde_json::to_value(found)
-        .map_err(|error| Error::other(format!("read the Rollback: {error}")))?;
+    let object = json!(found);
     let status = object.get("status").and_then(|status| RollbackStatus::deserialize(status).ok());
     if status.as_ref().is_some_and(RollbackStatus::is_terminal) {
         return Ok(None);
@@ -112,10 +109,8 @@ fn body(
         "reason": reason,
         "initiatedBy": { "principal": principal, "type": "user" },
     });
-    if args.force
-        && let Some(fields) = spec.as_object_mut()
-    {
-        fields.insert("force".to_owned(), Value::Bool(true));
+    if args.force {
+        spec["force"] = json!(true);
     }
     if let Some(driver) = args.driver {
         spec["driver"] = json!(driver);

@@ -11,7 +11,7 @@ use serde_json::Value;
 use self::create::Begun;
 use super::{
     adopt::row,
-    change::{Subject, Target, agreed, suffix},
+    change::{self, Subject, Target, agreed, suffix},
 };
 use crate::{
     Error, Exit, Session,
@@ -279,22 +279,13 @@ fn lines(target: &Target, plan: &Plan) -> Vec<Line> {
     lines
 }
 
-fn say(begun: &Begun, args: &RollbackArgs, session: &mut Session<'_>) -> Result<(), Error> {
-    let named = object::name("belay.dev/v1alpha1", "Rollback", &begun.name);
+fn say(begun: &Begun, args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+    let named = object::name_of(&begun.object);
     if let Some(by) = &begun.joined {
         session.out.note(format!("{named} is already in progress, started by {by}; joining"))?;
     }
-    if let Some(format) = args.change.output.for_programs() {
-        let mut value = begun.object.clone();
-        if let Some(metadata) = value.get_mut("metadata").and_then(Value::as_object_mut) {
-            metadata.shift_remove("managedFields");
-        }
-        object::print(&value, &[named], format, session.out)?;
-    } else {
-        let verb = if begun.joined.is_some() { "joined" } else { "created" };
-        session.out.line(format!("{named} {verb}{}", suffix(args.change.dry_run)))?;
-    }
-    Ok(())
+    let verb = if begun.joined.is_some() { "joined" } else { "created" };
+    change::say(&begun.object, verb, &args.change, session)
 }
 
 async fn hold(

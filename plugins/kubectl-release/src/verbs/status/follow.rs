@@ -42,10 +42,7 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
     let selector = args.status_selector.as_deref().map(StatusSelector::parse).transpose()?;
     let cluster = session.cluster()?;
     let scope = cluster.scope(args.all_namespaces);
-    let mut config = watcher::Config::default();
-    if let Some(labels) = &args.selector {
-        config = config.labels(labels);
-    }
+    let config = watcher::Config { label_selector: args.selector.clone(), ..Default::default() };
     let target = cluster.api(&kind_of::<belay_api::ReleaseTarget>(), scope);
     let mut pulse = Refresh::new(changes(target, config), RATE, args.timeout);
     let refreshes = args.refresh && session.out.terminal.stdout && !is_json;
@@ -135,9 +132,7 @@ impl Rows {
         }
         if self.is_json {
             for member in &changed.members {
-                let mut raw = member.target.raw.clone();
-                object::without_managed_fields(&mut raw);
-                session.out.raw(&object::compact(&raw))?;
+                session.out.raw(&object::compact(&member.target.raw))?;
             }
             return Ok(session.out.flush()?);
         }

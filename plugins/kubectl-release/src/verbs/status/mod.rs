@@ -87,13 +87,7 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
     snapshot.required_target()?;
     let seen = Seen::of(&snapshot, session.global.annotation_prefix.as_ref());
     if let Some(format) = args.output.for_programs() {
-        let raw = raw_target(&snapshot);
-        object::print(
-            &raw,
-            &[object::name("belay.dev/v1alpha1", "ReleaseTarget", name)],
-            format,
-            session.out,
-        )?;
+        object::print_one(raw_target(&snapshot), format, session.out)?;
     } else {
         for line in seen.lines(&options(args, session)) {
             session.out.line(line)?;
@@ -122,7 +116,8 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
     }
     let pipelines = pipelines::table(args, &cluster, session).await?;
     if let Some(format) = args.output.for_programs() {
-        object::print(&fleet.raw(), &fleet.names(), format, session.out)?;
+        let items: Vec<_> = fleet.members.iter().map(|member| &member.target.raw).collect();
+        object::print_list(&items, format, session.out)?;
     } else if fleet.members.is_empty() && pipelines.is_empty() {
         session.out.note(nothing(scope))?;
     } else if !fleet.members.is_empty() {
@@ -165,10 +160,10 @@ fn notes(fleet: &Fleet, session: &mut Session<'_>) -> Result<(), Error> {
 
 /// Says if the plugin does not fit the operator that follows the target.
 fn warn_of_skew(snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Error> {
-    let instance = snapshot.target().and_then(|target| target.status.as_ref()?.instance.clone());
+    let instance = snapshot.status().and_then(|status| status.instance.clone());
     let Some(instance) = instance else { return Ok(()) };
     let place = instance.split_once('/').map(|(namespace, _)| namespace);
-    let operators = snapshot.operator.value().map(Vec::as_slice).unwrap_or_default();
+    let operators = snapshot.operator.items();
     let own = operators.iter().find(|one| one.metadata.namespace.as_deref() == place);
     let version = own.and_then(of_operator);
     super::version::warn(version.as_deref(), session)
@@ -177,7 +172,5 @@ fn warn_of_skew(snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Er
 /// The ReleaseTarget as it was read.
 pub fn raw_target(snapshot: &Snapshot) -> serde_json::Value {
     let target = snapshot.target.value().and_then(Option::as_ref);
-    let mut raw = target.map(|target| target.raw.clone()).unwrap_or_default();
-    object::without_managed_fields(&mut raw);
-    raw
+    target.map(|target| target.raw.clone()).unwrap_or_default()
 }

@@ -7,7 +7,7 @@ use kube::{ResourceExt as _, api::ListParams};
 use crate::{
     Cluster, Error, Exit, Session,
     cli::status::StatusArgs,
-    facts::{automation, history::Entry, pipeline, plan},
+    facts::{automation, history::Entry, pipeline},
     print::{Icon, Line, Table, object},
     read::{Snapshot, api::kind_of},
     verbs::rows,
@@ -23,14 +23,7 @@ pub(super) fn one(
     if let Some(format) = args.output.for_programs() {
         let active = automation::active(snapshot)
             .ok_or_else(|| Error::other(format!("no Release of {} is active", snapshot.name)))?;
-        let mut raw = serde_json::json!(active);
-        object::without_managed_fields(&mut raw);
-        object::print(
-            &raw,
-            &[object::name("belay.dev/v1alpha1", "Release", plan::name(active))],
-            format,
-            session.out,
-        )?;
+        object::print_one(serde_json::json!(active), format, session.out)?;
     } else {
         session.out.line(rows::title(snapshot))?;
         rows::print(&rows, snapshot, session)?;

@@ -23,7 +23,7 @@ struct Row {
 
 /// Pods that are in trouble, of those that count for the target's state.
 pub(super) fn trouble(seen: &Seen<'_>) -> Vec<PodLine> {
-    let pods = seen.snapshot.pods.value().map(Vec::as_slice).unwrap_or_default();
+    let pods = seen.snapshot.pods.items();
     let newest = newest(seen);
     pods.iter()
         .filter(|pod| newest.is_none_or(|newest| is_of(pod, newest)))
@@ -64,7 +64,7 @@ fn rows(seen: &Seen<'_>, options: &Options) -> Vec<Row> {
         created: created.map(|time| time.0),
         info: String::new(),
     }];
-    let pods = seen.snapshot.pods.value().map(Vec::as_slice).unwrap_or_default();
+    let pods = seen.snapshot.pods.items();
     let sets = shown(seen, options);
     if sets.is_empty() {
         let count = pods.len();
@@ -112,7 +112,7 @@ fn newest<'s>(seen: &Seen<'s>) -> Option<&'s ReplicaSet> {
 
 /// The newest revision and those with pods left; with `--all-revisions` all of them.
 fn shown<'s>(seen: &Seen<'s>, options: &Options) -> Vec<&'s ReplicaSet> {
-    let all = seen.snapshot.replica_sets.value().map(Vec::as_slice).unwrap_or_default();
+    let all = seen.snapshot.replica_sets.items();
     let is_shown = |(index, set): &(usize, &ReplicaSet)| {
         *index == 0 || options.all_revisions || replicas(set).0 > 0
     };

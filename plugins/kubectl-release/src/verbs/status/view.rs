@@ -89,7 +89,7 @@ pub struct Seen<'s> {
 impl<'s> Seen<'s> {
     /// Of a snapshot whose ReleaseTarget is there.
     pub fn of(snapshot: &'s Snapshot, prefix: Option<&AnnotationPrefix>) -> Self {
-        let status = snapshot.target().and_then(|target| target.status.clone());
+        let status = snapshot.status().cloned();
         let prefix = snapshot.prefix(prefix);
         Self {
             standing: Summary::of(status.as_ref()),
@@ -106,8 +106,7 @@ impl<'s> Seen<'s> {
     }
 
     fn releases(&self) -> Vec<&Release> {
-        let all = self.snapshot.releases.value().map(Vec::as_slice).unwrap_or_default();
-        all.iter().map(|release| &release.value).collect()
+        self.snapshot.releases.values().collect()
     }
 
     /// What Belay holds still meanwhile.

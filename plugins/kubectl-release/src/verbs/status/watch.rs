@@ -61,8 +61,7 @@ pub(super) async fn run(
     let mut read = Instant::now();
     let mut vigil = OperatorLiveness::default();
     loop {
-        let instance =
-            snapshot.target().and_then(|target| target.status.as_ref()?.instance.clone());
+        let instance = snapshot.status().and_then(|status| status.instance.clone());
         let news = vigil.look(&cluster, instance.into_iter().collect(), session.out.now()).await;
         let seen = Seen::of(&snapshot, session.global.annotation_prefix.as_ref());
         // What the operator says of an image that is gone ends nothing.
@@ -173,7 +172,7 @@ pub(super) fn verdict(standing: &Summary, until: Option<Until>) -> Option<Exit> 
 
 fn timed_out(args: &StatusArgs, snapshot: &Snapshot) -> Error {
     let limit = args.timeout.unwrap_or_default();
-    let standing = Summary::of_snapshot(snapshot);
+    let standing = Summary::of(snapshot.status());
     let (namespace, name) = (&snapshot.namespace, &snapshot.name);
     Error::new(
         Class::Timeout,
@@ -202,13 +201,6 @@ fn signals(
         }
     }
     futures::stream::select_all(all).boxed()
-}
-
-impl Summary {
-    /// Where the Target of a snapshot stands.
-    pub(super) fn of_snapshot(snapshot: &Snapshot) -> Self {
-        Self::of(snapshot.target().and_then(|target| target.status.as_ref()))
-    }
 }
 
 #[cfg(test)]
