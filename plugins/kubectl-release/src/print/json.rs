@@ -15,20 +15,9 @@ pub(super) fn sorted(value: &Value) -> Value {
 
 /// Go escapes what would be markup in HTML; in JSON, these stand in strings alone.
 pub(super) fn escaped(json: &str) -> String {
-    let escape = |char| match char {
-        '<' => Some("\\u003c"),
-        '>' => Some("\\u003e"),
-        '&' => Some("\\u0026"),
-        '\u{2028}' => Some("\\u2028"),
-        '\u{2029}' => Some("\\u2029"),
-        _ => None,
-    };
-    let mut text = String::with_capacity(json.len());
-    for char in json.chars() {
-        match escape(char) {
-            Some(escape) => text.push_str(escape),
-            None => text.push(char),
-        }
-    }
-    text
+    json.replace('<', "\\u003c")
+        .replace('>', "\\u003e")
+        .replace('&', "\\u0026")
+        .replace('\u{2028}', "\\u2028")
+        .replace('\u{2029}', "\\u2029")
 }

@@ -10,6 +10,6 @@ pub mod text;
 
 pub use self::{
     style::{Icon, Paint, Style},
-    table::{Column, Table},
+    table::Table,
     text::{Line, Span, width},
 };

@@ -9,35 +9,19 @@ use super::{
 };
 use crate::out::Out;
 
-/// A column.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Column {
-    /// Its header.
-    pub name: &'static str,
-    /// Only with `-o wide`.
-    pub wide: bool,
-}
-
 /// Rows under headers.
 #[derive(Debug, Clone, Default)]
 pub struct Table {
-    columns: Vec<Column>,
+    columns: Vec<&'static str>,
     rows: Vec<Vec<Line>>,
 }
 
 const GAP: usize = 2;
 
 impl Table {
-    /// A table of these columns; those that are `wide` only where that was asked for.
-    pub fn new(columns: &[Column], wide: bool) -> Self {
-        let columns = columns.iter().copied().filter(|column| wide || !column.wide).collect();
-        Self { columns, rows: Vec::new() }
-    }
-
     /// A table of these headers.
     pub fn of(names: &[&'static str]) -> Self {
-        let columns = names.iter().map(|name| Column { name, wide: false }).collect();
-        Self { columns, rows: Vec::new() }
+        Self { columns: names.to_vec(), rows: Vec::new() }
     }
 
     /// Appends a row; cells beyond the columns are dropped, an empty cell shows as `-`.
@@ -59,7 +43,7 @@ impl Table {
 
     /// The widths of the columns, by headers and rows.
     pub fn widths(&self, style: Style) -> Vec<usize> {
-        let mut widths: Vec<usize> = self.columns.iter().map(|column| width(column.name)).collect();
+        let mut widths: Vec<usize> = self.columns.iter().map(|column| width(column)).collect();
         for row in &self.rows {
             for (known, cell) in widths.iter_mut().zip(row) {
                 *known = (*known).max(width(&cell.bare(style)));
@@ -70,7 +54,7 @@ impl Table {
 
     /// All lines at these widths, with headers or without.
     pub fn lines(&self, style: Style, widths: &[usize], headers: bool) -> Vec<Line> {
-        let header = self.columns.iter().map(|column| Line::from(column.name)).collect::<Vec<_>>();
+        let header = self.columns.iter().map(|column| Line::from(*column)).collect::<Vec<_>>();
         let rows = headers.then_some(&header).into_iter().chain(&self.rows);
         rows.map(|row| aligned(row, style, widths)).collect()
     }
@@ -78,10 +62,9 @@ impl Table {
     /// Prints it.
     pub fn print(&self, out: &mut Out, headers: bool) -> io::Result<()> {
         let style = out.style;
-        for line in self.lines(style, &self.widths(style), headers) {
-            out.line(line)?;
-        }
-        Ok(())
+        self.lines(style, &self.widths(style), headers)
+            .into_iter()
+            .try_for_each(|line| out.line(line))
     }
 }
 
@@ -135,10 +118,9 @@ mod tests {
     }
 
     #[test]
-    fn wide_columns_come_only_when_asked_for() {
-        let columns = [Column { name: "A", wide: false }, Column { name: "B", wide: true }];
-        for (wide, expected) in [(false, "A\n1\n"), (true, "A  B\n1  2\n")] {
-            let mut table = Table::new(&columns, wide);
+    fn cells_beyond_the_columns_are_dropped() {
+        for (count, expected) in [(1, "A\n1\n"), (2, "A  B\n1  2\n")] {
+            let mut table = Table::of(&["A", "B"][..count]);
             table.row(["1".into(), "2".into()]);
             assert_eq!(text(&table, Style::default()), expected);
         }

@@ -1,13 +1,13 @@
 //! From the parts of a template and a value to text.
 
-use std::{borrow::Cow, cmp::Ordering};
+use std::cmp::Ordering;
 
 use serde_json::Value;
 
 use super::{End, Node, Part};
 use crate::print::json;
 
-type Found<'v> = Vec<Cow<'v, Value>>;
+type Found<'v> = Vec<&'v Value>;
 
 /// Appends what the parts print of a value.
 pub(super) fn parts(parts: &[Part], value: &Value, text: &mut String) -> Result<(), String> {
@@ -15,13 +15,13 @@ pub(super) fn parts(parts: &[Part], value: &Value, text: &mut String) -> Result<
         match part {
             Part::Text(literal) => text.push_str(literal),
             Part::Action(nodes) => {
-                let found = walk(nodes, vec![Cow::Borrowed(value)])?;
+                let found = walk(nodes, vec![value])?;
                 let words: Vec<String> = found.iter().map(|value| shown(value)).collect();
                 text.push_str(&words.join(" "));
             }
             Part::Range(nodes, inner) => {
-                for item in walk(nodes, vec![Cow::Borrowed(value)])? {
-                    self::parts(inner, &item, text)?;
+                for item in walk(nodes, vec![value])? {
+                    self::parts(inner, item, text)?;
                 }
             }
         }
@@ -29,22 +29,18 @@ pub(super) fn parts(parts: &[Part], value: &Value, text: &mut String) -> Result<
     Ok(())
 }
 
-fn walk<'v>(nodes: &[Node], start: Found<'v>) -> Result<Found<'v>, String> {
+fn walk<'v>(nodes: &'v [Node], start: Found<'v>) -> Result<Found<'v>, String> {
     nodes.iter().try_fold(start, |found, node| step(node, found))
 }
 
-fn step<'v>(node: &Node, input: Found<'v>) -> Result<Found<'v>, String> {
+fn step<'v>(node: &'v Node, input: Found<'v>) -> Result<Found<'v>, String> {
     Ok(match node {
-        Node::Text(text) => vec![Cow::Owned(Value::String(text.clone()))],
-        Node::Literal(value) => input.iter().map(|_| Cow::Owned(value.clone())).collect(),
+        Node::Text(text) => vec![text],
+        Node::Literal(value) => vec![value; input.len()],
         Node::Unknown(word) => return Err(format!("{word:?} means nothing; a field has a dot")),
-        Node::Field(name) => {
-            let member =
-                |value| member(value, |value| value.get(name.as_str()).into_iter().collect());
-            input.into_iter().flat_map(member).collect()
-        }
-        Node::Wildcard => input.into_iter().flat_map(|value| member(value, inside)).collect(),
-        Node::Descend => input.into_iter().flat_map(|value| member(value, below)).collect(),
+        Node::Field(name) => input.into_iter().filter_map(|value| value.get(name)).collect(),
+        Node::Wildcard => input.into_iter().flat_map(inside).collect(),
+        Node::Descend => input.into_iter().flat_map(below).collect(),
         Node::Union(ways) => {
             let mut all = Vec::new();
             for way in ways {
@@ -55,19 +51,16 @@ fn step<'v>(node: &Node, input: Found<'v>) -> Result<Found<'v>, String> {
         Node::Slice { from, to, step } => {
             let mut all = Vec::new();
             for value in lists(input)? {
-                let range = bounds(length(&value), *from, *to, *step)?;
-                all.extend(member(value, |value| {
-                    let items = value.as_array();
-                    range.iter().filter_map(|at| items?.get(*at)).collect()
-                }));
+                let range = bounds(length(value), *from, *to, *step)?;
+                all.extend(range.into_iter().filter_map(|at| value.get(at)));
             }
             all
         }
         Node::Filter { left, test } => {
             let mut all = Vec::new();
             for value in lists(input)? {
-                for item in member(value, inside) {
-                    if passes(&item, left, test.as_ref())? {
+                for item in inside(value) {
+                    if passes(item, left, test.as_ref())? {
                         all.push(item);
                     }
                 }
@@ -75,17 +68,6 @@ fn step<'v>(node: &Node, input: Found<'v>) -> Result<Found<'v>, String> {
             all
         }
     })
-}
-
-/// Values within a value.
-fn member<'v>(
-    value: Cow<'v, Value>,
-    find: impl for<'a> Fn(&'a Value) -> Vec<&'a Value>,
-) -> Found<'v> {
-    match value {
-        Cow::Borrowed(value) => find(value).into_iter().map(Cow::Borrowed).collect(),
-        Cow::Owned(value) => find(&value).into_iter().cloned().map(Cow::Owned).collect(),
-    }
 }
 
 /// The members of an object, by name, or the items of a list.
@@ -163,12 +145,12 @@ fn bounds(
 }
 
 fn passes(item: &Value, left: &[Node], test: Option<&(String, Vec<Node>)>) -> Result<bool, String> {
-    let side = |nodes| walk(nodes, vec![Cow::Borrowed(item)]);
+    let side = |nodes| walk(nodes, vec![item]);
     let Some((operator, right)) = test else {
         return Ok(side(left).is_ok_and(|found| !found.is_empty()));
     };
     let one = |mut found: Found<'_>| match found.len() {
-        0 | 1 => Ok(found.pop().map(Cow::into_owned)),
+        0 | 1 => Ok(found.pop().cloned()),
         more => Err(format!("a filter compares one value with another, not {more}")),
     };
     let Some(left) = one(side(left)?)? else { return Ok(false) };

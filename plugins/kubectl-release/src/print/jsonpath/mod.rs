@@ -41,7 +41,7 @@ enum Node {
         test: Option<(String, Vec<Self>)>,
     },
     /// Quoted text, which takes the place of all values.
-    Text(String),
+    Text(Value),
     /// A number or a truth value, which takes the place of each value.
     Literal(Value),
     /// A word that means nothing; an error only where it is met.

@@ -173,7 +173,7 @@ fn quoted(rest: &mut &str, quote: char) -> Result<Node, String> {
         }
     }
     *rest = chars.as_str();
-    Ok(Node::Text(text))
+    Ok(Node::Text(text.into()))
 }
 
 fn escaped(chars: &mut std::str::Chars<'_>, quote: char) -> Result<char, String> {

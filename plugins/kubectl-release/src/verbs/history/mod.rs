@@ -11,21 +11,13 @@ use crate::{
         age,
         history::{Entry, entries, removed},
     },
-    print::{Column, Line, Table, object},
+    print::{Line, Table, object},
     read::Parts,
     verbs::status::seconds,
 };
 
-const COLUMNS: [Column; 8] = [
-    Column { name: "RELEASE", wide: false },
-    Column { name: "IMAGE", wide: false },
-    Column { name: "STATUS", wide: false },
-    Column { name: "WHEN", wide: false },
-    Column { name: "TOOK", wide: false },
-    Column { name: "BY", wide: false },
-    Column { name: "NOTE", wide: false },
-    Column { name: "DIGEST", wide: true },
-];
+const COLUMNS: &[&str] = &["RELEASE", "IMAGE", "STATUS", "WHEN", "TOOK", "BY", "NOTE"];
+const WIDE_COLUMNS: &[&str] = &["DIGEST"];
 
 /// Runs it.
 ///
@@ -90,7 +82,8 @@ fn print_table(args: &HistoryArgs, all: &[Entry], session: &mut Session<'_>) -> 
     let now = session.out.now();
     let is_absolute = session.global.style.absolute_time;
     let when = |time| if is_absolute { seconds(time) } else { age::between(time, now) };
-    let mut table = Table::new(&COLUMNS, args.output.is_wide());
+    let wide = if args.output.is_wide() { WIDE_COLUMNS } else { &[] };
+    let mut table = Table::of(&[COLUMNS, wide].concat());
     for entry in all {
         table.row([
             entry.name.clone().into(),

@@ -12,28 +12,16 @@ use crate::{
         obstacle::Stuck,
         summary::Summary,
     },
-    print::{Column, Line, Paint, Table},
+    print::{Line, Paint, Table},
     read::{
         Fact,
         fleet::{Fleet, Member, prefix_of},
     },
 };
 
-const COLUMNS: [Column; 13] = [
-    Column { name: "NAMESPACE", wide: false },
-    Column { name: "NAME", wide: false },
-    Column { name: "STATUS", wide: false },
-    Column { name: "IMAGE", wide: false },
-    Column { name: "WANTED", wide: false },
-    Column { name: "READY", wide: false },
-    Column { name: "OWNER", wide: false },
-    Column { name: "SINCE", wide: false },
-    Column { name: "TARGET", wide: true },
-    Column { name: "CONTAINER", wide: true },
-    Column { name: "DIGEST", wide: true },
-    Column { name: "HELM-RELEASE", wide: true },
-    Column { name: "MESSAGE", wide: true },
-];
+const COLUMNS: &[&str] =
+    &["NAMESPACE", "NAME", "STATUS", "IMAGE", "WANTED", "READY", "OWNER", "SINCE"];
+const WIDE_COLUMNS: &[&str] = &["TARGET", "CONTAINER", "DIGEST", "HELM-RELEASE", "MESSAGE"];
 
 /// Stands for what could not be read; standard error says why.
 const UNKNOWN: &str = "?";
@@ -86,8 +74,8 @@ pub(super) fn standing(target: &ReleaseTarget) -> Summary {
 /// The table of a list; `with_namespace` for `-A`.
 pub(super) fn table(fleet: &Fleet, with_namespace: bool, options: &Options) -> Table {
     let skip = usize::from(!with_namespace);
-    let columns = COLUMNS.get(skip..).unwrap_or_default();
-    let mut table = Table::new(columns, options.wide);
+    let wide = if options.wide { WIDE_COLUMNS } else { &[] };
+    let mut table = Table::of(&[&COLUMNS[skip..], wide].concat());
     for member in &fleet.members {
         table.row(row(member, options).into_iter().skip(skip));
     }

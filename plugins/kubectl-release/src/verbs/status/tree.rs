@@ -12,7 +12,7 @@ use crate::{
 };
 
 struct Row {
-    prefix: &'static str,
+    prefix: String,
     name: String,
     kind: &'static str,
     icon: Icon,
@@ -56,7 +56,7 @@ fn rows(seen: &Seen<'_>, options: &Options) -> Vec<Row> {
     let standing = &seen.standing;
     let created = seen.snapshot.workload().and_then(ResourceExt::creation_timestamp);
     let mut rows = vec![Row {
-        prefix: "",
+        prefix: String::new(),
         name: live.name.clone(),
         kind: kind(&live.kind),
         icon: standing.icon(),
@@ -67,31 +67,16 @@ fn rows(seen: &Seen<'_>, options: &Options) -> Vec<Row> {
     let pods = seen.snapshot.pods.items();
     let sets = shown(seen, options);
     if sets.is_empty() {
-        let count = pods.len();
-        for (index, pod) in sorted(pods.iter()).into_iter().enumerate() {
-            rows.push(pod_row(pod, if index + 1 == count { "└─ " } else { "├─ " }));
-        }
+        rows.extend(pod_rows(pods.iter(), ""));
         return rows;
     }
     for (index, set) in sets.iter().enumerate() {
         let is_last = index + 1 == sets.len();
         let is_new = index == 0;
         rows.push(set_row(set, is_new, is_last));
-        if !is_new && !options.all_revisions {
-            continue;
-        }
-        let own = sorted(pods.iter().filter(|pod| is_of(pod, set)));
-        let count = own.len();
-        for (index, pod) in own.into_iter().enumerate() {
-            rows.push(pod_row(
-                pod,
-                match (is_last, index + 1 == count) {
-                    (false, false) => "│  ├─ ",
-                    (false, true) => "│  └─ ",
-                    (true, false) => "   ├─ ",
-                    (true, true) => "   └─ ",
-                },
-            ));
+        if is_new || options.all_revisions {
+            let own = pods.iter().filter(|pod| is_of(pod, set));
+            rows.extend(pod_rows(own, if is_last { "   " } else { "│  " }));
         }
     }
     rows
@@ -143,7 +128,7 @@ fn set_row(set: &ReplicaSet, is_new: bool, is_last: bool) -> Row {
         (false, _) => (Icon::Idle, format!("{all} left"), "old"),
     };
     Row {
-        prefix: if is_last { "└─ " } else { "├─ " },
+        prefix: branch("", is_last),
         name: match revision(set) {
             Some(revision) => format!("revision {revision}"),
             None => set.name_any(),
@@ -156,24 +141,17 @@ fn set_row(set: &ReplicaSet, is_new: bool, is_last: bool) -> Row {
     }
 }
 
-fn sorted<'p>(pods: impl Iterator<Item = &'p Pod>) -> Vec<&'p Pod> {
-    let mut pods: Vec<&Pod> = pods.collect();
-    pods.sort_by(|one, other| {
-        let key = |pod: &Pod| (pod.creation_timestamp().map(|time| time.0), pod.name_any());
-        key(one).cmp(&key(other))
-    });
-    pods
+fn branch(indent: &str, is_last: bool) -> String {
+    format!("{indent}{}", if is_last { "└─ " } else { "├─ " })
 }
 
-fn pod_row(pod: &Pod, prefix: &'static str) -> Row {
-    let line = PodLine::of(pod);
-    Row {
-        prefix,
-        name: line.name,
-        kind: "Pod",
-        icon: line.icon,
-        status: line.word,
-        created: line.created,
-        info: line.info,
-    }
+fn pod_rows<'p>(pods: impl Iterator<Item = &'p Pod>, indent: &str) -> Vec<Row> {
+    let mut pods: Vec<_> = pods.map(PodLine::of).collect();
+    pods.sort_by_key(|pod| (pod.created, pod.name.clone()));
+    let count = pods.len();
+    let row = |(index, PodLine { name, icon, word, created, info })| {
+        let prefix = branch(indent, index + 1 == count);
+        Row { prefix, name, kind: "Pod", icon, status: word, created, info }
+    };
+    pods.into_iter().enumerate().map(row).collect()
 }
