@@ -46,15 +46,14 @@ impl Entry {
         let last = told.activations.last();
         let image = told.images.first();
         let spelled = image.map(|image| image.stored.as_deref().unwrap_or(&image.asked));
-        let id = release.config().revisions.first().map(|revision| revision.id.clone());
-        let id = id.unwrap_or_default();
+        let id = release_tag(release);
         let is_active =
             status(&told.conditions, ReleaseCondition::Active.as_str()) == ConditionStatus::True;
         let created = release.metadata.creation_timestamp.as_ref().map(|time| time.0);
         Self {
             name: release.metadata.name.clone().unwrap_or_default(),
-            image: spelled.map_or_else(|| id.clone(), |image| short(image).to_owned()),
-            tag: spelled.map_or(id, tag),
+            image: spelled.map_or(id, short).to_owned(),
+            tag: spelled.map_or_else(|| id.to_owned(), tag),
             digest: image.and_then(|image| image.digest.clone()),
             word: word(release, is_active),
             is_active,
@@ -120,6 +119,11 @@ pub fn removed(releases: &[&Release]) -> Option<String> {
         .map(|previous| &previous.release_ref.name)
         .find(|name| !is_there(name))
         .cloned()
+}
+
+/// The release tag that a Release stands for.
+pub fn release_tag(release: &Release) -> &str {
+    release.config().revisions.first().map(|one| one.id.as_str()).unwrap_or_default()
 }
 
 /// The last activation.

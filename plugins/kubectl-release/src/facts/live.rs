@@ -9,7 +9,10 @@ use belay_api::{
 };
 use belay_engine::{annotations::ContainerName, image::ImageRef};
 use belay_ownership::{FieldPath, Identity, Operation, Ownership};
-use kube::{ResourceExt as _, api::DynamicObject};
+use kube::{
+    ResourceExt as _,
+    api::{DynamicObject, TypeMeta},
+};
 use serde_json::Value;
 
 use crate::print::object;
@@ -66,10 +69,7 @@ pub struct Replicas {
 impl Live {
     /// What an object with a pod template says.
     pub fn of(object: &DynamicObject, prefix: &AnnotationPrefix) -> Self {
-        let (api_version, kind) = match &object.types {
-            Some(types) => (types.api_version.as_str(), types.kind.as_str()),
-            None => ("", ""),
-        };
+        let TypeMeta { api_version, kind } = object.types.clone().unwrap_or_default();
         let name = object.name_any();
         let ownership = Ownership::decode(object.managed_fields());
         let spec = object.data.get("spec").unwrap_or(&Value::Null);
@@ -78,8 +78,8 @@ impl Live {
             .flat_map(|list| containers(spec, list, &ownership))
             .collect();
         Self {
-            resource: object::name(api_version, kind, &name),
-            kind: kind.to_owned(),
+            resource: object::name(&api_version, &kind, &name),
+            kind,
             annotations: object.annotations().clone(),
             containers,
             has_owners: ownership.has_entries(),

@@ -11,8 +11,8 @@ use kube::ResourceExt as _;
 use super::{
     automation::{self, Row, active, condition},
     explanation::{Explanation, explain},
-    history::last,
-    plan::{NoPlan, Plan, Wish, name, release_tag, route},
+    history::{last, release_tag},
+    plan::{NoPlan, Plan, Wish, name, route},
 };
 use crate::{print::Icon, read::Snapshot};
 

@@ -13,13 +13,15 @@ use belay_engine::{
     },
     plan::{Foreseen, foresee_rollback},
     settings::Settings,
-    version::{Rank, parse_version},
+    version::{Rank, TagPattern, parse_version},
 };
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
+use kube::ResourceExt as _;
 
 use super::{
     helm::{Forecast, Source},
+    history::{last, release_tag},
     live::{Live, owner, short_digest, tag},
 };
 use crate::read::{Fact, Snapshot, Why};
@@ -130,7 +132,14 @@ pub fn plan(
     wish: &Wish<'_>,
     now: Timestamp,
 ) -> Result<Plan, NoPlan> {
-    let settings = settings(live, prefix);
+    let settings = Settings {
+        prefix: prefix.clone(),
+        field_manager: live.operator.clone(),
+        // Whether the operator supports these is its own affair: here they are no problem.
+        scaled_objects: true,
+        image_check_skip: true,
+        ..Settings::default()
+    };
     let observed = observe(snapshot, prefix, now).map_err(NoPlan::Unknown)?;
     let ask = |named: Option<&str>| {
         foresee_rollback(&observed, &settings, now, named, wish.force).map_err(NoPlan::Unknown)
@@ -202,24 +211,11 @@ pub(super) fn route<'s>(
         to: name(to).to_owned(),
         to_tag: image_tag(to),
         names,
-        joins: joins.map(|one| one.metadata.name.clone().unwrap_or_default()),
-        waits_for: waits_for.map(|one| {
-            (one.metadata.name.clone().unwrap_or_default(), one.spec.initiated_by.principal.clone())
-        }),
+        joins: joins.map(|one| one.name_any()),
+        waits_for: waits_for.map(|one| (one.name_any(), one.spec.initiated_by.principal.clone())),
         ..Plan::default()
     };
     Ok((plan, from, to))
-}
-
-fn settings(live: &Live, prefix: &AnnotationPrefix) -> Settings {
-    Settings {
-        prefix: prefix.clone(),
-        field_manager: live.operator.clone(),
-        // Whether the operator supports these is its own affair: here they are no problem.
-        scaled_objects: true,
-        image_check_skip: true,
-        ..Settings::default()
-    }
 }
 
 /// The facts of the operator's own rules, from what was read.
@@ -271,11 +267,6 @@ pub fn name(release: &Release) -> &str {
     release.metadata.name.as_deref().unwrap_or_default()
 }
 
-/// The release tag that a Release stands for.
-pub fn release_tag(release: &Release) -> &str {
-    release.config().revisions.first().map(|one| one.id.as_str()).unwrap_or_default()
-}
-
 /// The tag of a Release's image; that of the release where it has none.
 pub fn image_tag(release: &Release) -> String {
     let images = release.status.as_ref().map(|status| status.images.as_slice());
@@ -325,9 +316,7 @@ fn names(
 }
 
 fn about(to: &Release, now: Timestamp) -> String {
-    let activations = to.status.as_ref().map(|status| status.activations.as_slice());
-    let last = activations.unwrap_or_default().last();
-    let Some(last) = last else { return "it never ran".to_owned() };
+    let Some(last) = last(to) else { return "it never ran".to_owned() };
     let verdict = match last.verdict.as_ref().map(|verdict| (verdict.known(), verdict.as_str())) {
         Some((Some(belay_api::gates::Verdict::Healthy), _)) => "last healthy".to_owned(),
         Some((_, word)) => format!("last {}", word.to_ascii_lowercase()),
@@ -378,9 +367,8 @@ fn next(
     if let Some(held) = live.annotation(prefix, belay_api::annotations::TargetAnnotation::Hold) {
         return format!("held ({held}): nothing moves until `kubectl release resume`");
     }
-    let pattern = belay_engine::version::TagPattern::default();
     let reading = live.annotation(prefix, belay_api::annotations::TargetAnnotation::TagPattern);
-    let pattern = reading.and_then(|text| text.parse().ok()).unwrap_or(pattern);
+    let pattern: TagPattern = reading.and_then(|text| text.parse().ok()).unwrap_or_default();
     let rank = |tag: &str| Rank {
         version: pattern.version_of(tag).and_then(parse_version),
         published: None,

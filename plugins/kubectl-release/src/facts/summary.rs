@@ -62,13 +62,7 @@ impl Summary {
             Some(TargetReadyReason::Progressing) => condition(TargetCondition::Progressing),
             Some(TargetReadyReason::Stalled) => condition(TargetCondition::Stalled),
             Some(TargetReadyReason::Held) => condition(TargetCondition::Held),
-            Some(
-                TargetReadyReason::Ready
-                | TargetReadyReason::Failed
-                | TargetReadyReason::RolledBack
-                | TargetReadyReason::Unknown,
-            )
-            | None => None,
+            _ => None,
         };
         let is_true = |one: &&Condition| one.status == "True";
         let told = told.filter(is_true);
@@ -104,65 +98,35 @@ impl Summary {
 
     /// Whether it ended badly: exit code 3.
     pub fn is_bad(&self) -> bool {
-        match self.reason {
-            Some(
-                TargetReadyReason::Stalled
-                | TargetReadyReason::Failed
-                | TargetReadyReason::RolledBack,
-            ) => true,
-            Some(
-                TargetReadyReason::Ready
-                | TargetReadyReason::Progressing
-                | TargetReadyReason::Held
-                | TargetReadyReason::Unknown,
-            )
-            | None => false,
-        }
+        self.icon() == Icon::Bad
     }
 
     /// Whether nothing more happens by itself, so that a watch ends. A hold does not end a move that
     /// is under way.
     pub fn is_final(&self) -> bool {
-        match self.reason {
-            Some(TargetReadyReason::Held) => self.progressing.is_none(),
-            Some(TargetReadyReason::Progressing | TargetReadyReason::Unknown) | None => false,
-            Some(
-                TargetReadyReason::Ready
-                | TargetReadyReason::Stalled
-                | TargetReadyReason::Failed
-                | TargetReadyReason::RolledBack,
-            ) => true,
-        }
+        let is_held = self.reason == Some(TargetReadyReason::Held);
+        self.is_ready() || self.is_bad() || (is_held && self.progressing.is_none())
     }
 
     /// Whether every replica runs the wanted image, although it may still have to hold.
     pub fn is_rolled_out(&self) -> bool {
         match &self.progressing {
             None => self.is_final() && !self.is_bad(),
-            Some(cause) => match cause.reason {
-                Some(ProgressingReason::Baking | ProgressingReason::Resuming) => true,
-                Some(
-                    ProgressingReason::Idle
-                    | ProgressingReason::FirstSight
-                    | ProgressingReason::Pausing
-                    | ProgressingReason::CouldNotFreeze
-                    | ProgressingReason::Rolling
-                    | ProgressingReason::TargetPaused
-                    | ProgressingReason::ImagePullFailed
-                    | ProgressingReason::Unschedulable
-                    | ProgressingReason::QuotaExceeded
-                    | ProgressingReason::AdmissionDenied
-                    | ProgressingReason::RollingBack
-                    | ProgressingReason::Restoring
-                    | ProgressingReason::ImageReverted,
-                )
-                | None => false,
-            },
+            Some(cause) => matches!(
+                cause.reason,
+                Some(ProgressingReason::Baking | ProgressingReason::Resuming)
+            ),
         }
     }
 }
 
 impl<T: belay_api::NamedValue> Cause<T> {
+    /// The word, and the message if there is one.
+    pub fn sentence(&self) -> String {
+        let Self { word, message, .. } = self;
+        if message.is_empty() { word.clone() } else { format!("{word}: {message}") }
+    }
+
     fn of(condition: &Condition) -> Self {
         Self {
             word: condition.reason.clone(),

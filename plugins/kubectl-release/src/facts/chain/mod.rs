@@ -3,7 +3,7 @@
 mod links;
 
 use belay_api::{
-    Release,
+    Open, Release,
     annotations::Mode,
     conditions::find,
     gates::{Gate, WaitReason},
@@ -14,6 +14,7 @@ use jiff::Timestamp;
 
 use self::links::{of_gate, of_progressing, of_stalled};
 use super::{
+    automation::condition,
     explanation::{Explanation, explain},
     live::{Live, LiveContainer},
     obstacle::{Stuck, trouble},
@@ -116,35 +117,23 @@ struct Break {
     explanation: Option<Explanation>,
 }
 
-/// The candidate that the policy selects, and the one that would be taken.
-struct Selected<'a> {
-    candidate: Option<&'a CandidateStatus>,
-}
-
-impl<'a> Selected<'a> {
-    /// The best one that the policy itself does not rule out.
-    fn of(status: &'a TargetStatus) -> Self {
-        let is_wanted = |one: &&CandidateStatus| {
-            let Some(gate) = &one.gate else { return true };
-            gate.known().is_none_or(|gate| of_gate(gate).is_some_and(|step| step > Step::Policy))
-        };
-        Self { candidate: status.candidates.iter().find(is_wanted) }
-    }
-
-    fn tag(&self) -> Option<&'a str> {
-        self.candidate.map(|one| one.tag.as_str())
-    }
+/// The best candidate that the policy itself does not rule out.
+fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
+    status.candidates.iter().find(|one| {
+        let gate = one.gate.as_ref().and_then(Open::known);
+        gate.is_none_or(|gate| of_gate(gate).is_some_and(|step| step > Step::Policy))
+    })
 }
 
 /// Makes the chain; `target` is how commands name it.
 pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
     let (status, now) = (ground.status, ground.now);
     let standing = Summary::of(Some(status));
-    let selected = Selected::of(status);
-    let broken = first_break(ground, &standing, &selected);
+    let selected = selected(status).map(|one| one.tag.as_str());
+    let wanted = selected.or_else(|| status.wanted.as_ref()?.tag.as_deref());
+    let broken = first_break(ground, &standing);
     let end_observing = ground.end_observing.filter(|_| broken.is_none());
     let broken = broken.or_else(|| end_observing.map(|_| observing()));
-    let at = broken.as_ref().map(|broken| broken.step);
     let links = Step::ALL
         .into_iter()
         .map(|step| match &broken {
@@ -153,17 +142,17 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
                 icon: broken.icon,
                 text: said(&broken.word, &broken.message, broken.explanation),
             },
-            Some(_) if at.is_some_and(|at| step > at) => {
+            Some(broken) if step > broken.step => {
                 Link { step, icon: Icon::None, text: not_yet(step, ground) }
             }
-            _ => Link { step, icon: Icon::Good, text: good(step, ground, &selected) },
+            _ => Link { step, icon: Icon::Good, text: good(step, ground, selected) },
         })
         .collect();
-    let tag = selected.tag().or_else(|| status.wanted.as_ref()?.tag.as_deref()).unwrap_or("TAG");
+    let tag = wanted.unwrap_or("TAG");
     let commands = broken.as_ref().and_then(|broken| broken.explanation);
     let commands = commands.map(|explanation| explanation.commands(ground.name, namespace));
     let mut chain = Chain {
-        title: title(ground, &standing, &selected, broken.as_ref(), now),
+        title: title(ground, &standing, wanted, broken.as_ref()),
         links,
         cause: broken.as_ref().map(|broken| cause(broken, status, now)),
         next: commands
@@ -178,8 +167,7 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
     let unstick = Stuck::of(status).and_then(|stuck| stuck.command(ground.name, namespace));
     chain.next.extend(unstick.filter(|command| !chain.next.contains(command)));
     if let Some(command) = end_observing {
-        let update =
-            selected.tag().map_or("no update".to_owned(), |tag| format!("an update to {tag}"));
+        let update = selected.map_or("no update".to_owned(), |tag| format!("an update to {tag}"));
         chain.title = format!(
             "{}/{} is only observed; Belay would start {update}.",
             ground.namespace, ground.name
@@ -201,7 +189,7 @@ fn observing() -> Break {
     }
 }
 
-fn first_break(ground: &Ground<'_>, standing: &Summary, selected: &Selected<'_>) -> Option<Break> {
+fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
     let status = ground.status;
     if let Some(cause) = &standing.stalled {
         let step = cause.reason.map_or(Step::Apply, of_stalled);
@@ -254,16 +242,10 @@ fn first_break(ground: &Ground<'_>, standing: &Summary, selected: &Selected<'_>)
                 explanation: Some(Explanation::of(reason)),
             });
         }
-        Some(
-            TargetReadyReason::Ready
-            | TargetReadyReason::Progressing
-            | TargetReadyReason::Stalled
-            | TargetReadyReason::Held,
-        )
-        | None => {}
+        _ => {}
     }
     let candidate =
-        selected.candidate.or_else(|| Stuck::of(status).and(status.candidates.first()))?;
+        selected(status).or_else(|| Stuck::of(status).and(status.candidates.first()))?;
     let gate = candidate.gate.as_ref()?;
     let step = gate.known().map_or(Some(Step::Release), of_gate)?;
     Some(Break {
@@ -301,16 +283,14 @@ fn cause(broken: &Break, status: &TargetStatus, now: Timestamp) -> String {
 fn title(
     ground: &Ground<'_>,
     standing: &Summary,
-    selected: &Selected<'_>,
+    wanted: Option<&str>,
     broken: Option<&Break>,
-    now: Timestamp,
 ) -> String {
     let place = format!("{}/{}", ground.namespace, ground.name);
     let status = ground.status;
     let runs = status.current.as_ref().and_then(|one| one.tag.clone().or(one.image.clone()));
     let runs = runs.unwrap_or_else(|| "an unknown image".to_owned());
-    let wanted = selected.tag().or_else(|| status.wanted.as_ref()?.tag.as_deref());
-    let since = standing.since.map(|since| super::age::between(since, now));
+    let since = standing.since.map(|since| super::age::between(since, ground.now));
     let since = since.map(|since| format!(" for {since}")).unwrap_or_default();
     let busy = broken.is_some_and(|broken| broken.icon == Icon::Busy);
     match (broken, wanted) {
@@ -328,7 +308,7 @@ fn is_same(one: &str, other: &str) -> bool {
 }
 
 /// What a link that holds says.
-fn good(step: Step, ground: &Ground<'_>, selected: &Selected<'_>) -> String {
+fn good(step: Step, ground: &Ground<'_>, selected: Option<&str>) -> String {
     let status = ground.status;
     match step {
         Step::Policy => {
@@ -347,7 +327,7 @@ fn good(step: Step, ground: &Ground<'_>, selected: &Selected<'_>) -> String {
             } else {
                 format!("; {}", ignored.join(", "))
             };
-            match selected.tag() {
+            match selected {
                 Some(tag) => format!("selected {tag} ({}{ignored})", ground.source),
                 None => format!("no newer release ({}{ignored})", ground.source),
             }
@@ -412,8 +392,7 @@ fn replicas(ground: &Ground<'_>) -> String {
 
 fn health(ground: &Ground<'_>, is_told: bool) -> String {
     let Some(release) = ground.active else { return "no active Release is known".to_owned() };
-    let conditions = release.status.as_ref().map(|status| status.conditions.as_slice());
-    let Some(healthy) = find(conditions.unwrap_or_default(), "Healthy") else {
+    let Some(healthy) = condition(release, "Healthy") else {
         return "not judged".to_owned();
     };
     let name = release.metadata.name.as_deref().unwrap_or_default();

@@ -137,15 +137,8 @@ impl Finding {
         object: impl Into<String>,
         message: impl Into<String>,
     ) -> Self {
-        Self {
-            check,
-            level,
-            object: object.into(),
-            message: message.into(),
-            fix: None,
-            forecast: None,
-            field: None,
-        }
+        let (object, message) = (object.into(), message.into());
+        Self { check, level, object, message, fix: None, forecast: None, field: None }
     }
 
     /// With what to do.
@@ -164,9 +157,9 @@ impl Finding {
             "message": self.message,
             "fix": self.fix,
         });
-        if let (Some(forecast), Some(fields)) = (&self.forecast, value.as_object_mut()) {
+        if let Some(forecast) = &self.forecast {
             let one = |outcome: &super::helm::Outcome| json!({ "outcome": outcome.word(), "message": outcome.words(&forecast.live) });
-            let told = json!({
+            value["forecast"] = json!({
                 "container": forecast.container,
                 "image": forecast.live,
                 "helm3": one(&forecast.three),
@@ -174,7 +167,6 @@ impl Finding {
                 "helm3PostRenderer": one(&forecast.three_rendered),
                 "helm4PostRenderer": one(&forecast.four_rendered),
             });
-            fields.insert("forecast".to_owned(), told);
         }
         if let Some(field) = &self.field {
             value["field"] = field.clone();

@@ -169,9 +169,7 @@ impl<'a> Upgrade<'a> {
         if self.record.method != ApplyMethod::Unsaid {
             return Vec::new();
         }
-        let (list, name) = (container.name.list(), &container.name.name);
-        let wanted = chart::Container { kind: &live.kind, object: &live.name, list, name };
-        let rendered = match ChartImage::of(self.record, wanted) {
+        let rendered = match ChartImage::of(self.record, chart::Container::of(live, container)) {
             ChartImage::Sets(image) => Some(image),
             _ => None,
         };

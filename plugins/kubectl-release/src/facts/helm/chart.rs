@@ -9,6 +9,7 @@ use belay_engine::image::ImageRef;
 use serde_json::Value;
 
 use super::record::Record;
+use crate::facts::live::{Live, LiveContainer};
 
 /// The image that a chart sets on a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,6 +37,13 @@ pub struct Container<'a> {
     pub list: &'a str,
     /// The container's name.
     pub name: &'a str,
+}
+
+impl<'a> Container<'a> {
+    /// A container of a live workload.
+    pub fn of(live: &'a Live, LiveContainer { name, .. }: &'a LiveContainer) -> Self {
+        Self { kind: &live.kind, object: &live.name, list: name.list(), name: &name.name }
+    }
 }
 
 impl ChartImage {

@@ -68,14 +68,6 @@ impl Source {
             Err(why) => unread(format!("the newest record of the release {name}: {why}")),
         }
     }
-
-    /// The newest record.
-    pub fn record(&self) -> Option<&Record> {
-        match self {
-            Self::Release(record) => Some(record),
-            Self::NotHelm | Self::Unread { .. } => None,
-        }
-    }
 }
 
 impl Forecast {
@@ -103,12 +95,7 @@ impl Forecast {
             Source::NotHelm => return None,
             Source::Unread { why, .. } => (Err(why.clone()), None, None),
             Source::Release(record) => {
-                let wanted = Container {
-                    kind: &live.kind,
-                    object: &live.name,
-                    list: container.name.list(),
-                    name: &container.name.name,
-                };
+                let wanted = Container::of(live, container);
                 (
                     Ok(ChartImage::of(record, wanted)),
                     Some(record.method),
@@ -142,30 +129,23 @@ impl Forecast {
     /// In a few lines, the same outcomes together.
     pub fn lines(&self) -> Vec<String> {
         let shown = crate::facts::live::tag(&self.live);
-        let plain = pair("", &self.three, &self.four, &shown);
-        let rendered =
-            pair(" --post-renderer belay", &self.three_rendered, &self.four_rendered, &shown);
-        let [Some(plain_words), Some(rendered_words)] = [&plain.1, &rendered.1] else {
-            return plain.0.into_iter().chain(rendered.0).collect();
-        };
-        if plain_words == rendered_words {
-            return vec![format!("next `helm upgrade` {plain_words}")];
+        let plain = [&self.three, &self.four].map(|one| one.words(&shown));
+        let rendered = [&self.three_rendered, &self.four_rendered].map(|one| one.words(&shown));
+        let mut lines = pair("", &plain);
+        if lines.len() > 1 || plain != rendered {
+            lines.extend(pair(" --post-renderer belay", &rendered));
         }
-        plain.0.into_iter().chain(rendered.0).collect()
+        lines
     }
 }
 
-/// The lines for one command line, and the words of both majors where they are the same.
-fn pair(flag: &str, three: &Outcome, four: &Outcome, live: &str) -> (Vec<String>, Option<String>) {
-    let (three, four) = (three.words(live), four.words(live));
+/// The lines for one command line: one if both majors do the same.
+fn pair(flag: &str, [three, four]: &[String; 2]) -> Vec<String> {
+    let command = format!("next `helm upgrade{flag}`");
     if three == four {
-        return (vec![format!("next `helm upgrade{flag}` {three}")], Some(three));
+        return vec![format!("{command} {three}")];
     }
-    let lines = vec![
-        format!("next `helm upgrade{flag}` of Helm 3 {three}"),
-        format!("next `helm upgrade{flag}` of Helm 4 {four}"),
-    ];
-    (lines, None)
+    vec![format!("{command} of Helm 3 {three}"), format!("{command} of Helm 4 {four}")]
 }
 
 #[cfg(test)]

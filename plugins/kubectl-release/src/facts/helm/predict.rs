@@ -1,6 +1,8 @@
 //! What the next `helm upgrade` does to the image of one container, with the chart as it was rendered
 //! last and without flags of its own.
 
+use std::collections::BTreeSet;
+
 use belay_engine::post_render::{
     self, Apply, Decision, Followed, Live, LiveContainer, LiveObject, Owner, Role, Settings,
 };
@@ -85,10 +87,10 @@ enum Incoming<'a> {
 
 /// Predicts the next `helm upgrade`.
 pub fn predict(question: &Question<'_>, major: Major, renderer: Renderer) -> Outcome {
-    if renderer == Renderer::Belay {
-        return rendered(question, major);
+    match renderer {
+        Renderer::Belay => rendered(question, major),
+        Renderer::None => plain(question, major),
     }
-    plain(question, major)
 }
 
 fn plain(question: &Question<'_>, major: Major) -> Outcome {
@@ -141,15 +143,8 @@ fn apply(question: &Question<'_>, major: Major, incoming: &Incoming<'_>) -> Outc
 /// The owners that are not Helm. Helm 4 turns its own entry of client-side days into one that applies
 /// before it applies, so that never conflicts with itself.
 fn others(question: &Question<'_>) -> Vec<String> {
-    let mut names: Vec<String> = question
-        .owners
-        .iter()
-        .filter(|owner| owner.manager() != MANAGER)
-        .map(|owner| owner.manager().to_owned())
-        .collect();
-    names.sort_unstable();
-    names.dedup();
-    names
+    let names: BTreeSet<_> = question.owners.iter().map(Identity::manager).collect();
+    names.into_iter().filter(|name| *name != MANAGER).map(str::to_owned).collect()
 }
 
 /// Asks the post-renderer's own table, and lets Helm apply what comes out.

@@ -3,7 +3,6 @@
 use belay_api::{
     gates::Gate,
     reasons::{Note, TargetReadyReason},
-    values::parse,
 };
 
 use super::view::{Options, Seen, unknown};
@@ -31,13 +30,9 @@ impl Seen<'_> {
             (Some(cause), _) => {
                 say("Cause", &cause.message);
                 let explanation = cause.reason.map(Explanation::of);
-                say(
-                    "",
-                    explanation
-                        .map(|explanation| sentence(&explanation.why()))
-                        .unwrap_or_default()
-                        .as_str(),
-                );
+                if let Some(explanation) = explanation {
+                    say("", &sentence(&explanation.why()));
+                }
                 explanation
             }
             (
@@ -62,10 +57,7 @@ impl Seen<'_> {
             }
             (None, Some(TargetReadyReason::Ready | TargetReadyReason::Stalled) | None) => None,
         };
-        let target = match namespace {
-            Some(namespace) => format!("{name} -n {namespace}"),
-            None => name.clone(),
-        };
+        let target = namespace.map_or_else(|| name.clone(), |ns| format!("{name} -n {ns}"));
         let mut commands = explanation
             .map(|explanation| explanation.commands(name, namespace))
             .unwrap_or_default();
@@ -98,39 +90,24 @@ impl Seen<'_> {
     }
 
     pub(super) fn notes(&self, options: &Options) -> Vec<Line> {
-        let mut lines = Vec::new();
+        let mut notes = Vec::new();
         for condition in self.status.conditions.iter().filter(|one| one.status == "True") {
-            let is_note = parse::<Note>(&condition.type_).is_ok();
-            if !is_note {
-                continue;
-            }
-            let explanation = explain::<Note>(&condition.type_).map(Explanation::why);
-            let message = match (condition.message.as_str(), explanation) {
-                ("", explanation) => &explanation.unwrap_or_default(),
-                (message, _) => message,
-            };
-            let text = format!("{}: {message}", condition.type_);
-            lines.push(options.line("Note", Line::new().with(Paint::Warn, text), Line::new()));
+            let Some(explanation) = explain::<Note>(&condition.type_) else { continue };
+            let message =
+                if condition.message.is_empty() { &explanation.why() } else { &condition.message };
+            notes.push(Line::new().with(Paint::Warn, format!("{}: {message}", condition.type_)));
         }
-        lines
-            .extend(self.behind().map(|text| {
-                options.line("Note", Line::new().with(Paint::Warn, text), Line::new())
-            }));
+        notes.extend(self.behind().map(|text| Line::new().with(Paint::Warn, text)));
         for (what, why) in [
             ("Releases", self.snapshot.releases.why()),
             ("pods", self.snapshot.pods.why()),
             ("ReplicaSets", self.snapshot.replica_sets.why()),
         ] {
             if let Some(why) = why.filter(|why| why.is_worth_telling()) {
-                let text = format!("{what}: ");
-                lines.push(options.line(
-                    "Note",
-                    Line::from(text).and(unknown(why.words())),
-                    Line::new(),
-                ));
+                notes.push(Line::from(format!("{what}: ")).and(unknown(why.words())));
             }
         }
-        lines
+        notes.into_iter().map(|note| options.line("Note", note, Line::new())).collect()
     }
 
     /// What the ReleaseTarget does not know yet. Until it does, what it says is about something else.

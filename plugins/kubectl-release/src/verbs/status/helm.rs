@@ -1,11 +1,11 @@
 //! The line about Helm: which release the workload is part of, and whether the next `helm upgrade`
 //! leaves the image alone.
 
-use super::view::{Options, Seen};
+use super::view::{Options, Seen, unknown};
 use crate::{
     facts::{
-        helm::{ChartImage, Forecast, Outcome, Source, chart::Container},
-        live::tag,
+        helm::{ChartImage, Forecast, Outcome, Record, Source, chart::Container},
+        live::{Live, LiveContainer, tag},
     },
     print::{Icon, Line, Paint},
     read::{Fact, Why},
@@ -21,32 +21,26 @@ pub(super) fn line(seen: &Seen<'_>, options: &Options) -> Option<Line> {
     let source = Source::of(live, &seen.snapshot.helm);
     let (first, second) = match &source {
         Source::NotHelm => return None,
-        Source::Unread { name, why } => {
-            (name.clone(), Line::new().with(Paint::Warn, format!("unknown: {why}")))
-        }
+        Source::Unread { name, why } => (name.clone(), unknown(why)),
         Source::Release(record) => (
             format!("{}, revision {}", record.chart_name(), record.revision),
-            prospect(seen, &source),
+            prospect(seen, &source, record).unwrap_or_default(),
         ),
     };
     Some(options.line("Helm", first.into(), second))
 }
 
-fn prospect(seen: &Seen<'_>, source: &Source) -> Line {
-    let (Some(live), Some(container)) = (seen.live.as_ref(), seen.first_followed()) else {
-        return Line::new();
-    };
-    let Some(forecast) = Forecast::of(source, live, container, seen.prefix()) else {
-        return Line::new();
-    };
+fn prospect(seen: &Seen<'_>, source: &Source, record: &Record) -> Option<Line> {
+    let (live, container) = (seen.live.as_ref()?, seen.first_followed()?);
+    let forecast = Forecast::of(source, live, container, &seen.prefix)?;
     let (three, four) = (&forecast.three, &forecast.four);
     if three.is_good() && four.is_good() {
         let icon = Icon::Good;
         let good = format!("compatible {}", icon.as_str());
-        return Line::new().with(icon.paint(), good).plain(why(seen, source));
+        return Some(Line::new().with(icon.paint(), good).plain(why(record, live, container)));
     }
     if let Outcome::Unknown(why) = three {
-        return Line::new().with(Paint::Warn, format!("unknown: {why}"));
+        return Some(unknown(why));
     }
     let words = |outcome: &Outcome| match outcome {
         Outcome::Resets(Some(image)) => format!("resets it to {}", tag(image)),
@@ -57,24 +51,14 @@ fn prospect(seen: &Seen<'_>, source: &Source) -> Line {
         (three, four) if three == four => format!("helm upgrade {three}"),
         (three, four) => format!("Helm 3 {three}, Helm 4 {four}"),
     };
-    let icon = Icon::Warn;
-    Line::new()
-        .with(icon.paint(), format!("{} {words}", icon.as_str()))
-        .plain("  (use --post-renderer belay)")
+    let warning = Line::new().with(Paint::Warn, format!("{} {words}", Icon::Warn.as_str()));
+    Some(warning.plain("  (use --post-renderer belay)"))
 }
 
 /// Why the next upgrade leaves the image alone.
-fn why(seen: &Seen<'_>, source: &Source) -> String {
-    let (Some(live), Some(container), Some(record)) =
-        (seen.live.as_ref(), seen.first_followed(), source.record())
-    else {
-        return String::new();
-    };
-    let list = container.name.list();
-    let wanted =
-        Container { kind: &live.kind, object: &live.name, list, name: &container.name.name };
+fn why(record: &Record, live: &Live, container: &LiveContainer) -> String {
     let field = format!("{}.image", container.name);
-    match ChartImage::of(record, wanted) {
+    match ChartImage::of(record, Container::of(live, container)) {
         ChartImage::Absent => format!("  (chart does not set {field})"),
         ChartImage::FollowsLive => format!("  (chart looks {field} up)"),
         ChartImage::Sets(_) => format!("  (chart sets {field} to the same)"),

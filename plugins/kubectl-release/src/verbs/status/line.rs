@@ -52,7 +52,7 @@ fn text(seen: &Seen<'_>) -> String {
     let standing = &seen.standing;
     let mut text = String::new();
     if let Some(cause) = &standing.stalled {
-        text = join(&cause.word, &cause.message);
+        text = cause.sentence();
     } else if let Some(cause) = &standing.progressing {
         text = match cause.reason {
             Some(ProgressingReason::Rolling) => updated(seen),
@@ -68,10 +68,6 @@ fn text(seen: &Seen<'_>) -> String {
         text = if text.is_empty() { words } else { format!("{text}; {words}") };
     }
     text
-}
-
-fn join(word: &str, message: &str) -> String {
-    if message.is_empty() { word.to_owned() } else { format!("{word}: {message}") }
 }
 
 fn updated(seen: &Seen<'_>) -> String {

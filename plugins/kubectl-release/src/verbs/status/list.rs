@@ -158,12 +158,10 @@ fn owner(live: &Live, container: &LiveContainer) -> Line {
 }
 
 fn message(standing: &Summary) -> String {
-    let stalled = standing.stalled.as_ref().map(|cause| (&cause.word, &cause.message));
-    let progressing = standing.progressing.as_ref().map(|cause| (&cause.word, &cause.message));
-    match stalled.or(progressing) {
-        Some((word, message)) if message.is_empty() => word.clone(),
-        Some((word, message)) => format!("{word}: {message}"),
-        None => standing.message.clone(),
+    match (&standing.stalled, &standing.progressing) {
+        (Some(cause), _) => cause.sentence(),
+        (None, Some(cause)) => cause.sentence(),
+        (None, None) => standing.message.clone(),
     }
 }
 

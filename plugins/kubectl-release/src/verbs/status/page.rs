@@ -1,7 +1,7 @@
 //! The order of the lines of one Target.
 
 use super::{
-    tree,
+    helm, tree,
     view::{Options, Seen},
 };
 use crate::print::Line;
@@ -12,8 +12,10 @@ impl Seen<'_> {
         let mut lines = vec![self.header(options), self.target(options)];
         lines.extend(self.images(options));
         lines.extend(self.pause(options));
-        lines.extend(self.source(options));
-        lines.extend(self.helm(options));
+        if !self.standing.is_bad() && self.standing.progressing.is_none() {
+            lines.extend(self.source(options));
+            lines.extend(helm::line(self, options));
+        }
         lines.extend(self.advice(options));
         lines.extend(self.notes(options));
         let tree = tree::lines(self, options);

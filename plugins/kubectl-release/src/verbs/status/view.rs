@@ -52,11 +52,7 @@ impl Options {
 
     /// The same within a sentence: `3d ago`.
     pub fn ago(&self, time: Timestamp) -> String {
-        if self.absolute_time {
-            seconds(time)
-        } else {
-            format!("{} ago", age::between(time, self.now))
-        }
+        if self.absolute_time { seconds(time) } else { format!("{} ago", self.age(time)) }
     }
 
     pub(super) fn line(&self, label: &str, first: Line, second: Line) -> Line {
@@ -83,7 +79,7 @@ pub struct Seen<'s> {
     pub(super) standing: Summary,
     pub(super) live: Option<Live>,
     pub(super) status: TargetStatus,
-    prefix: AnnotationPrefix,
+    pub(super) prefix: AnnotationPrefix,
 }
 
 impl<'s> Seen<'s> {
@@ -161,12 +157,7 @@ impl<'s> Seen<'s> {
                 };
                 format!("{}{course}", since(&at))
             }
-            Some(
-                TargetReadyReason::Failed
-                | TargetReadyReason::RolledBack
-                | TargetReadyReason::Unknown,
-            )
-            | None => since(""),
+            _ => since(""),
         }
     }
 
@@ -182,18 +173,6 @@ impl<'s> Seen<'s> {
         let first = match cause.and_then(|cause| cause.reason) {
             Some(ProgressingReason::Rolling) => updated.or(word),
             Some(
-                ProgressingReason::Idle
-                | ProgressingReason::FirstSight
-                | ProgressingReason::Pausing
-                | ProgressingReason::CouldNotFreeze
-                | ProgressingReason::TargetPaused
-                | ProgressingReason::Resuming
-                | ProgressingReason::Baking
-                | ProgressingReason::Restoring
-                | ProgressingReason::ImageReverted,
-            )
-            | None => word,
-            Some(
                 ProgressingReason::ImagePullFailed
                 | ProgressingReason::Unschedulable
                 | ProgressingReason::QuotaExceeded
@@ -203,6 +182,7 @@ impl<'s> Seen<'s> {
                 let parts: Vec<String> = word.into_iter().chain(updated).collect();
                 Some(parts.join(", "))
             }
+            _ => word,
         };
         let parts: Vec<String> = first.into_iter().chain(self.waiting(options)).collect();
         parts.join(", ")
@@ -249,13 +229,10 @@ impl<'s> Seen<'s> {
                 }
                 options.line("Target", live.resource.clone().into(), numbers.into())
             }
-            (None, Fact::Unknown(why)) => {
-                let first = name.unwrap_or_default();
-                options.line("Target", first.into(), unknown(why.words()))
-            }
-            (None, Fact::Known(_)) => {
-                let first = name.unwrap_or_default();
-                options.line("Target", first.into(), Line::from((Paint::Bad, "does not exist")))
+            (None, workload) => {
+                let gone = Line::from((Paint::Bad, "does not exist"));
+                let state = workload.why().map_or(gone, |why| unknown(why.words()));
+                options.line("Target", name.unwrap_or_default().into(), state)
             }
         }
     }
@@ -357,9 +334,6 @@ impl<'s> Seen<'s> {
     }
 
     pub(super) fn source(&self, options: &Options) -> Option<Line> {
-        if self.standing.is_bad() || self.standing.progressing.is_some() {
-            return None;
-        }
         let live = self.live.as_ref()?;
         let repo = live.annotation(&self.prefix, TargetAnnotation::Repo);
         let text = match (repo, live.annotation(&self.prefix, TargetAnnotation::Range)) {
@@ -371,19 +345,8 @@ impl<'s> Seen<'s> {
         Some(options.line("Source", (text + mode).into(), Line::new()))
     }
 
-    pub(super) fn helm(&self, options: &Options) -> Option<Line> {
-        if self.standing.is_bad() || self.standing.progressing.is_some() {
-            return None;
-        }
-        super::helm::line(self, options)
-    }
-
     pub(super) fn first_followed(&self) -> Option<&LiveContainer> {
         self.followed().into_iter().next()
-    }
-
-    pub(super) fn prefix(&self) -> &AnnotationPrefix {
-        &self.prefix
     }
 
     pub(super) fn last_change(&self, options: &Options) -> Vec<Line> {

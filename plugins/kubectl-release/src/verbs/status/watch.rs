@@ -111,22 +111,19 @@ fn display(
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
     let seen = Seen::of(snapshot, session.global.annotation_prefix.as_ref());
+    let options = options(args, session);
     match show {
         Show::Frames(screen) => {
-            let options = options(args, session);
             let mut lines = seen.lines(&options);
-            if !is_last {
-                // Below the header, where no small terminal cuts it off.
-                lines.splice(1..1, vigil.lines(&options));
-            }
             if is_last {
                 screen.finish(&lines, session.out)?;
             } else {
+                // Below the header, where no small terminal cuts it off.
+                lines.splice(1..1, vigil.lines(&options));
                 screen.draw(&lines, session.out)?;
             }
         }
         Show::Lines(lines) => {
-            let options = options(args, session);
             if let Some(line) = lines.next(&seen, &options) {
                 session.out.line(line)?;
                 session.out.flush()?;
@@ -153,20 +150,9 @@ pub(super) fn verdict(standing: &Summary, until: Option<Until>) -> Option<Exit> 
         Some(Until::Ready) if standing.is_ready() => Some(Exit::Done),
         // A hold does not become ready by itself.
         Some(Until::Ready) => bad.or_else(|| is_held.then_some(Exit::Bad)),
-        Some(Until::Held) => {
-            if is_held {
-                Some(Exit::Done)
-            } else {
-                bad
-            }
-        }
-        Some(Until::RolledOut) => {
-            if standing.is_rolled_out() {
-                Some(Exit::Done)
-            } else {
-                bad
-            }
-        }
+        Some(Until::Held) if is_held => Some(Exit::Done),
+        Some(Until::RolledOut) if standing.is_rolled_out() => Some(Exit::Done),
+        Some(Until::Held | Until::RolledOut) => bad,
     }
 }
 
