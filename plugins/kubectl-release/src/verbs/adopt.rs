@@ -15,7 +15,7 @@ use crate::{
         plan::followed,
         summary::Summary,
     },
-    print::{Line, Paint},
+    print::Line,
     read::Parts,
 };
 
@@ -141,7 +141,7 @@ async fn await_operator(target: &Target) -> Result<(), Error> {
 
 fn plan(target: &Target, adoption: &Adoption) -> Vec<Line> {
     let mut lines = vec![
-        Line::from((Paint::Bold, target.subject().heading("Adopt").as_str())),
+        target.subject().heading("Adopt"),
         Line::new(),
         row("container", format!("{}  {}", adoption.container, adoption.image)),
         row("held by", adoption.said.clone()),

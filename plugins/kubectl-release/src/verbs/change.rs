@@ -6,14 +6,14 @@ use std::time::Duration;
 use belay_api::{AnnotationPrefix, annotations::Annotation};
 use kube::api::{DynamicObject, Patch, PatchParams};
 use serde::Serialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::owners::{Kind, discover};
 use crate::{
     Cluster, Error, Exit, FIELD_MANAGER, Session,
     cli::change::{ChangeArgs, DryRun},
     facts::live::Live,
-    print::{Line, object},
+    print::{Line, Paint, object},
     read::{Fact, Parts, Snapshot},
 };
 
@@ -92,11 +92,8 @@ impl Target {
         changes: &[(A, Option<&str>)],
         dry_run: DryRun,
     ) -> Result<DynamicObject, Error> {
-        let mut annotations = Map::new();
-        for (annotation, value) in changes {
-            annotations
-                .insert(self.prefix.key(*annotation), (*value).map_or(Value::Null, Value::from));
-        }
+        let annotations: Value =
+            changes.iter().map(|(key, value)| (self.prefix.key(*key), *value)).collect();
         self.patch(&Patch::Merge(json!({ "metadata": { "annotations": annotations } })), dry_run)
             .await
     }
@@ -144,9 +141,10 @@ impl Subject<'_> {
     }
 
     /// `Roll back shop/web in context prod-eu`: what every prompt begins with.
-    pub(super) fn heading(self, what: &str) -> String {
+    pub(super) fn heading(self, what: &str) -> Line {
         let place = self.cluster.place();
-        format!("{what} {}/{} in {place}", self.snapshot.namespace, self.snapshot.name)
+        let Snapshot { namespace, name, .. } = self.snapshot;
+        Line::new().with(Paint::Bold, format!("{what} {namespace}/{name} in {place}"))
     }
 }
 

@@ -9,7 +9,7 @@ use belay_api::{
     AnnotationPrefix, NamedValue as _, ReleaseTarget,
     annotations::{OwnAnnotation, RolloutAnnotation, TargetAnnotation},
 };
-use belay_ownership::{FieldPath, Identity, Ownership};
+use belay_ownership::{FieldPath, Ownership};
 use json_patch::{PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf};
 use kube::{
     ResourceExt as _,
@@ -30,7 +30,7 @@ use crate::{
         live::Live,
         plan::{followed, is_pending},
     },
-    print::{Line, Paint},
+    print::Line,
     read::{Parts, api::kind_of},
 };
 
@@ -49,7 +49,7 @@ pub async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Exit, Er
     }
     let mut targets = Vec::new();
     for (namespace, name) in &names {
-        targets.push(read(name, Some(namespace), session).await?);
+        targets.push(read(name, namespace, session).await?);
     }
     let refusal = "refusing to leave without confirmation; pass --yes";
     let plans = targets.iter().flat_map(plan);
@@ -88,13 +88,9 @@ async fn names(
     Ok(all.iter().map(|one| (one.namespace().unwrap_or_default(), one.name_any())).collect())
 }
 
-async fn read(
-    name: &str,
-    namespace: Option<&str>,
-    session: &mut Session<'_>,
-) -> Result<Target, Error> {
+async fn read(name: &str, namespace: &str, session: &mut Session<'_>) -> Result<Target, Error> {
     let parts = Parts { helm: true, rollbacks: true, ..Parts::default() };
-    Target::read(name, namespace, parts, session).await
+    Target::read(name, Some(namespace), parts, session).await
 }
 
 /// The keys of Belay on a workload.
@@ -107,8 +103,7 @@ fn keys(live: &Live, prefix: &AnnotationPrefix) -> Vec<String> {
 /// What would happen.
 fn plan(target: &Target) -> Vec<Line> {
     let keys = keys(&target.live, &target.prefix);
-    let mut lines =
-        vec![Line::from((Paint::Bold, target.subject().heading("Leave").as_str())), Line::new()];
+    let mut lines = vec![target.subject().heading("Leave"), Line::new()];
     let containers = followed(&target.snapshot, &target.live, &target.prefix);
     for container in &containers {
         let words = format!("{}  stays {}", container.name, container.image);
@@ -119,16 +114,13 @@ fn plan(target: &Target) -> Vec<Line> {
     lines.push(row("", format!("the entry of {} in managedFields", target.live.operator)));
     let ownership = Ownership::decode(target.workload.managed_fields());
     let repo = target.prefix.key(TargetAnnotation::Repo);
-    for owner in ownership.at(&FieldPath::of_fields(["metadata", "annotations", &repo])).owners {
-        let manager = owner.entry.manager();
-        if manager == crate::facts::helm::MANAGER {
-            let words = format!(
-                "the chart sets {repo}: take it out there too, or the next `helm upgrade` brings it \
+    let owners = ownership.at(&FieldPath::of_fields(["metadata", "annotations", &repo])).owners;
+    if owners.iter().any(|owner| owner.entry.manager() == crate::facts::helm::MANAGER) {
+        let words = format!(
+            "the chart sets {repo}: take it out there too, or the next `helm upgrade` brings it \
                  back"
-            );
-            lines.push(row("warning", words));
-            break;
-        }
+        );
+        lines.push(row("warning", words));
     }
     if target.snapshot.rollbacks.values().any(is_pending) {
         lines.push(row("warning", "a Rollback is under way and will not be finished"));
@@ -156,12 +148,8 @@ fn forecasts(target: &Target) -> Vec<Forecast> {
     let source = Source::of(&live, &target.snapshot.helm);
     let mut forecasts = Vec::new();
     for container in followed(&target.snapshot, &target.live, &target.prefix) {
-        let owners: Vec<Identity> = container
-            .owners
-            .iter()
-            .filter(|owner| owner.manager() != target.live.operator)
-            .cloned()
-            .collect();
+        let mut owners = container.owners.clone();
+        owners.retain(|owner| owner.manager() != target.live.operator);
         let image = &container.image;
         let after = Forecast::after(&source, &live, container, image, &owners, &target.prefix);
         forecasts.extend(after);
@@ -180,7 +168,7 @@ async fn leave(
         match target.patch(&patch, dry_run).await {
             // A failed `test` is 422, a stale resourceVersion 409: the object has moved on.
             Err(error) if error.class == Class::Conflict || is_failed_test(&error) => {
-                target = read(&name, Some(&namespace), session).await?;
+                target = read(&name, &namespace, session).await?;
             }
             answer => return answer,
         }

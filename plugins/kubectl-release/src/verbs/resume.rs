@@ -24,8 +24,8 @@ use crate::{
     Error, Exit, Session,
     cli::{change::DryRun, hold::ResumeArgs},
     error::Class,
-    facts::summary::Summary,
-    print::{Line, Paint},
+    facts::{chain::is_same, summary::Summary},
+    print::Line,
     read::Parts,
 };
 
@@ -52,8 +52,7 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
         }
         return say(&target.workload, "unchanged", &args.change, session);
     }
-    let mut lines =
-        vec![Line::from((Paint::Bold, target.subject().heading("Resume").as_str())), Line::new()];
+    let mut lines = vec![target.subject().heading("Resume"), Line::new()];
     if let Some(held) = target.annotation(TargetAnnotation::Hold) {
         lines.push(row("hold", format!("{held} is removed")));
     }
@@ -93,21 +92,11 @@ fn next(target: &Target, allow: Option<&str>) -> String {
     let status = target.snapshot.status();
     let candidates = status.map(|status| status.candidates.as_slice()).unwrap_or_default();
     let runs = status.and_then(|status| status.current.as_ref()?.tag.clone());
-    let is_allowed = |tag: &str| {
-        allow.is_some_and(|allow| {
-            allow == tag || allow.trim_start_matches('v') == tag.trim_start_matches('v')
-        })
-    };
-    let free = candidates.iter().find(|one| {
-        let gate = one.gate.as_ref().and_then(belay_api::Open::known);
-        match &one.gate {
-            None => true,
-            Some(_) => match gate {
-                Some(Gate::Hold) => true,
-                Some(Gate::Blocked | Gate::FailedElsewhere) => is_allowed(&one.tag),
-                _ => false,
-            },
-        }
+    let is_allowed = |tag| allow.is_some_and(|allow| is_same(allow, tag));
+    let free = candidates.iter().find(|one| match one.gate.as_ref().map(belay_api::Open::known) {
+        None | Some(Some(Gate::Hold)) => true,
+        Some(Some(Gate::Blocked | Gate::FailedElsewhere)) => is_allowed(&one.tag),
+        Some(_) => false,
     });
     let is_passed = |one: &&CandidateStatus| {
         let gate = one.gate.as_ref().and_then(belay_api::Open::known);

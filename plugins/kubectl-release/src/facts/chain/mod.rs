@@ -303,7 +303,8 @@ fn title(
     }
 }
 
-fn is_same(one: &str, other: &str) -> bool {
+/// Whether two tags are equal but for a leading `v`.
+pub fn is_same(one: &str, other: &str) -> bool {
     one.trim_start_matches('v') == other.trim_start_matches('v')
 }
 

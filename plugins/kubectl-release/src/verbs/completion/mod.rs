@@ -81,12 +81,8 @@ type Candidate = (String, Option<String>);
 
 async fn candidates(words: &[OsString], session: &mut Session<'_>) -> Vec<Candidate> {
     let current = words.last().and_then(|word| word.to_str()).unwrap_or_default().to_owned();
-    let before: Vec<String> = words
-        .get(..words.len().saturating_sub(1))
-        .unwrap_or_default()
-        .iter()
-        .map(|word| word.to_string_lossy().into_owned())
-        .collect();
+    let mut before: Vec<_> = words.iter().map(|word| word.to_string_lossy().into_owned()).collect();
+    before.pop();
     if let Some(wanted) = names::wanted(&before, &current)
         && let Some(found) = dynamic(&wanted, &before, session).await
     {

@@ -1,8 +1,8 @@
 //! Which name is being typed, and which ones there are.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use clap::CommandFactory as _;
+use clap::{Arg, CommandFactory as _};
 use k8s_openapi::api::core::v1::Namespace;
 use kube::{ResourceExt, api::ListParams};
 
@@ -39,17 +39,8 @@ pub(super) struct Wanted {
     pub(super) keep: String,
 }
 
-/// How a flag takes its value.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Value {
-    /// None, or one behind `=` alone.
-    Attached,
-    /// In the next word, or behind `=`.
-    Next,
-}
-
 /// The flags of the command line, in every spelling.
-struct Flags(BTreeMap<String, (Value, bool)>);
+struct Flags(BTreeMap<String, Arg>);
 
 impl Flags {
     fn read() -> Self {
@@ -57,24 +48,22 @@ impl Flags {
         let commands = std::iter::once(&root).chain(root.get_subcommands());
         let mut flags = BTreeMap::new();
         for arg in commands.flat_map(clap::Command::get_arguments) {
-            let is_next = arg.get_action().takes_values() && !arg.is_require_equals_set();
-            let value = if is_next { Value::Next } else { Value::Attached };
-            let is_of_cluster = arg.get_help_heading() == Some(cluster::HEADING);
             let long = arg.get_long().map(|long| format!("--{long}"));
             let short = arg.get_short().map(|short| format!("-{short}"));
-            flags.extend(long.into_iter().chain(short).map(|flag| (flag, (value, is_of_cluster))));
+            flags.extend(long.into_iter().chain(short).map(|flag| (flag, arg.clone())));
         }
         Self(flags)
     }
 
     /// Whether it takes the next word; without that a value would look like a name.
     fn takes_value(&self, flag: &str) -> bool {
-        self.0.get(flag).is_some_and(|(value, _)| *value == Value::Next)
+        let is_next = |arg: &Arg| arg.get_action().takes_values() && !arg.is_require_equals_set();
+        self.0.get(flag).is_some_and(is_next)
     }
 
     /// Whether it says which cluster, as whom, or which namespace.
     fn is_of_cluster(&self, flag: &str) -> bool {
-        self.0.get(flag).is_some_and(|(_, is_of_cluster)| *is_of_cluster)
+        self.0.get(flag).is_some_and(|arg| arg.get_help_heading() == Some(cluster::HEADING))
     }
 }
 
@@ -197,10 +186,7 @@ pub(super) async fn find(wanted: &Wanted, cluster: Cluster) -> Vec<(String, Opti
             let snapshot = cluster.snapshot(&namespace, target, Parts::default()).await;
             let workload = snapshot.workload();
             let entries = workload.map(ResourceExt::managed_fields).unwrap_or_default();
-            let mut names: Vec<String> =
-                entries.iter().filter_map(|entry| entry.manager.clone()).collect();
-            names.sort_unstable();
-            names.dedup();
+            let names: BTreeSet<_> = entries.iter().filter_map(|one| one.manager.clone()).collect();
             names.into_iter().map(|name| (name, None)).collect()
         }
     }

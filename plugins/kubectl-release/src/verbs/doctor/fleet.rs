@@ -9,7 +9,6 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{ResourceExt as _, api::ListParams};
 
-use super::place;
 use crate::{
     Cluster, Error,
     cli::doctor::DoctorArgs,
@@ -113,7 +112,7 @@ async fn unfollowed(
             let key = prefix.key(TargetAnnotation::Repo);
             let message = format!("carries {key}, and the operator has not answered to it");
             findings.push(
-                Finding::new(Check::Unfollowed, Level::Error, place(one), message)
+                Finding::new(Check::Unfollowed, Level::Error, format!("{space}/{name}"), message)
                     .fix("see whether the operator runs and watches this namespace"),
             );
         }

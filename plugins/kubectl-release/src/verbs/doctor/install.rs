@@ -29,6 +29,7 @@ use crate::{
         Fact, Why,
         api::{kind_of, resource},
     },
+    verbs::version::PLUGIN,
 };
 
 /// What was found, and what the heading says.
@@ -36,6 +37,10 @@ pub(super) struct Installation {
     pub(super) findings: Vec<Finding>,
     pub(super) operators: Fact<Vec<Deployment>>,
     pub(super) server: Fact<String>,
+}
+
+fn warning(check: Check, message: impl Into<String>) -> Finding {
+    Finding::new(check, Level::Warning, "", message)
 }
 
 fn kinds() -> [ApiResource; 4] {
@@ -51,7 +56,6 @@ fn kinds() -> [ApiResource; 4] {
 pub(super) async fn findings(
     cluster: &Cluster,
     prefix: AnnotationPrefix,
-    plugin: &str,
     namespace: Option<&str>,
 ) -> Installation {
     let (served, schema, operators, server, rights) = futures::join!(
@@ -63,7 +67,7 @@ pub(super) async fn findings(
     );
     let mut findings = vec![served];
     findings.extend(schema);
-    findings.extend(operator(&operators, plugin));
+    findings.extend(operator(&operators));
     findings.push(rights);
     Installation { findings, operators, server }
 }
@@ -91,7 +95,7 @@ async fn served(cluster: &Cluster) -> Finding {
             .fix("helm install belay charts/belay");
     }
     if !unknown.is_empty() {
-        return Finding::new(Check::Served, Level::Warning, "", unknown.join("; "));
+        return warning(Check::Served, unknown.join("; "));
     }
     Finding::new(Check::Served, Level::Ok, "", format!("CRDs installed, served {VERSION}"))
 }
@@ -120,16 +124,13 @@ async fn schema(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<Finding>
     match unread {
         _ if !older.is_empty() => {
             let message = format!("older than this version of Belay: {}", older.join(", "));
-            Some(
-                Finding::new(Check::Schema, Level::Warning, "", message)
-                    .fix("helm upgrade belay charts/belay"),
-            )
+            Some(warning(Check::Schema, message).fix("helm upgrade belay charts/belay"))
         }
         // The check of what is served has said the rest.
         Some(Why::Failed(_) | Why::NotServed(_)) => None,
         Some(why) => {
             let message = format!("schemas of the CRDs: unknown: {}", why.words());
-            Some(Finding::new(Check::Schema, Level::Warning, "", message))
+            Some(warning(Check::Schema, message))
         }
         None => {
             let message = format!("schemas of the CRDs in version {SCHEMA_VERSION}");
@@ -138,62 +139,42 @@ async fn schema(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<Finding>
     }
 }
 
-fn operator(operators: &Fact<Vec<Deployment>>, plugin: &str) -> Vec<Finding> {
+fn operator(operators: &Fact<Vec<Deployment>>) -> Vec<Finding> {
     let all = match operators {
         Fact::Known(all) if all.is_empty() => {
             let message = "no Deployment of the operator was found";
             return vec![
-                Finding::new(Check::Operator, Level::Warning, "", message)
+                warning(Check::Operator, message)
                     .fix("look for it: kubectl get deploy -A -l app.kubernetes.io/name=belay"),
             ];
         }
         Fact::Known(all) => all,
         Fact::Unknown(why) => {
             let message = format!("operator: unknown: {}", why.words());
-            return vec![Finding::new(Check::Operator, Level::Warning, "", message)];
+            return vec![warning(Check::Operator, message)];
         }
     };
     let mut findings = Vec::new();
     for one in all {
-        let place = format!("{}/{}", one.namespace().unwrap_or_default(), one.name_any());
+        let (space, name) = (one.namespace().unwrap_or_default(), one.name_any());
         let wanted = one.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1);
         let ready = one.status.as_ref().and_then(|status| status.ready_replicas).unwrap_or(0);
         let level = if ready > 0 { Level::Ok } else { Level::Error };
-        let finding = Finding::new(
-            Check::Operator,
-            level,
-            "",
-            format!("operator {place} {ready}/{wanted} ready"),
-        );
+        let message = format!("operator {space}/{name} {ready}/{wanted} ready");
+        let finding = Finding::new(Check::Operator, level, "", message);
         findings.push(if level == Level::Ok {
             finding
         } else {
-            let name = one.name_any();
-            let space = one.namespace().unwrap_or_default();
             finding.fix(format!("kubectl logs deploy/{name} -n {space}"))
         });
         let Some(version) = of_operator(one) else { continue };
-        match skew(plugin, &version) {
-            Skew::None => {}
-            Skew::PluginIsOlder => findings.push(
-                Finding::new(
-                    Check::Skew,
-                    Level::Warning,
-                    "",
-                    format!("the plugin (v{plugin}) is older than the operator (v{version})"),
-                )
-                .fix("update the plugin"),
-            ),
-            Skew::PluginIsNewer => findings.push(
-                Finding::new(
-                    Check::Skew,
-                    Level::Warning,
-                    "",
-                    format!("the plugin (v{plugin}) is newer than the operator (v{version})"),
-                )
-                .fix("update the operator"),
-            ),
-        }
+        let (age, fix) = match skew(PLUGIN, &version) {
+            Skew::None => continue,
+            Skew::PluginIsOlder => ("older", "update the plugin"),
+            Skew::PluginIsNewer => ("newer", "update the operator"),
+        };
+        let message = format!("the plugin (v{PLUGIN}) is {age} than the operator (v{version})");
+        findings.push(warning(Check::Skew, message).fix(fix));
     }
     findings
 }
@@ -243,7 +224,7 @@ async fn rights(cluster: &Cluster, namespace: Option<&str>) -> Finding {
             Ok(false) => denied.push(what),
             Err(error) => {
                 let message = format!("your rights: unknown: {}", error.message);
-                return Finding::new(Check::Rights, Level::Warning, "", message);
+                return warning(Check::Rights, message);
             }
         }
     }
@@ -252,15 +233,14 @@ async fn rights(cluster: &Cluster, namespace: Option<&str>) -> Finding {
     if !denied.is_empty() {
         denied.extend(partly);
         let message = format!("you may not: {} ({place})", denied.join(", "));
-        return Finding::new(Check::Rights, Level::Warning, "", message)
-            .fix("ask for a Role with these rights");
+        return warning(Check::Rights, message).fix("ask for a Role with these rights");
     }
     if !partly.is_empty() {
         let message = format!(
             "you may not: {} ({place}): parts of answers will be unknown",
             partly.join(", ")
         );
-        return Finding::new(Check::Rights, Level::Warning, "", message);
+        return warning(Check::Rights, message);
     }
     Finding::new(Check::Rights, Level::Ok, "", format!("you may do what every verb does ({place})"))
 }

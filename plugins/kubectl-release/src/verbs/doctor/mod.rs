@@ -6,7 +6,6 @@ mod releases;
 
 use std::collections::BTreeSet;
 
-use kube::ResourceExt as _;
 use serde_json::Value;
 
 use super::version::PLUGIN;
@@ -18,7 +17,7 @@ use crate::{
         version::of_operator,
     },
     print::{Line, Paint, object, width},
-    read::{Fact, helm_release::Autoscalers},
+    read::helm_release::Autoscalers,
 };
 
 /// Where a line is so long that its fix stands in the next one.
@@ -43,7 +42,7 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
     let now = session.out.now();
     let namespace = cluster.scope(args.all_namespaces);
     let (installation, fleet) = futures::join!(
-        install::findings(&cluster, or_default.clone(), PLUGIN, namespace),
+        install::findings(&cluster, or_default.clone(), namespace),
         fleet::findings(&cluster, args, prefix.as_ref(), now),
     );
     let mut findings = installation.findings;
@@ -70,10 +69,7 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
         .and_then(of_operator)
         .map_or_else(|| "operator not found".to_owned(), |version| format!("operator v{version}"));
     let place = cluster.place();
-    let server = match &installation.server {
-        Fact::Known(version) => version.clone(),
-        Fact::Unknown(_) => "version unknown".to_owned(),
-    };
+    let server = installation.server.value().map_or("version unknown", String::as_str);
     let heading = format!("{place}, {operator} (plugin v{PLUGIN}), Kubernetes {server}");
     conclude(&findings, &heading, args, session)
 }
@@ -98,11 +94,8 @@ fn conclude(
             1 => format!("1 {word}"),
             _ => format!("{count} {word}s"),
         };
-        session.out.line(format!(
-            "{}, {}.",
-            plural(errors, "error"),
-            plural(warnings, "warning")
-        ))?;
+        let (errors, warnings) = (plural(errors, "error"), plural(warnings, "warning"));
+        session.out.line(format!("{errors}, {warnings}."))?;
     }
     Ok(if errors > 0 { Exit::Bad } else { Exit::Done })
 }
@@ -135,9 +128,4 @@ fn print(findings: &[Finding], wide: bool, session: &mut Session<'_>) -> Result<
         }
     }
     Ok(())
-}
-
-/// The namespace of an object, for a line.
-fn place(object: &kube::api::DynamicObject) -> String {
-    format!("{}/{}", object.namespace().unwrap_or_default(), object.name_any())
 }

@@ -94,23 +94,14 @@ fn template(release: &Release, sets: &[ReplicaSet]) -> Option<Value> {
     }
     let has_images = |set: &&ReplicaSet| {
         let pod = set.spec.as_ref().and_then(|spec| spec.template.as_ref()?.spec.as_ref());
+        let Some(pod) = pod else { return false };
         images.iter().all(|image| {
-            let (is_init, name) = match image.container.strip_prefix("init:") {
-                Some(name) => (true, name),
-                None => (false, image.container.as_str()),
+            let (containers, name) = match image.container.strip_prefix("init:") {
+                Some(name) => (pod.init_containers.as_deref().unwrap_or_default(), name),
+                None => (pod.containers.as_slice(), image.container.as_str()),
             };
-            let containers = pod.map(|pod| {
-                if is_init {
-                    pod.init_containers.as_deref().unwrap_or_default()
-                } else {
-                    pod.containers.as_slice()
-                }
-            });
             let wanted = image.stored.as_ref().unwrap_or(&image.asked);
-            containers
-                .unwrap_or_default()
-                .iter()
-                .any(|container| container.name == name && container.image.as_ref() == Some(wanted))
+            containers.iter().any(|one| one.name == name && one.image.as_ref() == Some(wanted))
         })
     };
     let set = sets.iter().find(has_images)?;

@@ -176,13 +176,9 @@ pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, E
 
 /// `MANAGER`, or `MANAGER/Apply`.
 fn expected(text: &str) -> Result<ExpectedOwner, Error> {
-    let (manager, operation) = match text.rsplit_once('/') {
-        Some((manager, operation)) => match operation.parse() {
-            Ok(operation) => (manager, Some(operation)),
-            Err(_) => (text, None),
-        },
-        None => (text, None),
-    };
+    let split =
+        text.rsplit_once('/').and_then(|(name, last)| Some((name, Some(last.parse().ok()?))));
+    let (manager, operation) = split.unwrap_or((text, None));
     if manager.is_empty() {
         return Err(Error::usage("--expect needs a manager: MANAGER or MANAGER/Apply"));
     }

@@ -1,7 +1,5 @@
 //! What each manager of an object owns, in a line each.
 
-use std::collections::BTreeMap;
-
 use belay_api::names::{IMAGE_FIELD_MANAGER, PLUGIN_FIELD_MANAGER};
 use belay_engine::annotations::is_gitops;
 use belay_ownership::{BEFORE_FIRST_APPLY, Element, Entry, FieldPath, Operation};
@@ -84,32 +82,25 @@ fn writes(paths: &[FieldPath]) -> String {
             None => groups.push((group, vec![field])),
         }
     }
-    let mut words: BTreeMap<usize, Vec<String>> = BTreeMap::new();
-    for (index, (group, fields)) in groups.into_iter().enumerate() {
-        let is_container = group.ends_with('.');
-        words.insert(
-            index,
-            match fields.as_slice() {
-                // The item itself and its key say nothing of what is written in it.
-                fields if is_container => {
-                    let named: Vec<_> = fields
-                        .iter()
-                        .filter(|field| !matches!(field.as_str(), "" | "name"))
-                        .collect();
-                    match named.len() {
-                        0 => vec![group.trim_end_matches('.').to_owned()],
-                        1..=MAX_FIELDS => {
-                            named.iter().map(|field| format!("{group}{field}")).collect()
-                        }
-                        _ => vec![format!("{group}*")],
-                    }
+    let mut words = Vec::new();
+    for (group, mut fields) in groups {
+        if group.ends_with('.') {
+            // The item itself and its key say nothing of what is written in it.
+            fields.retain(|field| !matches!(field.as_str(), "" | "name"));
+            match fields.len() {
+                0 => words.push(group.trim_end_matches('.').to_owned()),
+                1..=MAX_FIELDS => {
+                    words.extend(fields.iter().map(|field| format!("{group}{field}")));
                 }
-                [only] if !only.is_empty() => vec![only.clone()],
-                _ => vec![group],
-            },
-        );
+                _ => words.push(format!("{group}*")),
+            }
+        } else {
+            words.push(match fields.as_slice() {
+                [only] if !only.is_empty() => only.clone(),
+                _ => group,
+            });
+        }
     }
-    let words: Vec<String> = words.into_values().flatten().collect();
     let more = words.len().saturating_sub(MAX_WORDS);
     let text = words.into_iter().take(MAX_WORDS).collect::<Vec<_>>().join(", ");
     if more > 0 { format!("{text}, +{more}") } else { text }
@@ -134,18 +125,10 @@ fn place(elements: &[Element]) -> (String, String) {
     }
     let names: Vec<String> = elements.iter().map(name).collect();
     if let Some(at) = names.iter().position(|name| name == "annotations" || name == "labels") {
-        let last = names
-            .get(at + 1)
-            .map(|key| key.rsplit('/').next().map(ToOwned::to_owned).unwrap_or_default());
-        return (names[at].clone(), last.unwrap_or_default());
+        let last = names.get(at + 1).and_then(|key| key.rsplit('/').next());
+        return (names[at].clone(), last.unwrap_or_default().to_owned());
     }
-    let group = names.first().cloned().unwrap_or_default();
-    let last = match names.len() {
-        0 | 1 => String::new(),
-        2 => names[1].clone(),
-        _ => names[1..].join("."),
-    };
-    (group, last)
+    names.split_first().map(|(group, rest)| (group.clone(), rest.join("."))).unwrap_or_default()
 }
 
 /// Who a manager probably is. A name is only a name: anybody can use any.

@@ -101,10 +101,7 @@ fn end(
         return Ok(Exit::Done);
     }
     let explanation = succeeded.and_then(|one| explain::<SucceededReason>(&one.reason));
-    for command in explanation
-        .map(|explanation| explanation.commands(&target.said(), None))
-        .unwrap_or_default()
-    {
+    for command in explanation.iter().flat_map(|one| one.commands(&target.said(), None)) {
         session.out.note(format!("hint: {command}"))?;
     }
     Ok(Exit::Bad)

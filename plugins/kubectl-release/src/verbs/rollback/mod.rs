@@ -103,13 +103,8 @@ async fn one(
     let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
     let wish = Wish { to, force: args.force, hold: args.hold };
     if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
-        return of_pipeline(
-            Subject { cluster: &cluster, snapshot: &snapshot },
-            &wish,
-            args,
-            session,
-        )
-        .await;
+        let target = Subject { cluster: &cluster, snapshot: &snapshot };
+        return of_pipeline(target, &wish, args, session).await;
     }
     snapshot.required_target()?;
     if args.driver.is_some_and(|driver| driver != Driver::Native) || !args.option.is_empty() {
@@ -122,7 +117,7 @@ async fn one(
     let plan = match plan(&target.snapshot, &target.live, &target.prefix, &wish, now) {
         Ok(plan) => plan,
         Err(NoPlan::Unchanged(tag)) => {
-            unchanged(name, &tag, args, session)?;
+            tell(unchanged(name, &tag), args, session)?;
             if args.hold {
                 hold(&target, &tag, args, session).await?;
             }
@@ -176,11 +171,11 @@ async fn of_pipeline(
     let prefix = target.snapshot.prefix(session.global.annotation_prefix.as_ref());
     let plan = match pipeline::plan(target.snapshot, prefix, wish) {
         Ok(plan) => plan,
-        Err(NoPlan::Unchanged(tag)) => return unchanged(name, &tag, &args, session),
+        Err(NoPlan::Unchanged(tag)) => return tell(unchanged(name, &tag), &args, session),
         Err(why) => return Err(refused(target, why)),
     };
     let lines = [
-        Line::from((Paint::Bold, target.heading("Roll back").as_str())),
+        target.heading("Roll back"),
         row(
             "revision",
             format!("  {}  →  {}  ({} → {})", plan.from_tag, plan.to_tag, plan.from, plan.to),
@@ -217,18 +212,17 @@ async fn finish(
     }
 }
 
-fn unchanged(
-    name: &str,
-    tag: &str,
-    args: &RollbackArgs,
-    session: &mut Session<'_>,
-) -> Result<Exit, Error> {
-    let line = format!("unchanged: {name} already runs {tag}");
+/// A line of the answer; on standard error if programs read standard output.
+fn tell(line: String, args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     match args.change.output.for_programs() {
         None => session.out.line(line)?,
         Some(_) => session.out.note(line)?,
     }
     Ok(Exit::Done)
+}
+
+fn unchanged(name: &str, tag: &str) -> String {
+    format!("unchanged: {name} already runs {tag}")
 }
 
 /// Why the operator would reject it.
@@ -248,10 +242,7 @@ fn refused(target: Subject<'_>, why: NoPlan) -> Error {
 
 /// The plan, as it is shown before the question.
 fn lines(target: &Target, plan: &Plan) -> Vec<Line> {
-    let mut lines = vec![
-        Line::from((Paint::Bold, target.subject().heading("Roll back").as_str())),
-        Line::new(),
-    ];
+    let mut lines = vec![target.subject().heading("Roll back"), Line::new()];
     for (index, change) in plan.changes.iter().enumerate() {
         let about = match index {
             0 => format!("  ({} → {}, {})", plan.from, plan.to, plan.about),
@@ -293,12 +284,8 @@ async fn hold(
     tag: &str,
     args: &RollbackArgs,
     session: &mut Session<'_>,
-) -> Result<(), Error> {
+) -> Result<Exit, Error> {
     target.annotate(&[(TargetAnnotation::Hold, Some(tag))], args.change.dry_run).await?;
     let line = format!("{} held at {tag}{}", target.live.resource, suffix(args.change.dry_run));
-    match args.change.output.for_programs() {
-        None => session.out.line(line)?,
-        Some(_) => session.out.note(line)?,
-    }
-    Ok(())
+    tell(line, args, session)
 }
