@@ -24,7 +24,7 @@ pub struct HistoryArgs {
     /// No headers
     #[arg(long)]
     pub no_headers: bool,
-    /// With --diff: exit with 1 if they differ, and with a higher code on errors
+    /// With --diff: exit with 1 if they differ; most errors exit with 1 too
     #[arg(long, requires = "diff")]
     pub exit_code: bool,
     /// Format.

@@ -164,11 +164,8 @@ pub fn for_people(name: &'static str) -> clap::Command {
 /// It is none.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let wrong = || format!("{text:?} is not a duration such as 30s, 5m or 1h30m");
-    if let Ok(seconds) = text.parse::<u64>() {
-        return Ok(Duration::from_secs(seconds));
-    }
-    let mut total = Duration::ZERO;
-    let mut rest = text;
+    let (mut total, mut rest) =
+        text.parse().map_or((Duration::ZERO, text), |seconds| (Duration::from_secs(seconds), ""));
     while !rest.is_empty() {
         let digits = rest.find(|c: char| !c.is_ascii_digit() && c != '.').ok_or_else(wrong)?;
         let (number, tail) = rest.split_at(digits);
@@ -186,7 +183,12 @@ pub fn duration(text: &str) -> Result<Duration, String> {
         total = total.checked_add(part).ok_or_else(wrong)?;
         rest = tail;
     }
-    if text.is_empty() { Err(wrong()) } else { Ok(total) }
+    // Go has the same limit, about 292 years. Much more would overflow a deadline.
+    if text.is_empty() || i64::try_from(total.as_nanos()).is_err() {
+        Err(wrong())
+    } else {
+        Ok(total)
+    }
 }
 
 #[cfg(test)]
@@ -227,7 +229,10 @@ mod tests {
     }
 
     #[rstest]
-    fn what_is_none_is_refused(#[values("", "x", "1y", "-1s", "s", "1e400s", "1..s")] text: &str) {
+    fn what_is_none_is_refused(
+        #[values("", "x", "1y", "-1s", "s", "1e400s", "1..s", "18446744073709551615", "2562048h")]
+        text: &str,
+    ) {
         duration(text).unwrap_err();
     }
 }

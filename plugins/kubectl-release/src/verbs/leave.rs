@@ -9,6 +9,7 @@ use belay_api::{
     AnnotationPrefix, NamedValue as _, ReleaseTarget,
     annotations::{OwnAnnotation, RolloutAnnotation, TargetAnnotation},
 };
+use belay_engine::post_render::is_helm;
 use belay_ownership::{FieldPath, Ownership};
 use json_patch::{PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf};
 use kube::{
@@ -115,7 +116,7 @@ fn plan(target: &Target) -> Vec<Line> {
     let ownership = Ownership::decode(target.workload.managed_fields());
     let repo = target.prefix.key(TargetAnnotation::Repo);
     let owners = ownership.at(&FieldPath::of_fields(["metadata", "annotations", &repo])).owners;
-    if owners.iter().any(|owner| owner.entry.manager() == crate::facts::helm::MANAGER) {
+    if owners.iter().any(|owner| is_helm(owner.entry.manager())) {
         let words = format!(
             "the chart sets {repo}: take it out there too, or the next `helm upgrade` brings it \
                  back"

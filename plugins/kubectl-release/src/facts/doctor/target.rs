@@ -7,7 +7,7 @@ use belay_api::{
     reasons::{Note, TargetReadyReason},
     target::TargetStatus,
 };
-use belay_engine::annotations::is_gitops;
+use belay_engine::{annotations::is_gitops, post_render::is_helm};
 use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Operation, Ownership};
 use jiff::Timestamp;
 use kube::{ResourceExt as _, api::DynamicObject};
@@ -16,7 +16,7 @@ use super::{Check, Finding, Level};
 use crate::{
     facts::{
         explanation::Explanation,
-        helm::{Forecast, MANAGER, Outcome, Source},
+        helm::{Forecast, Outcome, Source},
         live::{Live, LiveContainer, owner},
         obstacle::{Stuck, trouble},
         plan::followed,
@@ -180,7 +180,7 @@ fn owners(target: &Examined<'_>, live: &Live, container: &LiveContainer) -> Opti
     }
     let take_over = live.annotation(target.prefix, TargetAnnotation::TakeOver).unwrap_or_default();
     let is_taken = |manager: &str, operation| {
-        belay_engine::post_render::is_helm(manager)
+        is_helm(manager)
             || (manager == "kubectl-client-side-apply" && operation == Operation::Update)
             || manager == BEFORE_FIRST_APPLY
             || take_over.split(',').any(|one| one.trim() == manager)
@@ -239,8 +239,7 @@ fn overwritten(
         let by = if owners.is_empty() { "somebody".to_owned() } else { owners.join(", ") };
         let message =
             format!("{by} has overwritten {}.image, now {}", container.name, container.image);
-        let is_helm = container.owners.iter().any(|one| one.manager() == MANAGER);
-        let fix = if is_helm {
+        let fix = if container.owners.iter().any(|one| is_helm(one.manager())) {
             "run Helm with --post-renderer belay".to_owned()
         } else {
             target.command("why", "")

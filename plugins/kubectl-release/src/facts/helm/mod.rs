@@ -12,9 +12,6 @@ pub use self::{
     record::{ApplyMethod, Record},
 };
 
-/// The field manager of both majors of Helm.
-pub const MANAGER: &str = "helm";
-
 /// The annotation of Helm that names the release an object is part of.
 pub const RELEASE_NAME: &str = "meta.helm.sh/release-name";
 

@@ -5,10 +5,11 @@ use std::collections::BTreeSet;
 
 use belay_engine::post_render::{
     self, Apply, Decision, Followed, Live, LiveContainer, LiveObject, Owner, Role, Settings,
+    is_helm,
 };
 use belay_ownership::{Identity, Operation};
 
-use super::{MANAGER, chart::ChartImage, record::ApplyMethod};
+use super::{chart::ChartImage, record::ApplyMethod};
 
 /// A major version of Helm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -131,7 +132,7 @@ fn apply(question: &Question<'_>, major: Major, incoming: &Incoming<'_>) -> Outc
             let helm_applies = question
                 .owners
                 .iter()
-                .any(|owner| owner.manager() == MANAGER && owner.operation() == Operation::Apply);
+                .any(|owner| is_helm(owner.manager()) && owner.operation() == Operation::Apply);
             if others.is_empty() || helm_applies { Outcome::Keeps } else { Outcome::Shares }
         }
         (Incoming::Image(_), true) if !others.is_empty() => Outcome::Conflicts(others),
@@ -144,7 +145,7 @@ fn apply(question: &Question<'_>, major: Major, incoming: &Incoming<'_>) -> Outc
 /// before it applies, so that never conflicts with itself.
 fn others(question: &Question<'_>) -> Vec<String> {
     let names: BTreeSet<_> = question.owners.iter().map(Identity::manager).collect();
-    names.into_iter().filter(|name| *name != MANAGER).map(str::to_owned).collect()
+    names.into_iter().filter(|name| !is_helm(name)).map(str::to_owned).collect()
 }
 
 /// Asks the post-renderer's own table, and lets Helm apply what comes out.
@@ -233,8 +234,8 @@ mod tests {
     fn owner(text: &str) -> Identity {
         match text {
             "OP" => Identity::applier(OPERATOR),
-            "h/A" => Identity::applier(MANAGER),
-            "h/U" => Identity::new(MANAGER, Operation::Update, "", "apps/v1"),
+            "h/A" => Identity::applier("helm"),
+            "h/U" => Identity::new("helm", Operation::Update, "", "apps/v1"),
             other => Identity::new(other, Operation::Update, "", "apps/v1"),
         }
     }
@@ -258,6 +259,7 @@ mod tests {
 
     #[rstest]
     #[case(sets("1.0.0"), Unsaid, &["OP"], Three, Plain, resets())]
+    #[case(sets("1.0.0"), ServerSide, &["terraform-provider-helm_v3"], Four, Plain, resets())]
     #[case(sets("1.1.0"), Unsaid, &["OP"], Three, Plain, Keeps)]
     #[case(sets("1.0.0"), ServerSide, &["OP"], Four, Plain, conflict(OPERATOR))]
     #[case(sets("1.1.0"), ServerSide, &["OP"], Four, Plain, Shares)]

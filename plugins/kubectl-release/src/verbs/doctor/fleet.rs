@@ -60,7 +60,7 @@ pub(super) async fn findings(
     let reads = names.iter().map(|(space, name)| async move {
         let snapshot = cluster.snapshot(space, name, parts).await;
         let prefix = snapshot.prefix(asked);
-        let said = Some(space.as_str()).filter(|space| *space != own);
+        let said = Some(space.as_str()).filter(|space| cluster.is_namespace_told || *space != own);
         let findings =
             examine(&Examined { snapshot: &snapshot, prefix: &prefix, namespace: said }, now);
         let record = snapshot.helm.value().and_then(|records| records.first());

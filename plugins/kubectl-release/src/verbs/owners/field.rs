@@ -4,7 +4,7 @@ use belay_api::{
     annotations::{OwnAnnotation, TargetAnnotation},
     names::IMAGE_FIELD_MANAGER,
 };
-use belay_engine::annotations::is_gitops;
+use belay_engine::{annotations::is_gitops, post_render::is_helm};
 use belay_ownership::{
     Answer, Element, Entry, Expectation, ExpectedOwner, Operation, Owner, Query, State, Via,
 };
@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{REPORT_VERSION, Subject};
 use crate::{
     Error, Session,
-    facts::{age, helm},
+    facts::age,
     print::{Line, Paint, Table},
 };
 
@@ -170,10 +170,10 @@ fn note(subject: &Subject, answer: &Answer<'_>, owner: &Owner<'_>) -> String {
         (IMAGE_FIELD_MANAGER, _) if has_release && !is_followed => {
             "Belay does not follow the object any more".to_owned()
         }
-        (helm::MANAGER, Operation::Update) if is_image => {
+        (manager, Operation::Update) if is_helm(manager) && is_image => {
             format!("{co}next Helm 3 upgrade that changes the image takes it")
         }
-        (helm::MANAGER, Operation::Apply) if !co.is_empty() => {
+        (manager, Operation::Apply) if is_helm(manager) && !co.is_empty() => {
             format!("{co}Helm 4 conflicts once the others change it")
         }
         (manager, _) if is_gitops(manager) => "GitOps: puts its own value back".to_owned(),
