@@ -13,7 +13,8 @@ const CHECK: &str = "tests";
 const SLEEPS: [&str; 5] = ["park_timeout", "sleep", "sleep_for", "sleep_ms", "sleep_until"];
 
 /// Files that may sleep, with the reason.
-const MAY_SLEEP: [(&str, &str); 7] = [
+const MAY_SLEEP: [(&str, &str); 8] = [
+    ("operator/adapters/src/cluster/pace.rs", "the wait before a watch is opened again"),
     ("operator/connect/src/retry.rs", "the wait before a request is sent again"),
     ("operator/adapters/src/cluster/pods/follow.rs", "the wait after a watch that failed"),
     ("operator/controller/src/watch.rs", "the wait for a kind that the cluster does not have"),

@@ -35,8 +35,8 @@ pub(crate) enum Group {
     Exhaustive,
 }
 
-/// Tables of which only some cases are in their usual group, with parts of those cases' names. The
-/// other cases are exhaustive.
+/// Tables and modules of which only some tests are in their usual group, with parts of those tests' names. The
+/// others are exhaustive: further cases, or rules that `operator/engine/tests` checks without a cluster.
 const SAMPLED: &[(&str, &[&str])] = &[
     ("operator/adapters:registry own::thirty_days", &["IRSA"]),
     ("operator/adapters:registry own::under_every_fault", &["POD_IDENTITY", "GOOGLE"]),
@@ -44,16 +44,29 @@ const SAMPLED: &[(&str, &[&str])] = &[
     ("operator/engine:model cuts::wherever", &["mode_1"]),
     ("tests/suite:chart failover::", &["killed"]),
     ("tests/suite:chart upgrade::", &["_1"]),
-    ("tests/suite:crashes", &["the_main_paths", "sample"]),
+    ("tests/suite:crashes", &["case_1_roll", "sample"]),
     ("tests/suite:hostile forge::a_wait_without_an_end", &["case_1"]),
     ("tests/suite:image_chart an_upgrade_keeps", &["Major__Four", "case_1"]),
     ("tests/suite:operator containers::a_bad_annotation", &["_1"]),
     ("tests/suite:operator debug::a_debug_page_replays", &["_1", "_2"]),
-    ("tests/suite:operator quiet::at_rest", &["Rolled", "Failed", "NoImage", "GithubFails"]),
-    ("tests/suite:pause failing::a_rollout_that_ends", &["deleted", "unfollowed", "unreadable"]),
-    ("tests/suite:pause foreign::a_pause_from_before", &["case_1", "case_4"]),
-    ("tests/suite:pause objects::what_is_no_scaled_object", &["true"]),
+    ("tests/suite:operator failing::", &["on_one_target", "longest_name", "at_once", "allow"]),
+    ("tests/suite:operator github::while_github_fails", &["_1"]),
+    ("tests/suite:operator hold::", &["observed"]),
+    ("tests/suite:operator ownership::", &["after_each_apply", "lets_go", "unknown_manager", "_1"]),
+    ("tests/suite:operator persons::", &["newer"]),
+    ("tests/suite:operator quiet::at_rest", &["RolledBack", "NoImage", "GithubFails"]),
+    ("tests/suite:operator rollback::", &["named", "zero", "nobody_has", "last_ten", "set_later"]),
+    ("tests/suite:operator rollback_course::", &["by_digest"]),
+    ("tests/suite:operator selection::", &["old_enough", "monorepo", "without_its_image"]),
+    ("tests/suite:operator verdict::", &["crash", "so_many", "success", "bad_image"]),
+    ("tests/suite:pause down::", &["absent", "restarted", "goes_on"]),
+    ("tests/suite:pause failing::", &["deleted", "unfollowed", "hold"]),
+    ("tests/suite:pause foreign::", &["case_1", "after_ours"]),
+    ("tests/suite:pause modes::", &["full_pause", "renewed"]),
+    ("tests/suite:pause objects::", &["huge", "replaced", "two_targets", "deleted", "no_more"]),
+    ("tests/suite:pause sweep::a_claim_of_a_target", &["case_1"]),
     ("tests/suite:plugin doctor::the_doctor_knows_what_helm", &["state_01", "state_02"]),
+    ("tests/suite:post_renderer charts::every_chart", &["Four"]),
     ("tests/suite:post_renderer hostile_input::an_image_of_any", &["_1", "_2"]),
 ];
 
@@ -148,7 +161,7 @@ mod tests {
         assert_eq!(Group::of("operator/api:lib", "a").unwrap(), Group::Units);
         assert_eq!(Group::of("tests/suite:plugin", "why::a").unwrap(), Group::Operator);
         assert_eq!(Group::of("tests/suite:plugin", "krew::a").unwrap(), Group::Krew);
-        assert_eq!(Group::of("tests/suite:crashes", "the_main_paths::a").unwrap(), Group::Keda);
+        assert_eq!(Group::of("tests/suite:crashes", "a::case_1_roll").unwrap(), Group::Keda);
         assert_eq!(Group::of("tests/suite:crashes", "another").unwrap(), Group::Exhaustive);
         Group::of("tests/suite:forgotten", "a").unwrap_err();
     }

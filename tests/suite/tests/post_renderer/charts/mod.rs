@@ -407,8 +407,11 @@ fn charts() -> Result<Vec<PathBuf>> {
     Ok(charts)
 }
 
+#[rstest::rstest]
 #[tokio::test]
-async fn every_chart_keeps_all_but_the_owned_image_under_both_helms() -> Result<()> {
+async fn every_chart_keeps_all_but_the_owned_image(
+    #[values(Major::Three, Major::Four)] major: Major,
+) -> Result<()> {
     let cluster = Cluster::shared().await?;
     let plugins = Arc::new(plugins()?);
     let charts = charts()?;
@@ -416,18 +419,16 @@ async fn every_chart_keeps_all_but_the_owned_image_under_both_helms() -> Result<
     let turns = Arc::new(Semaphore::new(AT_ONCE));
     let mut runs = JoinSet::new();
     for chart in charts {
-        for major in [Major::Three, Major::Four] {
-            let (turns, plugins, chart) = (turns.clone(), plugins.clone(), chart.clone());
-            runs.spawn(async move {
-                let _turn = turns.acquire().await?;
-                let name = chart.file_name().unwrap_or_default().to_string_lossy().into_owned();
-                let what = format!("chart {name}, {major:?}");
-                let case = fs::read(chart.join("case.json")).context(what.clone())?;
-                let case = serde_json::from_slice(&case).context(what.clone())?;
-                let folder = tempfile::tempdir()?;
-                Run { cluster, chart, case, major, plugins, folder }.check().await.context(what)
-            });
-        }
+        let (turns, plugins) = (turns.clone(), plugins.clone());
+        runs.spawn(async move {
+            let _turn = turns.acquire().await?;
+            let name = chart.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            let what = format!("chart {name}, {major:?}");
+            let case = fs::read(chart.join("case.json")).context(what.clone())?;
+            let case = serde_json::from_slice(&case).context(what.clone())?;
+            let folder = tempfile::tempdir()?;
+            Run { cluster, chart, case, major, plugins, folder }.check().await.context(what)
+        });
     }
     let mut failures = Vec::new();
     while let Some(run) = runs.join_next().await {
