@@ -10,7 +10,7 @@ use belay_engine::driver::{
 use http::{Method, header::CONTENT_TYPE};
 use serde_json::Value;
 
-use crate::body;
+use crate::{body, credential_file};
 
 const TIMEOUT: Duration = Duration::from_mins(1);
 /// Twice what etcd stores of one object.
@@ -66,14 +66,14 @@ impl ArgoCd {
         let attempt = format!("{method} {path} on Argo CD");
         let pending =
             |why: &str| Answer::new(State::Pending, format!("{attempt}: {why}; Belay tries again"));
-        let token = tokio::fs::read_to_string(&self.token_file).await;
+        let token = credential_file::read(&self.token_file).await;
         let token =
             token.map_err(|error| pending(&format!("read --argocd-token-file: {error}")))?;
         let mut request = self.http.request(method, format!("{}{path}", self.url)).timeout(TIMEOUT);
         if let Some(body) = body {
             request = request.header(CONTENT_TYPE, "application/json").body(body.to_string());
         }
-        let answer = request.bearer_auth(token.trim()).send().await;
+        let answer = request.bearer_auth(token).send().await;
         let answer = http::Response::from(
             answer.map_err(|error| pending(&error_chain(&error.without_url())))?,
         );

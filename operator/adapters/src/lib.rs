@@ -16,6 +16,7 @@ mod retry_after;
 
 pub mod argocd;
 pub mod cluster;
+pub mod credential_file;
 pub mod egress;
 pub mod forge;
 pub mod registry;

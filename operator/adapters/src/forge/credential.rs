@@ -1,12 +1,16 @@
 //! Where GitHub's credential comes from.
 
-use std::path::{Path, PathBuf};
+use std::{
+    io::ErrorKind,
+    path::{Path, PathBuf},
+};
 
 use octocrab::auth::EncodingKey;
 use secrecy::SecretString;
 use sha2::{Digest as _, Sha256};
 
 use super::ForgeError;
+use crate::credential_file;
 
 /// No token and no key is longer.
 const LONGEST: usize = 64 << 10;
@@ -60,13 +64,12 @@ impl Credential {
         match self {
             Self::Anonymous => Ok(Loaded { secret: Secret::None, fingerprint: [0; 32] }),
             Self::TokenFile(path) => {
-                let text = read(path).await?;
-                let token = text.trim_ascii();
+                let token = read(path).await?;
                 if token.is_empty() || !token.bytes().all(|b| b.is_ascii_graphic()) {
                     return Err(form(path, "expected one line of visible ASCII"));
                 }
-                let fingerprint = Sha256::digest(token).into();
-                Ok(Loaded { secret: Secret::Token(token.to_owned().into()), fingerprint })
+                let fingerprint = Sha256::digest(&token).into();
+                Ok(Loaded { secret: Secret::Token(token.into()), fingerprint })
             }
             Self::App(AppKey { app, installation, key_file }) => {
                 let text = read(key_file).await?;
@@ -82,13 +85,11 @@ impl Credential {
 }
 
 async fn read(path: &Path) -> Result<String, ForgeError> {
-    let bytes = tokio::fs::read(path)
-        .await
-        .map_err(|source| ForgeError::Credential { path: path.to_owned(), source })?;
-    match String::from_utf8(bytes) {
-        Ok(text) if text.len() <= LONGEST => Ok(text.trim_start_matches('\u{feff}').to_owned()),
+    match credential_file::read(path).await {
+        Ok(text) if text.len() <= LONGEST => Ok(text),
         Ok(_) => Err(form(path, "it is too long")),
-        Err(_) => Err(form(path, "it is no text")),
+        Err(error) if error.kind() == ErrorKind::InvalidData => Err(form(path, "it is no text")),
+        Err(source) => Err(ForgeError::Credential { path: path.to_owned(), source }),
     }
 }
 

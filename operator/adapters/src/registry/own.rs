@@ -1,6 +1,7 @@
 //! The operator's own credentials. The caller decides for whom they are used.
 
 use super::{Checked, Head, Image, Keyring, PullCredential, PullSecret, Registry};
+use crate::credential_file;
 
 const NAME: &str = "of the operator (registry.credentials)";
 
@@ -32,8 +33,8 @@ impl Registry {
     async fn mounted(&self, image: &Image) -> Result<Vec<PullCredential>, String> {
         let Some(path) = &self.credentials_file else { return Ok(Vec::new()) };
         let failed = |why: &str| format!("read the pull secret {NAME}: {why}");
-        let bytes = tokio::fs::read(path).await.map_err(|error| failed(&error.to_string()))?;
-        let secret = PullSecret::parse(NAME, &bytes).map_err(|error| failed(error.problem))?;
+        let text = credential_file::read(path).await.map_err(|error| failed(&error.to_string()))?;
+        let secret = PullSecret::parse(NAME, &text).map_err(|error| failed(error.problem))?;
         Ok(Keyring::new([secret]).lookup(image))
     }
 }

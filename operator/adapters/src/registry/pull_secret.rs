@@ -60,8 +60,8 @@ impl PullSecret {
     }
 
     /// Reads a `dockerconfigjson` file.
-    pub(super) fn parse(name: &str, bytes: &[u8]) -> Result<Self, UnreadableSecret> {
-        Self::of(name, config_json(bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes)))
+    pub(super) fn parse(name: &str, text: &str) -> Result<Self, UnreadableSecret> {
+        Self::of(name, config_json(text.as_bytes()))
     }
 
     fn of(

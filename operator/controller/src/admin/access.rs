@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use aws_lc_rs::constant_time::verify_slices_are_equal;
+use belay_adapters::credential_file;
 use http::{HeaderMap, header};
 
 /// No token is longer.
@@ -34,19 +35,15 @@ impl Access {
             Self::Token(path) => path,
         };
         let sent = bearer(headers).ok_or(Denied::Token)?;
-        let wanted = match tokio::fs::read(path).await {
-            Ok(wanted) => wanted,
-            Err(error) => {
-                tracing::error!(?path, %error, "read the token of the debug pages");
-                return Err(Denied::Unreadable);
-            }
-        };
-        let wanted = wanted.trim_ascii();
+        let wanted = credential_file::read(path).await.map_err(|error| {
+            tracing::error!(?path, %error, "read the token of the debug pages");
+            Denied::Unreadable
+        })?;
         if wanted.is_empty() || wanted.len() > LONGEST {
             tracing::error!(?path, "read the token of the debug pages: it is empty or too long");
             return Err(Denied::Unreadable);
         }
-        verify_slices_are_equal(sent, wanted).map_err(|_| Denied::Token)
+        verify_slices_are_equal(sent, wanted.as_bytes()).map_err(|_| Denied::Token)
     }
 }
 

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use aws_lc_rs::hmac;
-use belay_adapters::forge::RepoSlug;
+use belay_adapters::{credential_file, forge::RepoSlug};
 use data_encoding::HEXLOWER;
 use http::{Method, Request, StatusCode};
 use http_body_util::{BodyExt as _, Limited};
@@ -62,14 +62,9 @@ impl<F: Fn(&RepoSlug) + Sync> Receiver<F> {
             return Err(TOO_LARGE);
         }
         let body = Limited::new(body, MAX_BYTES).collect().await.map_err(|_| TOO_LARGE)?.to_bytes();
-        let text = tokio::fs::read_to_string(&self.secret_file).await.map_err(|_| NO_SECRET)?;
+        let text = credential_file::read(&self.secret_file).await.map_err(|_| NO_SECRET)?;
         // One on each line, so that a secret can be changed without a gap.
-        let mut secrets = text
-            .trim_start_matches('\u{feff}')
-            .lines()
-            .map(str::trim)
-            .filter(|line| !line.is_empty())
-            .peekable();
+        let mut secrets = text.lines().map(str::trim).filter(|line| !line.is_empty()).peekable();
         secrets.peek().ok_or(NO_SECRET)?;
         let key = |secret: &str| hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
         if !secrets.any(|secret| hmac::verify(&key(secret), &body, &signature).is_ok()) {

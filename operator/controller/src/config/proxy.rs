@@ -1,6 +1,6 @@
 //! The egress proxy.
 
-use belay_adapters::egress::Proxy;
+use belay_adapters::{credential_file, egress::Proxy};
 
 use super::ConfigError;
 use crate::cli::Run;
@@ -13,10 +13,11 @@ pub(super) fn proxy(run: &Run) -> Result<Option<Proxy>, ConfigError> {
         .ok()
         .filter(|url| matches!(url.scheme(), "http" | "https") && !url.authority().contains('@'));
     let url = url.ok_or(ConfigError::ProxyUrl)?;
-    let text = run.proxy_credentials_file.as_ref().map(std::fs::read_to_string).transpose();
+    let text =
+        run.proxy_credentials_file.as_deref().map(credential_file::read_blocking).transpose();
     let text = text.map_err(|error| ConfigError::ProxyLogin(error.to_string()))?;
     let login = text.as_ref().map(|text| {
-        let login = text.trim_start_matches('\u{feff}').trim().split_once(':');
+        let login = text.split_once(':');
         login.ok_or_else(|| ConfigError::ProxyLogin("expected USER:PASSWORD".to_owned()))
     });
     Proxy::new(&url, &run.no_proxy, login.transpose()?).map(Some).map_err(|_| ConfigError::ProxyUrl)

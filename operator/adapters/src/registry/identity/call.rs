@@ -8,7 +8,7 @@ use reqwest::{Client, RequestBuilder};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::{Clock, body, egress, registry::Settings};
+use crate::{Clock, body, credential_file, egress, registry::Settings};
 
 const MAX_BYTES: usize = 256 << 10;
 
@@ -45,11 +45,9 @@ impl Calls {
     /// The token in the file that a variable names. The kubelet renews it.
     pub(super) async fn token_in(&self, variable: &str) -> Result<String, String> {
         let path = self.variable(variable)?;
-        match tokio::fs::read_to_string(path).await {
-            Ok(text) if text.trim().is_empty() => {
-                Err(format!("{variable} names the empty file {path}"))
-            }
-            Ok(text) => Ok(text.trim().to_owned()),
+        match credential_file::read(path.as_ref()).await {
+            Ok(text) if text.is_empty() => Err(format!("{variable} names the empty file {path}")),
+            Ok(text) => Ok(text),
             Err(error) => Err(format!("read {path}, which {variable} names: {error}")),
         }
     }

@@ -1,0 +1,44 @@
+//! Files that hold a token, a key or a password.
+
+use std::{io, path::Path};
+
+/// The text of the file, without the byte order mark and the white space that editors put around it.
+///
+/// # Errors
+/// It cannot be read, or it is not UTF-8 ([`io::ErrorKind::InvalidData`]). No error quotes it.
+pub async fn read(path: &Path) -> io::Result<String> {
+    Ok(trimmed(&tokio::fs::read_to_string(path).await?))
+}
+
+/// [`read`], outside a runtime.
+pub fn read_blocking(path: &Path) -> io::Result<String> {
+    Ok(trimmed(&std::fs::read_to_string(path)?))
+}
+
+fn trimmed(text: &str) -> String {
+    text.trim_start_matches('\u{feff}').trim().to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case::bare(b"s3cret", Ok("s3cret"))]
+    #[case::echo(b"s3cret\n", Ok("s3cret"))]
+    #[case::notepad(b"\xef\xbb\xbfs3cret\r\n", Ok("s3cret"))]
+    #[case::two_lines(b" one\r\ntwo \r\n", Ok("one\r\ntwo"))]
+    #[case::only_a_mark(b"\xef\xbb\xbf\r\n", Ok(""))]
+    #[case::utf16(b"\xff\xfes\0", Err(io::ErrorKind::InvalidData))]
+    #[tokio::test]
+    async fn what_an_editor_adds_is_left_out(
+        #[case] content: &[u8],
+        #[case] expected: Result<&str, io::ErrorKind>,
+    ) {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, content).unwrap();
+        assert_eq!(read(file.path()).await.as_deref().map_err(io::Error::kind), expected);
+    }
+}
