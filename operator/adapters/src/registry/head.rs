@@ -3,6 +3,7 @@
 use std::fmt;
 
 use data_encoding::HEXLOWER;
+use futures::{Stream, StreamExt as _, stream};
 use http::{HeaderMap, Method, StatusCode, header};
 use oci_client::{manifest, secrets::RegistryAuth};
 use reqwest::Url;
@@ -67,9 +68,18 @@ impl Registry {
     /// in their order, and anonymously only where there is none. A refusal or a 404 leads to the next one:
     /// some registries hide what a credential may not read.
     pub async fn check(&self, image: &Image, credentials: &[PullCredential]) -> Checked {
+        self.check_each(image, stream::iter(credentials.to_vec())).await
+    }
+
+    /// The same with credentials that are fetched only when their turn comes.
+    pub(super) async fn check_each(
+        &self,
+        image: &Image,
+        mut credentials: impl Stream<Item = PullCredential> + Unpin,
+    ) -> Checked {
         let (mut missing, mut denied) = (None, None);
-        for credential in credentials {
-            let head = self.head(image, Some(credential)).await;
+        while let Some(credential) = credentials.next().await {
+            let head = self.head(image, Some(&credential)).await;
             let checked = Checked { head, secret: Some(credential.secret().to_owned()) };
             match checked.head {
                 Ok(Head::Missing) => missing = Some(checked),

@@ -1,12 +1,15 @@
 //! The operator's own credentials. The caller decides for whom they are used.
 
+use futures::{FutureExt as _, StreamExt as _, stream};
+
 use super::{Checked, Head, Image, Keyring, PullCredential, PullSecret, Registry};
 use crate::credential_file;
 
 const NAME: &str = "of the operator (registry.credentials)";
 
 impl Registry {
-    /// [`Registry::check`] with the pod's credentials, and then with the operator's.
+    /// [`Registry::check`] with the pod's credentials, and then with the operator's. The cloud is asked for
+    /// a token only when all others have been tried.
     ///
     /// # Errors
     /// Which of the operator's credentials cannot be had, unless the image was found without it.
@@ -16,13 +19,16 @@ impl Registry {
         mut credentials: Vec<PullCredential>,
     ) -> Result<Checked, String> {
         let mounted = self.mounted(image).await.map(|found| credentials.extend(found));
-        let identity = match &self.tokens {
-            Some(tokens) => Box::pin(tokens.credential(self, image))
-                .await
-                .map(|found| credentials.extend(found)),
-            None => Ok(()),
+        let mut identity = Ok(());
+        let token = async {
+            let mut token = None;
+            if let Some(tokens) = &self.tokens {
+                identity = tokens.credential(self, image).await.map(|found| token = found);
+            }
+            stream::iter(token)
         };
-        let checked = self.check(image, &credentials).await;
+        let credentials = stream::iter(credentials).chain(token.flatten_stream()).boxed();
+        let checked = self.check_each(image, credentials).await;
         if !matches!(checked.head, Ok(Head::Found { .. })) {
             mounted.and(identity)?;
         }

@@ -72,7 +72,7 @@ impl Pod {
         Self { cloud, plan, registry: Registry::new(settings).unwrap(), host, _relay: relay }
     }
 
-    /// `found`, or why not. The pod's own pull secret is of no use.
+    /// `found`, or why not. The pod's own pull secret, `a:b`, is refused unless a test adds it.
     async fn check_after(&self, minutes: u16) -> String {
         self.cloud.state().ahead += SignedDuration::from_mins(minutes.into());
         let image = Image::parse(&format!("{}/acme/web:1", self.host)).unwrap();
@@ -161,6 +161,14 @@ async fn an_identity_that_is_set_up_wrongly_says_how(
     });
     let text = pod.await.check_after(0).await;
     assert!(text.contains(expected), "{text}");
+}
+
+#[tokio::test]
+async fn no_token_is_fetched_if_the_pods_pull_secret_finds_the_image() {
+    let pod = Pod::new(IRSA, |_| {}).await;
+    pod.cloud.state().logins.insert("a:b".to_owned(), Timestamp::MAX);
+    assert_eq!(pod.check_after(0).await, "found");
+    assert_eq!(pod.plan.trace().count(&Calls::any().path("/sts")), 0);
 }
 
 #[tokio::test]
