@@ -63,12 +63,8 @@ impl Anchor {
         let known = last.at(now);
         let way = now.saturating_duration_since(asked);
         let slack = SLACK.saturating_add(way);
-        if known < date || known.duration_since(date) >= signed(slack) { fresh } else { last }
+        if known < date || clock::between(date, known) >= slack { fresh } else { last }
     }
-}
-
-fn signed(duration: Duration) -> SignedDuration {
-    SignedDuration::try_from(duration).unwrap_or(SignedDuration::MAX)
 }
 
 impl ServerClock {

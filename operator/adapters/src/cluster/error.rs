@@ -1,6 +1,6 @@
 //! Why a write did not happen, or why that is not known.
 
-use std::time::Duration;
+use std::{fmt::Display, time::Duration};
 
 use jiff::Timestamp;
 use kube::core::Status;
@@ -40,6 +40,10 @@ pub struct WriteError {
 impl WriteError {
     pub(super) fn new(attempt: impl Into<String>, class: Class, cause: Cause) -> Self {
         Self { attempt: attempt.into(), class, cause }
+    }
+
+    pub(super) fn unsendable(attempt: &str, why: impl Display) -> Self {
+        Self::new(attempt, Class::Bug, Cause::Unsendable(why.to_string()))
     }
 
     /// The same, where more is known than the answer alone says: the world has moved.

@@ -1,7 +1,5 @@
 //! Whether the CRDs in the cluster are those that this operator was built for.
 
-use std::time::Duration;
-
 use belay_api::{
     AnnotationPrefix,
     crd::{self, SCHEMA_VERSION},
@@ -12,11 +10,11 @@ use kube::{
     api::{GetParams, Request},
 };
 
-use super::{WriteError, send::Sender};
+use super::{
+    WriteError,
+    send::{PATIENCE, Sender},
+};
 use crate::clock::Clock;
-
-/// How long one read may take.
-const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Why the operator must not write yet.
 #[derive(Debug, thiserror::Error)]
@@ -67,16 +65,14 @@ pub async fn check_crds(client: &Client, prefix: &AnnotationPrefix) -> Result<()
         let request = Request::new(CustomResourceDefinition::url_path(&(), None));
         let request = request.get(&name, &GetParams::default());
         let attempt = format!("read CustomResourceDefinition {name}");
-        match sender.send::<CustomResourceDefinition>(&attempt, request).await {
-            Ok(crd) => {
+        match sender.send_opt::<CustomResourceDefinition>(&attempt, request).await {
+            Ok(Some(crd)) => {
                 let found = crd::schema_version(&crd, prefix);
                 if found.is_none_or(|found| found < SCHEMA_VERSION) {
                     return Err(SchemaProblem::Older { name, found });
                 }
             }
-            Err(error) if error.status().is_some_and(|status| status.code == 404) => {
-                return Err(SchemaProblem::Missing { name });
-            }
+            Ok(None) => return Err(SchemaProblem::Missing { name }),
             Err(source) => return Err(SchemaProblem::Unread { name, source }),
         }
     }

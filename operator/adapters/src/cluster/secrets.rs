@@ -1,48 +1,27 @@
 //! Pull secrets of a workload's pods.
 
-use std::time::Duration;
-
 use k8s_openapi::api::core::v1::{LocalObjectReference, PodSpec, Secret, ServiceAccount};
-use kube::{
-    Client,
-    api::{GetParams, Request},
-};
+use kube::Client;
 
-use super::{Class, WriteError, send::Sender};
+use super::{
+    Class,
+    send::{Namespaced, PATIENCE, Sender},
+};
 use crate::{
     clock::Clock,
     registry::{Keyring, PullSecret, UnreadableSecret},
 };
 
-/// How long one read may take.
-const PATIENCE: Duration = Duration::from_secs(10);
-
 /// Why the credentials of a workload are not known. Nothing of a Secret's content is in it.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretsError {
-    /// The operator has no right to read it.
-    #[error("read {kind} {namespace}/{name}: the operator has no right to")]
-    Denied {
-        /// `Secret` or `ServiceAccount`.
-        kind: &'static str,
-        /// Its namespace.
-        namespace: String,
-        /// Its name.
-        name: String,
-    },
-    /// It could not be read.
-    #[error("read {kind} {namespace}/{name}: {why}")]
+    /// A Secret or ServiceAccount could not be read.
+    #[error("{attempt}: {why}")]
     Unread {
-        /// `Secret` or `ServiceAccount`.
-        kind: &'static str,
-        /// Its namespace.
-        namespace: String,
-        /// Its name.
-        name: String,
+        /// Which read it was.
+        attempt: String,
         /// What kind of error it was.
         why: &'static str,
-        /// What may follow.
-        class: Class,
     },
     /// It is no pull secret that a kubelet could read.
     #[error("use Secret {namespace}/{}", .source.secret())]
@@ -68,19 +47,18 @@ pub async fn keyring(
     pull_secrets: &[String],
     service_account: &str,
 ) -> Result<Keyring, SecretsError> {
-    let reader =
-        Reader { sender: Sender::new(client.clone(), Clock::machine(), PATIENCE), namespace };
+    let sender = Sender::new(client.clone(), Clock::machine(), PATIENCE);
     let named = pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
     let pod = PodSpec { image_pull_secrets: Some(named.collect()), ..PodSpec::default() };
     let account: Option<ServiceAccount> = if Keyring::secrets(&pod, None).is_empty() {
         let name = if service_account.is_empty() { "default" } else { service_account };
-        reader.get("ServiceAccount", name).await?
+        get(&sender, namespace, name).await?
     } else {
         None
     };
     let mut secrets = Vec::new();
     for name in Keyring::secrets(&pod, account.as_ref()) {
-        let Some(secret) = reader.get::<Secret>("Secret", &name).await? else { continue };
+        let Some(secret) = get::<Secret>(&sender, namespace, &name).await? else { continue };
         let secret = PullSecret::read(&secret)
             .map_err(|source| SecretsError::Content { namespace: namespace.to_owned(), source })?;
         secrets.push(secret);
@@ -88,37 +66,20 @@ pub async fn keyring(
     Ok(Keyring::new(secrets))
 }
 
-struct Reader<'a> {
-    sender: Sender,
-    namespace: &'a str,
-}
-
-impl Reader<'_> {
-    /// Reads an object; `None` if there is none.
-    async fn get<K>(&self, kind: &'static str, name: &str) -> Result<Option<K>, SecretsError>
-    where
-        K: kube::Resource<DynamicType = ()> + serde::de::DeserializeOwned,
-    {
-        let request = Request::new(K::url_path(&(), Some(self.namespace)));
-        let request = request.get(name, &GetParams::default());
-        match self.sender.send(kind, request).await {
-            Ok(object) => Ok(Some(object)),
-            Err(error) if error.status().is_some_and(|status| status.code == 404) => Ok(None),
-            Err(error) => Err(self.failed(kind, name, &error)),
-        }
-    }
-
-    /// Without the error itself: what cannot be parsed may be quoted in it.
-    fn failed(&self, kind: &'static str, name: &str, error: &WriteError) -> SecretsError {
-        let (namespace, name) = (self.namespace.to_owned(), name.to_owned());
-        match error.class() {
-            Class::Denied => SecretsError::Denied { kind, namespace, name },
-            class => {
-                let why = error.category();
-                SecretsError::Unread { kind, namespace, name, why, class }
-            }
-        }
-    }
+/// Reads an object; `None` if there is none.
+async fn get<K: Namespaced>(
+    sender: &Sender,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<K>, SecretsError> {
+    // Without the error itself: what cannot be parsed may be quoted in it.
+    sender.get_opt(namespace, name).await.map_err(|error| SecretsError::Unread {
+        attempt: error.to_string(),
+        why: match error.class() {
+            Class::Denied => "the operator has no right to",
+            _ => error.category(),
+        },
+    })
 }
 
 #[cfg(test)]

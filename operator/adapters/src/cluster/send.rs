@@ -9,8 +9,10 @@ use belay_api::limits;
 use http::{Request, Uri};
 use http_body_util::BodyExt as _;
 use jiff::Timestamp;
+use k8s_openapi::NamespaceResourceScope as Scope;
 use kube::{
-    Client,
+    Client, Resource,
+    api::GetParams,
     client::Body,
     core::{Status, request, response::StatusCause},
 };
@@ -22,10 +24,29 @@ use crate::{
     retry_after,
 };
 
+/// How long one read may take.
+pub(super) const PATIENCE: Duration = Duration::from_secs(10);
 /// The wait before a call that the API server throttled without saying for how long.
 const THROTTLED: Duration = Duration::from_secs(1);
 /// The longest part of an answer without a `Status` that is repeated.
 const MAX_MESSAGE: usize = 500;
+
+/// A kind whose objects are in a namespace.
+pub(super) trait Namespaced:
+    Resource<DynamicType = (), Scope = Scope> + DeserializeOwned
+{
+}
+
+impl<K: Resource<DynamicType = (), Scope = Scope> + DeserializeOwned> Namespaced for K {}
+
+/// `write the status of Release shop/web-1234567`.
+pub(super) fn attempt<K: Namespaced>(what: &str, namespace: &str, name: &str) -> String {
+    format!("{what} {} {namespace}/{name}", K::kind(&()))
+}
+
+pub(super) fn path<K: Namespaced>(namespace: &str) -> request::Request {
+    request::Request::new(K::url_path(&(), Some(namespace)))
+}
 
 /// Sends requests with a deadline.
 #[derive(Clone)]
@@ -52,16 +73,35 @@ impl Sender {
         attempt: &str,
         request: Result<Request<Vec<u8>>, request::Error>,
     ) -> Result<T, WriteError> {
-        let unsendable = |why: String| {
-            let class = Class::Bug;
-            WriteError::new(attempt, class, Cause::Unsendable(why))
-        };
-        let request = request.map_err(|error| unsendable(error.to_string()))?.map(Body::from);
+        let request =
+            request.map_err(|error| WriteError::unsendable(attempt, error))?.map(Body::from);
         let exchange = self.exchange(attempt, request);
         tokio::time::timeout(self.patience, exchange).await.unwrap_or_else(|_| {
             let cause = Cause::Deadline(self.patience);
             Err(WriteError::new(attempt, Class::Transient, cause))
         })
+    }
+
+    /// The same, with `None` for 404.
+    pub(super) async fn send_opt<T: DeserializeOwned>(
+        &self,
+        attempt: &str,
+        request: Result<Request<Vec<u8>>, request::Error>,
+    ) -> Result<Option<T>, WriteError> {
+        match self.send(attempt, request).await {
+            Err(error) if error.status().is_some_and(|status| status.code == 404) => Ok(None),
+            answer => answer.map(Some),
+        }
+    }
+
+    /// Reads an object of a namespace; `None` if there is none.
+    pub(super) async fn get_opt<K: Namespaced>(
+        &self,
+        namespace: &str,
+        name: &str,
+    ) -> Result<Option<K>, WriteError> {
+        let request = path::<K>(namespace).get(name, &GetParams::default());
+        self.send_opt(&attempt::<K>("read", namespace, name), request).await
     }
 
     async fn exchange<T: DeserializeOwned>(

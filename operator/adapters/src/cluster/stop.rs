@@ -9,7 +9,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::{WriteError, lease, send::Sender};
+use super::{WriteError, send::Sender};
 use crate::clock::Clock;
 
 /// How long one call may take.
@@ -36,11 +36,8 @@ impl Stopper {
         let path = Request::new(Deployment::url_path(&(), Some(namespace)));
         let patch = Patch::Merge(json!({ "spec": { "replicas": 0 } }));
         let request = path.patch_subresource("scale", name, &PatchParams::default(), &patch);
-        match self.sender.send::<Value>(&attempt, request).await {
-            Ok(scale) => Ok(scale["status"]["replicas"].as_u64().unwrap_or(0)),
-            Err(error) if error.status().is_some_and(|status| status.code == 404) => Ok(0),
-            Err(error) => Err(error),
-        }
+        let scale = self.sender.send_opt::<Value>(&attempt, request).await?;
+        Ok(scale.and_then(|scale| scale["status"]["replicas"].as_u64()).unwrap_or(0))
     }
 
     /// Whether its Lease names a holder: it gives it back as the last thing that it does.
@@ -48,7 +45,7 @@ impl Stopper {
     /// # Errors
     /// [`WriteError`].
     pub async fn is_held(&self, namespace: &str, name: &str) -> Result<bool, WriteError> {
-        let lease: Option<Lease> = lease::read(&self.sender, namespace, name).await?;
+        let lease: Option<Lease> = self.sender.get_opt(namespace, name).await?;
         let holder = lease.and_then(|lease| lease.spec?.holder_identity);
         Ok(holder.is_some_and(|holder| !holder.is_empty()))
     }

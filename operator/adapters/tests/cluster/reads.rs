@@ -69,8 +69,9 @@ async fn a_secret_that_may_not_be_read_is_named() -> Result<()> {
     pull_secret(&bed, "one").await?;
     let robot = client(&bed.with_rights(&[("get", "/serviceaccounts")]).await?)?;
     let error = keyring(&robot, &bed.namespace, &["one".to_owned()], "").await.err();
-    let Some(SecretsError::Denied { name, .. }) = &error else { bail!("{error:?}") };
-    assert_eq!(name, "one");
+    let Some(SecretsError::Unread { attempt, why }) = &error else { bail!("{error:?}") };
+    assert_eq!(*attempt, format!("read Secret {}/one", bed.namespace));
+    assert_eq!(*why, "the operator has no right to");
     // A right to nothing at all, and a pod that names none.
     keyring(&robot, &bed.namespace, &[], "").await?;
     Ok(())

@@ -25,7 +25,10 @@ use tokio::{
 use super::{Lead, Role};
 use crate::{
     clock::Clock,
-    cluster::{WriteError, send::Sender},
+    cluster::{
+        WriteError,
+        send::{Sender, path},
+    },
 };
 
 /// How often a standby looks at the Lease, and how soon a request that failed is repeated.
@@ -148,13 +151,13 @@ impl Candidate {
     }
 
     async fn read(&self) -> Result<Option<Lease>, WriteError> {
-        super::read(&self.sender, &self.terms.namespace, &self.terms.name).await
+        self.sender.get_opt(&self.terms.namespace, &self.terms.name).await
     }
 
     /// Creates the Lease, or replaces it if it is still the one that was read.
     async fn write(&self, lease: &Lease) -> Result<(), WriteError> {
         let LeaseTerms { namespace, name, .. } = &self.terms;
-        let (path, params) = (super::path(namespace), PostParams::default());
+        let (path, params) = (path::<Lease>(namespace), PostParams::default());
         let request =
             serde_json::to_vec(lease).map_err(request::Error::SerializeBody).and_then(|body| {
                 match lease.metadata.resource_version {

@@ -11,10 +11,11 @@ use belay_api::names::is_dns1123_subdomain;
 use k8s_openapi::{api::coordination::v1::Lease, jiff::Timestamp};
 use kube::Client;
 
-use crate::{clock::Clock, cluster::send::Sender};
+use crate::{
+    clock::Clock,
+    cluster::send::{PATIENCE, Sender},
+};
 
-/// How long one read may take.
-const PATIENCE: Duration = Duration::from_secs(10);
 /// For how long a Lease holds that does not say so itself, as Kubernetes' own do.
 const DURATION: Duration = Duration::from_secs(15);
 
@@ -88,7 +89,7 @@ impl LeaseObserver {
         if !is_dns1123_subdomain(namespace) || !is_dns1123_subdomain(name) {
             return LeaseState::NotHeld;
         }
-        match super::read(&self.sender, namespace, name).await {
+        match self.sender.get_opt::<Lease>(namespace, name).await {
             Ok(lease) => self.see(instance, lease.as_ref(), Instant::now()),
             Err(error) => {
                 let cause = error.source().map(|cause| format!(": {cause}")).unwrap_or_default();

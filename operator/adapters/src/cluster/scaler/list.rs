@@ -37,15 +37,10 @@ impl Scalers {
         let mut found = Vec::new();
         loop {
             let request = path.list(&params);
-            let page = self.sender.send::<ObjectList<ScaledObject>>("list ScaledObjects", request);
-            let page = match page.await {
-                Ok(page) => page,
-                // There is no object in its path: nothing is served under it.
-                Err(error) if error.status().is_some_and(|status| status.code == 404) => {
-                    return Ok(Vec::new());
-                }
-                Err(error) => return Err(error),
-            };
+            let page =
+                self.sender.send_opt::<ObjectList<ScaledObject>>("list ScaledObjects", request);
+            // There is no object in its path, so 404 means that nothing is served under it.
+            let Some(page) = page.await? else { return Ok(Vec::new()) };
             found.extend(page.items.iter().filter_map(|one| self.keys.found(one)));
             match page.metadata.continue_.filter(|token| !token.is_empty()) {
                 Some(token) => params = params.continue_token(&token),

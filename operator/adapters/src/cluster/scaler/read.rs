@@ -1,12 +1,10 @@
 //! A fresh read of a ScaledObject, and then of its HPA.
 
-use std::time::Duration;
-
 use belay_engine::observed::{HpaFacts, Scaler, ScalerFacts};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
 use kube::{
-    Client, Resource as _,
-    api::{GetParams, ObjectMeta, Request},
+    Client,
+    api::{GetParams, ObjectMeta},
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -14,11 +12,12 @@ use serde_json::Value;
 use super::{PauseKeys, ScaledObject};
 use crate::{
     clock::Clock,
-    cluster::{WriteError, send::Sender},
+    cluster::{
+        WriteError,
+        send::{PATIENCE, Sender, path},
+    },
 };
 
-/// How long one read may take.
-const PATIENCE: Duration = Duration::from_secs(10);
 /// The longest name or policy that is repeated; no valid one is longer.
 const MAX_WORD: usize = 253;
 
@@ -32,12 +31,10 @@ pub struct Scalers {
 /// An object whose spec and status may have any form: KEDA's versions differ, and what is not where it
 /// is expected is not there.
 #[derive(Debug, Default, Deserialize)]
+#[serde(default)]
 struct Loose {
-    #[serde(default)]
     metadata: ObjectMeta,
-    #[serde(default)]
     spec: Value,
-    #[serde(default)]
     status: Value,
 }
 
@@ -53,21 +50,17 @@ impl Scalers {
     /// # Errors
     /// [`WriteError`]: it could not be read, or its HPA could not. That is never told as absent.
     pub async fn read(&self, namespace: &str, name: &str) -> Result<Scaler, WriteError> {
-        let path = ScaledObject::url_path(&(), Some(namespace));
-        let request = Request::new(path).get(name, &GetParams::default());
+        let request = path::<ScaledObject>(namespace).get(name, &GetParams::default());
         let attempt = format!("read ScaledObject {namespace}/{name}");
         let object: Loose = match self.sender.send(&attempt, request).await {
             Ok(object) => object,
             Err(error) => {
-                return match error.status() {
-                    Some(status) if status.code == 404 => {
-                        // Where nothing is served under the path, no object is meant.
-                        let details = status.details.as_ref();
-                        let is_served = details.is_some_and(|details| !details.name.is_empty());
-                        Ok(if is_served { Scaler::Missing } else { Scaler::NoKeda })
-                    }
-                    _ => Err(error),
+                let Some(status) = error.status().filter(|status| status.code == 404) else {
+                    return Err(error);
                 };
+                // Where nothing is served under the path, no object is meant.
+                let is_served = status.details.as_ref().is_some_and(|it| !it.name.is_empty());
+                return Ok(if is_served { Scaler::Missing } else { Scaler::NoKeda });
             }
         };
         let hpa = match word(&object.status, "/hpaName") {
@@ -78,18 +71,13 @@ impl Scalers {
     }
 
     async fn read_hpa(&self, namespace: &str, name: &str) -> Result<Option<HpaFacts>, WriteError> {
-        let path = HorizontalPodAutoscaler::url_path(&(), Some(namespace));
-        let request = Request::new(path).get(name, &GetParams::default());
+        let request = path::<HorizontalPodAutoscaler>(namespace).get(name, &GetParams::default());
         let attempt = format!("read HorizontalPodAutoscaler {namespace}/{name}");
-        match self.sender.send::<Loose>(&attempt, request).await {
-            Ok(hpa) => Ok(Some(HpaFacts {
-                scale_down: word(&hpa.spec, "/behavior/scaleDown/selectPolicy"),
-                generation: hpa.metadata.generation,
-                observed_generation: hpa.status.get("observedGeneration").and_then(Value::as_i64),
-            })),
-            Err(error) if error.status().is_some_and(|status| status.code == 404) => Ok(None),
-            Err(error) => Err(error),
-        }
+        Ok(self.sender.send_opt::<Loose>(&attempt, request).await?.map(|hpa| HpaFacts {
+            scale_down: word(&hpa.spec, "/behavior/scaleDown/selectPolicy"),
+            generation: hpa.metadata.generation,
+            observed_generation: hpa.status.get("observedGeneration").and_then(Value::as_i64),
+        }))
     }
 
     fn facts(&self, object: &Loose, hpa: Option<HpaFacts>) -> ScalerFacts {

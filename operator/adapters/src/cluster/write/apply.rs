@@ -21,11 +21,7 @@ use kube::{
 use serde_json::{Map, Value, json};
 
 use super::{Done, Place, Writer};
-use crate::cluster::{
-    WriteError,
-    error::{Cause, Class},
-    send::causes,
-};
+use crate::cluster::{Class, WriteError, send::causes};
 
 /// The longest text of a refusal that is kept.
 const MAX_MESSAGE: usize = 1000;
@@ -36,17 +32,17 @@ impl Writer {
         place: Place<'_>,
         intent: &Intent,
     ) -> Result<Done, WriteError> {
-        let unsendable = |attempt: String, why: &str| {
-            WriteError::new(attempt, Class::Bug, Cause::Unsendable(why.to_owned()))
-        };
         let Some(workload) = place.workload else {
             let attempt = format!("apply images in {}", place.namespace);
-            return Err(unsendable(attempt, "there is no workload"));
+            return Err(WriteError::unsendable(&attempt, "there is no workload"));
         };
         let attempt =
             format!("apply images to {} {}/{}", workload.kind, place.namespace, workload.name);
         if workload.kind != Deployment::kind(&()) {
-            return Err(unsendable(attempt, "workloads of this kind are not supported"));
+            return Err(WriteError::unsendable(
+                &attempt,
+                "workloads of this kind are not supported",
+            ));
         }
         let key = self.settings.prefix.key(OwnAnnotation::Release);
         let body = body_of(place.namespace, workload, intent, &key);
@@ -60,10 +56,7 @@ impl Writer {
                 Ok(Done::Applied { workload: Box::new(workload), surprise })
             }
             Err(error) if error.status().is_some_and(would_create) => Err(error.into_conflict()),
-            Err(error) => match error.status().and_then(|status| refusal(status, error.class())) {
-                Some(refusal) => Ok(Done::Refused(refusal)),
-                None => Err(error),
-            },
+            Err(error) => refused(error),
         }
     }
 }
@@ -98,13 +91,16 @@ fn body_of(namespace: &str, workload: &WorkloadFacts, intent: &Intent, key: &str
 }
 
 /// What the next decision depends on, of all that an apply may be answered with.
-pub(super) fn refusal(status: &Status, class: Class) -> Option<Refusal> {
+pub(super) fn refused(error: WriteError) -> Result<Done, WriteError> {
+    let Some(status) = error.status() else { return Err(error) };
     let managers = conflicting_managers(status);
     if !managers.is_empty() {
-        return Some(Refusal::Conflict { managers });
+        Ok(Done::Refused(Refusal::Conflict { managers }))
+    } else if matches!(error.class(), Class::Denied | Class::Invalid) {
+        Ok(Done::Refused(Refusal::Denied { message: limits::clip(&status.message, MAX_MESSAGE) }))
+    } else {
+        Err(error)
     }
-    let is_denied = matches!(class, Class::Denied | Class::Invalid);
-    is_denied.then(|| Refusal::Denied { message: limits::clip(&status.message, MAX_MESSAGE) })
 }
 
 /// Whether the object is gone: the apply would create it, which the operator has no right to.

@@ -36,8 +36,6 @@ pub struct WriterSettings {
     pub field_manager: String,
     /// By which keys and field manager pauses are written.
     pub pause: PauseKeys,
-    /// The field manager of Belay's own kinds.
-    pub status_manager: String,
     /// How long one call may take. The API server cuts its own work on a mutation after 34 s.
     pub patience: Duration,
 }
@@ -48,7 +46,6 @@ impl Default for WriterSettings {
             prefix: AnnotationPrefix::default(),
             field_manager: names::IMAGE_FIELD_MANAGER.to_owned(),
             pause: PauseKeys::of(&Settings::default()),
-            status_manager: names::STATUS_FIELD_MANAGER.to_owned(),
             patience: Duration::from_secs(40),
         }
     }
@@ -115,21 +112,16 @@ impl Writer {
     pub async fn act(&self, place: Place<'_>, step: &Step) -> Result<Done, WriteError> {
         match step {
             Step::CreateRelease(release) => {
-                let created = self.create(place, &**release).await?;
-                Ok(created.map_or(Done::Exists, |it| Done::Release(Box::new(it))))
+                Ok(self.create(place, &**release).await?.map_or(Done::Exists, Done::Release))
             }
             Step::CreateRollback(rollback) => {
-                let created = self.create(place, &**rollback).await?;
-                Ok(created.map_or(Done::Exists, |it| Done::Rollback(Box::new(it))))
+                Ok(self.create(place, &**rollback).await?.map_or(Done::Exists, Done::Rollback))
             }
             Step::ReleaseStatus { name, from, status } => {
-                let written = self.write_status::<Release, _>(place, name, from, &**status).await?;
-                Ok(Done::Release(Box::new(written)))
+                self.write_status(place, name, from, status).await.map(Done::Release)
             }
             Step::RollbackStatus { name, from, status } => {
-                let written =
-                    self.write_status::<Rollback, _>(place, name, from, &**status).await?;
-                Ok(Done::Rollback(Box::new(written)))
+                self.write_status(place, name, from, status).await.map(Done::Rollback)
             }
             Step::BlockRelease { name, from, value } => self
                 .annotate(place, name, from, OwnAnnotation::Blocked, Some(value))
@@ -146,13 +138,11 @@ impl Writer {
                 .await
                 .map(Done::Release),
             Step::PolicyStatus { name, from, status } => {
-                Ok(Done::Policy(Box::new(self.write_status(place, name, from, &**status).await?)))
+                self.write_status(place, name, from, status).await.map(Done::Policy)
             }
             Step::CreateAnalysisRun(run) => {
-                let created = self
-                    .post(place, run["metadata"]["name"].as_str().unwrap_or_default(), run)
-                    .await?;
-                Ok(created.map_or(Done::Exists, |it| Done::AnalysisRun(Box::new(it))))
+                let name = run["metadata"]["name"].as_str().unwrap_or_default();
+                Ok(self.post(place, name, run).await?.map_or(Done::Exists, Done::AnalysisRun))
             }
             Step::Apply(intent) => self.apply(place, intent).await,
             Step::ClaimPause(intent) => self.claim_pause(place, intent).await,

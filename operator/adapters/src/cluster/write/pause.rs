@@ -4,20 +4,18 @@ use belay_engine::{
     observed::PauseKind,
     plan::{PauseIntent, Precondition},
 };
-use kube::{
-    Resource as _,
-    api::{Patch, PatchParams, Request},
-};
-use serde_json::{Map, Value, json};
+use kube::api::{Patch, PatchParams};
+use serde_json::{Value, json};
 
 use super::{
     Done, Place, Writer,
-    apply::{refusal, would_create},
+    apply::{refused, would_create},
+    records::{guarded, metadata_patch},
 };
 use crate::cluster::{
     ScaledObject, WriteError,
-    error::{Cause, Class},
     scaler::{KINDS, holds_scale_in},
+    send::{attempt, path},
 };
 
 impl Writer {
@@ -28,10 +26,10 @@ impl Writer {
         place: Place<'_>,
         intent: &PauseIntent,
     ) -> Result<Done, WriteError> {
-        let attempt = attempt("claim the pause of", place, &intent.scaled_object);
+        let attempt =
+            attempt::<ScaledObject>("claim the pause of", place.namespace, &intent.scaled_object);
         let Some(key) = PauseKind::of(intent.mode).map(PauseKind::key) else {
-            let why = "the mode none pauses nothing".to_owned();
-            return Err(WriteError::new(attempt, Class::Bug, Cause::Unsendable(why)));
+            return Err(WriteError::unsendable(&attempt, "the mode none pauses nothing"));
         };
         let keys = &self.settings.pause;
         let annotations = json!({
@@ -39,16 +37,9 @@ impl Writer {
             keys.owner.as_str(): intent.claim.to_annotation(),
             keys.expires.as_str(): intent.expires.to_string(),
         });
-        let answer = self
-            .apply_pause(&attempt, place, &intent.scaled_object, &intent.from, Some(annotations))
-            .await;
-        match answer {
-            Ok(object) => Ok(Done::Paused(Box::new(object))),
-            Err(error) => match error.status().and_then(|status| refusal(status, error.class())) {
-                Some(refusal) => Ok(Done::Refused(refusal)),
-                None => Err(error),
-            },
-        }
+        self.apply_pause(&attempt, place, &intent.scaled_object, &intent.from, Some(annotations))
+            .await
+            .or_else(refused)
     }
 
     /// The same apply without anything: the API server removes what nobody else owns, and leaves a
@@ -59,9 +50,8 @@ impl Writer {
         name: &str,
         from: &Precondition,
     ) -> Result<Done, WriteError> {
-        let attempt = attempt("drop the pause of", place, name);
-        let object = self.apply_pause(&attempt, place, name, from, None).await?;
-        Ok(Done::Paused(Box::new(object)))
+        let attempt = attempt::<ScaledObject>("drop the pause of", place.namespace, name);
+        self.apply_pause(&attempt, place, name, from, None).await
     }
 
     async fn apply_pause(
@@ -71,26 +61,17 @@ impl Writer {
         name: &str,
         from: &Precondition,
         annotations: Option<Value>,
-    ) -> Result<ScaledObject, WriteError> {
-        let mut metadata = json!({
-            "name": name,
-            "namespace": place.namespace,
-            "uid": from.uid,
-            "resourceVersion": from.resource_version,
-        });
+    ) -> Result<Done, WriteError> {
+        let mut body = guarded::<ScaledObject>(place, name, from);
         if let Some(annotations) = annotations {
-            metadata["annotations"] = annotations;
+            body["metadata"]["annotations"] = annotations;
         }
-        let body = json!({
-            "apiVersion": ScaledObject::api_version(&()),
-            "kind": ScaledObject::kind(&()),
-            "metadata": metadata,
-        });
         let params = PatchParams::apply(&self.settings.pause.manager).validation_strict();
-        let request = path(place).patch(name, &params, &Patch::Apply(&body));
+        let request =
+            path::<ScaledObject>(place.namespace).patch(name, &params, &Patch::Apply(&body));
         match self.sender.send(attempt, request).await {
             Err(error) if error.status().is_some_and(would_create) => Err(error.into_conflict()),
-            answer => answer,
+            answer => answer.map(Done::Paused),
         }
     }
 
@@ -121,24 +102,13 @@ impl Writer {
         from: &Precondition,
         keys: &[String],
     ) -> Result<ScaledObject, WriteError> {
-        let attempt = attempt("remove annotations of", place, name);
-        let gone: Map<String, Value> = keys.iter().map(|key| (key.clone(), Value::Null)).collect();
-        let patch = json!({ "metadata": {
-            "uid": from.uid,
-            "resourceVersion": from.resource_version,
-            "annotations": gone,
-        } });
+        let attempt = attempt::<ScaledObject>("remove annotations of", place.namespace, name);
+        let gone: Value = keys.iter().map(|key| (key.clone(), Value::Null)).collect();
+        let patch = metadata_patch(from, "annotations", &gone);
         let field_manager = Some(self.settings.pause.manager.clone());
         let params = PatchParams { field_manager, ..PatchParams::default() };
-        let request = path(place).patch(name, &params, &Patch::Merge(&patch));
+        let request =
+            path::<ScaledObject>(place.namespace).patch(name, &params, &Patch::Merge(&patch));
         self.sender.send(&attempt, request).await
     }
-}
-
-fn attempt(what: &str, place: Place<'_>, name: &str) -> String {
-    format!("{what} ScaledObject {}/{name}", place.namespace)
-}
-
-fn path(place: Place<'_>) -> Request {
-    Request::new(ScaledObject::url_path(&(), Some(place.namespace)))
 }

@@ -9,10 +9,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::ObjectMeta;
 use serde_json::json;
 
-use super::{Place, Writer, records::attempt};
+use super::{Place, Writer, records::metadata_patch};
 use crate::cluster::{
     WriteError,
     error::{Cause, Class},
+    send::attempt,
 };
 
 impl Writer {
@@ -33,34 +34,29 @@ impl Writer {
         status: &TargetStatus,
     ) -> Result<Box<ReleaseTarget>, WriteError> {
         let name = place.target;
-        let what = || attempt::<ReleaseTarget>("write", place, name);
+        let what = || attempt::<ReleaseTarget>("write", place.namespace, name);
         let Some(workload) = place.workload else {
-            let cause = Cause::Unsendable("there is no workload that could own it".to_owned());
-            return Err(WriteError::new(what(), Class::Bug, cause));
+            return Err(WriteError::unsendable(&what(), "there is no workload that could own it"));
         };
         let from = match existing {
             None => precondition(&self.create_target(place, workload).await?.metadata),
             Some(existing) if is_owned_by(existing, workload) => precondition(&existing.metadata),
             Some(existing) => {
                 let from = precondition(&existing.metadata);
-                let patch = json!({ "metadata": {
-                    "uid": from.uid,
-                    "resourceVersion": from.resource_version,
-                    "ownerReferences": [owner(workload)],
-                } });
-                let what = "change the owner of";
-                let owned: ReleaseTarget = self.merge(what, place, name, &patch).await?;
+                let patch = metadata_patch(&from, "ownerReferences", &json!([owner(workload)]));
+                let owned =
+                    self.merge::<ReleaseTarget>("change the owner of", place, name, &patch).await?;
                 precondition(&owned.metadata)
             }
         };
-        self.write_status(place, name, &from, status).await.map(Box::new)
+        self.write_status(place, name, &from, status).await
     }
 
     async fn create_target(
         &self,
         place: Place<'_>,
         workload: &WorkloadFacts,
-    ) -> Result<ReleaseTarget, WriteError> {
+    ) -> Result<Box<ReleaseTarget>, WriteError> {
         let target = ReleaseTarget {
             metadata: ObjectMeta {
                 name: Some(place.target.to_owned()),
@@ -72,7 +68,7 @@ impl Writer {
             status: None,
         };
         self.create(place, &target).await?.ok_or_else(|| {
-            let attempt = attempt::<ReleaseTarget>("create", place, place.target);
+            let attempt = attempt::<ReleaseTarget>("create", place.namespace, place.target);
             let cause = Cause::Unsendable("it exists, although none was seen".to_owned());
             WriteError::new(attempt, Class::Conflict, cause)
         })
