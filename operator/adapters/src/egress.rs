@@ -4,6 +4,9 @@ use std::{fmt, time::Duration};
 
 use reqwest::{Certificate, ClientBuilder, NoProxy, Url};
 
+/// What Belay calls itself to GitHub and registries.
+pub(crate) const USER_AGENT: &str = concat!("belay/", env!("CARGO_PKG_VERSION"));
+
 /// An HTTP proxy.
 #[derive(Clone)]
 pub struct Proxy {

@@ -16,15 +16,9 @@ pub struct Page<T> {
     pub more: bool,
 }
 
-impl<T> Clone for Page<T> {
-    fn clone(&self) -> Self {
-        Self { value: self.value.clone(), more: self.more }
-    }
-}
-
 /// What GitHub says. A transport that failed or an answer that makes no sense is a
 /// [`ForgeError`] instead.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub enum Answer<T> {
     /// 200, or 304 for what was read the last time.
     Found {

@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use belay_api::gates::ForgeBudget;
 use http::{HeaderMap, StatusCode};
 use jiff::Timestamp;
 
@@ -32,15 +31,6 @@ pub struct Quota {
     pub reset: Timestamp,
 }
 
-/// A wait that GitHub asks for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Wait {
-    /// From when on it may be called again.
-    pub until: Timestamp,
-    /// Whether it is the secondary limit: how the requests come, not how many.
-    pub secondary: bool,
-}
-
 /// The budget of one credential. Pure: the time is an argument.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Budget {
@@ -52,17 +42,6 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// Whether GitHub may be called.
-    ///
-    /// # Errors
-    /// From when on.
-    pub fn may_call(&self, now: Timestamp) -> Result<(), Timestamp> {
-        match self.closed_until(now) {
-            Some(until) => Err(until),
-            None => Ok(()),
-        }
-    }
-
     /// Whether GitHub rejects the credential, and it is too early to try again. The wait is as long as
     /// the rejection has lasted, so it doubles.
     pub fn is_rejected(&self, now: Timestamp) -> bool {
@@ -71,7 +50,8 @@ impl Budget {
         })
     }
 
-    fn closed_until(&self, now: Timestamp) -> Option<Timestamp> {
+    /// Until when GitHub must not be called.
+    pub fn closed_until(&self, now: Timestamp) -> Option<Timestamp> {
         let used_up = self.quota.filter(|quota| quota.remaining == 0).map(|quota| quota.reset);
         self.not_before.max(used_up).filter(|until| now < *until)
     }
@@ -81,20 +61,18 @@ impl Budget {
         self.quota.filter(|quota| now < quota.reset)
     }
 
-    /// The word for a status, and when the budget is there again.
-    pub fn level(&self, now: Timestamp) -> (ForgeBudget, Option<Timestamp>) {
-        if let Some(until) = self.closed_until(now) {
-            return (ForgeBudget::Exhausted, Some(until));
-        }
-        let low =
-            self.quota(now).is_some_and(|quota| quota.remaining.saturating_mul(LOW) < quota.limit);
-        (if low { ForgeBudget::Low } else { ForgeBudget::Ok }, None)
+    /// Whether GitHub may be called, but little is left.
+    pub fn is_low(&self, now: Timestamp) -> bool {
+        self.closed_until(now).is_none()
+            && self
+                .quota(now)
+                .is_some_and(|quota| quota.remaining.saturating_mul(LOW) < quota.limit)
     }
 
     /// Takes in an answer. `says_limit` is whether its body speaks of a rate limit: a secondary
     /// limit does not always name a time, and is then told from a plain refusal by its words alone.
     ///
-    /// Returns the wait it asks for: the longest of `Retry-After`, the window's end where nothing is
+    /// Returns until when to wait: the longest of `Retry-After`, the window's end where nothing is
     /// left, and, where neither is named, a minute that doubles with each time in a row.
     pub fn note(
         &mut self,
@@ -102,7 +80,7 @@ impl Budget {
         headers: &HeaderMap,
         says_limit: bool,
         now: Timestamp,
-    ) -> Option<Wait> {
+    ) -> Option<Timestamp> {
         let quota = quota(headers, now);
         if let Some(quota) = quota {
             self.learn(quota);
@@ -121,10 +99,9 @@ impl Budget {
         let used_up = quota
             .filter(|quota| quota.remaining == 0)
             .map(|quota| after(quota.reset.max(now), Duration::from_secs(1)));
-        let secondary = !remaining_is_zero(headers);
         let until = match asked.max(used_up) {
             Some(until) => until,
-            None if remaining_is_zero(headers) => after(now, PRIMARY),
+            None if number(headers, "x-ratelimit-remaining") == Some(0) => after(now, PRIMARY),
             None if status == StatusCode::TOO_MANY_REQUESTS || says_limit => {
                 let factor = 2_u32.saturating_pow(self.strikes);
                 self.strikes = self.strikes.saturating_add(1);
@@ -134,7 +111,7 @@ impl Budget {
             None => return None,
         };
         self.not_before = self.not_before.max(Some(until));
-        Some(Wait { until, secondary })
+        Some(until)
     }
 
     /// A new token has a window of its own. A wait that was asked for stays: the secondary limit
@@ -164,10 +141,6 @@ impl Budget {
 
 fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
     retry_after::whole(headers.get(name)?.to_str().ok()?.trim())
-}
-
-fn remaining_is_zero(headers: &HeaderMap) -> bool {
-    number(headers, "x-ratelimit-remaining") == Some(0)
 }
 
 fn quota(headers: &HeaderMap, now: Timestamp) -> Option<Quota> {
@@ -220,29 +193,29 @@ mod tests {
     }
 
     #[rstest]
-    #[case::retry_after(403, headers(&[("retry-after", "17")]), false, Some((17, true)))]
-    #[case::retry_after_429(429, headers(&[("retry-after", "17")]), false, Some((17, true)))]
-    #[case::window(403, rate(0, 100), false, Some((101, false)))]
-    #[case::window_429(429, rate(0, 100), false, Some((101, false)))]
-    #[case::window_is_later(403, with(rate(0, 100), "retry-after", "17"), false, Some((101, false)))]
-    #[case::retry_is_later(403, with(rate(0, 10), "retry-after", "17"), false, Some((17, false)))]
-    #[case::no_reset(403, headers(&[("x-ratelimit-remaining", "0")]), false, Some((60, false)))]
-    #[case::reset_is_past(403, rate(0, -5), false, Some((1, false)))]
+    #[case::retry_after(403, headers(&[("retry-after", "17")]), false, Some(17))]
+    #[case::retry_after_429(429, headers(&[("retry-after", "17")]), false, Some(17))]
+    #[case::window(403, rate(0, 100), false, Some(101))]
+    #[case::window_429(429, rate(0, 100), false, Some(101))]
+    #[case::window_is_later(403, with(rate(0, 100), "retry-after", "17"), false, Some(101))]
+    #[case::retry_is_later(403, with(rate(0, 10), "retry-after", "17"), false, Some(17))]
+    #[case::no_reset(403, headers(&[("x-ratelimit-remaining", "0")]), false, Some(60))]
+    #[case::reset_is_past(403, rate(0, -5), false, Some(1))]
     #[case::date_beyond_all_years(
         429,
         headers(&[("retry-after", "Fri, 31 Dec 9999 23:59:59 GMT")]),
         false,
-        Some((86_400, true))
+        Some(86_400)
     )]
     #[case::reset_beyond_all_years(
         403,
         with(rate(0, 1), "x-ratelimit-reset", "99999999999999"),
         false,
-        Some((86_401, false))
+        Some(86_401)
     )]
-    #[case::reset_is_no_number(403, with(rate(0, 1), "x-ratelimit-reset", "1e3"), false, Some((60, false)))]
-    #[case::bare_429(429, rate(9, 100), false, Some((60, true)))]
-    #[case::words(403, rate(9, 100), true, Some((60, true)))]
+    #[case::reset_is_no_number(403, with(rate(0, 1), "x-ratelimit-reset", "1e3"), false, Some(60))]
+    #[case::bare_429(429, rate(9, 100), false, Some(60))]
+    #[case::words(403, rate(9, 100), true, Some(60))]
     #[case::bare_403(403, rate(9, 100), false, None)]
     #[case::unauthorised(401, headers(&[("retry-after", "17")]), false, None)]
     #[case::fine(200, rate(0, 100), false, None)]
@@ -250,16 +223,16 @@ mod tests {
         #[case] status: u16,
         #[case] headers: HeaderMap,
         #[case] says_limit: bool,
-        #[case] expected: Option<(i64, bool)>,
+        #[case] expected: Option<i64>,
     ) {
         let mut budget = Budget::default();
         let status = StatusCode::from_u16(status).unwrap();
         let wait = budget.note(status, &headers, says_limit, now());
-        let expected = expected.map(|(s, secondary)| Wait { until: at(s), secondary });
+        let expected = expected.map(at);
         assert_eq!(wait, expected);
         if let Some(wait) = wait {
-            assert_eq!(budget.may_call(now()), Err(wait.until));
-            assert_eq!(budget.may_call(wait.until), Ok(()));
+            assert_eq!(budget.closed_until(now()), Some(wait));
+            assert_eq!(budget.closed_until(wait), None);
         }
     }
 
@@ -267,10 +240,10 @@ mod tests {
     fn nothing_left_refuses_the_next_call_although_this_one_was_answered() {
         let mut budget = Budget::default();
         budget.note(StatusCode::OK, &rate(0, 100), false, now());
-        assert_eq!(budget.may_call(now()), Err(at(100)));
-        assert_eq!(budget.level(now()), (ForgeBudget::Exhausted, Some(at(100))));
-        assert_eq!(budget.may_call(at(100)), Ok(()));
-        assert_eq!(budget.level(at(100)), (ForgeBudget::Ok, None));
+        assert_eq!(budget.closed_until(now()), Some(at(100)));
+        assert!(!budget.is_low(now()));
+        assert_eq!(budget.closed_until(at(100)), None);
+        assert!(!budget.is_low(at(100)));
     }
 
     #[test]
@@ -280,16 +253,16 @@ mod tests {
         let mut waits = Vec::new();
         for _ in 0..8 {
             let wait = budget.note(StatusCode::FORBIDDEN, &none, true, now()).unwrap();
-            waits.push(between(now(), wait.until).as_secs());
+            waits.push(between(now(), wait).as_secs());
         }
         assert_eq!(waits, [60, 120, 240, 480, 960, 1920, 3600, 3600]);
         budget.note(StatusCode::BAD_GATEWAY, &none, false, now());
         let wait = budget.note(StatusCode::FORBIDDEN, &none, true, now()).unwrap();
-        assert_eq!(wait.until, at(3600), "a failure is no success");
+        assert_eq!(wait, at(3600), "a failure is no success");
         budget.note(StatusCode::NOT_MODIFIED, &none, false, now());
         let wait = budget.note(StatusCode::FORBIDDEN, &none, true, now()).unwrap();
-        assert_eq!(wait.until, at(60));
-        assert_eq!(budget.may_call(now()), Err(at(3600)), "a wait is never shortened");
+        assert_eq!(wait, at(60));
+        assert_eq!(budget.closed_until(now()), Some(at(3600)), "a wait is never shortened");
     }
 
     #[test]
@@ -298,7 +271,7 @@ mod tests {
         // Its clock is an hour ahead.
         let headers = with(rate(0, 3600 + 100), "date", "Sun, 01 Mar 2026 13:00:00 GMT");
         let wait = budget.note(StatusCode::FORBIDDEN, &headers, false, now()).unwrap();
-        assert_eq!(wait.until, at(101));
+        assert_eq!(wait, at(101));
     }
 
     #[test]
@@ -314,21 +287,21 @@ mod tests {
     }
 
     #[rstest]
-    #[case(60, ForgeBudget::Ok)]
-    #[case(6, ForgeBudget::Ok)]
-    #[case(5, ForgeBudget::Low)]
-    #[case(0, ForgeBudget::Exhausted)]
-    fn the_level_is_low_below_a_tenth(#[case] remaining: u64, #[case] level: ForgeBudget) {
+    #[case(60, false)]
+    #[case(6, false)]
+    #[case(5, true)]
+    #[case(0, false)]
+    fn the_level_is_low_below_a_tenth(#[case] remaining: u64, #[case] is_low: bool) {
         let mut budget = Budget::default();
         budget.note(StatusCode::OK, &rate(remaining, 100), false, now());
-        assert_eq!(budget.level(now()).0, level);
+        assert_eq!(budget.is_low(now()), is_low);
     }
 
     #[test]
     fn a_server_without_limits_never_closes() {
         let mut budget = Budget::default();
         budget.note(StatusCode::OK, &HeaderMap::new(), false, now());
-        assert_eq!((budget.may_call(now()), budget.quota(now())), (Ok(()), None));
+        assert_eq!((budget.closed_until(now()), budget.quota(now())), (None, None));
     }
 
     #[test]
@@ -336,9 +309,9 @@ mod tests {
         let mut budget = Budget::default();
         budget.note(StatusCode::OK, &rate(0, 100), false, now());
         budget.renew();
-        assert_eq!(budget.may_call(now()), Ok(()));
+        assert_eq!(budget.closed_until(now()), None);
         budget.note(StatusCode::FORBIDDEN, &headers(&[("retry-after", "30")]), false, now());
         budget.renew();
-        assert_eq!(budget.may_call(now()), Err(at(30)));
+        assert_eq!(budget.closed_until(now()), Some(at(30)));
     }
 }

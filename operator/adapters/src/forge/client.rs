@@ -24,7 +24,6 @@ use super::{
 pub struct Client {
     pub(super) settings: Settings,
     base: http::Uri,
-    user_agent: HeaderValue,
     session: tokio::sync::Mutex<Option<Arc<Session>>>,
     slots: Semaphore,
     budget: Mutex<Budget>,
@@ -35,19 +34,12 @@ impl Client {
     /// A client that has asked nothing yet.
     ///
     /// # Errors
-    /// [`ForgeError::Transport`] when the base is no HTTP address or the user agent no header.
+    /// [`ForgeError::Transport`] when the base is no HTTP address.
     pub fn new(settings: Settings) -> Result<Self, ForgeError> {
-        let invalid = |source: http::Error| ForgeError::Transport {
-            path: settings.base.to_string(),
-            source: source.into(),
-        };
-        let base = settings.base.as_str().trim_end_matches('/');
-        let base = http::Uri::try_from(base).map_err(|error| invalid(error.into()))?;
-        let user_agent =
-            HeaderValue::from_str(&settings.user_agent).map_err(|error| invalid(error.into()))?;
+        let base = http::Uri::try_from(settings.base.as_str().trim_end_matches('/'))
+            .map_err(|error| transport(settings.base.as_str(), error))?;
         Ok(Self {
             base,
-            user_agent,
             session: tokio::sync::Mutex::new(None),
             slots: Semaphore::new(settings.at_once.max(1)),
             budget: Mutex::new(Budget::default()),
@@ -82,7 +74,7 @@ impl Client {
         let session = self.session().await?;
         // A closed semaphore would let everybody through; nobody closes it.
         let slot = self.slots.acquire().await;
-        if let Err(until) = self.budget().may_call(self.now()) {
+        if let Some(until) = self.budget().closed_until(self.now()) {
             return Ok(Answer::throttled(until, false));
         }
         if self.budget().is_rejected(self.now()) {
@@ -104,10 +96,7 @@ impl Client {
         };
         // Wire has read it.
         let body = body.collect().await.map(http_body_util::Collected::to_bytes);
-        let body = body.map_err(|error| ForgeError::Transport {
-            path: path.to_owned(),
-            source: error.into(),
-        })?;
+        let body = body.map_err(|error| transport(path, error))?;
         let refused = self.note(head.status, &head.headers, says_limit(&body));
         if let Some(until) = refused {
             return Ok(Answer::throttled(until, true));
@@ -152,7 +141,7 @@ impl Client {
         let limited = |until| (429, json!({ "message": format!("rate limit until {until:.0}") }));
         let session = self.session().await?;
         let _slot = self.slots.acquire().await;
-        if let Err(until) = self.budget().may_call(self.now()) {
+        if let Some(until) = self.budget().closed_until(self.now()) {
             return Ok(limited(until));
         }
         let sent = async {
@@ -180,7 +169,7 @@ impl Client {
 
     fn note(&self, status: StatusCode, headers: &HeaderMap, says_limit: bool) -> Option<Timestamp> {
         let now = self.now();
-        lock(&self.budget).note(status, headers, says_limit, now).map(|wait| wait.until)
+        lock(&self.budget).note(status, headers, says_limit, now)
     }
 
     /// The session of the credential as it is now.
@@ -194,11 +183,8 @@ impl Client {
             Some(session) => session.serial + 1,
             None => 0,
         };
-        let session = Session::new(&self.settings, &self.user_agent, &self.base, loaded, serial)
-            .map_err(|error| ForgeError::Transport {
-                path: self.settings.base.to_string(),
-                source: error.into(),
-            })?;
+        let session = Session::new(&self.settings, &self.base, loaded, serial)
+            .map_err(|error| transport(self.settings.base.as_str(), error))?;
         let session = Arc::new(session);
         if current.replace(session.clone()).is_some() {
             tracing::info!("GitHub's credential has changed");
@@ -226,7 +212,12 @@ impl Client {
             WireError::Deadline => Err(ForgeError::Deadline { path, within: self.settings.within }),
             WireError::TooLarge => Err(ForgeError::TooLarge { path, limit: self.settings.limit }),
             WireError::Token { status, headers, says_limit } => {
-                if let Some(until) = self.note_token(status, &headers, says_limit) {
+                // A refused token closes this credential too, but its numbers are those of the App.
+                let (now, mut budget) = (self.now(), lock(&self.budget));
+                let before = budget.quota(now);
+                let wait = budget.note(status, &headers, says_limit, now);
+                budget.set_quota(before);
+                if let Some(until) = wait {
                     return Ok(Answer::throttled(until, true));
                 }
                 // An installation that is gone says 404; what it would read is not missing.
@@ -234,27 +225,16 @@ impl Client {
             }
         }
     }
-
-    /// A refused token closes this credential too, but its numbers are those of the App.
-    fn note_token(
-        &self,
-        status: StatusCode,
-        headers: &HeaderMap,
-        says_limit: bool,
-    ) -> Option<Timestamp> {
-        let now = self.now();
-        let mut budget = lock(&self.budget);
-        let before = budget.quota(now);
-        let wait = budget.note(status, headers, says_limit, now);
-        budget.set_quota(before);
-        wait.map(|wait| wait.until)
-    }
 }
 
 impl fmt::Debug for Client {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Client").field("settings", &self.settings).finish_non_exhaustive()
     }
+}
+
+fn transport(path: &str, source: impl Into<tower::BoxError>) -> ForgeError {
+    ForgeError::Transport { path: path.to_owned(), source: source.into() }
 }
 
 /// The words of serde_json quote what they do not like; an answer's text is not repeated.

@@ -31,7 +31,7 @@ pub use belay_engine::{
 
 pub use self::{
     answer::{Answer, Page},
-    budget::{Budget, Quota, Wait},
+    budget::{Budget, Quota},
     client::Client,
     credential::{AppKey, Credential},
     error::ForgeError,

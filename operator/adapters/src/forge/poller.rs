@@ -7,7 +7,6 @@ use std::{
     time::Duration,
 };
 
-use belay_api::gates::ForgeBudget;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use jiff::Timestamp;
 use tokio::sync::Notify;
@@ -84,6 +83,7 @@ pub struct Totals {
     pub last_success: Option<Timestamp>,
 }
 
+#[derive(Default)]
 struct Entry {
     wants: Wants,
     /// None while it is being read.
@@ -215,7 +215,7 @@ impl Poller {
             requests: reading.requests.all,
             quota: budget.quota(now),
         };
-        let is_low = budget.level(now).0 == ForgeBudget::Low;
+        let is_low = budget.is_low(now);
         let mut state = self.state();
         state.totals.add(&reading);
         let pace = pace(&state);
@@ -277,15 +277,10 @@ impl State {
             self.repositories.remove(&repo);
             return Some(repo);
         };
-        let entry = self.repositories.entry(repo).or_insert_with(|| Entry {
-            wants: Wants::default(),
-            due: Some(now),
-            again: false,
-            hinted: None,
-            failures: 0,
-            readings: 0,
-            view: None,
-        });
+        let entry = self
+            .repositories
+            .entry(repo)
+            .or_insert_with(|| Entry { due: Some(now), ..Entry::default() });
         let mut joined = entry.wants.clone();
         joined.join(&wants);
         let more = joined != entry.wants;

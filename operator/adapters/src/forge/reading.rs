@@ -24,9 +24,7 @@ impl<'de> Deserialize<'de> for ReleaseBody {
             draft: bool,
             prerelease: bool,
             published_at: Option<Timestamp>,
-            #[serde(default)]
             author: Option<Object<Author>>,
-            #[serde(default)]
             html_url: Option<String>,
         }
         #[derive(Deserialize)]

@@ -66,7 +66,7 @@ impl Place {
     }
 
     /// The content of an answer, unless the repository has moved.
-    fn take<T>(&mut self, answer: Answer<T>) -> Result<Part<super::Page<T>>, Stop> {
+    fn take<T>(&mut self, answer: Answer<T>) -> Result<Part<super::Page<T>>, Again> {
         if matches!(answer, Answer::Found { fresh: true, .. } | Answer::Missing) {
             // Until the name was looked up, also if that fails now and the next content is a 304.
             self.verified = None;
@@ -76,7 +76,7 @@ impl Place {
             Answer::Missing => Ok(None),
             Answer::Moved(Some(id)) if self.by_id != Some(id) => {
                 *self = Self { by_id: Some(id), size: self.size, ..Self::default() };
-                return Err(Stop::Again);
+                return Err(Again);
             }
             Answer::Moved(_) => Err(elsewhere()),
             Answer::Unknown { why, .. } => Err(why),
@@ -84,11 +84,8 @@ impl Place {
     }
 }
 
-/// Why an attempt is made again.
-enum Stop {
-    /// With what the place says now.
-    Again,
-}
+/// The attempt must be made again, with what the place says now.
+struct Again;
 
 impl Forge {
     /// A forge that has read nothing yet.
@@ -135,19 +132,15 @@ impl Forge {
             Err(why) => return Reading::unknown(self.client.now(), wants, &why),
         };
         let mut place = self.places().get(repo).cloned().unwrap_or_default();
-        let mut requests = Requests::default();
+        let mut attempt = Attempt { client: &client, requests: Requests::default() };
         for _ in 0..ATTEMPTS {
-            let mut attempt = Attempt { client: &client, requests };
-            let done = attempt.read(repo, wants, &mut place).await;
-            requests = attempt.requests;
-            if let Ok(mut reading) = done {
+            if let Ok(reading) = attempt.read(repo, wants, &mut place).await {
                 self.places().insert(repo.clone(), place);
-                reading.requests = requests;
-                return reading;
+                return Reading { requests: attempt.requests, ..reading };
             }
         }
         let why = failed("GitHub redirects the repository again and again");
-        Reading { requests, ..Reading::unknown(self.client.now(), wants, &why) }
+        Reading { requests: attempt.requests, ..Reading::unknown(self.client.now(), wants, &why) }
     }
 
     /// Forgets what is remembered of a name that nobody follows any more.
@@ -174,7 +167,7 @@ impl Attempt<'_> {
         repo: &RepoSlug,
         wants: &Wants,
         place: &mut Place,
-    ) -> Result<Reading, Stop> {
+    ) -> Result<Reading, Again> {
         let at = self.client.now();
         if place.is_hidden
             && let Err(why) = self.identity(repo, place, at).await?
@@ -185,14 +178,8 @@ impl Attempt<'_> {
             Some(id) => format!("/repositories/{id}"),
             None => format!("/repos/{repo}"),
         };
-        let mut latest = None;
-        if wants.latest {
-            latest = Some(self.latest(&base, place).await?);
-        }
-        let mut list = None;
-        if wants.list {
-            list = Some(self.list(&base, place).await?);
-        }
+        let latest = if wants.latest { Some(self.latest(&base, place).await?) } else { None };
+        let list = if wants.list { Some(self.list(&base, place).await?) } else { None };
         let is_unchanged = place.is_verified(at);
         place.missing_tags.retain(|tag| is_unchanged && wants.tags.contains(tag));
         let mut tags = BTreeMap::new();
@@ -235,7 +222,11 @@ impl Attempt<'_> {
     }
 
     /// After a 404 the list tells "no releases" from "no permission", and is free to poll while it is empty.
-    async fn latest(&mut self, base: &str, place: &mut Place) -> Result<Part<GithubRelease>, Stop> {
+    async fn latest(
+        &mut self,
+        base: &str,
+        place: &mut Place,
+    ) -> Result<Part<GithubRelease>, Again> {
         let list = format!("{base}/releases?per_page=1");
         if place.has_no_releases {
             let page = place.take(self.get::<Vec<ReleaseBody>>(&list).await.into())?;
@@ -259,12 +250,12 @@ impl Attempt<'_> {
         &mut self,
         path: &str,
         place: &mut Place,
-    ) -> Result<Part<GithubRelease>, Stop> {
+    ) -> Result<Part<GithubRelease>, Again> {
         let part = place.take(self.get::<ReleaseBody>(path).await.into())?;
         Ok(part.map(|page| page.map(|page| page.value.0.clone())))
     }
 
-    async fn list(&mut self, base: &str, place: &mut Place) -> Result<Part<GithubReleases>, Stop> {
+    async fn list(&mut self, base: &str, place: &mut Place) -> Result<Part<GithubReleases>, Again> {
         // A smaller size is remembered only if it helps: in an outage every size fails. It is tried again
         // later, because short pages show fewer releases.
         let now = self.client.now();
@@ -305,7 +296,7 @@ impl Attempt<'_> {
         repo: &RepoSlug,
         place: &mut Place,
         now: Timestamp,
-    ) -> Result<Result<Identity, Unknown>, Stop> {
+    ) -> Result<Result<Identity, Unknown>, Again> {
         if let (true, Some(identity)) = (place.is_verified(now), &place.identity) {
             return Ok(Ok(identity.clone()));
         }
@@ -315,14 +306,14 @@ impl Attempt<'_> {
                 if place.by_id.is_some_and(|id| id != page.value.0.id) {
                     // Somebody else has the name now. What was read by the id is not theirs.
                     *place = Place { size: place.size, ..Place::default() };
-                    return Err(Stop::Again);
+                    return Err(Again);
                 }
                 place.by_id = None;
                 Ok(identity(&page.value.0, false))
             }
             Answer::Moved(Some(id)) if place.by_id != Some(id) => {
                 *place = Place { by_id: Some(id), size: place.size, ..Place::default() };
-                return Err(Stop::Again);
+                return Err(Again);
             }
             Answer::Moved(None) => Err(elsewhere()),
             Answer::Moved(Some(id)) => self.by_id(id).await,
@@ -338,7 +329,7 @@ impl Attempt<'_> {
         let before = place.identity.replace(identity.clone());
         if before.is_some_and(|before| before.id != identity.id) {
             // The content may be the former repository's.
-            return Err(Stop::Again);
+            return Err(Again);
         }
         place.verified = Some(now);
         Ok(found)

@@ -59,12 +59,8 @@ pub struct Pace {
 pub fn next_poll(now: Timestamp, outcome: Outcome, pace: &Pace, seed: u64) -> Timestamp {
     let repositories = pace.repositories.max(1);
     let requests = repositories.saturating_mul(pace.requests.max(1));
-    let mut interval = pace.interval;
-    if pace.anonymous {
-        interval = interval.max(ANONYMOUS.saturating_mul(requests));
-    } else {
-        interval = interval.max(SPACING.saturating_mul(requests));
-    }
+    let spacing = if pace.anonymous { ANONYMOUS } else { SPACING };
+    let mut interval = pace.interval.max(spacing.saturating_mul(requests));
     if let Some(quota) = pace.quota.filter(|quota| quota.remaining.saturating_mul(10) < quota.limit)
     {
         let left = u32::try_from(quota.remaining).unwrap_or(u32::MAX).max(1);

@@ -4,7 +4,6 @@
 
 use std::sync::Arc;
 
-use http::HeaderValue;
 use octocrab::{
     AuthState, Octocrab, OctocrabBuilder,
     auth::AppAuth,
@@ -35,7 +34,6 @@ impl Session {
     /// Must run inside a tokio runtime.
     pub(crate) fn new(
         settings: &Settings,
-        user_agent: &HeaderValue,
         base: &http::Uri,
         loaded: Loaded,
         serial: u64,
@@ -44,20 +42,16 @@ impl Session {
         let build = |auth: AuthState, signer: Option<Arc<Signer>>| {
             let wire = Wire {
                 inner: ReqwestConnector::new(settings.http.clone()),
-                user_agent: user_agent.clone(),
                 within: settings.within,
                 limit: settings.limit,
                 signer,
             };
-            let built = OctocrabBuilder::new_empty()
+            let Ok(crab) = OctocrabBuilder::new_empty()
                 .with_service(wire)
                 .with_layer(&BaseUriLayer::new(base.clone()))
                 .with_auth(auth)
                 .build();
-            match built {
-                Ok(crab) => crab,
-                Err(never) => match never {},
-            }
+            crab
         };
         let (crab, minting) = match secret {
             Secret::None => (build(AuthState::None, None), None),

@@ -12,8 +12,6 @@ pub struct Settings {
     pub base: reqwest::Url,
     /// The credential.
     pub credential: Credential,
-    /// The one `User-Agent`; GitHub demands one.
-    pub user_agent: String,
     /// The time that one request has, to the last byte of its answer.
     pub within: Duration,
     /// The most bytes of an answer that are read.
@@ -34,7 +32,6 @@ impl Settings {
         Self {
             base,
             credential,
-            user_agent: concat!("belay/", env!("CARGO_PKG_VERSION")).to_owned(),
             within: Duration::from_secs(30),
             limit: 4 << 20,
             at_once: 4,

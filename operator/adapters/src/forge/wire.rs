@@ -21,6 +21,7 @@ use tower::{BoxError, Service};
 use crate::{
     Clock,
     body::{self, BodyError},
+    egress::USER_AGENT,
     object::Object,
 };
 
@@ -61,7 +62,6 @@ pub(crate) enum WireError {
 #[derive(Clone)]
 pub(crate) struct Wire {
     pub(crate) inner: ReqwestConnector,
-    pub(crate) user_agent: HeaderValue,
     pub(crate) within: Duration,
     pub(crate) limit: usize,
     pub(crate) signer: Option<Arc<Signer>>,
@@ -77,7 +77,7 @@ impl Service<Request<OctoBody>> for Wire {
     }
 
     fn call(&mut self, mut request: Request<OctoBody>) -> Self::Future {
-        request.headers_mut().insert(header::USER_AGENT, self.user_agent.clone());
+        request.headers_mut().insert(header::USER_AGENT, HeaderValue::from_static(USER_AGENT));
         let is_token =
             request.method() == Method::POST && request.uri().path().ends_with("/access_tokens");
         let signer = self

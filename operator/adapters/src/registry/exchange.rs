@@ -37,8 +37,6 @@ pub struct Settings {
     pub hosts: HostPolicy,
     /// Authorities that are trusted beside the system's.
     pub ca: Vec<reqwest::Certificate>,
-    /// The `User-Agent`.
-    pub user_agent: String,
     /// The time that all requests for one image have together.
     pub within: Duration,
     /// The most bytes of an answer that are read.
@@ -61,7 +59,6 @@ impl Settings {
         Self {
             hosts,
             ca: Vec::new(),
-            user_agent: concat!("belay/", env!("CARGO_PKG_VERSION")).to_owned(),
             within: Duration::from_secs(30),
             limit: 4 << 20,
             lookup: Lookup::system(),
@@ -120,25 +117,15 @@ impl Registry {
             .as_ref()
             .map(|identity| Tokens::new(identity, &settings))
             .transpose()?;
-        let Settings {
-            hosts,
-            ca,
-            user_agent,
-            within,
-            limit,
-            lookup,
-            clock,
-            proxy,
-            credentials_file,
-            ..
-        } = settings;
+        let Settings { hosts, ca, within, limit, lookup, clock, proxy, credentials_file, .. } =
+            settings;
         let hosts = Arc::new(hosts);
         let http = egress::builder(ca, proxy.as_ref());
         let http = if proxy.is_some() { http } else { http.no_proxy() };
         let resolver =
             CheckedResolver { hosts: hosts.clone(), proxy: proxy.map(|proxy| proxy.host), lookup };
         let http = http
-            .user_agent(user_agent)
+            .user_agent(egress::USER_AGENT)
             .pool_max_idle_per_host(2)
             .dns_resolver(Arc::new(resolver))
             .build()?;

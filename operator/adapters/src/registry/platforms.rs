@@ -32,7 +32,6 @@ pub struct Platform {
     /// Such as `amd64`.
     pub architecture: String,
     /// Such as `v7`.
-    #[serde(default)]
     pub variant: Option<String>,
 }
 

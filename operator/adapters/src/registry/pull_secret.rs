@@ -91,7 +91,6 @@ const NO_JSON: &str = "expected JSON, keys with entries";
 fn config_json(bytes: &[u8]) -> Result<Map<String, Value>, &'static str> {
     #[derive(Deserialize)]
     struct Config {
-        #[serde(default)]
         auths: Option<Map<String, Value>>,
     }
     let Object(config): Object<Config> = serde_json::from_slice(bytes).map_err(|_| NO_JSON)?;
@@ -106,11 +105,8 @@ fn config(bytes: &[u8]) -> Result<Map<String, Value>, &'static str> {
 fn entry(entry: Value) -> Result<Option<(String, String)>, &'static str> {
     #[derive(Deserialize, Default)]
     struct Entry {
-        #[serde(default)]
         username: Option<String>,
-        #[serde(default)]
         password: Option<String>,
-        #[serde(default)]
         auth: Option<String>,
     }
     let entry: Option<Object<Entry>> =

@@ -73,9 +73,7 @@ impl Registry {
 fn read(body: &[u8]) -> Option<String> {
     #[derive(Deserialize)]
     struct Body {
-        #[serde(default)]
         token: Option<String>,
-        #[serde(default)]
         access_token: Option<String>,
     }
     let Object(Body { token, access_token }) = serde_json::from_slice(body).ok()?;
