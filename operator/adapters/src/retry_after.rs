@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use crate::clock::between;
 
-/// The shortest wait: some registries ask for microseconds (the reliability rows 81 to 96).
+/// The shortest wait: some registries ask for microseconds.
 const FLOOR: Duration = Duration::from_secs(1);
 /// The longest wait that is believed. A server that asks for more is asked again after it.
 pub(crate) const CEILING: Duration = Duration::from_hours(24);

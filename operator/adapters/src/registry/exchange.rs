@@ -75,7 +75,7 @@ pub struct Registry {
     pub(super) http: reqwest::Client,
     pub(super) credentials_file: Option<PathBuf>,
     pub(super) tokens: Option<Tokens>,
-    hosts: Arc<HostPolicy>,
+    pub(super) hosts: Arc<HostPolicy>,
     patience: Mutex<Patience>,
     pub(super) platforms: PlatformCache,
     within: Duration,
@@ -100,6 +100,7 @@ pub(crate) struct Reply {
     /// Where it came from, after redirects.
     pub(crate) url: Url,
     pub(crate) host: String,
+    stage: Stage,
     pub(crate) status: StatusCode,
     pub(crate) headers: HeaderMap,
     pub(crate) body: Bytes,
@@ -142,22 +143,12 @@ impl Registry {
         })
     }
 
-    pub(crate) fn hosts(&self) -> &HostPolicy {
-        &self.hosts
-    }
-
     /// The address of a registry, `HOST[:PORT]`.
     pub(crate) fn base(&self, registry: &str, stage: Stage) -> Result<Url, RegistryError> {
-        let host = registry.to_owned();
-        let url: Url =
-            format!("{}://{registry}", self.hosts.scheme(registry)).parse().map_err(|_| {
-                RegistryError::NotAllowed { host: host.clone(), stage, why: Refusal::Form }
-            })?;
-        self.hosts.check_at(&url, Stage::Manifest).map_err(|why| RegistryError::NotAllowed {
-            host,
-            stage,
-            why,
-        })?;
+        let refused = |why| RegistryError::NotAllowed { host: registry.to_owned(), stage, why };
+        let url = format!("{}://{registry}", self.hosts.scheme(registry));
+        let url: Url = url.parse().map_err(|_| refused(Refusal::Form))?;
+        self.hosts.check_at(&url, Stage::Manifest).map_err(refused)?;
         Ok(url)
     }
 
@@ -178,11 +169,9 @@ impl Registry {
         let who = access.who;
         for hop in 0..=REDIRECTS {
             let host = name(&url);
-            self.hosts.check_at(&url, stage).map_err(|why| RegistryError::NotAllowed {
-                host: host.clone(),
-                stage,
-                why,
-            })?;
+            if let Err(why) = self.hosts.check_at(&url, stage) {
+                return Err(RegistryError::NotAllowed { host, stage, why });
+            }
             let now = self.clock.now();
             if let Some(until) = self.patience().closed(&host, who, now) {
                 return Err(RegistryError::Throttled { host, stage, until, asked: false });
@@ -238,7 +227,7 @@ impl Registry {
             Err(BodyError::TooLarge) => Bytes::new(),
             Err(BodyError::Broken(error)) => return Err(transport(&host, stage, error)),
         };
-        let reply = Reply { url, host, status: head.status, headers: head.headers, body };
+        let reply = Reply { url, host, stage, status: head.status, headers: head.headers, body };
         match self.wait(&reply) {
             Some(until) => {
                 let now = self.clock.now();
@@ -275,17 +264,22 @@ impl fmt::Debug for Registry {
 }
 
 impl Reply {
+    /// The answer, if its status is 200.
+    pub(crate) fn ok(self) -> Result<Self, RegistryError> {
+        if self.status == StatusCode::OK { Ok(self) } else { Err(self.trouble()) }
+    }
+
     /// What any other status than the wanted one comes to.
-    pub(crate) fn trouble(self, stage: Stage) -> RegistryError {
-        let (host, status) = (self.host, self.status.as_u16());
+    pub(crate) fn trouble(self) -> RegistryError {
+        let (host, stage, status) = (self.host, self.stage, self.status.as_u16());
         match status {
             401 | 403 => RegistryError::Denied { host, stage, status },
             _ => RegistryError::Upstream { host, stage, status },
         }
     }
 
-    pub(crate) fn unreadable(self, stage: Stage, problem: &'static str) -> RegistryError {
-        RegistryError::Unreadable { host: self.host, stage, problem }
+    pub(crate) fn unreadable(self, problem: &'static str) -> RegistryError {
+        RegistryError::Unreadable { host: self.host, stage: self.stage, problem }
     }
 }
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 use data_encoding::HEXLOWER;
 use futures::{Stream, StreamExt as _, stream};
-use http::{HeaderMap, Method, StatusCode, header};
+use http::{HeaderMap, Method, StatusCode};
 use oci_client::{manifest, secrets::RegistryAuth};
 use reqwest::Url;
 use sha2::{Digest as _, Sha256};
@@ -29,8 +29,6 @@ pub enum Head {
     Found {
         /// The digest, `sha256:…`: of the index, where there is one.
         digest: String,
-        /// The kind of manifest, where the registry says it.
-        media_type: Option<String>,
         /// With what it was found.
         access: Access,
     },
@@ -111,8 +109,7 @@ impl Registry {
         image: &Image,
         credential: Option<&PullCredential>,
     ) -> Result<Head, RegistryError> {
-        let stage = Stage::Manifest;
-        let base = self.base(image.host(), stage)?;
+        let base = self.base(image.host(), Stage::Manifest)?;
         let who = credential.map(PullCredential::fingerprint);
         let mut access = Access { auth: RegistryAuth::Anonymous, at: base.clone().into(), who };
         let mut reply = self.probe(&base, image, &access).await?;
@@ -129,7 +126,7 @@ impl Registry {
                     RegistryAuth::Basic(it.username().to_owned(), it.password().to_owned())
                 }
                 (Challenge::Basic, None) | (Challenge::None, _) => {
-                    return Err(reply.trouble(stage));
+                    return Err(reply.trouble());
                 }
             };
             reply = self.probe(&base, image, &access).await?;
@@ -137,18 +134,15 @@ impl Registry {
         if reply.status == StatusCode::NOT_FOUND {
             return Ok(Head::Missing);
         }
-        if reply.status != StatusCode::OK {
-            return Err(reply.trouble(stage));
-        }
-        let media_type = text(&reply.headers, header::CONTENT_TYPE.as_str());
-        let (digest, media_type) = match digest_of(&reply.headers) {
-            Some(digest) => (digest, media_type),
+        let reply = reply.ok()?;
+        let digest = match digest_of(&reply.headers) {
+            Some(digest) => digest,
             None => self.hash(&base, image, &access).await?,
         };
         if image.digest().is_some_and(|asked| asked != digest) {
-            return Err(reply.unreadable(stage, "the answer has another digest than was asked for"));
+            return Err(reply.unreadable("the answer has another digest than was asked for"));
         }
-        Ok(Head::Found { digest, media_type, access })
+        Ok(Head::Found { digest, access })
     }
 
     /// A HEAD, or a GET where the registry has no HEAD.
@@ -171,18 +165,13 @@ impl Registry {
         base: &Url,
         image: &Image,
         access: &Access,
-    ) -> Result<(String, Option<String>), RegistryError> {
-        let stage = Stage::Manifest;
-        let reply = self.manifest(Method::GET, base, image, image.version(), access).await?;
-        if reply.status != StatusCode::OK {
-            return Err(reply.trouble(stage));
-        }
+    ) -> Result<String, RegistryError> {
+        let reply = self.manifest(Method::GET, base, image, image.version(), access).await?.ok()?;
         // Whoever answers everything with 200 and a page, or nothing, is no registry.
         if serde_json::from_slice::<manifest::OciManifest>(&reply.body).is_err() {
-            return Err(reply.unreadable(stage, "the answer is no manifest"));
+            return Err(reply.unreadable("the answer is no manifest"));
         }
-        let media_type = text(&reply.headers, header::CONTENT_TYPE.as_str());
-        Ok((sha256(&reply.body), media_type))
+        Ok(sha256(&reply.body))
     }
 
     pub(crate) async fn manifest(
@@ -200,15 +189,11 @@ impl Registry {
 
 /// `sha256:` and 64 digits; anything else is as good as none.
 fn digest_of(headers: &HeaderMap) -> Option<String> {
-    let text = text(headers, "docker-content-digest")?;
+    let text = headers.get("docker-content-digest")?.to_str().ok()?.trim();
     let digits = text.strip_prefix("sha256:")?;
     let good = digits.len() == 64
         && digits.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b));
-    good.then_some(text)
-}
-
-fn text(headers: &HeaderMap, name: &str) -> Option<String> {
-    Some(headers.get(name)?.to_str().ok()?.trim().to_owned())
+    good.then(|| text.to_owned())
 }
 
 pub(crate) fn sha256(bytes: &[u8]) -> String {

@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use http::{Method, StatusCode};
+use http::Method;
 use oci_client::manifest::OciManifest;
 use serde::Deserialize;
 use tokio::sync::OnceCell;
@@ -78,14 +78,10 @@ impl Registry {
         digest: &str,
         access: &Access,
     ) -> Result<Vec<Platform>, RegistryError> {
-        let stage = Stage::Manifest;
-        let base = self.base(image.host(), stage)?;
-        let reply = self.manifest(Method::GET, &base, image, digest, access).await?;
-        if reply.status != StatusCode::OK {
-            return Err(reply.trouble(stage));
-        }
+        let base = self.base(image.host(), Stage::Manifest)?;
+        let reply = self.manifest(Method::GET, &base, image, digest, access).await?.ok()?;
         if sha256(&reply.body) != digest {
-            return Err(reply.unreadable(stage, "the answer does not have its digest"));
+            return Err(reply.unreadable("the answer does not have its digest"));
         }
         let config = match serde_json::from_slice::<OciManifest>(&reply.body) {
             Ok(OciManifest::ImageIndex(index)) => {
@@ -116,24 +112,21 @@ impl Registry {
                 });
             }
             Ok(OciManifest::Image(manifest)) => manifest.config.digest,
-            Err(_) => return Err(reply.unreadable(stage, "the answer is no manifest")),
+            Err(_) => return Err(reply.unreadable("the answer is no manifest")),
         };
         if !is_sha256(&config) {
-            return Err(reply.unreadable(stage, "the manifest names no configuration"));
+            return Err(reply.unreadable("the manifest names no configuration"));
         }
         let stage = Stage::Blob;
         let (method, url) = (Method::GET, image.url(&base, "blobs", &config));
         let ask = Ask { stage, method, url, accept: "", access, follow: true };
-        let reply = self.ask(ask).await?;
-        if reply.status != StatusCode::OK {
-            return Err(reply.trouble(stage));
-        }
+        let reply = self.ask(ask).await?.ok()?;
         if sha256(&reply.body) != config {
-            return Err(reply.unreadable(stage, "the answer does not have its digest"));
+            return Err(reply.unreadable("the answer does not have its digest"));
         }
         match serde_json::from_slice(&reply.body) {
             Ok(Object(platform)) => Ok(vec![platform]),
-            Err(_) => Err(reply.unreadable(stage, "the answer names no platform")),
+            Err(_) => Err(reply.unreadable("the answer names no platform")),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Tokens that a registry demands.
 
-use http::{Method, StatusCode};
+use http::Method;
 use oci_client::secrets::RegistryAuth;
 use reqwest::Url;
 use serde::Deserialize;
@@ -31,7 +31,7 @@ impl Registry {
             let problem = "its challenge names no place for tokens";
             return Err(RegistryError::Unreadable { host, stage, problem });
         };
-        realm::check(self.hosts(), registry, &url, credential.is_some()).map_err(
+        realm::check(&self.hosts, registry, &url, credential.is_some()).map_err(
             |why| match why {
                 Some(why) => RegistryError::NotAllowed { host: name(&url), stage, why },
                 None => RegistryError::RealmRefused { host, realm: name(&url) },
@@ -59,13 +59,10 @@ impl Registry {
         let method = Method::GET;
         let access = Access { auth, at: url.clone().into(), who };
         let ask = Ask { stage, method, url, accept: "", access: &access, follow: false };
-        let reply = self.ask(ask).await?;
-        if reply.status != StatusCode::OK {
-            return Err(reply.trouble(stage));
-        }
+        let reply = self.ask(ask).await?.ok()?;
         match read(&reply.body) {
             Some(token) => Ok(RegistryAuth::Bearer(token)),
-            None => Err(reply.unreadable(stage, "the answer holds no token")),
+            None => Err(reply.unreadable("the answer holds no token")),
         }
     }
 }

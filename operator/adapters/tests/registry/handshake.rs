@@ -1,6 +1,6 @@
 //! What a registry demands, and who gets which credential.
 
-use belay_adapters::registry::{Head, Registry};
+use belay_adapters::registry::Registry;
 use rstest::rstest;
 
 use crate::fake::{
@@ -34,8 +34,6 @@ async fn a_registry_that_demands_nothing_is_asked_once() {
     let fake = Fake::start(|_| found()).await;
     let head = fake.head(None).await;
     assert_eq!(word(&head), format!("found {DIGEST}"));
-    let Ok(Head::Found { media_type, .. }) = head else { unreachable!() };
-    assert_eq!(media_type.unwrap(), "application/vnd.oci.image.index.v1+json");
     assert_eq!(fake.lines(), [HEAD]);
     let seen = &fake.seen()[0];
     let accept = seen.headers["accept"].to_str().unwrap();

@@ -69,8 +69,7 @@ async fn an_index_is_found_as_an_index() {
     assert_eq!(put.send().await.unwrap().status(), 201);
     let image = world.image("acme/web:multi");
     let head = world.client.head(&image, None).await.unwrap();
-    let Head::Found { digest, media_type, access } = head else { panic!("{head:?}") };
-    assert_eq!(media_type.as_deref(), Some(kind));
+    let Head::Found { digest, access } = head else { panic!("{head:?}") };
     let platforms = world.client.platforms(&image, &digest, &access).await.unwrap();
     let platforms: Vec<_> = platforms.iter().map(ToString::to_string).collect();
     assert_eq!(platforms, ["linux/amd64", "linux/arm64"]);
