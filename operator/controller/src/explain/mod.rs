@@ -8,6 +8,7 @@ mod subject;
 
 use std::collections::BTreeMap;
 
+use anyhow::{Context as _, Result, bail};
 use belay_adapters::{
     Clock,
     forge::{self, Reading as Answered, View},
@@ -24,62 +25,30 @@ use belay_engine::{
 pub use self::print::Explanation;
 use crate::{
     cli,
-    config::{ConfigError, ForgeConfig},
+    config::ForgeConfig,
     forge::{RepoAccess, fact},
 };
-
-/// Why there is nothing to explain.
-#[derive(Debug, thiserror::Error)]
-pub enum ExplainError {
-    /// A workload with these annotations would be `Stalled/InvalidConfig`.
-    #[error("read the annotations: {0}")]
-    Annotations(String),
-    /// GitHub cannot be asked.
-    #[error("prepare to ask GitHub")]
-    Config(#[source] ConfigError),
-    /// GitHub shows no such repository.
-    #[error("read {0}: GitHub shows no repository of this name {1}")]
-    NotFound(String, &'static str),
-    /// GitHub asked for patience.
-    #[error("read {repo}: GitHub asks not to be called before {until}")]
-    Throttled {
-        /// The repository.
-        repo: String,
-        /// From when on it may be called again.
-        until: Timestamp,
-    },
-    /// It is not known what GitHub has.
-    #[error("read {repo}: {why}")]
-    Unknown {
-        /// The repository.
-        repo: String,
-        /// Why.
-        why: String,
-    },
-}
 
 /// Asks GitHub once and judges what it has.
 ///
 /// # Errors
 /// Why nothing can be said.
-pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanation, ExplainError> {
+pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanation> {
     let settings = subject::settings();
     let workload = subject::workload(arguments, &settings);
     let wanted = match workload.reading(&settings) {
         Reading::Followed { settings, .. } => *settings,
         Reading::Problems(problems) => {
-            return Err(ExplainError::Annotations(subject::words(&problems, &settings)));
+            bail!("read the annotations: {}", subject::words(&problems, &settings))
         }
-        Reading::NotFollowed => {
-            return Err(ExplainError::Annotations("the repository is missing".to_owned()));
-        }
+        Reading::NotFollowed => bail!("read the annotations: the repository is missing"),
     };
     let ask = ForgeAsk::of(&workload, [], &settings)
-        .ok_or_else(|| ExplainError::Annotations("they name no repository".to_owned()))?;
+        .context("read the annotations: they name no repository")?;
     let hosts = belay_adapters::registry::HostPolicy::default();
-    let config = ForgeConfig::of(&arguments.github, belay_api::Duration::default(), &hosts)
-        .map_err(ExplainError::Config)?;
-    let client = config.client(clock.clone()).map_err(ExplainError::Config)?;
+    let client = ForgeConfig::of(&arguments.github, belay_api::Duration::default(), &hosts)
+        .and_then(|config| config.client(clock.clone()))
+        .context("prepare to ask GitHub")?;
     let is_anonymous = client.is_anonymous();
     let answered = forge::Forge::new(client).read(&ask.repo, &ask.wants).await;
     let releases = releases(&answered, &ask, is_anonymous)?;
@@ -89,12 +58,8 @@ pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanati
 }
 
 /// What GitHub has, by the reading that the operator's passes use.
-fn releases(
-    answered: &Answered,
-    ask: &ForgeAsk,
-    is_anonymous: bool,
-) -> Result<GithubReleases, ExplainError> {
-    let repo = || ask.repo.to_string();
+fn releases(answered: &Answered, ask: &ForgeAsk, is_anonymous: bool) -> Result<GithubReleases> {
+    let repo = &ask.repo;
     let access = RepoAccess { public: true, private: true, is_anonymous };
     let view = View { reading: answered.clone(), next: answered.at, is_low: false };
     match fact(Some(&view), ask, access, answered.at) {
@@ -105,18 +70,18 @@ fn releases(
             } else {
                 "to this token"
             };
-            Err(ExplainError::NotFound(repo(), whom))
+            bail!("read {repo}: GitHub shows no repository of this name {whom}")
         }
         Fact::Known { value: Forge::Throttled { until }, .. } => {
-            Err(ExplainError::Throttled { repo: repo(), until })
+            bail!("read {repo}: GitHub asks not to be called before {until}")
         }
-        Fact::Unknown { why, .. } => Err(ExplainError::Unknown { repo: repo(), why }),
+        Fact::Unknown { why, .. } => bail!("read {repo}: {why}"),
     }
 }
 
-/// Candidates with the times of their publication, and what is known beside.
+/// Candidates, and what is known beside.
 struct Judged {
-    candidates: Vec<(Candidate, Option<Timestamp>)>,
+    candidates: Vec<Candidate>,
     /// The index of the one to take.
     choice: Option<usize>,
     /// When a candidate becomes free by itself.
@@ -147,18 +112,11 @@ fn judge(
         missing: &BTreeMap::new(),
         now,
     };
-    let Selection { candidates, choice, free, .. } = select(settings, &context);
+    let Selection { mut candidates, choice, free, .. } = select(settings, &context);
     let wake = free.map(|(_, time)| time);
     let chosen = choice.and_then(|index| candidates.get(index)).map(|one| one.tag.clone());
-    let candidates: Vec<_> = candidates
-        .into_iter()
-        .filter(|one| one.tag != NOTHING)
-        .map(|one| {
-            let published = one.rank.published;
-            (one, published)
-        })
-        .collect();
-    let choice = candidates.iter().position(|(one, _)| Some(&one.tag) == chosen.as_ref());
+    candidates.retain(|one| one.tag != NOTHING);
+    let choice = candidates.iter().position(|one| Some(&one.tag) == chosen.as_ref());
     Judged { candidates, choice, wake, read, truncated: releases.truncated }
 }
 

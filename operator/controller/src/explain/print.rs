@@ -79,9 +79,9 @@ impl Explanation {
         let candidates: Vec<_> = candidates
             .into_iter()
             .enumerate()
-            .map(|(index, (candidate, published))| Explained {
+            .map(|(index, candidate)| Explained {
                 tag: candidate.tag,
-                published,
+                published: candidate.rank.published,
                 image_tag: candidate.image_tag,
                 gate: candidate.gate,
                 message: candidate.message,
