@@ -36,9 +36,7 @@ pub use self::{
     sample::{ForgeSample, Sample},
 };
 use self::{
-    labels::{
-        CategoryLabels, Namespaces, OutcomeLabels, RollbackLabels, VerdictLabels, WriteLabels,
-    },
+    labels::{Namespaces, RollbackLabels, Words},
     sample::Sampler,
 };
 
@@ -54,16 +52,16 @@ const RETRIES: [f64; 4] = [0.0, 1.0, 2.0, 3.0];
 /// All metrics of the operator.
 pub struct Metrics {
     registry: Registry,
-    reconciles: Family<OutcomeLabels, Counter>,
+    reconciles: Family<Words<1>, Counter>,
     reconcile_duration: Histogram,
-    writes: Family<WriteLabels, Counter>,
-    releases: Family<VerdictLabels, Counter>,
+    writes: Family<Words<2>, Counter>,
+    releases: Family<Words<1>, Counter>,
     rollbacks: Family<RollbackLabels, Counter>,
     rollback_durations: Family<RollbackLabels, Histogram, Buckets>,
     rollback_retries: Family<RollbackLabels, Histogram, Buckets>,
-    registry_requests: Family<CategoryLabels, Counter>,
+    registry_requests: Family<Words<1>, Counter>,
     tugs_of_war: Counter,
-    pause_proofs: Family<OutcomeLabels, Counter>,
+    pause_proofs: Family<Words<1>, Counter>,
     pause_proof_duration: Histogram,
     namespaces: Namespaces,
     sampler: Arc<OnceLock<Sampler>>,
@@ -86,7 +84,6 @@ fn add(registry: &mut Registry, definition: &Definition, metric: impl Metric) {
 impl Metrics {
     /// Metrics of an operator that has done nothing yet.
     pub fn new() -> Self {
-        let sampler = Arc::<OnceLock<Sampler>>::default();
         let mut metrics = Self {
             registry: Registry::default(),
             reconciles: Family::default(),
@@ -101,7 +98,7 @@ impl Metrics {
             pause_proofs: Family::default(),
             pause_proof_duration: Buckets(&PROOF_SECONDS).new_metric(),
             namespaces: Namespaces::default(),
-            sampler: Arc::clone(&sampler),
+            sampler: Arc::default(),
         };
         metrics.register();
         metrics
@@ -122,29 +119,29 @@ impl Metrics {
         add(registry, &definitions::PAUSE_PROOF_SECONDS, self.pause_proof_duration.clone());
         let version = [("version", env!("CARGO_PKG_VERSION"))];
         add(registry, &definitions::BUILD, Info::new(version));
-        registry.register_collector(Box::new(sample::Collected::new(&self.sampler)));
+        registry.register_collector(Box::new(sample::Collected(Arc::clone(&self.sampler))));
     }
 
     /// Says what to ask when the metrics are read. Only the first call counts.
     pub fn sample_with(&self, sample: impl Fn() -> Sample + Send + Sync + 'static) {
         // A second one would be a mistake of the caller that changes no figure.
-        let _ = self.sampler.set(Sampler::new(sample));
+        let _ = self.sampler.set(Sampler(Box::new(sample)));
     }
 
     /// A pass ended, with a word for how: `settled`, or the category of an error.
     pub fn reconciled(&self, outcome: &'static str, took: Duration) {
-        self.reconciles.get_or_create(&OutcomeLabels { outcome }).inc();
+        self.reconciles.get_or_create(&[("outcome", outcome)]).inc();
         self.reconcile_duration.observe(took.as_secs_f64());
     }
 
     /// An object of this kind was written, or that was refused, with a word for how.
     pub fn wrote(&self, kind: &'static str, outcome: &'static str) {
-        self.writes.get_or_create(&WriteLabels { kind, outcome }).inc();
+        self.writes.get_or_create(&[("kind", kind), ("outcome", outcome)]).inc();
     }
 
     /// An activation of a Release ended or was judged.
     pub fn release_ended(&self, verdict: Verdict) {
-        self.releases.get_or_create(&VerdictLabels { verdict: verdict.as_str() }).inc();
+        self.releases.get_or_create(&[("verdict", verdict.as_str())]).inc();
     }
 
     /// A Rollback reached its end.
@@ -163,7 +160,7 @@ impl Metrics {
 
     /// A registry was asked for an image, with a word for the answer.
     pub fn registry_asked(&self, category: &'static str) {
-        self.registry_requests.get_or_create(&CategoryLabels { category }).inc();
+        self.registry_requests.get_or_create(&[("category", category)]).inc();
     }
 
     /// A target came to `Stalled/TugOfWar`.
@@ -174,7 +171,7 @@ impl Metrics {
     /// A proof of a pause came, or did not come in time.
     pub fn pause_proof(&self, outcome: PauseProof) {
         let outcome = outcome.as_str();
-        self.pause_proofs.get_or_create(&OutcomeLabels { outcome }).inc();
+        self.pause_proofs.get_or_create(&[("outcome", outcome)]).inc();
     }
 
     /// From a claim to the image that was written under it.

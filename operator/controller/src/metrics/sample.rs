@@ -6,7 +6,7 @@ use std::{
     sync::{Arc, OnceLock},
 };
 
-use belay_adapters::forge::{Poller, Quota};
+use belay_adapters::forge::{Poller, Quota, Totals};
 use belay_api::{NamedValue as _, reasons::StalledReason};
 use jiff::Timestamp;
 use prometheus_client::{
@@ -15,10 +15,7 @@ use prometheus_client::{
     metrics::{MetricType, counter::ConstCounter, gauge::ConstGauge},
 };
 
-use super::{
-    definitions::{self, Definition},
-    labels::ReasonLabels,
-};
+use super::definitions::{self, Definition};
 
 /// How things are at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -40,40 +37,21 @@ pub struct Sample {
 /// How it stands with GitHub at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ForgeSample {
-    /// Polls of repositories since the start.
-    pub polls: u64,
-    /// Requests that were answered since the start.
-    pub requests: u64,
-    /// Of these with 304.
-    pub not_modified: u64,
+    /// Sums since the start.
+    pub totals: Totals,
     /// What is left of the budget, where GitHub has said so.
     pub quota: Option<Quota>,
-    /// When a repository was last read successfully.
-    pub last_success: Option<Timestamp>,
 }
 
 impl ForgeSample {
     /// As a poller has it at `now`.
     pub fn of(poller: &Poller, now: Timestamp) -> Self {
-        let totals = poller.totals();
-        Self {
-            polls: totals.readings,
-            requests: totals.requests,
-            not_modified: totals.not_modified,
-            quota: poller.forge().lowest_quota(now),
-            last_success: totals.last_success,
-        }
+        Self { totals: poller.totals(), quota: poller.forge().lowest_quota(now) }
     }
 }
 
 /// What makes a [`Sample`].
-pub(super) struct Sampler(Box<dyn Fn() -> Sample + Send + Sync>);
-
-impl Sampler {
-    pub(super) fn new(sample: impl Fn() -> Sample + Send + Sync + 'static) -> Self {
-        Self(Box::new(sample))
-    }
-}
+pub(super) struct Sampler(pub(super) Box<dyn Fn() -> Sample + Send + Sync>);
 
 impl fmt::Debug for Sampler {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -83,13 +61,7 @@ impl fmt::Debug for Sampler {
 
 /// A sample as metrics. Before there is a sampler there are none: absent is not zero.
 #[derive(Debug)]
-pub(super) struct Collected(Arc<OnceLock<Sampler>>);
-
-impl Collected {
-    pub(super) fn new(sampler: &Arc<OnceLock<Sampler>>) -> Self {
-        Self(Arc::clone(sampler))
-    }
-}
+pub(super) struct Collected(pub(super) Arc<OnceLock<Sampler>>);
 
 impl Collector for Collected {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
@@ -101,11 +73,11 @@ impl Collector for Collected {
         out.stalled(&stalled)?;
         out.gauge(&definitions::PAUSES, pauses)?;
         out.gauge(&definitions::PAUSES_OVERDUE, pauses_overdue)?;
-        let ForgeSample { polls, requests, not_modified, quota, last_success } = forge;
-        out.counter(&definitions::FORGE_POLLS, polls)?;
+        let Totals { readings, requests, not_modified, last_success } = forge.totals;
+        out.counter(&definitions::FORGE_POLLS, readings)?;
         out.counter(&definitions::FORGE_REQUESTS, requests)?;
         out.counter(&definitions::FORGE_NOT_MODIFIED, not_modified)?;
-        if let Some(quota) = quota {
+        if let Some(quota) = forge.quota {
             out.gauge(&definitions::FORGE_LIMIT, quota.limit)?;
             out.gauge(&definitions::FORGE_REMAINING, quota.remaining)?;
             out.gauge(&definitions::FORGE_RESET, seconds(quota.reset))?;
@@ -146,7 +118,7 @@ impl Out<'_, '_> {
         let mut family = self.0.encode_descriptor(name, &help, None, MetricType::Gauge)?;
         for reason in StalledReason::ALL {
             let value = stalled.get(reason).copied().unwrap_or_default();
-            let labels = ReasonLabels { reason: reason.as_str() };
+            let labels = [("reason", reason.as_str())];
             ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
         }
         Ok(())

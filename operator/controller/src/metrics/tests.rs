@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_adapters::forge::Quota;
+use belay_adapters::forge::{Quota, Totals};
 use belay_api::reasons::StalledReason;
 
 use super::*;
@@ -32,11 +32,13 @@ fn full() -> Metrics {
         pauses: 2,
         pauses_overdue: 1,
         forge: ForgeSample {
-            polls: 10,
-            requests: 20,
-            not_modified: 19,
+            totals: Totals {
+                readings: 10,
+                requests: 20,
+                not_modified: 19,
+                last_success: "2026-03-01T12:00:00Z".parse().ok(),
+            },
             quota: Some(Quota { limit: 5000, remaining: 4000, reset: jiff::Timestamp::UNIX_EPOCH }),
-            last_success: "2026-03-01T12:00:00Z".parse().ok(),
         },
     });
     metrics
