@@ -4,33 +4,6 @@ use std::path::PathBuf;
 
 use super::{Secret, parse_bool};
 
-/// Where Helm keeps its records of releases, from `HELM_DRIVER`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Driver {
-    /// Secrets in the release's namespace, the default.
-    Secrets,
-    /// ConfigMaps in the release's namespace.
-    ConfigMaps,
-    /// Files that are read into memory.
-    Memory,
-    /// A database.
-    Sql,
-    /// A name at which Helm fails.
-    Unknown,
-}
-
-impl Driver {
-    fn named(name: &str) -> Self {
-        match name {
-            "" | "secret" | "secrets" => Self::Secrets,
-            "configmap" | "configmaps" => Self::ConfigMaps,
-            "memory" => Self::Memory,
-            "sql" => Self::Sql,
-            _ => Self::Unknown,
-        }
-    }
-}
-
 /// What Helm's variables say; the same in both majors. Helm takes an empty one for unset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Environment {
@@ -52,13 +25,11 @@ pub struct Environment {
     pub kube_tls_server_name: Option<String>,
     /// `HELM_KUBEINSECURE_SKIP_TLS_VERIFY`; what is no boolean counts as `false`.
     pub kube_insecure_skip_tls_verify: bool,
-    /// `HELM_DRIVER`.
-    pub driver: Driver,
+    /// Whether `HELM_DRIVER` keeps the records of releases in Secrets, as by default.
+    pub records_in_secrets: bool,
     /// `HELM_PLUGIN_NAME`. Helm 4 sets it for a post-renderer; under Helm 3 it is there when a
     /// plugin ran that Helm.
     pub plugin_name: Option<String>,
-    /// `HELM_PLUGIN_DIR`, as [`Environment::plugin_name`].
-    pub plugin_dir: Option<PathBuf>,
 }
 
 /// Reads the variables, each through `variable`.
@@ -80,9 +51,11 @@ pub fn read(variable: &dyn Fn(&str) -> Option<String>) -> Environment {
         kube_tls_server_name: said("HELM_KUBETLS_SERVER_NAME"),
         kube_insecure_skip_tls_verify: said("HELM_KUBEINSECURE_SKIP_TLS_VERIFY")
             .is_some_and(|value| parse_bool(&value) == Some(true)),
-        driver: Driver::named(&variable("HELM_DRIVER").unwrap_or_default()),
+        records_in_secrets: matches!(
+            said("HELM_DRIVER").as_deref(),
+            None | Some("secret" | "secrets")
+        ),
         plugin_name: said("HELM_PLUGIN_NAME"),
-        plugin_dir: said("HELM_PLUGIN_DIR").map(PathBuf::from),
     }
 }
 
@@ -111,9 +84,8 @@ mod tests {
             kube_token: Some("hunter2".to_owned().into()),
             kube_tls_server_name: Some("kube.example.com".into()),
             kube_insecure_skip_tls_verify: true,
-            driver: Driver::ConfigMaps,
+            records_in_secrets: false,
             plugin_name: Some("belay".into()),
-            plugin_dir: Some("/plugins/belay".into()),
         };
         let environment = read_from(&[
             ("HELM_NAMESPACE", "shop"),
@@ -127,7 +99,6 @@ mod tests {
             ("HELM_KUBEINSECURE_SKIP_TLS_VERIFY", "true"),
             ("HELM_DRIVER", "configmap"),
             ("HELM_PLUGIN_NAME", "belay"),
-            ("HELM_PLUGIN_DIR", "/plugins/belay"),
         ]);
         assert_eq!(environment, expected);
         assert!(!format!("{environment:?}").contains("hunter2"));
@@ -137,7 +108,7 @@ mod tests {
     fn an_empty_variable_says_as_little_as_none() {
         let empty = read(&|_| Some(String::new()));
         assert_eq!(empty, read(&|_| None));
-        assert_eq!(empty.driver, Driver::Secrets);
+        assert!(empty.records_in_secrets);
     }
 
     #[rstest]
@@ -162,13 +133,13 @@ mod tests {
     }
 
     #[rstest]
-    #[case("secret", Driver::Secrets)]
-    #[case("secrets", Driver::Secrets)]
-    #[case("configmaps", Driver::ConfigMaps)]
-    #[case("memory", Driver::Memory)]
-    #[case("sql", Driver::Sql)]
-    #[case("Secret", Driver::Unknown)]
-    fn drivers_have_helms_names(#[case] variable: &str, #[case] driver: Driver) {
-        assert_eq!(read_from(&[("HELM_DRIVER", variable)]).driver, driver);
+    #[case("secret", true)]
+    #[case("secrets", true)]
+    #[case("configmaps", false)]
+    #[case("memory", false)]
+    #[case("sql", false)]
+    #[case("Secret", false)]
+    fn drivers_have_helms_names(#[case] variable: &str, #[case] in_secrets: bool) {
+        assert_eq!(read_from(&[("HELM_DRIVER", variable)]).records_in_secrets, in_secrets);
     }
 }

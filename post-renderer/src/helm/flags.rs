@@ -3,7 +3,7 @@
 //! One table for both: where they differ, both are in it. A flag of one major that Helm of the
 //! other refuses does no harm here, for that Helm does not get as far as running us.
 
-use std::{collections::HashMap, sync::LazyLock};
+use std::sync::LazyLock;
 
 /// Where a flag is declared.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,26 +62,16 @@ pub enum Meaning {
     DryRun,
     /// `helm template` that asks the cluster.
     Validate,
-    /// An upgrade that may be an install.
-    Install,
     /// PUT instead of a patch.
     ForceReplace,
-    /// Server-side apply with force.
-    ForceConflicts,
     /// Objects of other releases are taken.
     TakeOwnership,
     /// A failed upgrade is rolled back.
     RollbackOnFailure,
-    /// The values of the previous revision count.
-    ReuseValues,
-    /// The namespace is made.
-    CreateNamespace,
     /// Helm makes the release's name up.
     GenerateName,
     /// Helm makes the release's name from a template.
     NameTemplate,
-    /// The post-renderer.
-    PostRenderer,
 }
 
 /// One row of the table.
@@ -199,7 +189,7 @@ pub const FLAGS: &[Flag] = &[
     // The three commands.
     value("ca-file", ALL),
     value("cert-file", ALL),
-    switch("create-namespace", ALL).means(Meaning::CreateNamespace),
+    switch("create-namespace", ALL),
     switch("dependency-update", ALL),
     value("description", ALL),
     switch("devel", ALL),
@@ -208,7 +198,7 @@ pub const FLAGS: &[Flag] = &[
     switch("enable-dns", ALL),
     switch("force", ALL).only_in(HELM_3).means(Meaning::ForceReplace),
     switch("force", ALL).only_in(HELM_4).hidden(RENAMED).means(Meaning::ForceReplace),
-    switch("force-conflicts", ALL).only_in(HELM_4).means(Meaning::ForceConflicts),
+    switch("force-conflicts", ALL).only_in(HELM_4),
     switch("force-replace", ALL).only_in(HELM_4).means(Meaning::ForceReplace),
     switch("help", ALL).short('h'),
     switch("insecure-skip-tls-verify", ALL),
@@ -219,7 +209,7 @@ pub const FLAGS: &[Flag] = &[
     switch("pass-credentials", ALL),
     value("password", ALL),
     switch("plain-http", ALL),
-    value("post-renderer", ALL).means(Meaning::PostRenderer),
+    value("post-renderer", ALL),
     value("post-renderer-args", ALL),
     value("repo", ALL),
     switch("atomic", ALL).only_in(HELM_3).means(Meaning::RollbackOnFailure),
@@ -257,13 +247,13 @@ pub const FLAGS: &[Flag] = &[
     value("server-side", UPGRADE).only_in(HELM_4).means(Meaning::ServerSide),
     switch("cleanup-on-fail", UPGRADE),
     value("history-max", UPGRADE),
-    switch("install", UPGRADE).short('i').means(Meaning::Install),
+    switch("install", UPGRADE).short('i'),
     switch("recreate-pods", UPGRADE)
         .only_in(HELM_3)
         .hidden("deprecated: no longer worked on, gone in Helm 4"),
     switch("reset-then-reuse-values", UPGRADE),
     switch("reset-values", UPGRADE),
-    switch("reuse-values", UPGRADE).means(Meaning::ReuseValues),
+    switch("reuse-values", UPGRADE),
     value("api-versions", TEMPLATE).short('a'),
     switch("include-crds", TEMPLATE),
     switch("is-upgrade", TEMPLATE),
@@ -279,31 +269,17 @@ pub const FLAGS: &[Flag] = &[
         .means(Meaning::Validate),
 ];
 
-/// The table by name: a hostile command line has a million flags to look up.
-struct Index {
-    long: HashMap<&'static str, Vec<&'static Flag>>,
-    short: HashMap<u8, Vec<&'static Flag>>,
-}
-
-static INDEX: LazyLock<Index> = LazyLock::new(|| {
-    let mut index = Index { long: HashMap::new(), short: HashMap::new() };
-    for flag in FLAGS {
-        index.long.entry(flag.name).or_default().push(flag);
-        if let Some(short) = flag.short.and_then(|short| u8::try_from(short).ok()) {
-            index.short.entry(short).or_default().push(flag);
-        }
-    }
-    index
-});
-
 /// The flag of this long name, as a reader of this scope knows it.
 pub fn long(name: &str, scope: Scope) -> Option<&'static Flag> {
-    INDEX.long.get(name)?.iter().find(|flag| flag.known_to(scope)).copied()
+    FLAGS.iter().find(|flag| flag.name == name && flag.known_to(scope))
 }
 
 /// The flag of this short name, as a reader of this scope knows it.
 pub fn short(name: u8, scope: Scope) -> Option<&'static Flag> {
-    INDEX.short.get(&name)?.iter().find(|flag| flag.known_to(scope)).copied()
+    // Each letter of a command line may be looked up.
+    static SHORT: LazyLock<Vec<&Flag>> =
+        LazyLock::new(|| FLAGS.iter().filter(|flag| flag.short.is_some()).collect());
+    SHORT.iter().find(|flag| flag.short == Some(name.into()) && flag.known_to(scope)).copied()
 }
 
 #[cfg(test)]

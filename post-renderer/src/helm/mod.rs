@@ -19,7 +19,7 @@ mod pflag;
 mod secret;
 
 pub use self::{
-    environment::{Driver, Environment},
+    environment::Environment,
     invocation::{Command, Doubt, DryRun, Invocation, ServerSide},
     parent::Parent,
     secret::Secret,

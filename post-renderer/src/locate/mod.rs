@@ -144,7 +144,7 @@ pub fn locate(
     let (access, helm_access, tells_cluster) = access(given, environment, invocation)?;
     let namespace = namespace(given, environment, parent)?;
     let defaults = match invocation {
-        Some(helm) if helm.certain => Ok(()),
+        Some(helm) if helm.is_certain() => Ok(()),
         _ => Err(silence(parent)),
     };
     if let Err(why) = &defaults {

@@ -13,7 +13,6 @@ use tokio::runtime::Runtime;
 
 use crate::{
     cluster::{self, Cluster, Fetched, LiveReader, Located, ObjectKey, RecordAnswer, Reference},
-    helm::Driver,
     locate::{self, Source, Sourced},
     program::{Setting, cli::Fields},
     report::{Fact, Report},
@@ -68,7 +67,7 @@ impl Observed {
         self.record.get_or_init(|| match (&self.connection, &self.release) {
             (None, _) => silent("--live has no release record"),
             (_, None) => silent("the release is unknown"),
-            _ if setting.environment.driver != Driver::Secrets => {
+            _ if !setting.environment.records_in_secrets => {
                 silent("HELM_DRIVER names a storage whose records belay does not read")
             }
             (Some((cluster, runtime)), Some(release)) => {

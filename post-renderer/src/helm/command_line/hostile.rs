@@ -80,8 +80,7 @@ proptest! {
     #[test]
     fn no_arguments_make_it_panic(args in vec(argument(), 0..12)) {
         let invocation = parse(&args);
-        prop_assert_eq!(invocation.certain, invocation.doubt.is_none());
-        prop_assert!(!parse_words(&args).certain || invocation.certain);
+        prop_assert!(!parse_words(&args).is_certain() || invocation.is_certain());
         prop_assert!(invocation.strays.iter().all(|flag| invocation.given.contains(flag)));
     }
 

@@ -45,7 +45,8 @@ fn interpret(args: &[String]) -> (Invocation, Option<Doubt>) {
         Command::Template => Some(Scope::Template),
         Command::Other(_) | Command::Foreign => None,
     };
-    let mut draft = Draft::new(command);
+    let mut draft = Draft::default();
+    draft.invocation.command = command;
     pflag::read(args, None, Scope::Root, &mut |flag, value| draft.set(flag, value));
     let Some(scope) = scope else {
         return (draft.finish().doubted(Doubt::Command), None);
@@ -90,56 +91,23 @@ fn command_word(args: &[String]) -> Option<usize> {
     None
 }
 
-/// Helm's own commands beside the three, with their other names.
-const OTHERS: [&str; 34] = [
-    "__complete",
-    "__completeNoDesc",
-    "completion",
-    "create",
-    "del",
-    "delete",
-    "dep",
-    "dependencies",
-    "dependency",
-    "docs",
-    "env",
-    "fetch",
-    "get",
-    "help",
-    "hist",
-    "history",
-    "inspect",
-    "lint",
-    "list",
-    "ls",
-    "package",
-    "plugin",
-    "pull",
-    "push",
-    "registry",
-    "repo",
-    "rollback",
-    "search",
-    "show",
-    "status",
-    "test",
-    "un",
-    "uninstall",
-    "verify",
-];
-
 fn named(word: &str) -> Command {
     match word {
         "install" => Command::Install,
         "upgrade" => Command::Upgrade,
         "template" => Command::Template,
-        "version" => Command::Other(word.to_owned()),
-        _ if OTHERS.contains(&word) => Command::Other(word.to_owned()),
+        // Helm's other commands, with their aliases.
+        "__complete" | "__completeNoDesc" | "completion" | "create" | "del" | "delete" | "dep"
+        | "dependencies" | "dependency" | "docs" | "env" | "fetch" | "get" | "help" | "hist"
+        | "history" | "inspect" | "lint" | "list" | "ls" | "package" | "plugin" | "pull"
+        | "push" | "registry" | "repo" | "rollback" | "search" | "show" | "status" | "test"
+        | "un" | "uninstall" | "verify" | "version" => Command::Other(word.to_owned()),
         _ => Command::Foreign,
     }
 }
 
 /// What the flags have said so far.
+#[derive(Default)]
 struct Draft<'a> {
     invocation: Invocation,
     /// Helm's own flags that the first reading saw.
@@ -152,18 +120,6 @@ struct Draft<'a> {
 }
 
 impl<'a> Draft<'a> {
-    fn new(command: Command) -> Self {
-        Self {
-            invocation: Invocation::new(command),
-            early: Vec::new(),
-            server_side: None,
-            dry_run: None,
-            validate: false,
-            generate_name: false,
-            name_template: false,
-        }
-    }
-
     fn set(&mut self, flag: &'static Flag, value: Option<&'a str>) -> Result<(), BadValue> {
         let text = value.unwrap_or_default();
         let on = match flag.arity {
@@ -194,21 +150,15 @@ impl<'a> Draft<'a> {
             Meaning::ServerSide => self.server_side = Some(text),
             Meaning::DryRun => self.dry_run = Some(value.unwrap_or("client")),
             Meaning::Validate => self.validate = on,
-            Meaning::Install => invocation.install = on,
             Meaning::ForceReplace => invocation.force_replace = on,
-            Meaning::ForceConflicts => invocation.force_conflicts = on,
             Meaning::TakeOwnership => invocation.take_ownership = on,
             Meaning::RollbackOnFailure => invocation.rollback_on_failure = on,
-            Meaning::ReuseValues => invocation.reuse_values = on,
-            Meaning::CreateNamespace => invocation.create_namespace = on,
             Meaning::GenerateName => self.generate_name = on,
             Meaning::NameTemplate => self.name_template = !text.is_empty(),
-            Meaning::PostRenderer => {
-                // An empty one is passed over, so that the one before stays.
-                invocation.post_renderer = said().or_else(|| invocation.post_renderer.take());
-            }
         }
-        if is_setting(flag.meaning) && !invocation.given.contains(&flag.name) {
+        let is_setting = flag.on == [Scope::Root]
+            && !matches!(flag.meaning, Meaning::Nothing | Meaning::Integer);
+        if is_setting && !invocation.given.contains(&flag.name) {
             invocation.given.push(flag.name);
         }
         Ok(())
@@ -255,23 +205,6 @@ impl<'a> Draft<'a> {
         invocation.kube_as_groups = once_each(mem::take(&mut invocation.kube_as_groups));
         invocation
     }
-}
-
-/// Whether it is one of the settings that [`Invocation::given`] speaks of.
-fn is_setting(meaning: Meaning) -> bool {
-    matches!(
-        meaning,
-        Meaning::Namespace
-            | Meaning::KubeContext
-            | Meaning::Kubeconfig
-            | Meaning::KubeApiserver
-            | Meaning::KubeToken
-            | Meaning::KubeCaFile
-            | Meaning::KubeAsUser
-            | Meaning::KubeAsGroup
-            | Meaning::KubeTlsServerName
-            | Meaning::KubeInsecureSkipTlsVerify
-    )
 }
 
 fn once_each<T: Clone + Eq + std::hash::Hash>(mut items: Vec<T>) -> Vec<T> {

@@ -17,8 +17,8 @@ fn line(text: &str) -> Invocation {
 fn a_plain_upgrade_says_its_release_and_nothing_else() {
     let expected = Invocation {
         release: Some("web".to_owned()),
-        post_renderer: Some("belay".to_owned()),
-        ..Invocation::new(Command::Upgrade)
+        command: Command::Upgrade,
+        ..Invocation::default()
     };
     assert_eq!(line("upgrade web ./chart --post-renderer belay"), expected);
 }
@@ -35,7 +35,6 @@ fn every_flag_ends_in_its_own_field() {
     );
     let expected = Invocation {
         command: Command::Upgrade,
-        certain: true,
         doubt: None,
         release: Some("web".to_owned()),
         namespace: Some("shop".to_owned()),
@@ -63,14 +62,9 @@ fn every_flag_ends_in_its_own_field() {
         strays: vec![],
         server_side: Some(ServerSide::False),
         dry_run: Some(DryRun::Server),
-        install: true,
         force_replace: true,
-        force_conflicts: true,
         take_ownership: true,
         rollback_on_failure: true,
-        reuse_values: true,
-        create_namespace: true,
-        post_renderer: Some("belay".to_owned()),
     };
     assert_eq!(invocation, expected);
 }
@@ -140,7 +134,7 @@ fn an_empty_value_is_none_but_was_given() {
     assert_eq!(invocation.kube_token, None);
     assert_eq!(invocation.given, ["namespace", "kube-context", "kube-token"]);
     assert_eq!(invocation.release.as_deref(), Some("web"));
-    assert!(invocation.certain);
+    assert!(invocation.is_certain());
 }
 
 #[rstest]
@@ -163,7 +157,7 @@ fn an_empty_value_is_none_but_was_given() {
 fn the_release_is_the_first_of_two_names(#[case] args: &str, #[case] release: Option<&str>) {
     let invocation = line(args);
     assert_eq!(invocation.release.as_deref(), release);
-    assert_eq!(invocation.certain, release.is_some());
+    assert_eq!(invocation.is_certain(), release.is_some());
 }
 
 #[rstest]
@@ -187,7 +181,7 @@ fn a_name_that_helm_makes_up_is_not_known(
 ) {
     let invocation = line(args);
     assert_eq!(invocation.release.as_deref(), release);
-    assert_eq!(invocation.certain, certain);
+    assert_eq!(invocation.is_certain(), certain);
 }
 
 #[rstest]
@@ -209,7 +203,7 @@ fn a_name_that_helm_makes_up_is_not_known(
 fn what_is_not_understood_hides_the_release(#[case] args: &str, #[case] doubt: Doubt) {
     let invocation = line(args);
     assert_eq!(invocation.doubt, Some(doubt));
-    assert!(!invocation.certain);
+    assert!(!invocation.is_certain());
     assert_eq!(invocation.release, None);
 }
 
@@ -219,7 +213,7 @@ fn what_is_not_understood_hides_the_release(#[case] args: &str, #[case] doubt: D
 #[case("upgrade web ./c -X --kube-context=prod -n shop")]
 fn flags_beside_an_unknown_one_still_count(#[case] args: &str) {
     let invocation = line(args);
-    assert!(!invocation.certain);
+    assert!(!invocation.is_certain());
     assert_eq!(invocation.namespace.as_deref(), Some("shop"));
     assert_eq!(invocation.kube_context.as_deref(), Some("prod"));
 }
@@ -227,7 +221,7 @@ fn flags_beside_an_unknown_one_still_count(#[case] args: &str) {
 #[test]
 fn an_unknown_flag_that_holds_its_value_hides_nothing() {
     let invocation = line("upgrade web ./c --new=x -X=y -n shop");
-    assert!(invocation.certain);
+    assert!(invocation.is_certain());
     assert_eq!(invocation.release.as_deref(), Some("web"));
     assert_eq!(invocation.namespace.as_deref(), Some("shop"));
 }
@@ -248,7 +242,7 @@ fn a_value_helm_refuses_leaves_a_doubt_but_the_names(
 ) {
     let invocation = line(args);
     assert_eq!(invocation.doubt, Some(Doubt::Value { flag }));
-    assert!(!invocation.certain);
+    assert!(!invocation.is_certain());
     assert_eq!((invocation.server_side, invocation.dry_run), (None, None));
     assert!(!invocation.force_replace);
     assert_eq!(invocation.release.as_deref(), Some("web"));
@@ -270,7 +264,7 @@ fn server_side_is_a_switch_but_for_upgrade(
 ) {
     let invocation = line(args);
     assert_eq!(invocation.server_side, expected);
-    assert!(invocation.certain);
+    assert!(invocation.is_certain());
 }
 
 #[rstest]
@@ -297,7 +291,7 @@ fn server_side_is_a_switch_but_for_upgrade(
 fn a_dry_run_is_what_helm_makes_of_its_value(#[case] args: &str, #[case] expected: Option<DryRun>) {
     let invocation = line(args);
     assert_eq!(invocation.dry_run, expected);
-    assert!(invocation.certain);
+    assert!(invocation.is_certain());
 }
 
 #[rstest]
@@ -316,14 +310,6 @@ fn both_names_of_one_switch_set_the_same(#[case] args: &str, #[case] expected: b
 fn groups_add_up_and_each_is_kept_once() {
     let invocation = line("upgrade web ./c --kube-as-group ops --kube-as-group=dev,x");
     assert_eq!(invocation.kube_as_groups, ["ops", "dev,x"]);
-}
-
-#[rstest]
-#[case("--post-renderer a --post-renderer b", Some("b"))]
-#[case("--post-renderer a --post-renderer=", Some("a"))]
-#[case("--post-renderer=", None)]
-fn an_empty_post_renderer_is_passed_over(#[case] args: &str, #[case] expected: Option<&str>) {
-    assert_eq!(line(&format!("upgrade web ./c {args}")).post_renderer.as_deref(), expected);
 }
 
 #[rstest]
@@ -346,7 +332,7 @@ fn helm_takes_its_own_flags_out_of_other_arguments(
     assert_eq!(invocation.strays == ["namespace"], namespace.is_some());
     assert_eq!(invocation.given, invocation.strays);
     assert_eq!(invocation.release.as_deref(), Some("web"));
-    assert!(invocation.certain);
+    assert!(invocation.is_certain());
 }
 
 #[test]
