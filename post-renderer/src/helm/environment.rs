@@ -2,29 +2,13 @@
 
 use std::path::PathBuf;
 
-use super::{Secret, parse_bool};
+use super::{KubeFlags, Secret, parse_bool};
 
 /// What Helm's variables say; the same in both majors. Helm takes an empty one for unset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Environment {
-    /// `HELM_NAMESPACE`.
-    pub namespace: Option<String>,
-    /// `HELM_KUBECONTEXT`.
-    pub kube_context: Option<String>,
-    /// `HELM_KUBEAPISERVER`.
-    pub kube_apiserver: Option<String>,
-    /// `HELM_KUBECAFILE`, from the folder that Helm runs in, which is ours.
-    pub kube_ca_file: Option<PathBuf>,
-    /// `HELM_KUBEASUSER`.
-    pub kube_as_user: Option<String>,
-    /// `HELM_KUBEASGROUPS`, parted at commas; blanks within stay, as in Helm.
-    pub kube_as_groups: Vec<String>,
-    /// `HELM_KUBETOKEN`.
-    pub kube_token: Option<Secret>,
-    /// `HELM_KUBETLS_SERVER_NAME`.
-    pub kube_tls_server_name: Option<String>,
-    /// `HELM_KUBEINSECURE_SKIP_TLS_VERIFY`; what is no boolean counts as `false`.
-    pub kube_insecure_skip_tls_verify: bool,
+    /// `HELM_NAMESPACE` and `HELM_KUBE…`. A path starts at the folder that Helm runs in, which is ours.
+    pub kube: KubeFlags,
     /// Whether `HELM_DRIVER` keeps the records of releases in Secrets, as by default.
     pub records_in_secrets: bool,
     /// `HELM_PLUGIN_NAME`. Helm 4 sets it for a post-renderer; under Helm 3 it is there when a
@@ -37,13 +21,16 @@ pub fn read(variable: &dyn Fn(&str) -> Option<String>) -> Environment {
     let said = |name| variable(name).filter(|value| !value.is_empty());
     let groups = variable("HELM_KUBEASGROUPS").unwrap_or_default();
     let groups = groups.trim_matches([',', ' ']);
-    Environment {
+    let kube = KubeFlags {
+        // `KUBECONFIG` is a list, which is read where no file is named.
+        kubeconfig: None,
         namespace: said("HELM_NAMESPACE"),
         kube_context: said("HELM_KUBECONTEXT"),
         kube_apiserver: said("HELM_KUBEAPISERVER"),
         kube_ca_file: said("HELM_KUBECAFILE").map(PathBuf::from),
         kube_as_user: said("HELM_KUBEASUSER"),
-        kube_as_groups: match groups {
+        // Blanks between the commas stay, as in Helm.
+        kube_as_group: match groups {
             "" => Vec::new(),
             groups => groups.split(',').map(str::to_owned).collect(),
         },
@@ -51,6 +38,9 @@ pub fn read(variable: &dyn Fn(&str) -> Option<String>) -> Environment {
         kube_tls_server_name: said("HELM_KUBETLS_SERVER_NAME"),
         kube_insecure_skip_tls_verify: said("HELM_KUBEINSECURE_SKIP_TLS_VERIFY")
             .is_some_and(|value| parse_bool(&value) == Some(true)),
+    };
+    Environment {
+        kube,
         records_in_secrets: matches!(
             said("HELM_DRIVER").as_deref(),
             None | Some("secret" | "secrets")
@@ -75,15 +65,18 @@ mod tests {
     #[test]
     fn every_variable_ends_in_its_own_field() {
         let expected = Environment {
-            namespace: Some("shop".into()),
-            kube_context: Some("prod".into()),
-            kube_apiserver: Some("https://prod:6443".into()),
-            kube_ca_file: Some("certs/ca.pem".into()),
-            kube_as_user: Some("deployer".into()),
-            kube_as_groups: vec!["ops".into(), "dev".into()],
-            kube_token: Some("hunter2".to_owned().into()),
-            kube_tls_server_name: Some("kube.example.com".into()),
-            kube_insecure_skip_tls_verify: true,
+            kube: KubeFlags {
+                kubeconfig: None,
+                namespace: Some("shop".into()),
+                kube_context: Some("prod".into()),
+                kube_apiserver: Some("https://prod:6443".into()),
+                kube_ca_file: Some("certs/ca.pem".into()),
+                kube_as_user: Some("deployer".into()),
+                kube_as_group: vec!["ops".into(), "dev".into()],
+                kube_token: Some("hunter2".to_owned().into()),
+                kube_tls_server_name: Some("kube.example.com".into()),
+                kube_insecure_skip_tls_verify: true,
+            },
             records_in_secrets: false,
             plugin_name: Some("belay".into()),
         };
@@ -117,7 +110,7 @@ mod tests {
     #[case(", a,, b ,", &["a", "", " b"])]
     #[case(" , ", &[])]
     fn groups_are_parted_at_commas_as_in_helm(#[case] variable: &str, #[case] groups: &[&str]) {
-        assert_eq!(read_from(&[("HELM_KUBEASGROUPS", variable)]).kube_as_groups, groups);
+        assert_eq!(read_from(&[("HELM_KUBEASGROUPS", variable)]).kube.kube_as_group, groups);
     }
 
     #[rstest]
@@ -129,7 +122,7 @@ mod tests {
     #[case("0", false)]
     fn what_is_no_boolean_is_false(#[case] variable: &str, #[case] expected: bool) {
         let environment = read_from(&[("HELM_KUBEINSECURE_SKIP_TLS_VERIFY", variable)]);
-        assert_eq!(environment.kube_insecure_skip_tls_verify, expected);
+        assert_eq!(environment.kube.kube_insecure_skip_tls_verify, expected);
     }
 
     #[rstest]

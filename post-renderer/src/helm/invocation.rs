@@ -1,8 +1,8 @@
 //! The meaning of a Helm command line.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use crate::helm::Secret;
+use crate::helm::KubeFlags;
 
 /// One of Helm's own commands.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,15 +21,15 @@ pub enum Command {
     Foreign,
 }
 
-/// How Helm was told to apply, as written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// `--server-side`, of Helm and of belay. Helm's `auto` applies as the previous revision was applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum ServerSide {
-    /// Server-side apply.
-    True,
-    /// Client-side apply.
-    False,
-    /// As the release's previous revision was applied.
+    /// Find out.
     Auto,
+    /// On the server side.
+    True,
+    /// On the client side.
+    False,
 }
 
 /// What `--dry-run` came to.
@@ -116,27 +116,9 @@ pub struct Invocation {
     /// The release, where it is named: not with `--generate-name` or `--name-template`, not in
     /// `helm template CHART`, and not where a [`Doubt`] leaves open what the names are.
     pub release: Option<String>,
-    /// `--namespace`.
-    pub namespace: Option<String>,
-    /// `--kube-context`.
-    pub kube_context: Option<String>,
-    /// `--kubeconfig`, absolute once [`Invocation::resolve`] was called.
-    pub kubeconfig: Option<PathBuf>,
-    /// `--kube-apiserver`.
-    pub kube_apiserver: Option<String>,
-    /// `--kube-token`.
-    pub kube_token: Option<Secret>,
-    /// `--kube-ca-file`, absolute once [`Invocation::resolve`] was called.
-    pub kube_ca_file: Option<PathBuf>,
-    /// `--kube-as-user`.
-    pub kube_as_user: Option<String>,
-    /// `--kube-as-group`, each once, in order.
-    pub kube_as_groups: Vec<String>,
-    /// `--kube-tls-server-name`.
-    pub kube_tls_server_name: Option<String>,
-    /// `--kube-insecure-skip-tls-verify`.
-    pub kube_insecure_skip_tls_verify: bool,
-    /// The flags among the ten above that were said at all, by their long names, in order; they
+    /// The flags for the cluster: each group once, and paths absolute after [`Invocation::resolve`].
+    pub kube: KubeFlags,
+    /// Those among them that were said at all, by their long names, in order; they
     /// hide the variables of the same settings even where their value is empty or `false`.
     pub given: Vec<&'static str>,
     /// Those of [`Invocation::given`] that Helm took out of another argument, which its user
@@ -166,7 +148,7 @@ impl Invocation {
     /// Makes the paths absolute, from the folder that Helm runs in.
     #[must_use]
     pub fn resolve(mut self, folder: &Path) -> Self {
-        for path in [&mut self.kubeconfig, &mut self.kube_ca_file].into_iter().flatten() {
+        for path in [&mut self.kube.kubeconfig, &mut self.kube.kube_ca_file].into_iter().flatten() {
             // An absolute path replaces the folder.
             *path = folder.join(&*path);
         }

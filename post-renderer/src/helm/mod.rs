@@ -14,6 +14,7 @@ pub mod environment;
 #[doc(hidden)]
 pub mod flags;
 mod invocation;
+mod kube_flags;
 pub mod parent;
 mod pflag;
 mod secret;
@@ -21,6 +22,7 @@ mod secret;
 pub use self::{
     environment::Environment,
     invocation::{Command, Doubt, DryRun, Invocation, ServerSide},
+    kube_flags::KubeFlags,
     parent::Parent,
     secret::Secret,
 };

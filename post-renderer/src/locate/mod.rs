@@ -12,14 +12,16 @@ mod resolve;
 use std::{fmt, path::PathBuf};
 
 pub use self::options::Options;
-use crate::helm::{Environment, Invocation, Parent, Secret};
-use resolve::{Helms, Sources};
+use crate::helm::{Environment, Parent, Secret};
+use resolve::{Sources, agreed};
 
 /// Where a value comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
-    /// An option of belay's, or the variable that stands for it.
+    /// An option of belay's, by its long name.
     Belay(&'static str),
+    /// The variable that stands for such an option.
+    BelayVariable(&'static str),
     /// A variable that Helm reads.
     HelmVariable(&'static str),
     /// Helm's own command line.
@@ -32,12 +34,16 @@ pub enum Source {
 
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(match self {
-            Self::Belay(name) | Self::HelmVariable(name) => name,
-            Self::HelmCommandLine => "helm's command line",
-            Self::HelmDefault => "helm default",
-            Self::LiveObjects => "live objects",
-        })
+        match self {
+            Self::Belay(flag) => write!(f, "--{flag}"),
+            Self::BelayVariable(flag) => {
+                write!(f, "BELAY_{}", flag.to_uppercase().replace('-', "_"))
+            }
+            Self::HelmVariable(name) => f.write_str(name),
+            Self::HelmCommandLine => f.write_str("helm's command line"),
+            Self::HelmDefault => f.write_str("helm default"),
+            Self::LiveObjects => f.write_str("live objects"),
+        }
     }
 }
 
@@ -54,6 +60,10 @@ impl<T> Sourced<T> {
     /// A value of that source.
     pub fn new(value: T, from: Source) -> Self {
         Self { value, from }
+    }
+
+    fn is_belays(&self) -> bool {
+        matches!(self.from, Source::Belay(_) | Source::BelayVariable(_))
     }
 }
 
@@ -93,8 +103,6 @@ pub struct Place {
     /// Whether a Helm that says nothing of the namespace is our parent: then an option that names
     /// another one than the context's is a contradiction.
     pub namespace_must_be_default: bool,
-    /// The release; `None`: the live objects must agree on one.
-    pub release: Option<Sourced<String>>,
 }
 
 /// Why the place is not known.
@@ -140,33 +148,25 @@ pub fn locate(
     parent: &Parent,
     named_by_documents: bool,
 ) -> Result<Place, LocateError> {
-    let invocation = parent.helm();
-    let (access, helm_access, tells_cluster) = access(given, environment, invocation)?;
+    let helm = parent.helm();
+    let mut access = access(&Sources { given, environment, helm })?;
     let namespace = namespace(given, environment, parent)?;
-    let defaults = match invocation {
-        Some(helm) if helm.is_certain() => Ok(()),
-        _ => Err(silence(parent)),
-    };
-    if let Err(why) = &defaults {
-        if !tells_cluster {
+    if let Some(why) = silence(parent) {
+        if access.kubeconfig.is_none() && access.context.is_none() && access.server.is_none() {
             let add = "--kube-context NAME";
-            return Err(LocateError::Unknown { what: "the cluster", why: why.clone(), add });
+            return Err(LocateError::Unknown { what: "the cluster", why, add });
         }
         if namespace.is_none() && !named_by_documents {
             let add = "--namespace NAME";
-            return Err(LocateError::Unknown { what: "the namespace", why: why.clone(), add });
+            return Err(LocateError::Unknown { what: "the namespace", why, add });
         }
     }
-    let release = release(given, parent)?;
+    // `--kube-context ''` says that the current one is meant.
+    access.context.take_if(|told| told.value.is_empty());
+    let helm_access = helm.and_then(|_| helm_access(&access));
     // Then Helm says nothing of it, or the two would have been compared.
-    let ours = namespace.as_ref().is_some_and(|told| matches!(told.from, Source::Belay(_)));
-    Ok(Place {
-        access,
-        helm_access,
-        namespace_must_be_default: invocation.is_some() && ours,
-        namespace,
-        release,
-    })
+    let ours = namespace.as_ref().is_some_and(Sourced::is_belays);
+    Ok(Place { access, helm_access, namespace_must_be_default: helm.is_some() && ours, namespace })
 }
 
 /// The namespace that an option, a variable or Helm's command line names.
@@ -175,13 +175,8 @@ pub(crate) fn namespace(
     environment: &Environment,
     parent: &Parent,
 ) -> Result<Option<Sourced<String>>, LocateError> {
-    Sources {
-        what: "the namespace",
-        belay: given.namespace.clone(),
-        variable: environment.namespace.clone().map(|value| (value, "HELM_NAMESPACE")),
-        helm: Helms::of(parent.helm(), "namespace", |helm| helm.namespace.clone()),
-    }
-    .text()
+    let sources = Sources { given, environment, helm: parent.helm() };
+    sources.get("the namespace", "namespace", "HELM_NAMESPACE", |it| it.namespace.as_ref())
 }
 
 /// The release that an option or Helm's command line names.
@@ -189,138 +184,72 @@ pub(crate) fn release(
     given: &Options,
     parent: &Parent,
 ) -> Result<Option<Sourced<String>>, LocateError> {
-    Sources {
-        what: "the release",
-        belay: given.release.clone(),
-        variable: None,
-        helm: Helms::of(parent.helm(), "", |helm| helm.release.clone()),
-    }
-    .text()
+    let helms = parent.helm().and_then(|helm| helm.release.clone());
+    let helms = helms.map(|name| Sourced::new(name, Source::HelmCommandLine));
+    agreed("the release", given.sourced("release", given.release.clone()), helms)
 }
 
-/// Why a parent tells nothing.
-fn silence(parent: &Parent) -> String {
-    match parent {
+/// Why Helm's defaults cannot be assumed, if they cannot.
+fn silence(parent: &Parent) -> Option<String> {
+    Some(match parent {
         Parent::Helm(helm) => {
-            let doubt = helm.doubt.map(|doubt| format!(": {doubt}")).unwrap_or_default();
-            format!("Helm's command line could not be understood in full{doubt}")
+            format!("Helm's command line could not be understood in full: {}", helm.doubt?)
         }
         Parent::Other { program } => {
             format!("the parent process is {program}, not Helm, so its command line tells nothing")
         }
         Parent::Hidden { why } => format!("the parent's command line cannot be read: {why}"),
-    }
+    })
 }
 
-/// Access for us; that of Helm where it must be compared; whether anything told the cluster.
-fn access(
-    given: &Options,
-    environment: &Environment,
-    invocation: Option<&Invocation>,
-) -> Result<(Access, Option<Access>, bool), LocateError> {
-    let kubeconfig = Sources {
-        what: "the kubeconfig",
-        belay: given.kubeconfig.clone(),
-        variable: None,
-        helm: Helms::of(invocation, "kubeconfig", |helm| helm.kubeconfig.clone()),
-    }
-    .path()?;
-    let context = Sources {
-        what: "the context",
-        belay: given.kube_context.clone(),
-        variable: environment.kube_context.clone().map(|value| (value, "HELM_KUBECONTEXT")),
-        helm: Helms::of(invocation, "kube-context", |helm| helm.kube_context.clone()),
-    }
-    .text()?;
-    let server = Sources {
-        what: "the API server",
-        belay: given.kube_apiserver.clone(),
-        variable: environment.kube_apiserver.clone().map(|value| (value, "HELM_KUBEAPISERVER")),
-        helm: Helms::of(invocation, "kube-apiserver", |helm| helm.kube_apiserver.clone()),
-    }
-    .text()?;
-    let tells_cluster = kubeconfig.is_some() || context.is_some() || server.is_some();
-    let access = Access {
-        kubeconfig,
-        // `--kube-context ''` says that the current one is meant.
-        context: context.filter(|told| !told.value.is_empty()),
-        server,
-        token: Sources {
-            what: "the token",
-            belay: given.kube_token.clone(),
-            variable: environment.kube_token.clone().map(|value| (value, "HELM_KUBETOKEN")),
-            helm: Helms::of(invocation, "kube-token", |helm| helm.kube_token.clone()),
-        }
-        .secret()?,
-        ca_file: Sources {
-            what: "the certificate authority",
-            belay: given.kube_ca_file.clone(),
-            variable: environment.kube_ca_file.clone().map(|value| (value, "HELM_KUBECAFILE")),
-            helm: Helms::of(invocation, "kube-ca-file", |helm| helm.kube_ca_file.clone()),
-        }
-        .path()?,
-        as_user: Sources {
-            what: "the user to act as",
-            belay: given.kube_as_user.clone(),
-            variable: environment.kube_as_user.clone().map(|value| (value, "HELM_KUBEASUSER")),
-            helm: Helms::of(invocation, "kube-as-user", |helm| helm.kube_as_user.clone()),
-        }
-        .text()?,
-        as_groups: Sources {
-            what: "the groups to act as",
-            belay: given.kube_as_groups.clone(),
-            variable: some(&environment.kube_as_groups).map(|value| (value, "HELM_KUBEASGROUPS")),
-            helm: Helms::of(invocation, "kube-as-group", |helm| some(&helm.kube_as_groups)),
-        }
-        .list()?,
-        tls_server_name: Sources {
-            what: "the TLS server name",
-            belay: given.kube_tls_server_name.clone(),
-            variable: (environment.kube_tls_server_name.clone())
-                .map(|value| (value, "HELM_KUBETLS_SERVER_NAME")),
-            helm: Helms::of(invocation, "kube-tls-server-name", |helm| {
-                helm.kube_tls_server_name.clone()
-            }),
-        }
-        .text()?,
-        insecure_skip_tls_verify: given.kube_insecure_skip_tls_verify
-            || skips_tls_verification(environment, invocation),
-    };
-    let helm_access = invocation.and_then(|_| others_access(&access));
-    Ok((access, helm_access, tells_cluster))
-}
-
-/// Whether Helm looks at the server's certificate: its flag counts, also as `=false`, before the
-/// variable.
-fn skips_tls_verification(environment: &Environment, invocation: Option<&Invocation>) -> bool {
-    match invocation {
-        Some(helm) if helm.given.contains(&"kube-insecure-skip-tls-verify") => {
-            helm.kube_insecure_skip_tls_verify
-        }
-        _ => environment.kube_insecure_skip_tls_verify,
-    }
+fn access(from: &Sources<'_>) -> Result<Access, LocateError> {
+    // Helm's flag counts, also as `=false`, before the variable.
+    let tls_flag = from.helm.filter(|helm| helm.given.contains(&"kube-insecure-skip-tls-verify"));
+    let helms_tls = tls_flag.map_or(&from.environment.kube, |helm| &helm.kube);
+    Ok(Access {
+        kubeconfig: from
+            .get("the kubeconfig", "kubeconfig", "KUBECONFIG", |it| it.kubeconfig.as_ref())?,
+        context: from.get("the context", "kube-context", "HELM_KUBECONTEXT", |it| {
+            it.kube_context.as_ref()
+        })?,
+        server: from.get("the API server", "kube-apiserver", "HELM_KUBEAPISERVER", |it| {
+            it.kube_apiserver.as_ref()
+        })?,
+        token: from
+            .get("the token", "kube-token", "HELM_KUBETOKEN", |it| it.kube_token.as_ref())?,
+        ca_file: from.get(
+            "the certificate authority",
+            "kube-ca-file",
+            "HELM_KUBECAFILE",
+            |it| it.kube_ca_file.as_ref(),
+        )?,
+        as_user: from.get("the user to act as", "kube-as-user", "HELM_KUBEASUSER", |it| {
+            it.kube_as_user.as_ref()
+        })?,
+        as_groups: from.get(
+            "the groups to act as",
+            "kube-as-group",
+            "HELM_KUBEASGROUPS",
+            |it| Some(&it.kube_as_group).filter(|groups| !groups.is_empty()),
+        )?,
+        tls_server_name: from.get(
+            "the TLS server name",
+            "kube-tls-server-name",
+            "HELM_KUBETLS_SERVER_NAME",
+            |it| it.kube_tls_server_name.as_ref(),
+        )?,
+        insecure_skip_tls_verify: from.given.kube.kube_insecure_skip_tls_verify
+            || helms_tls.kube_insecure_skip_tls_verify,
+    })
 }
 
 /// What Helm uses, where options of belay's replace a default of Helm's and may lead elsewhere.
-fn others_access(access: &Access) -> Option<Access> {
-    fn is_ours<T>(told: Option<&Sourced<T>>) -> bool {
-        told.is_some_and(|told| matches!(told.from, Source::Belay(_)))
-    }
-    let mut other = access.clone();
-    if is_ours(access.kubeconfig.as_ref()) {
-        other.kubeconfig = None;
-    }
-    if is_ours(access.context.as_ref()) {
-        other.context = None;
-    }
-    if is_ours(access.server.as_ref()) {
-        other.server = None;
-    }
-    (other != *access).then_some(other)
-}
-
-fn some(list: &[String]) -> Option<Vec<String>> {
-    (!list.is_empty()).then(|| list.to_vec())
+fn helm_access(access: &Access) -> Option<Access> {
+    let mut helms = access.clone();
+    helms.kubeconfig.take_if(|told| told.is_belays());
+    helms.context.take_if(|told| told.is_belays());
+    helms.server.take_if(|told| told.is_belays());
+    (helms != *access).then_some(helms)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@ use rstest::rstest;
 
 use super::*;
 
-const OPTION: Source = Source::Belay("--namespace");
+const OPTION: Source = Source::Belay("namespace");
 
 fn helm(change: impl FnOnce(&mut Invocation)) -> Parent {
     let words = ["upgrade", "web", "./chart", "--post-renderer", "belay"].map(str::to_owned);
@@ -20,11 +20,11 @@ fn hidden() -> Parent {
 }
 
 fn namespace(value: &str) -> Options {
-    Options { namespace: Some(Sourced::new(value.to_owned(), OPTION)), ..Options::default() }
+    Options { kube: variable(value).kube, ..Options::default() }
 }
 
 fn with_context(mut given: Options, value: &str) -> Options {
-    given.kube_context = Some(Sourced::new(value.to_owned(), Source::Belay("--kube-context")));
+    given.kube.kube_context = Some(value.to_owned());
     given
 }
 
@@ -33,7 +33,7 @@ fn nothing() -> Environment {
 }
 
 fn variable(namespace: &str) -> Environment {
-    Environment { namespace: Some(namespace.to_owned()), ..nothing() }
+    crate::helm::environment::read(&|name| (name == "HELM_NAMESPACE").then(|| namespace.to_owned()))
 }
 
 #[test]
@@ -42,7 +42,8 @@ fn a_plain_helm_upgrade_tells_everything_by_its_defaults() {
     assert_eq!(place.access, Access::default());
     assert_eq!(place.helm_access, None);
     assert_eq!(place.namespace, None);
-    assert_eq!(place.release, Some(Sourced::new("web".to_owned(), Source::HelmCommandLine)));
+    let release = release(&Options::default(), &helm(|_| {})).unwrap();
+    assert_eq!(release, Some(Sourced::new("web".to_owned(), Source::HelmCommandLine)));
 }
 
 #[rstest]
@@ -76,7 +77,7 @@ fn the_namespace_is_told_by(
     #[case] value: &str,
     #[case] from: Source,
 ) {
-    let parent = helm(|helm| helm.namespace = flag.map(str::to_owned));
+    let parent = helm(|helm| helm.kube.namespace = flag.map(str::to_owned));
     let place = locate(&given, &environment, &parent, false).unwrap();
     assert_eq!(place.namespace, Some(Sourced::new(value.to_owned(), from)));
     // Helm said nothing of it: then it must be what Helm takes by default, which only the
@@ -103,7 +104,7 @@ fn a_contradiction_fails_and_says_which(
     #[case] flag: Option<&str>,
     #[case] words: &str,
 ) {
-    let parent = helm(|helm| helm.namespace = flag.map(str::to_owned));
+    let parent = helm(|helm| helm.kube.namespace = flag.map(str::to_owned));
     let error = locate(&given, &environment, &parent, false).unwrap_err().to_string();
     assert!(error.contains(words), "{error}");
 }
@@ -111,11 +112,9 @@ fn a_contradiction_fails_and_says_which(
 #[test]
 fn a_token_is_compared_but_never_shown() {
     let token = |text: &str| text.parse::<Secret>().unwrap();
-    let given = Options {
-        kube_token: Some(Sourced::new(token("hunter2"), Source::Belay("--kube-token"))),
-        ..Options::default()
-    };
-    let parent = helm(|helm| helm.kube_token = Some(token("hunter3")));
+    let mut given = Options::default();
+    given.kube.kube_token = Some(token("hunter2"));
+    let parent = helm(|helm| helm.kube.kube_token = Some(token("hunter3")));
     let error = locate(&given, &nothing(), &parent, false).unwrap_err();
     let text = format!("{error} {error:?}");
     assert!(text.contains("the token") && !text.contains("hunter"), "{text}");
@@ -178,12 +177,13 @@ fn an_option_that_replaces_a_default_of_helms_must_lead_to_the_same_server() {
     assert_eq!(place.helm_access, Some(Access::default()));
 }
 
-#[test]
-fn a_release_that_contradicts_helm_fails() {
-    let release = Some(Sourced::new("api".to_owned(), Source::Belay("--release")));
-    let given = Options { release, ..Options::default() };
-    let error = locate(&given, &nothing(), &helm(|_| {}), false).unwrap_err();
-    assert!(error.to_string().contains("the release: --release says \"api\""), "{error}");
+#[rstest]
+#[case::the_option(vec![], "--release")]
+#[case::its_variable(vec!["release".to_owned()], "BELAY_RELEASE")]
+fn a_release_that_contradicts_helm_fails(#[case] variables: Vec<String>, #[case] source: &str) {
+    let given = Options { release: Some("api".to_owned()), variables, ..Options::default() };
+    let error = release(&given, &helm(|_| {})).unwrap_err().to_string();
+    assert!(error.contains(&format!("the release: {source} says \"api\"")), "{error}");
 }
 
 #[rstest]
@@ -198,9 +198,10 @@ fn certificates_are_checked_unless_helm_does_not(
 ) {
     let parent = helm(|helm| {
         helm.given.extend(flag.map(|_| "kube-insecure-skip-tls-verify"));
-        helm.kube_insecure_skip_tls_verify = flag.unwrap_or_default();
+        helm.kube.kube_insecure_skip_tls_verify = flag.unwrap_or_default();
     });
-    let environment = Environment { kube_insecure_skip_tls_verify: variable, ..nothing() };
+    let mut environment = nothing();
+    environment.kube.kube_insecure_skip_tls_verify = variable;
     let place = locate(&Options::default(), &environment, &parent, false).unwrap();
     assert_eq!(place.access.insecure_skip_tls_verify, expected);
 }

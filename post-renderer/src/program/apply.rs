@@ -4,9 +4,9 @@ use belay_engine::post_render::Apply;
 
 use crate::{
     cluster::{ApplyMethod, RecordAnswer},
-    helm::ServerSide as HelmServerSide,
+    helm::ServerSide,
     locate::Source,
-    program::{Setting, cli::ServerSide, observe::Observed},
+    program::{Setting, observe::Observed},
     report::Fact,
     scan::{FILENAME_ANNOTATION, Manifest},
 };
@@ -24,41 +24,31 @@ pub(super) fn stated(
     };
     let helm_3 = !setting.cli.explain && !is_marked;
     let helm = setting.parent.helm();
-    let flag = helm.and_then(|helm| helm.server_side);
+    let told = |server_side| match server_side {
+        ServerSide::Auto => None,
+        ServerSide::True => Some(Apply::ServerSide),
+        ServerSide::False => Some(Apply::ClientSide),
+    };
     let contradiction = |ours: &str, helms: &str| {
         Err(format!(
             "how Helm applies: --server-side says {ours}, but {helms}; belay must know how Helm \
              applies, so make them agree or leave --server-side out"
         ))
     };
-    let option = match setting.cli.server_side {
-        ServerSide::Auto => None,
-        ServerSide::True => Some(Apply::ServerSide),
-        ServerSide::False => Some(Apply::ClientSide),
-    };
-    match (option, flag) {
+    match (told(setting.cli.server_side), helm.and_then(|helm| told(helm.server_side?))) {
         (Some(Apply::ServerSide), _) if helm_3 && helm.is_some() => {
-            return contradiction("true", "this is Helm 3, which applies on the client side");
+            contradiction("true", "this is Helm 3, which applies on the client side")
         }
-        (Some(Apply::ServerSide), Some(HelmServerSide::False)) => {
-            return contradiction("true", "helm's command line says false");
+        (Some(Apply::ServerSide), Some(Apply::ClientSide)) => {
+            contradiction("true", "helm's command line says false")
         }
-        (Some(Apply::ClientSide), Some(HelmServerSide::True)) => {
-            return contradiction("false", "helm's command line says true");
+        (Some(Apply::ClientSide), Some(Apply::ServerSide)) => {
+            contradiction("false", "helm's command line says true")
         }
-        _ => {}
+        (Some(apply), _) => Ok(Some((apply, "--server-side".to_owned()))),
+        (None, _) if helm_3 => Ok(Some((Apply::ClientSide, "the input is Helm 3's".to_owned()))),
+        (None, flag) => Ok(flag.map(|apply| (apply, Source::HelmCommandLine.to_string()))),
     }
-    Ok(match (option, flag) {
-        (Some(apply), _) => Some((apply, "--server-side".to_owned())),
-        (None, _) if helm_3 => Some((Apply::ClientSide, "the input is Helm 3's".to_owned())),
-        (None, Some(HelmServerSide::True)) => {
-            Some((Apply::ServerSide, Source::HelmCommandLine.to_string()))
-        }
-        (None, Some(HelmServerSide::False)) => {
-            Some((Apply::ClientSide, Source::HelmCommandLine.to_string()))
-        }
-        (None, Some(HelmServerSide::Auto) | None) => None,
-    })
 }
 
 /// How Helm applied last time, by the release's newest record; and where that answer comes from.

@@ -16,8 +16,8 @@ use clap::{
 };
 
 use crate::{
-    helm::Secret,
-    locate::{Options, Source, Sourced},
+    helm::{KubeFlags, ServerSide},
+    locate::Options,
 };
 
 /// Keeps Helm's hands off the image that an operator owns and the replicas that an autoscaler sets.
@@ -72,45 +72,8 @@ pub struct Cli {
     #[arg(long, value_name = "NAME", env = "BELAY_RELEASE")]
     pub release: Option<String>,
 
-    /// The namespace for documents that name none
-    #[arg(short, long, value_name = "NS", env = "BELAY_NAMESPACE")]
-    pub namespace: Option<String>,
-
-    /// The context of the kubeconfig; empty: the current one is meant
-    #[arg(long, value_name = "C", env = "BELAY_KUBE_CONTEXT")]
-    pub kube_context: Option<String>,
-
-    /// The kubeconfig file
-    #[arg(long, value_name = "F", env = "BELAY_KUBECONFIG")]
-    pub kubeconfig: Option<PathBuf>,
-
-    /// The API server's URL
-    #[arg(long, value_name = "URL", env = "BELAY_KUBE_APISERVER")]
-    pub kube_apiserver: Option<String>,
-
-    /// A bearer token
-    #[arg(long, value_name = "T", env = "BELAY_KUBE_TOKEN", hide_env_values = true)]
-    pub kube_token: Option<Secret>,
-
-    /// The API server's certificate authority
-    #[arg(long, value_name = "F", env = "BELAY_KUBE_CA_FILE")]
-    pub kube_ca_file: Option<PathBuf>,
-
-    /// The user to act as
-    #[arg(long, value_name = "U", env = "BELAY_KUBE_AS_USER")]
-    pub kube_as_user: Option<String>,
-
-    /// A group to act as; repeatable
-    #[arg(long, value_name = "G", env = "BELAY_KUBE_AS_GROUP", value_delimiter = ',')]
-    pub kube_as_group: Vec<String>,
-
-    /// The name that the API server's certificate must carry
-    #[arg(long, value_name = "N", env = "BELAY_KUBE_TLS_SERVER_NAME")]
-    pub kube_tls_server_name: Option<String>,
-
-    /// Do not check the API server's certificate
-    #[arg(long, env = "BELAY_KUBE_INSECURE_SKIP_TLS_VERIFY", value_parser = BoolishValueParser::new())]
-    pub kube_insecure_skip_tls_verify: bool,
+    #[command(flatten)]
+    kube: KubeFlags,
 
     /// How Helm will apply; auto: as its input, its command line or its newest release record tell
     #[arg(long, value_enum, default_value_t = ServerSide::Auto, env = "BELAY_SERVER_SIDE")]
@@ -178,17 +141,6 @@ pub enum Mode {
     Strip,
 }
 
-/// `--server-side`
-#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum ServerSide {
-    /// Find out.
-    Auto,
-    /// On the server side.
-    True,
-    /// On the client side.
-    False,
-}
-
 /// `--report`
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Format {
@@ -223,9 +175,10 @@ impl Cli {
             command.try_get_matches_from(arguments.into_iter().map(Into::<OsString>::into))?;
         let is_variable =
             |id: &&Id| matches.value_source(id.as_str()) == Some(ValueSource::EnvVariable);
-        let variables: Vec<Id> = matches.ids().filter(is_variable).cloned().collect();
+        let variables =
+            matches.ids().filter(is_variable).map(|id| id.as_str().replace('_', "-")).collect();
         let mut cli = Self::from_arg_matches_mut(&mut matches)?;
-        cli.given = cli.given(&variables);
+        cli.given = cli.given(variables);
         if cli.keeps(Fields::Jobs) && !cli.keeps(Fields::Image) {
             let why = "--fields jobs copies the images that are kept; use --fields image,jobs";
             return Err(Self::command().error(clap::error::ErrorKind::ArgumentConflict, why));
@@ -243,57 +196,22 @@ impl Cli {
         &self.given
     }
 
-    /// `variables`: the options that a variable stands in for.
-    fn given(&self, variables: &[Id]) -> Options {
-        let from = |id: &str, option: &'static str, variable: &'static str| {
-            let is_variable = variables.iter().any(|known| known.as_str() == id);
-            Source::Belay(if is_variable { variable } else { option })
-        };
-        // An empty variable is one that is not set, but for the context, where it has a meaning.
-        let text = |value: &Option<String>, source: Source| {
-            let value = value.clone().filter(|value| !value.is_empty())?;
-            Some(Sourced::new(value, source))
-        };
-        let path = |value: &Option<PathBuf>, source: Source| {
-            let value = value.clone().filter(|value| !value.as_os_str().is_empty())?;
-            Some(Sourced::new(std::path::absolute(&value).unwrap_or(value), source))
-        };
-        let context = from("kube_context", "--kube-context", "BELAY_KUBE_CONTEXT");
-        let groups = from("kube_as_group", "--kube-as-group", "BELAY_KUBE_AS_GROUP");
-        let token = from("kube_token", "--kube-token", "BELAY_KUBE_TOKEN");
-        Options {
-            namespace: text(&self.namespace, from("namespace", "--namespace", "BELAY_NAMESPACE")),
-            release: text(&self.release, from("release", "--release", "BELAY_RELEASE")),
-            kube_context: self.kube_context.clone().map(|value| Sourced::new(value, context)),
-            kubeconfig: path(
-                &self.kubeconfig,
-                from("kubeconfig", "--kubeconfig", "BELAY_KUBECONFIG"),
-            ),
-            kube_apiserver: text(
-                &self.kube_apiserver,
-                from("kube_apiserver", "--kube-apiserver", "BELAY_KUBE_APISERVER"),
-            ),
-            kube_token: self.kube_token.clone().map(|value| Sourced::new(value, token)),
-            kube_ca_file: path(
-                &self.kube_ca_file,
-                from("kube_ca_file", "--kube-ca-file", "BELAY_KUBE_CA_FILE"),
-            ),
-            kube_as_user: text(
-                &self.kube_as_user,
-                from("kube_as_user", "--kube-as-user", "BELAY_KUBE_AS_USER"),
-            ),
-            kube_as_groups: (!self.kube_as_group.is_empty())
-                .then(|| Sourced::new(self.kube_as_group.clone(), groups)),
-            kube_tls_server_name: text(
-                &self.kube_tls_server_name,
-                from(
-                    "kube_tls_server_name",
-                    "--kube-tls-server-name",
-                    "BELAY_KUBE_TLS_SERVER_NAME",
-                ),
-            ),
-            kube_insecure_skip_tls_verify: self.kube_insecure_skip_tls_verify,
+    fn given(&self, variables: Vec<String>) -> Options {
+        let (mut kube, mut release) = (self.kube.clone(), self.release.clone());
+        // An empty value is one that is not set, but for the context, where it has a meaning.
+        for text in [
+            &mut release,
+            &mut kube.namespace,
+            &mut kube.kube_apiserver,
+            &mut kube.kube_as_user,
+            &mut kube.kube_tls_server_name,
+        ] {
+            text.take_if(|text| text.is_empty());
         }
+        for path in [&mut kube.kubeconfig, &mut kube.kube_ca_file] {
+            *path = path.take().map(|path| std::path::absolute(&path).unwrap_or(path));
+        }
+        Options { kube, release, variables }
     }
 }
 

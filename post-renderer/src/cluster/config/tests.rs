@@ -35,17 +35,11 @@ fn bed() -> Bed {
 }
 
 fn place(access: Access) -> Place {
-    Place {
-        access,
-        helm_access: None,
-        namespace: None,
-        namespace_must_be_default: false,
-        release: None,
-    }
+    Place { access, helm_access: None, namespace: None, namespace_must_be_default: false }
 }
 
 fn ours(value: &str) -> Sourced<String> {
-    Sourced::new(value.to_owned(), Source::Belay("--kube-context"))
+    Sourced::new(value.to_owned(), Source::Belay("kube-context"))
 }
 
 #[test]
@@ -122,7 +116,7 @@ fn a_namespace_in_place_of_helms_default_must_be_that_default(
     #[case] fits: bool,
 ) {
     let bed = bed();
-    let namespace = Some(Sourced::new(namespace.to_owned(), Source::Belay("--namespace")));
+    let namespace = Some(Sourced::new(namespace.to_owned(), Source::Belay("namespace")));
     let place = Place { namespace, namespace_must_be_default: true, ..place(bed.access) };
     assert_eq!(resolve(&place, None).is_ok(), fits);
 }

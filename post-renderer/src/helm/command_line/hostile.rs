@@ -24,7 +24,7 @@ fn hostile_arguments_are_read_to_their_end(#[case] hostile: Vec<String>) {
             [command, "-n", "shop"].map(str::to_owned).into_iter().chain(hostile.clone()).collect();
         let invocation = parse(&args);
         if command == "upgrade" {
-            assert!(invocation.namespace.is_some());
+            assert!(invocation.kube.namespace.is_some());
             assert_eq!(invocation.release, None);
         }
         parse(&hostile);

@@ -11,6 +11,8 @@ mod tests;
 
 use std::{collections::HashSet, mem, path::PathBuf};
 
+use clap::ValueEnum as _;
+
 use super::{
     Command, Doubt, DryRun, Invocation, Secret, ServerSide,
     flags::{self, Arity, Flag, Meaning, Scope},
@@ -129,21 +131,22 @@ impl<'a> Draft<'a> {
         // What is empty is not said.
         let said = || Some(text.to_owned()).filter(|text| !text.is_empty());
         let invocation = &mut self.invocation;
+        let kube = &mut invocation.kube;
         match flag.meaning {
             Meaning::Nothing => {}
             Meaning::Integer => {
                 text.parse::<i32>().map_err(|_| BadValue)?;
             }
-            Meaning::Namespace => invocation.namespace = said(),
-            Meaning::KubeContext => invocation.kube_context = said(),
-            Meaning::Kubeconfig => invocation.kubeconfig = said().map(PathBuf::from),
-            Meaning::KubeApiserver => invocation.kube_apiserver = said(),
-            Meaning::KubeToken => invocation.kube_token = said().map(Secret::from),
-            Meaning::KubeCaFile => invocation.kube_ca_file = said().map(PathBuf::from),
-            Meaning::KubeAsUser => invocation.kube_as_user = said(),
-            Meaning::KubeAsGroup => invocation.kube_as_groups.push(text.to_owned()),
-            Meaning::KubeTlsServerName => invocation.kube_tls_server_name = said(),
-            Meaning::KubeInsecureSkipTlsVerify => invocation.kube_insecure_skip_tls_verify = on,
+            Meaning::Namespace => kube.namespace = said(),
+            Meaning::KubeContext => kube.kube_context = said(),
+            Meaning::Kubeconfig => kube.kubeconfig = said().map(PathBuf::from),
+            Meaning::KubeApiserver => kube.kube_apiserver = said(),
+            Meaning::KubeToken => kube.kube_token = said().map(Secret::from),
+            Meaning::KubeCaFile => kube.kube_ca_file = said().map(PathBuf::from),
+            Meaning::KubeAsUser => kube.kube_as_user = said(),
+            Meaning::KubeAsGroup => kube.kube_as_group.push(text.to_owned()),
+            Meaning::KubeTlsServerName => kube.kube_tls_server_name = said(),
+            Meaning::KubeInsecureSkipTlsVerify => kube.kube_insecure_skip_tls_verify = on,
             Meaning::ServerSide if flag.arity == Arity::Switch => {
                 self.server_side = Some(if on { "true" } else { "false" });
             }
@@ -176,7 +179,9 @@ impl<'a> Draft<'a> {
     }
 
     fn server_side(&self) -> Result<Option<ServerSide>, Doubt> {
-        let read = |text| server_side(text).ok_or(Doubt::Value { flag: "server-side" });
+        let read = |text| {
+            ServerSide::from_str(text, false).map_err(|_| Doubt::Value { flag: "server-side" })
+        };
         self.server_side.map(read).transpose()
     }
 
@@ -202,7 +207,7 @@ impl<'a> Draft<'a> {
             self.early.iter().copied().filter(|flag| !late.contains(flag)).collect();
         invocation.given = once_each(self.early.into_iter().chain(late).collect());
         // Each reading adds its groups to those of the one before.
-        invocation.kube_as_groups = once_each(mem::take(&mut invocation.kube_as_groups));
+        invocation.kube.kube_as_group = once_each(mem::take(&mut invocation.kube.kube_as_group));
         invocation
     }
 }
@@ -211,15 +216,6 @@ fn once_each<T: Clone + Eq + std::hash::Hash>(mut items: Vec<T>) -> Vec<T> {
     let mut seen = HashSet::new();
     items.retain(|item| seen.insert(item.clone()));
     items
-}
-
-fn server_side(text: &str) -> Option<ServerSide> {
-    match text {
-        "true" => Some(ServerSide::True),
-        "false" => Some(ServerSide::False),
-        "auto" => Some(ServerSide::Auto),
-        _ => None,
-    }
 }
 
 /// What a value of `--dry-run` comes to in either major; what both take means the same to both.

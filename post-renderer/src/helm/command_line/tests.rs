@@ -3,6 +3,7 @@ use std::path::Path;
 use rstest::rstest;
 
 use super::*;
+use crate::helm::KubeFlags;
 
 fn parse_all(args: &[&str]) -> Invocation {
     parse(&args.iter().map(|arg| (*arg).to_owned()).collect::<Vec<_>>())
@@ -37,16 +38,18 @@ fn every_flag_ends_in_its_own_field() {
         command: Command::Upgrade,
         doubt: None,
         release: Some("web".to_owned()),
-        namespace: Some("shop".to_owned()),
-        kube_context: Some("prod".to_owned()),
-        kubeconfig: Some("./k".into()),
-        kube_apiserver: Some("https://prod:6443".to_owned()),
-        kube_token: Some("hunter2".to_owned().into()),
-        kube_ca_file: Some("ca.pem".into()),
-        kube_as_user: Some("deployer".to_owned()),
-        kube_as_groups: vec!["ops".to_owned()],
-        kube_tls_server_name: Some("kube.example.com".to_owned()),
-        kube_insecure_skip_tls_verify: true,
+        kube: KubeFlags {
+            namespace: Some("shop".to_owned()),
+            kube_context: Some("prod".to_owned()),
+            kubeconfig: Some("./k".into()),
+            kube_apiserver: Some("https://prod:6443".to_owned()),
+            kube_token: Some("hunter2".to_owned().into()),
+            kube_ca_file: Some("ca.pem".into()),
+            kube_as_user: Some("deployer".to_owned()),
+            kube_as_group: vec!["ops".to_owned()],
+            kube_tls_server_name: Some("kube.example.com".to_owned()),
+            kube_insecure_skip_tls_verify: true,
+        },
         given: vec![
             "namespace",
             "kube-context",
@@ -122,7 +125,7 @@ fn the_command_is_the_first_word_that_is_no_flags_value(
 #[case("upgrade web ./c -test.n=x", None)]
 fn a_value_is_found_in_every_spelling(#[case] args: &str, #[case] namespace: Option<&str>) {
     let invocation = line(args);
-    assert_eq!(invocation.namespace.as_deref(), namespace);
+    assert_eq!(invocation.kube.namespace.as_deref(), namespace);
     assert_eq!(invocation.release.as_deref(), Some("web"));
 }
 
@@ -130,8 +133,8 @@ fn a_value_is_found_in_every_spelling(#[case] args: &str, #[case] namespace: Opt
 fn an_empty_value_is_none_but_was_given() {
     let args = ["upgrade", "web", "./c", "-n", "", "--kube-context=", "--kube-token", ""];
     let invocation = parse_all(&args);
-    assert_eq!((invocation.namespace, invocation.kube_context), (None, None));
-    assert_eq!(invocation.kube_token, None);
+    assert_eq!((invocation.kube.namespace, invocation.kube.kube_context), (None, None));
+    assert_eq!(invocation.kube.kube_token, None);
     assert_eq!(invocation.given, ["namespace", "kube-context", "kube-token"]);
     assert_eq!(invocation.release.as_deref(), Some("web"));
     assert!(invocation.is_certain());
@@ -214,8 +217,8 @@ fn what_is_not_understood_hides_the_release(#[case] args: &str, #[case] doubt: D
 fn flags_beside_an_unknown_one_still_count(#[case] args: &str) {
     let invocation = line(args);
     assert!(!invocation.is_certain());
-    assert_eq!(invocation.namespace.as_deref(), Some("shop"));
-    assert_eq!(invocation.kube_context.as_deref(), Some("prod"));
+    assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
+    assert_eq!(invocation.kube.kube_context.as_deref(), Some("prod"));
 }
 
 #[test]
@@ -223,7 +226,7 @@ fn an_unknown_flag_that_holds_its_value_hides_nothing() {
     let invocation = line("upgrade web ./c --new=x -X=y -n shop");
     assert!(invocation.is_certain());
     assert_eq!(invocation.release.as_deref(), Some("web"));
-    assert_eq!(invocation.namespace.as_deref(), Some("shop"));
+    assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
 }
 
 #[rstest]
@@ -309,7 +312,7 @@ fn both_names_of_one_switch_set_the_same(#[case] args: &str, #[case] expected: b
 #[test]
 fn groups_add_up_and_each_is_kept_once() {
     let invocation = line("upgrade web ./c --kube-as-group ops --kube-as-group=dev,x");
-    assert_eq!(invocation.kube_as_groups, ["ops", "dev,x"]);
+    assert_eq!(invocation.kube.kube_as_group, ["ops", "dev,x"]);
 }
 
 #[rstest]
@@ -328,7 +331,7 @@ fn helm_takes_its_own_flags_out_of_other_arguments(
     #[case] namespace: Option<&str>,
 ) {
     let invocation = line(&format!("upgrade web ./c {args}"));
-    assert_eq!(invocation.namespace.as_deref(), namespace);
+    assert_eq!(invocation.kube.namespace.as_deref(), namespace);
     assert_eq!(invocation.strays == ["namespace"], namespace.is_some());
     assert_eq!(invocation.given, invocation.strays);
     assert_eq!(invocation.release.as_deref(), Some("web"));
@@ -338,7 +341,7 @@ fn helm_takes_its_own_flags_out_of_other_arguments(
 #[test]
 fn a_flag_of_its_own_goes_before_one_out_of_another_argument() {
     let invocation = line("upgrade web ./c -n shop --description -note");
-    assert_eq!(invocation.namespace.as_deref(), Some("shop"));
+    assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
     assert_eq!(invocation.strays, [""; 0]);
 }
 
@@ -346,16 +349,16 @@ fn a_flag_of_its_own_goes_before_one_out_of_another_argument() {
 fn helms_first_reading_ends_at_its_first_error() {
     // -v takes no text, so that what follows is for the second reading alone.
     let invocation = line("upgrade web ./c -fvalues.yaml --description -note");
-    assert_eq!(invocation.namespace, None);
+    assert_eq!(invocation.kube.namespace, None);
     let invocation = line("upgrade web ./c -h --description -note");
-    assert_eq!(invocation.namespace, None);
+    assert_eq!(invocation.kube.namespace, None);
 }
 
 #[test]
 fn a_command_that_renders_nothing_still_says_where() {
     let invocation = line("get manifest web -n shop --kube-context=prod -o yaml");
-    assert_eq!(invocation.namespace.as_deref(), Some("shop"));
-    assert_eq!(invocation.kube_context.as_deref(), Some("prod"));
+    assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
+    assert_eq!(invocation.kube.kube_context.as_deref(), Some("prod"));
     assert_eq!(invocation.doubt, Some(Doubt::Command));
     assert_eq!(invocation.release, None);
 }
@@ -364,8 +367,8 @@ fn a_command_that_renders_nothing_still_says_where() {
 fn paths_become_absolute_where_they_are_not() {
     let invocation = line("upgrade web ./c --kubeconfig ../k --kube-ca-file /etc/ca.pem");
     let invocation = invocation.resolve(Path::new("/srv/ci"));
-    assert_eq!(invocation.kubeconfig.as_deref(), Some(Path::new("/srv/ci/../k")));
-    assert_eq!(invocation.kube_ca_file.as_deref(), Some(Path::new("/etc/ca.pem")));
+    assert_eq!(invocation.kube.kubeconfig.as_deref(), Some(Path::new("/srv/ci/../k")));
+    assert_eq!(invocation.kube.kube_ca_file.as_deref(), Some(Path::new("/etc/ca.pem")));
 }
 
 #[test]
@@ -388,7 +391,7 @@ fn a_token_is_nowhere_in_what_is_printed() {
             assert!(!printed.contains(part) && !doubt.contains(part), "{printed}{doubt}");
         }
     }
-    let kept = line(&format!("upgrade web ./c --kube-token={token}")).kube_token.unwrap();
+    let kept = line(&format!("upgrade web ./c --kube-token={token}")).kube.kube_token.unwrap();
     assert_eq!(kept.expose(), token);
 }
 

@@ -79,14 +79,14 @@ fn paths_on_the_command_line_start_at_the_folder_helm_runs_in() {
     let line =
         ["helm", "upgrade", "web", "./c", "--kubeconfig=k/config", "--kube-ca-file", "ca.pem"];
     let invocation = helm(judge(process(Some("/bin/helm"), &line)));
-    assert_eq!(invocation.kubeconfig.as_deref(), Some(Path::new("/srv/ci/k/config")));
-    assert_eq!(invocation.kube_ca_file.as_deref(), Some(Path::new("/srv/ci/ca.pem")));
+    assert_eq!(invocation.kube.kubeconfig.as_deref(), Some(Path::new("/srv/ci/k/config")));
+    assert_eq!(invocation.kube.kube_ca_file.as_deref(), Some(Path::new("/srv/ci/ca.pem")));
     let line = ["helm", "upgrade", "web", "./c", "--kubeconfig=/etc/kube"];
     let invocation = helm(judge(process(Some("/bin/helm"), &line)));
-    assert_eq!(invocation.kubeconfig.as_deref(), Some(Path::new("/etc/kube")));
+    assert_eq!(invocation.kube.kubeconfig.as_deref(), Some(Path::new("/etc/kube")));
     let nowhere = Process { folder: None, ..process(None, &["helm", "upgrade", "--kubeconfig=k"]) };
     let here = std::env::current_dir().unwrap().join("k");
-    assert_eq!(helm(judge(nowhere)).kubeconfig, Some(here));
+    assert_eq!(helm(judge(nowhere)).kube.kubeconfig, Some(here));
 }
 
 /// What a process is taken for, in a word.
@@ -163,7 +163,7 @@ fn an_argument_that_is_no_text_leaves_a_doubt_and_the_rest() {
     let odd = Process { doubt: Some(Doubt::Encoding), ..process(None, &line) };
     let invocation = helm(judge(odd));
     assert_eq!((invocation.is_certain(), invocation.doubt), (false, Some(Doubt::Encoding)));
-    assert_eq!(invocation.namespace.as_deref(), Some("shop"));
+    assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
     assert_eq!(invocation.release.as_deref(), Some("web"));
 }
 
@@ -222,7 +222,7 @@ fn arguments_that_ps_prints_in_one_line_are_parted_at_blanks() {
     let invocation = helm(from_ps("/opt/homebrew/bin/helm\n", command));
     assert!(invocation.is_certain(), "{:?}", invocation.doubt);
     assert_eq!(invocation.release.as_deref(), Some("web"));
-    assert_eq!(invocation.namespace.as_deref(), Some("shop"));
+    assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
 }
 
 #[test]
@@ -246,7 +246,7 @@ fn what_ps_leaves_open_is_not_certain(#[case] command: &str) {
     let invocation = helm(from_ps("helm", command));
     assert!(!invocation.is_certain());
     assert_eq!(invocation.release, None);
-    assert_eq!(invocation.namespace.as_deref(), Some("shop"), "what is there still counts");
+    assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"), "what is there still counts");
 }
 
 #[test]

@@ -211,7 +211,7 @@ fn command_lines_are_read_as_both_helms_read_them() -> Result<()> {
         let owned: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
         let invocation = command_line::parse(&owned);
         let release = invocation.release.as_deref();
-        let namespace = invocation.namespace.as_deref().unwrap_or("default");
+        let namespace = invocation.kube.namespace.as_deref().unwrap_or("default");
         let expected = format!("{} in {namespace}", release.unwrap_or("release-name"));
         for (major, binary) in HELMS {
             let output = helm(binary, home.path(), &args)?;
