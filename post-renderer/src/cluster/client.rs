@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use belay_connect::{ProxyError, Transport, error_chain};
+use belay_connect::{Overrides, Proxy, Transport};
+use belay_engine::post_render::Unread;
 use bytes::Bytes;
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
@@ -10,7 +11,7 @@ use kube::client::Body;
 use secrecy::{ExposeSecret, SecretString};
 use tower::ServiceExt as _;
 
-use crate::cluster::{ConfigError, Destination, ReadError};
+use crate::cluster::{ConfigError, Destination};
 
 const USER_AGENT: &str = concat!("belay/", env!("CARGO_PKG_VERSION"));
 
@@ -26,12 +27,6 @@ pub struct Cluster {
     token: Option<SecretString>,
 }
 
-impl std::fmt::Debug for Cluster {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Cluster").field("server", &self.server).finish_non_exhaustive()
-    }
-}
-
 impl Cluster {
     /// Prepares the connection; nothing is sent yet. A credential plugin of the
     /// kubeconfig runs here. A request is repeated within `patience`.
@@ -41,9 +36,9 @@ impl Cluster {
     pub fn new(destination: &Destination, patience: Duration) -> Result<Self, ConfigError> {
         let server = destination.server.value.clone();
         let failed = |cause| ConfigError::Client { server: server.clone(), cause };
-        let proxy = destination
-            .proxy()
-            .map_err(|error| failed(format!("{error}; {}", error.hint).into()))?;
+        let proxy =
+            Proxy::of(&destination.config, &Overrides::default(), &belay_connect::environment())
+                .map_err(|error| failed(format!("{error}; {}", error.hint).into()))?;
         let options =
             belay_connect::TransportOptions { agent: USER_AGENT, proxy, patience, multiplex: true };
         let service = belay_connect::transport(&destination.config, options).map_err(failed)?;
@@ -55,7 +50,7 @@ impl Cluster {
         &self,
         path: &str,
         accept: &'static str,
-    ) -> Result<(StatusCode, Bytes), ReadError> {
+    ) -> Result<(StatusCode, Bytes), Unread> {
         self.send(Request::get(path).header(header::ACCEPT, accept), Body::empty()).await
     }
 
@@ -64,29 +59,20 @@ impl Cluster {
         &self,
         request: http::request::Builder,
         body: Body,
-    ) -> Result<(StatusCode, Bytes), ReadError> {
-        let unreachable = |error: &(dyn std::error::Error + 'static)| ReadError::Unreachable {
-            server: self.server.clone(),
-            why: ProxyError::within(error)
-                .map_or_else(|| error_chain(error), |proxy| format!("{proxy}; {}", proxy.hint)),
-        };
-        let request = request.body(body).map_err(|error| unreachable(&error))?;
-        let answer = self
-            .service
-            .clone()
-            .oneshot(request)
-            .await
-            .map_err(|error| unreachable(error.as_ref()))?;
+    ) -> Result<(StatusCode, Bytes), Unread> {
+        let request = request.body(body).map_err(|error| self.unreachable(&error))?;
+        let answer = self.service.clone().oneshot(request).await;
+        let answer = answer.map_err(|error| self.unreachable(error.as_ref()))?;
         let status = answer.status();
         let body = Limited::new(answer.into_body(), MAX_ANSWER);
         let body = body.collect().await.map_err(|error| {
             if error.is::<LengthLimitError>() {
-                return ReadError::TooLarge {
-                    server: self.server.clone(),
-                    limit: MAX_ANSWER >> 20,
-                };
+                let limit = MAX_ANSWER >> 20;
+                return self.failed(&format!(
+                    "gave an answer that is larger than {limit} MiB, as no object is"
+                ));
             }
-            unreachable(error.as_ref())
+            self.unreachable(error.as_ref())
         })?;
         let body = body.to_bytes();
         // The words of a refusal are shown.

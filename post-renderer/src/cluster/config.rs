@@ -1,6 +1,6 @@
 //! The cluster that the options lead to, and the check that Helm applies to the same one.
 
-use belay_connect::{Overrides, Proxy, ProxyError};
+use belay_connect::Overrides;
 use http::Uri;
 use kube::{Config, config::AuthInfo};
 
@@ -22,12 +22,6 @@ pub struct Destination {
     pub namespace: Sourced<String>,
 }
 
-impl Destination {
-    pub(super) fn proxy(&self) -> Result<Option<Proxy>, ProxyError> {
-        Proxy::of(&self.config, &Overrides::default(), &belay_connect::environment())
-    }
-}
-
 /// Finds the cluster; `expected` is `--expect-server`.
 ///
 /// # Errors
@@ -35,21 +29,18 @@ impl Destination {
 /// than Helm's own.
 pub fn resolve(place: &Place, expected: Option<&str>) -> Result<Destination, ConfigError> {
     let mut destination = load(&place.access)?;
-    let default = destination.namespace.value.clone();
+    let mut default = destination.namespace.value.clone();
     if let Some(helm) = &place.helm_access {
         let helms = load(helm)?;
         same("the API server", &destination.server.value, &helms.server.value)?;
         if place.namespace.is_none() {
             same("the namespace", &default, &helms.namespace.value)?;
         }
+        default = helms.namespace.value;
     }
     if let Some(namespace) = &place.namespace {
         if place.namespace_must_be_default {
-            let helms = match &place.helm_access {
-                Some(helm) => load(helm)?.namespace.value,
-                None => default,
-            };
-            same("the namespace", &namespace.value, &helms)?;
+            same("the namespace", &namespace.value, &default)?;
         }
         destination.namespace = namespace.clone();
     }

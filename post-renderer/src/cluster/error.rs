@@ -1,5 +1,11 @@
 //! What can go wrong on the way to a live object, in words that a person can act on.
 
+use belay_connect::{ProxyError, error_chain};
+use belay_engine::post_render::Unread;
+use http::StatusCode;
+
+use crate::cluster::{Cluster, live::Status};
+
 /// A cluster that cannot be reached because of how it is configured.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
@@ -52,72 +58,37 @@ fn hint(error: &belay_connect::ConfigError) -> &'static str {
     }
 }
 
-/// An object that could not be read. It may exist, or not.
-#[derive(Debug, thiserror::Error)]
-#[non_exhaustive]
-pub enum ReadError {
-    /// No answer: no connection, TLS, a broken answer.
-    #[error(
-        "{server} cannot be reached: {why}; check the cluster; `--offline`, for `helm template` and \
-         client dry runs, contacts none"
-    )]
-    Unreachable {
-        /// The server.
-        server: String,
-        /// The whole chain of causes: a reader of Helm's output sees no other.
-        why: String,
-    },
-    /// An answer without end.
-    #[error("{server} gave an answer that is larger than {limit} MiB, as no object is")]
-    TooLarge {
-        /// The server.
-        server: String,
-        /// The largest answer that is read.
-        limit: usize,
-    },
-    /// 401.
-    #[error("{server} does not know who asks (401); check the credentials of the kubeconfig")]
-    Unauthorized {
-        /// The server.
-        server: String,
-    },
-    /// 403.
-    #[error("{message} (403); the rule to add: {rule}")]
-    Forbidden {
-        /// The server's words.
-        message: String,
-        /// What RBAC would have to say.
-        rule: String,
-    },
-    /// A redirect.
-    #[error("{server} redirects ({status}), which is not followed: is it an API server?")]
-    Redirect {
-        /// The server.
-        server: String,
-        /// The status.
-        status: u16,
-    },
-    /// Another status than 200 and 404.
-    #[error("{server} answered {status}: {message}")]
-    Status {
-        /// The server.
-        server: String,
-        /// The status.
-        status: u16,
-        /// Its words.
-        message: String,
-    },
-    /// An answer that is not the object that was asked for.
-    #[error("{server} gave an answer that is not {wanted}: {why}")]
-    Garbage {
-        /// The server.
-        server: String,
-        /// What was asked for.
-        wanted: String,
-        /// What is wrong.
-        why: String,
-    },
-    /// The manifest's words cannot be part of a request.
-    #[error("{0:?} is no name of an object")]
-    Name(String),
+impl Cluster {
+    pub(super) fn failed(&self, what: &str) -> Unread {
+        Unread::Failed(format!("{} {what}", self.server))
+    }
+
+    /// No answer. It names the whole chain of causes: a reader of Helm's output sees no other.
+    pub(super) fn unreachable(&self, error: &(dyn std::error::Error + 'static)) -> Unread {
+        let why = ProxyError::within(error)
+            .map_or_else(|| error_chain(error), |proxy| format!("{proxy}; {}", proxy.hint));
+        self.failed(&format!(
+            "cannot be reached: {why}; check the cluster; `--offline`, for `helm template` and \
+             client dry runs, contacts none"
+        ))
+    }
+
+    pub(super) fn garbage(&self, wanted: &str, why: &str) -> Unread {
+        self.failed(&format!("gave an answer that is not {wanted}: {why}"))
+    }
+
+    /// What a status other than 200 and 404 means; `rule` is the RBAC rule to add.
+    pub(super) fn refused(&self, status: StatusCode, body: &[u8], rule: &str) -> Unread {
+        let message = Status::of(body).message;
+        match status.as_u16() {
+            401 => {
+                self.failed("does not know who asks (401); check the credentials of the kubeconfig")
+            }
+            403 => Unread::Forbidden(format!("{message} (403); the rule to add: {rule}")),
+            code @ 300..=399 => self.failed(&format!(
+                "redirects ({code}), which is not followed: is it an API server?"
+            )),
+            code => self.failed(&format!("answered {code}: {message}")),
+        }
+    }
 }

@@ -8,22 +8,21 @@ use belay_api::{
 };
 use belay_connect::redact::one_line;
 use belay_engine::post_render::{
-    Followed, Live, LiveContainer, LiveObject, Owner,
+    Followed, Live, LiveContainer, LiveObject, Owner, Unread,
     replicas::{self, Replicas},
 };
 use belay_ownership::{FieldPath, Ownership};
-use futures::{StreamExt as _, stream};
 use http::StatusCode;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::Deserialize;
 
 use crate::{
-    cluster::{Cluster, ReadError, objects::rule},
+    cluster::{
+        Cluster,
+        objects::{JSON, collection, rule, together},
+    },
     scan::{ContainerList, WorkloadKind},
 };
-
-/// Requests that are under way at once.
-pub(super) const IN_FLIGHT: usize = 16;
 
 /// What must not stand bare in a path.
 const SEGMENT: &AsciiSet =
@@ -55,7 +54,7 @@ impl ObjectKey {
 }
 
 /// What the read of one object gave.
-pub type Fetched = Result<Option<Found>, ReadError>;
+pub type Fetched = Result<Option<Found>, Unread>;
 
 /// A live object.
 #[derive(Debug)]
@@ -65,13 +64,6 @@ pub struct Found {
     replicas: Option<i64>,
     containers: Vec<Container>,
     init_containers: Vec<Container>,
-    prefix: AnnotationPrefix,
-}
-
-/// Reads objects.
-#[derive(Debug)]
-pub struct LiveReader<'c> {
-    cluster: &'c Cluster,
     prefix: AnnotationPrefix,
 }
 
@@ -148,41 +140,27 @@ impl Status {
     }
 }
 
-impl<'c> LiveReader<'c> {
-    /// Reads from that cluster; `prefix` is that of Belay's annotations.
-    pub fn new(cluster: &'c Cluster, prefix: AnnotationPrefix) -> Self {
-        Self { cluster, prefix }
-    }
-
-    /// Reads all of `keys`, one GET each, in their order.
-    pub async fn read(&self, keys: &[ObjectKey]) -> Vec<Fetched> {
+impl Cluster {
+    /// Reads all of `keys`, one GET each, in their order; `prefix` is that of Belay's annotations.
+    pub async fn workloads(&self, keys: &[ObjectKey], prefix: &AnnotationPrefix) -> Vec<Fetched> {
         let Some((first, others)) = keys.split_first() else { return Vec::new() };
         // Alone, so that the others find a connection to share.
-        let mut fetched = vec![self.read_one(first).await];
-        let others = stream::iter(others).map(|key| self.read_one(key)).buffered(IN_FLIGHT);
-        fetched.extend(others.collect::<Vec<_>>().await);
+        let mut fetched = vec![self.workload(first, prefix).await];
+        fetched.extend(together(others.iter().map(|key| self.workload(key, prefix))).await);
         fetched
     }
 
-    async fn read_one(&self, key: &ObjectKey) -> Fetched {
+    async fn workload(&self, key: &ObjectKey, prefix: &AnnotationPrefix) -> Fetched {
         let ObjectKey { resource, namespace, name, .. } = key;
-        let path = format!(
-            "/apis/apps/v1/namespaces/{}/{resource}/{}",
-            segment(namespace)?,
-            segment(name)?
-        );
-        let (status, body) = self.cluster.get(&path, "application/json").await?;
-        let server = || self.cluster.server.clone();
+        let workloads = collection("apps/v1", resource, Some(namespace))?;
+        let (status, body) = self.get(&format!("{workloads}/{}", segment(name)?), JSON).await?;
+        let rule = rule("apps/v1", resource, "get", Some(namespace));
         let answer = match status {
-            StatusCode::OK => parse(key, &body, &self.prefix).map(Some),
+            StatusCode::OK => parse(key, &body, prefix).map(Some),
             StatusCode::NOT_FOUND => absent(name, &body).map(|()| None),
-            other => {
-                let rule = || rule("apps/v1", resource, "get", Some(namespace));
-                return Err(refused(other, &body, server(), rule));
-            }
+            _ => return Err(self.refused(status, &body, &rule)),
         };
-        let wanted = key.to_string();
-        answer.map_err(|why| ReadError::Garbage { server: server(), wanted, why })
+        answer.map_err(|why| self.garbage(&key.to_string(), &why))
     }
 }
 
@@ -203,13 +181,12 @@ pub(super) fn parse(
     prefix: &AnnotationPrefix,
 ) -> Result<Found, String> {
     let object: Object = serde_json::from_slice(body).map_err(|error| error.to_string())?;
-    let Metadata { name, namespace, annotations, managed_fields } = object.metadata;
+    let Metadata { name, namespace, annotations, managed_fields: ownership } = object.metadata;
     if (object.api_version.as_str(), object.kind.as_str()) != ("apps/v1", key.kind)
         || (&name, &namespace) != (&key.name, &key.namespace)
     {
         return Err("it is another object".to_owned());
     }
-    let ownership = managed_fields;
     if let Some(undecodable) = ownership.undecodable().first() {
         // An owner that cannot be seen may be the one that counts.
         let (manager, problem) = (&undecodable.manager, &undecodable.problem);
@@ -226,29 +203,11 @@ pub(super) fn parse(
     })
 }
 
-/// What a status other than 200 and 404 means; `rule` is the RBAC rule to add.
-pub(super) fn refused(
-    status: StatusCode,
-    body: &[u8],
-    server: String,
-    rule: impl FnOnce() -> String,
-) -> ReadError {
-    let message = Status::of(body).message;
-    match status {
-        StatusCode::UNAUTHORIZED => ReadError::Unauthorized { server },
-        StatusCode::FORBIDDEN => ReadError::Forbidden { message, rule: rule() },
-        status if status.is_redirection() => {
-            ReadError::Redirect { server, status: status.as_u16() }
-        }
-        status => ReadError::Status { server, status: status.as_u16(), message },
-    }
-}
-
 /// A name as a path segment.
-pub(super) fn segment(text: &str) -> Result<String, ReadError> {
+pub(super) fn segment(text: &str) -> Result<String, Unread> {
     // The rule of client-go.
     if text.is_empty() || text == "." || text == ".." || text.contains(['/', '%']) {
-        return Err(ReadError::Name(text.to_owned()));
+        return Err(Unread::Failed(format!("{text:?} is no name of an object")));
     }
     Ok(utf8_percent_encode(text, SEGMENT).to_string())
 }
@@ -321,14 +280,7 @@ impl Found {
 
     fn owners(&self, list: ContainerList, container: &str) -> Vec<Owner> {
         let answer = self.ownership.at(&FieldPath::image(list.as_str(), container));
-        answer
-            .owners
-            .iter()
-            .map(|owner| Owner {
-                manager: owner.entry.manager().to_owned(),
-                operation: owner.entry.operation(),
-            })
-            .collect()
+        answer.owners.iter().map(|owner| owner.entry.identity().into()).collect()
     }
 }
 

@@ -12,9 +12,9 @@ mod saved;
 pub use self::{
     client::Cluster,
     config::{Destination, resolve},
-    error::{ConfigError, ReadError},
-    live::{Fetched, Found, LiveReader, ObjectKey},
-    record::{ApplyMethod, RecordAnswer},
+    error::ConfigError,
+    live::{Fetched, Found, ObjectKey},
+    record::RecordAnswer,
 };
 pub(crate) use self::{
     objects::{Located, Reference, together},

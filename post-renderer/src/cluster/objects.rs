@@ -10,11 +10,14 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
 use crate::cluster::{
-    Cluster, ReadError,
-    live::{IN_FLIGHT, absent, refused, segment},
+    Cluster,
+    live::{absent, segment},
 };
 
-const JSON: &str = "application/json";
+pub(super) const JSON: &str = "application/json";
+
+/// Requests that are under way at once.
+const IN_FLIGHT: usize = 16;
 
 /// Which object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,15 +50,6 @@ pub(crate) struct Located {
     pub(crate) path: Option<String>,
 }
 
-impl From<ReadError> for Unread {
-    fn from(error: ReadError) -> Self {
-        match error {
-            ReadError::Forbidden { .. } => Self::Forbidden(error.to_string()),
-            _ => Self::Failed(error.to_string()),
-        }
-    }
-}
-
 /// Awaits requests, several at a time, in their order.
 pub(crate) async fn together<T>(all: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {
     stream::iter(all).buffered(IN_FLIGHT).collect().await
@@ -68,27 +62,26 @@ impl Cluster {
         wanted: &[Reference<'_>],
     ) -> Vec<Result<Option<Located>, Unread>> {
         let versions: BTreeSet<_> = wanted.iter().map(|one| one.api_version).collect();
-        let discover =
-            async |version| (version, self.discover(version).await.map_err(Unread::from));
+        let discover = async |version| (version, self.discover(version).await);
         let served = BTreeMap::from_iter(together(versions.into_iter().map(discover)).await);
         let read = async |one: &Reference<'_>| {
             let resources = served[one.api_version].as_ref().map_err(Unread::clone)?;
-            Ok(self.object(*one, resources).await?)
+            self.object(*one, resources).await
         };
         together(wanted.iter().map(read)).await
     }
 
-    async fn discover(&self, api_version: &str) -> Result<Vec<Value>, ReadError> {
+    async fn discover(&self, api_version: &str) -> Result<Vec<Value>, Unread> {
         let path = base(api_version)?;
-        let rule = || format!("nonResourceURLs: [\"{path}\"], verbs: [\"get\"] in a ClusterRole");
-        Ok(self.page(&path, "resources", rule).await?.0)
+        let rule = format!("nonResourceURLs: [\"{path}\"], verbs: [\"get\"] in a ClusterRole");
+        Ok(self.page(&path, "resources", &rule).await?.0)
     }
 
     async fn object(
         &self,
         wanted: Reference<'_>,
         resources: &[Value],
-    ) -> Result<Option<Located>, ReadError> {
+    ) -> Result<Option<Located>, Unread> {
         let Reference { api_version, kind, namespace, name } = wanted;
         let served = resources.iter().filter(|one| one["kind"] == kind).find_map(|one| {
             let resource = one["name"].as_str().filter(|name| !name.contains('/'))?;
@@ -104,13 +97,11 @@ impl Cluster {
             StatusCode::OK if value["kind"] == kind && value["metadata"]["name"] == name => {
                 Ok(Some(Located { value, path: Some(path) }))
             }
-            StatusCode::OK => Err(self.garbage(&path, "it is another object".to_owned())),
+            StatusCode::OK => Err(self.garbage(&path, "it is another object")),
             StatusCode::NOT_FOUND => {
-                absent(name, &body).map(|()| None).map_err(|why| self.garbage(&path, why))
+                absent(name, &body).map(|()| None).map_err(|why| self.garbage(&path, &why))
             }
-            _ => Err(refused(status, &body, self.server.clone(), || {
-                rule(api_version, resource, "get", namespace)
-            })),
+            _ => Err(self.refused(status, &body, &rule(api_version, resource, "get", namespace))),
         }
     }
 
@@ -119,12 +110,12 @@ impl Cluster {
         &self,
         (api_version, kind, resource): (&str, &str, &str),
         namespace: &str,
-    ) -> Result<Vec<Value>, ReadError> {
+    ) -> Result<Vec<Value>, Unread> {
         let first = format!("{}?limit=500", collection(api_version, resource, Some(namespace))?);
         let (mut all, mut next) = (Vec::new(), Some(first.clone()));
         while let Some(path) = next {
-            let rule = || rule(api_version, resource, "list", Some(namespace));
-            let (items, token) = self.page(&path, "items", rule).await?;
+            let rule = rule(api_version, resource, "list", Some(namespace));
+            let (items, token) = self.page(&path, "items", &rule).await?;
             all.extend(items);
             next = token.map(|token| {
                 format!("{first}&continue={}", utf8_percent_encode(&token, NON_ALPHANUMERIC))
@@ -142,8 +133,8 @@ impl Cluster {
         &self,
         path: &str,
         key: &str,
-        rule: impl FnOnce() -> String,
-    ) -> Result<(Vec<Value>, Option<String>), ReadError> {
+        rule: &str,
+    ) -> Result<(Vec<Value>, Option<String>), Unread> {
         let (status, body) = self.get(path, JSON).await?;
         let mut list: Value = serde_json::from_slice(&body).unwrap_or_default();
         // The API server's two ways to say so; the 404 of a proxy is neither.
@@ -153,9 +144,9 @@ impl Cluster {
                 let token = list["metadata"]["continue"].as_str().filter(|token| !token.is_empty());
                 Ok((items, token.map(str::to_owned)))
             }
-            (StatusCode::OK, _) => Err(self.garbage(path, format!("it has no {key}"))),
+            (StatusCode::OK, _) => Err(self.garbage(path, &format!("it has no {key}"))),
             (StatusCode::NOT_FOUND, _) if is_unserved => Ok((Vec::new(), None)),
-            _ => Err(refused(status, &body, self.server.clone(), rule)),
+            _ => Err(self.refused(status, &body, rule)),
         }
     }
 
@@ -164,7 +155,7 @@ impl Cluster {
         &self,
         path: &str,
         object: &Value,
-    ) -> Result<Vec<ReportedConflict>, ReadError> {
+    ) -> Result<Vec<ReportedConflict>, Unread> {
         let request = Request::patch(format!("{path}?dryRun=All&fieldManager=helm"))
             .header(header::ACCEPT, JSON)
             .header(header::CONTENT_TYPE, "application/apply-patch+yaml");
@@ -177,22 +168,22 @@ impl Cluster {
         // A refusal may quote what it refuses.
         let hides = object["kind"].as_str().is_some_and(is_secret);
         let words = if hides { b"(hidden)" } else { &body[..] };
-        Err(refused(status, words, self.server.clone(), || format!("\"patch\" on {path}")))
-    }
-
-    fn garbage(&self, path: &str, why: String) -> ReadError {
-        ReadError::Garbage { server: self.server.clone(), wanted: path.to_owned(), why }
+        Err(self.refused(status, words, &format!("\"patch\" on {path}")))
     }
 }
 
-fn base(api_version: &str) -> Result<String, ReadError> {
+fn base(api_version: &str) -> Result<String, Unread> {
     Ok(match api_version.split_once('/') {
         Some((group, version)) => format!("/apis/{}/{}", segment(group)?, segment(version)?),
         None => format!("/api/{}", segment(api_version)?),
     })
 }
 
-fn collection(version: &str, resource: &str, namespace: Option<&str>) -> Result<String, ReadError> {
+pub(super) fn collection(
+    version: &str,
+    resource: &str,
+    namespace: Option<&str>,
+) -> Result<String, Unread> {
     let (base, resource) = (base(version)?, segment(resource)?);
     Ok(match namespace {
         Some(namespace) => format!("{base}/namespaces/{}/{resource}", segment(namespace)?),

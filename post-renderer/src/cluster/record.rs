@@ -2,32 +2,20 @@
 //! `--server-side=auto` goes by. The record also has the manifest that the next one is compared with.
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
+use belay_engine::post_render::{Apply, Unread};
 use http::StatusCode;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 
-use crate::cluster::{
-    Cluster, ReadError,
-    live::{refused, segment},
-    objects::rule,
-};
+use crate::cluster::{Cluster, live::segment, objects::rule};
 
 const LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
-
-/// How Helm applied.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ApplyMethod {
-    /// On the client side, or by a Helm that does not say: `auto` takes that for client-side too.
-    ClientSide,
-    /// On the server side.
-    ServerSide,
-}
 
 /// What the records say.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RecordAnswer {
     /// The newest record, with its name, and its manifest if it is deployed.
-    Method(ApplyMethod, String, Option<String>),
+    Method(Apply, String, Option<String>),
     /// Nothing; why, as part of a sentence.
     Silent(String),
 }
@@ -80,18 +68,15 @@ impl Cluster {
         &self,
         namespace: &str,
         release: &str,
-    ) -> Result<Option<RecordAnswer>, ReadError> {
+    ) -> Result<Option<RecordAnswer>, Unread> {
         let selector = format!("owner=helm,name={release}");
         let secrets = format!("/api/v1/namespaces/{}/secrets", segment(namespace)?);
         let query = utf8_percent_encode(&selector, NON_ALPHANUMERIC);
         let body = self
             .secret(&format!("{secrets}?labelSelector={query}"), LIST, "list", namespace)
             .await?;
-        let garbage = |why: String| ReadError::Garbage {
-            server: self.server.clone(),
-            wanted: format!("the records of the release {namespace}/{release}"),
-            why,
-        };
+        let wanted = format!("the records of the release {namespace}/{release}");
+        let garbage = |why: String| self.garbage(&wanted, &why);
         let list: List = serde_json::from_slice(&body).map_err(|e| garbage(e.to_string()))?;
         if !list.kind.ends_with("List") {
             return Err(garbage(format!("it is a {}", list.kind)));
@@ -115,18 +100,16 @@ impl Cluster {
         accept: &'static str,
         verb: &str,
         namespace: &str,
-    ) -> Result<bytes::Bytes, ReadError> {
+    ) -> Result<bytes::Bytes, Unread> {
         let (status, body) = self.get(path, accept).await?;
         if status == StatusCode::OK {
             return Ok(body);
         }
-        Err(refused(status, &body, self.server.clone(), || {
-            rule("v1", "secrets", verb, Some(namespace))
-        }))
+        Err(self.refused(status, &body, &rule("v1", "secrets", verb, Some(namespace))))
     }
 }
 
-fn decode(secret: &[u8]) -> Result<(ApplyMethod, Option<String>), String> {
+fn decode(secret: &[u8]) -> Result<(Apply, Option<String>), String> {
     let secret: serde_json::Value =
         serde_json::from_slice(secret).map_err(|error| error.to_string())?;
     let release = secret["data"]["release"].as_str().ok_or("it has no key `release`")?;
@@ -134,8 +117,9 @@ fn decode(secret: &[u8]) -> Result<(ApplyMethod, Option<String>), String> {
     let record: Record = belay_connect::helm_record::decode(&release)?;
     let manifest = record.manifest.filter(|_| secret["metadata"]["labels"]["status"] == "deployed");
     match record.apply_method.as_deref() {
-        Some("ssa") => Ok((ApplyMethod::ServerSide, manifest)),
-        None | Some("" | "csa") => Ok((ApplyMethod::ClientSide, manifest)),
+        Some("ssa") => Ok((Apply::ServerSide, manifest)),
+        // `auto` takes a record that does not say for client-side too.
+        None | Some("" | "csa") => Ok((Apply::ClientSide, manifest)),
         Some(_) => Err("its apply_method is a word unknown to belay".to_owned()),
     }
 }
@@ -153,10 +137,10 @@ mod tests {
     }
 
     #[rstest]
-    #[case(r#"{"name":"web","apply_method":"ssa"}"#, ApplyMethod::ServerSide)]
-    #[case(r#"{"name":"web","apply_method":"csa"}"#, ApplyMethod::ClientSide)]
-    #[case(r#"{"name":"web"}"#, ApplyMethod::ClientSide)]
-    fn a_record_tells_how_helm_applied(#[case] record: &str, #[case] expected: ApplyMethod) {
+    #[case(r#"{"name":"web","apply_method":"ssa"}"#, Apply::ServerSide)]
+    #[case(r#"{"name":"web","apply_method":"csa"}"#, Apply::ClientSide)]
+    #[case(r#"{"name":"web"}"#, Apply::ClientSide)]
+    fn a_record_tells_how_helm_applied(#[case] record: &str, #[case] expected: Apply) {
         assert_eq!(decode(&secret(record)), Ok((expected, None)));
     }
 

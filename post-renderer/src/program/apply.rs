@@ -3,7 +3,7 @@
 use belay_engine::post_render::Apply;
 
 use crate::{
-    cluster::{ApplyMethod, RecordAnswer},
+    cluster::RecordAnswer,
     helm::ServerSide,
     locate::Source,
     program::{Setting, observe::Observed},
@@ -54,12 +54,7 @@ pub(super) fn stated(
 /// How Helm applied last time, by the release's newest record; and where that answer comes from.
 pub(super) fn recorded(setting: &Setting, observed: &Observed) -> (Apply, String) {
     match observed.record(setting) {
-        RecordAnswer::Method(ApplyMethod::ServerSide, name, _) => {
-            (Apply::ServerSide, format!("the record {name}"))
-        }
-        RecordAnswer::Method(ApplyMethod::ClientSide, name, _) => {
-            (Apply::ClientSide, format!("the record {name}"))
-        }
+        RecordAnswer::Method(apply, name, _) => (*apply, format!("the record {name}")),
         RecordAnswer::Silent(why) => (Apply::Unknown, why.clone()),
     }
 }

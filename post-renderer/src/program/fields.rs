@@ -201,8 +201,7 @@ impl<'m> Facts<'m> {
         for (live, object) in observed.objects(&references).into_iter().zip(objects) {
             let Reference { kind, name, .. } = observed.reference(&object);
             let failed = |why: String| format!("read the live {kind} {name}: {why}; {ADVICE}");
-            let live =
-                live.map_err(|(Unread::Forbidden(why) | Unread::Failed(why))| failed(why))?;
+            let live = live.map_err(|why| failed(why.to_string()))?;
             let Some(live) = live else { continue };
             let comparison = Comparison::new(&object.value, live.value).map_err(failed)?;
             if comparison.has_kept_owner(settings) {

@@ -12,7 +12,7 @@ use serde_json::Value;
 use tokio::runtime::Runtime;
 
 use crate::{
-    cluster::{self, Cluster, Fetched, LiveReader, Located, ObjectKey, RecordAnswer, Reference},
+    cluster::{self, Cluster, Fetched, Located, ObjectKey, RecordAnswer, Reference},
     locate::{self, Source, Sourced},
     program::{Setting, cli::Fields},
     report::{Fact, Report},
@@ -106,7 +106,7 @@ impl Observed {
         namespace: &str,
     ) -> Result<Vec<Value>, Unread> {
         if let Some((cluster, runtime)) = &self.connection {
-            return Ok(runtime.block_on(cluster.list(kind, namespace))?);
+            return runtime.block_on(cluster.list(kind, namespace));
         }
         let is_it = |it: &&Value| it["kind"] == kind.1 && it["metadata"]["namespace"] == namespace;
         Ok(self.saved.iter().filter(is_it).cloned().collect())
@@ -174,8 +174,7 @@ fn from_cluster(
     // Retries end before the deadline, so that the error can quote the server.
     let cluster = Cluster::new(&destination, cli.timeout / 5 * 4);
     let cluster = cluster.map_err(|error| error_chain(&error))?;
-    let fetched =
-        runtime.block_on(LiveReader::new(&cluster, cli.annotation_prefix.clone()).read(&keys));
+    let fetched = runtime.block_on(cluster.workloads(&keys, &cli.annotation_prefix));
     Ok(Observed {
         objects: keys.into_iter().zip(fetched).collect(),
         connection: Some((cluster, runtime)),

@@ -29,7 +29,8 @@ impl FieldDecision {
 }
 
 /// Why a read gave nothing.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
 pub enum Unread {
     /// It is not permitted; the words name the permission.
     Forbidden(String),
