@@ -4,8 +4,7 @@ use std::borrow::Cow;
 
 use belay_connect::error_chain;
 use belay_engine::post_render::{
-    self, Apply, Decision, FieldDecision, Force, Live, Question, Role, Settings, Verdict,
-    jobs::KeptImage,
+    self, Apply, Decision, FieldDecision, Live, Question, Role, Settings, Verdict, jobs::KeptImage,
 };
 
 use crate::{
@@ -200,7 +199,7 @@ fn kept(manifest: &Manifest<'_>, observed: &Observed, images: &Images) -> Vec<Ke
     let kept = |((target, container), verdict): &(At, Verdict)| {
         let target = &manifest.targets[*target];
         Some(KeptImage {
-            live: (*action(verdict)?.value()).to_owned(),
+            live: verdict.decision.image()?.to_owned(),
             chart: target.containers[*container].image.clone()?,
             workload: subject(target, observed),
             namespace: observed.namespace_of(target).to_owned(),
@@ -238,7 +237,7 @@ fn settings(setting: &Setting) -> Settings {
     Settings {
         mode: cli.mode.into(),
         apply: Apply::Unknown,
-        force: if helm.is_some_and(|helm| helm.force_replace) { Force::Yes } else { Force::No },
+        force: helm.is_some_and(|helm| helm.force_replace),
         owners: cli.owner.clone(),
         keep_owners: cli.keep_owner.clone(),
         helm: match &setting.parent {
@@ -293,10 +292,7 @@ fn line(target: &Target, container: &Container, observed: &Observed, verdict: &V
         container: container.name.clone().unwrap_or_default(),
         list: container.list.as_str(),
         chart_image: container.image.clone(),
-        live_image: match &verdict.decision {
-            Decision::Preserve { image } | Decision::Strip { image } => Some(image.clone()),
-            Decision::Pass { .. } | Decision::Fail { .. } => None,
-        },
+        live_image: verdict.decision.image().map(str::to_owned),
         sentence: verdict.sentence.clone(),
     }
 }

@@ -3,7 +3,7 @@
 use belay_ownership::{FieldPath, Identity};
 use serde_json::Value;
 
-use super::{Apply, Force, Mode, Settings, is_helm, one_line};
+use super::{Apply, Mode, Settings, is_helm, one_line};
 
 /// The most characters of a value in a line.
 const LONGEST: usize = 120;
@@ -100,8 +100,8 @@ pub fn shown(kind: &str, value: &Value) -> String {
 impl Settings {
     /// How to keep a field that does not vanish when Helm stops applying it.
     pub(super) fn keep(&self) -> FieldDecision {
-        match (self.apply, self.force, self.mode) {
-            (Apply::ServerSide, Force::No, Mode::Auto | Mode::Strip) => FieldDecision::Strip,
+        match (self.apply, self.mode) {
+            (Apply::ServerSide, Mode::Auto | Mode::Strip) if !self.force => FieldDecision::Strip,
             _ => FieldDecision::Preserve,
         }
     }

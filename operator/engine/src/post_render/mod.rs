@@ -17,8 +17,7 @@ mod report;
 pub use self::{
     field::{FieldDecision, FieldVerdict, Unread, is_secret, shown},
     question::{
-        Apply, Followed, Force, Live, LiveContainer, LiveObject, Mode, Owner, Question, Role,
-        Settings,
+        Apply, Followed, Live, LiveContainer, LiveObject, Mode, Owner, Question, Role, Settings,
     },
     report::{Decision, Verdict, one_line},
 };
@@ -35,30 +34,25 @@ pub fn is_helm(manager: &str) -> bool {
 
 /// Decides about one container.
 pub fn decide(question: &Question<'_>, settings: &Settings) -> Verdict {
-    let conclude = |decision: Decision, reason: &str| {
-        Verdict::new(question, decision, reason, None, Vec::new())
-    };
-    match question.role {
-        Role::Hook => return conclude(Decision::PASS, "a hook of Helm's"),
-        Role::Other => return conclude(Decision::PASS, "no workload whose images Belay knows"),
-        Role::Workload => {}
+    let pass = |reason| Verdict::new(question, Decision::PASS, reason);
+    if question.role == Role::Hook {
+        return pass("a hook of Helm's");
     }
     if settings.offline {
-        return conclude(Decision::PASS, "--offline");
+        return pass("--offline");
     }
     let object = match &question.live {
         Live::Unknown { why } => {
-            let why = format!("the live object could not be read: {why}");
-            return conclude(Decision::Fail { why: why.clone() }, &why);
+            return fail(question, &format!("the live object could not be read: {why}"));
         }
-        Live::NotFound => return conclude(Decision::PASS, "not found: first install"),
+        Live::NotFound => return pass("not found: first install"),
         Live::Unnamed => return warn(question, Vec::new(), "the manifest gives no name"),
         Live::Found(object) => object,
     };
     let mut warnings = Vec::new();
     if let Some(why) = another_release(object, settings) {
         if !settings.take_ownership {
-            return conclude(Decision::Fail { why: why.clone() }, &why);
+            return fail(question, &why);
         }
         warnings.push(format!("{why}; --take-ownership takes it"));
     }
@@ -89,9 +83,13 @@ fn another_release(object: &LiveObject, settings: &Settings) -> Option<String> {
     ))
 }
 
+fn fail(question: &Question<'_>, why: &str) -> Verdict {
+    Verdict::new(question, Decision::Fail { why: why.to_owned() }, why)
+}
+
 fn warn(question: &Question<'_>, mut warnings: Vec<String>, why: &str) -> Verdict {
     warnings.push(why.to_owned());
-    Verdict::new(question, Decision::Pass { warning: Some(warnings.join("; ")) }, why, None, vec![])
+    Verdict::new(question, Decision::Pass { warning: Some(warnings.join("; ")) }, why)
 }
 
 /// Who owns the image, as far as the table asks.
@@ -114,18 +112,8 @@ impl<'o> Ownership<'o> {
     }
 }
 
-/// What a row of the table says, before `--mode`.
-enum Row {
-    /// Belay, or another operator that is listed, has the image.
-    Keep {
-        /// A manager other than Helm owns it, so that it may be stripped.
-        owned: bool,
-    },
-    Pass {
-        reason: &'static str,
-        warning: Option<&'static str>,
-    },
-}
+/// What a row of the table says: a decision and its reason.
+type Row = (Decision, String);
 
 fn with_container(
     question: &Question<'_>,
@@ -141,67 +129,55 @@ fn with_container(
     if followed && let Some(chart) = question.chart_image {
         match repository_change(question, settings, object, container, chart) {
             Some(Ok(warning)) => return warn(question, warnings, &warning),
-            Some(Err(why)) => {
-                let decision = Decision::Fail { why: why.clone() };
-                return Verdict::new(question, decision, &why, Some(container), notes);
-            }
+            Some(Err(why)) => return fail(question, &why),
             None => notes.extend(overridden(chart, &container.image)),
         }
     }
+    let keep = || {
+        let image = container.image.clone();
+        // Only what a manager other than Helm owns may be stripped.
+        let strips = ownership.other.is_some() && server_side && !settings.force;
+        let reason = ownership.other.map_or("followed by Belay".to_owned(), Owner::to_string);
+        (if strips { Decision::Strip { image } } else { Decision::Preserve { image } }, reason)
+    };
+    let pass = |reason: &str, warning: Option<&str>| {
+        let owner = ownership.other.map(|owner| format!(": {owner}")).unwrap_or_default();
+        (Decision::Pass { warning: warning.map(str::to_owned) }, format!("{reason}{owner}"))
+    };
     let row = match object.followed {
-        Followed::Yes => Row::Keep { owned: ownership.other.is_some() },
-        Followed::Once if ownership.listed && settings.apply == Apply::ClientSide => {
-            Row::Pass { reason: "Belay follows it no longer", warning: None }
-        }
-        Followed::Once if ownership.listed => Row::Pass {
-            reason: "Belay follows it no longer",
-            warning: Some(
+        Followed::Yes => keep(),
+        Followed::Once if ownership.listed => pass(
+            "Belay follows it no longer",
+            (settings.apply != Apply::ClientSide).then_some(
                 "its operator still owns the image, so Helm conflicts until `kubectl release \
                  leave`",
             ),
-        },
-        _ if ownership.listed => Row::Keep { owned: true },
-        _ if ownership.other.is_some() => Row::Pass {
-            reason: "owned by a manager that is not listed",
-            warning: Some(if server_side {
+        ),
+        _ if ownership.listed => keep(),
+        _ if ownership.other.is_some() => pass(
+            "owned by a manager that is not listed",
+            Some(if server_side {
                 "Helm will conflict with it, and should"
             } else {
                 "Helm may take the image from it"
             }),
-        },
-        _ => Row::Pass { reason: "owned by nobody but Helm", warning: None },
+        ),
+        _ => pass("owned by nobody but Helm", None),
     };
-    let decision = match forced(settings, &row, &ownership, followed, container) {
-        Some(decision) => decision,
-        None => match row {
-            Row::Keep { owned } if owned && server_side && settings.force == Force::No => {
-                Decision::Strip { image: container.image.clone() }
-            }
-            Row::Keep { .. } => Decision::Preserve { image: container.image.clone() },
-            Row::Pass { warning, .. } => Decision::Pass { warning: warning.map(str::to_owned) },
-        },
-    };
-    finish(question, settings, container, &ownership, decision, &row, warnings, notes)
+    let operator = ownership.other.filter(|_| ownership.listed || followed);
+    let row = operator.and_then(|owner| forced(settings, owner, &container.image)).unwrap_or(row);
+    finish(question, settings, container, row, warnings, notes)
 }
 
 /// `--mode preserve` and `--mode strip`, where an owner owns the field.
-fn forced(
-    settings: &Settings,
-    row: &Row,
-    ownership: &Ownership<'_>,
-    followed: bool,
-    container: &LiveContainer,
-) -> Option<Decision> {
-    let owned = ownership.listed || followed && ownership.other.is_some();
-    debug_assert!(owned || !matches!(row, Row::Keep { owned: true }), "an owner of a kept image");
-    let image = || container.image.clone();
-    let refused = |why: &str| Decision::Fail { why: why.to_owned() };
+fn forced(settings: &Settings, owner: &Owner, image: &str) -> Option<Row> {
+    let (image, owner) = (image.to_owned(), owner.to_string());
+    let refused = |why: &str| (Decision::Fail { why: why.to_owned() }, why.to_owned());
     match (settings.mode, settings.apply) {
         (Mode::Auto, _) => None,
-        _ if !owned => None,
-        (Mode::Preserve, _) => Some(Decision::Preserve { image: image() }),
-        (Mode::Strip, Apply::ServerSide) if settings.force == Force::No => {
-            Some(Decision::Strip { image: image() })
+        (Mode::Preserve, _) => Some((Decision::Preserve { image }, owner)),
+        (Mode::Strip, Apply::ServerSide) if !settings.force => {
+            Some((Decision::Strip { image }, owner))
         }
         (Mode::Strip, Apply::ClientSide | Apply::ServerSide) => Some(refused(
             "--mode strip is refused: Helm applies on the client side or by replacement, which \
@@ -215,52 +191,36 @@ fn forced(
 }
 
 /// What cannot be done whatever the table says, then the sentence.
-#[expect(clippy::too_many_arguments, reason = "the parts of one verdict, used once")]
 fn finish(
     question: &Question<'_>,
     settings: &Settings,
     container: &LiveContainer,
-    ownership: &Ownership<'_>,
-    decision: Decision,
-    row: &Row,
+    (decision, reason): Row,
     mut warnings: Vec<String>,
     mut notes: Vec<String>,
 ) -> Verdict {
-    let edits = matches!(decision, Decision::Preserve { .. } | Decision::Strip { .. });
+    let edits = decision.image().is_some();
     if edits && container.image.is_empty() {
         return warn(question, warnings, "the live container has no image");
     }
     if edits && !is_writable(&container.image) {
-        let why = "the live image has characters that no image reference has".to_owned();
-        let decision = Decision::Fail { why: why.clone() };
-        return Verdict::new(question, decision, &why, None, Vec::new());
+        return fail(question, "the live image has characters that no image reference has");
     }
     if edits && !question.has_image {
         let absent = "the chart sets no image, and an absent one is never added";
         // Under server-side apply that is what Strip would make of it.
         return if matches!(decision, Decision::Strip { .. }) && warnings.is_empty() {
-            Verdict::new(question, Decision::PASS, "the chart sets no image", None, Vec::new())
+            Verdict::new(question, Decision::PASS, "the chart sets no image")
         } else {
             warn(question, warnings, absent)
         };
     }
-    if edits && settings.force != Force::No && settings.apply == Apply::ServerSide {
+    if edits && settings.force && settings.apply == Apply::ServerSide {
         warnings.push("Helm refuses to replace by force under server-side apply".to_owned());
     }
     if !edits {
         notes.clear();
     }
-    let (owner, passed) = match row {
-        Row::Pass { reason, .. } => (ownership.other, *reason),
-        Row::Keep { .. } => (ownership.other, ""),
-    };
-    let reason = match (&decision, owner) {
-        (Decision::Fail { why }, _) => why.clone(),
-        (Decision::Pass { .. }, Some(owner)) => format!("{passed}: {owner}"),
-        (Decision::Pass { .. }, None) => passed.to_owned(),
-        (_, Some(owner)) => owner.to_string(),
-        (_, None) => "followed by Belay".to_owned(),
-    };
     let decision = match decision {
         Decision::Pass { warning } => {
             warnings.extend(warning);
@@ -271,7 +231,7 @@ fn finish(
             other
         }
     };
-    Verdict::new(question, decision, &reason, Some(container), notes)
+    Verdict { notes, ..Verdict::new(question, decision, &reason) }
 }
 
 /// A chart that names another repository than both the live image and the annotations:

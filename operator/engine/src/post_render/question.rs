@@ -34,8 +34,6 @@ pub enum Role {
     Workload,
     /// A hook of Helm's.
     Hook,
-    /// Anything else: a CRD, a custom resource, a Job, a Pod, a CronJob.
-    Other,
 }
 
 /// The live object. A failed read is never "not found".
@@ -117,11 +115,7 @@ impl From<&Identity> for Owner {
 
 impl fmt::Display for Owner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let operation = match self.operation {
-            Operation::Apply => "Apply",
-            Operation::Update => "Update",
-        };
-        write!(f, "{}, {operation}", self.manager)
+        write!(f, "{}, {}", self.manager, self.operation)
     }
 }
 
@@ -134,15 +128,6 @@ pub enum Apply {
     ServerSide,
     /// Nothing tells.
     Unknown,
-}
-
-/// Whether Helm replaces objects: `--force` of Helm 3, `--force-replace` of Helm 4.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Force {
-    /// It doesn't, or nothing tells.
-    No,
-    /// It does.
-    Yes,
 }
 
 /// `--mode`.
@@ -163,8 +148,8 @@ pub struct Settings {
     pub mode: Mode,
     /// How Helm will apply.
     pub apply: Apply,
-    /// Whether Helm replaces objects.
-    pub force: Force,
+    /// Whether Helm replaces objects: `--force` of Helm 3, `--force-replace` of Helm 4.
+    pub force: bool,
     /// `--owner`: field managers that may keep an image.
     pub owners: Vec<String>,
     /// `--keep-owner`: field managers that may keep any field.
@@ -188,7 +173,7 @@ impl Default for Settings {
         Self {
             mode: Mode::Auto,
             apply: Apply::Unknown,
-            force: Force::No,
+            force: false,
             owners: vec!["belay-operator".to_owned()],
             keep_owners: super::owned::DEFAULT_OWNERS.map(str::to_owned).into(),
             helm: "helm".to_owned(),

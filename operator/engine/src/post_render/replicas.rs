@@ -6,7 +6,7 @@
 use belay_ownership::{FieldPath, Identity};
 use serde_json::Value;
 
-use super::{FieldDecision, FieldVerdict, Force, Settings, Unread};
+use super::{FieldDecision, FieldVerdict, Settings, Unread};
 
 /// The kinds of autoscalers: API version, kind and resource. A paused ScaledObject has no HPA.
 pub const AUTOSCALERS: [(&str, &str, &str); 2] = [
@@ -43,10 +43,7 @@ impl Replicas {
         settings: &Settings,
         deployed_has_none: impl FnOnce() -> bool,
     ) -> bool {
-        self.chart.is_null()
-            && settings.force == Force::No
-            && !self.is_helms(settings)
-            && deployed_has_none()
+        self.chart.is_null() && !settings.force && !self.is_helms(settings) && deployed_has_none()
     }
 
     fn is_helms(&self, settings: &Settings) -> bool {

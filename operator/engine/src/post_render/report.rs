@@ -1,6 +1,6 @@
 //! A decision, and the line of the report that states it.
 
-use super::{LiveContainer, Question};
+use super::Question;
 
 /// What is done with the image of one container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +31,14 @@ impl Decision {
     /// Pass without a warning.
     pub const PASS: Self = Self::Pass { warning: None };
 
+    /// The live image, if it is kept.
+    pub fn image(&self) -> Option<&str> {
+        match self {
+            Self::Preserve { image } | Self::Strip { image } => Some(image),
+            Self::Pass { .. } | Self::Fail { .. } => None,
+        }
+    }
+
     /// The word for it in the report.
     pub fn word(&self) -> &'static str {
         match self {
@@ -56,21 +64,10 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    pub(super) fn new(
-        question: &Question<'_>,
-        decision: Decision,
-        reason: &str,
-        live: Option<&LiveContainer>,
-        notes: Vec<String>,
-    ) -> Self {
+    pub(super) fn new(question: &Question<'_>, decision: Decision, reason: &str) -> Self {
         let Question { kind, namespace, name, container, .. } = question;
         let chart = question.chart_image.map_or("(no image)", str::trim);
-        let arrow = match (&decision, live) {
-            (Decision::Preserve { image } | Decision::Strip { image }, _) => {
-                format!(" -> {image}")
-            }
-            _ => String::new(),
-        };
+        let arrow = decision.image().map(|image| format!(" -> {image}")).unwrap_or_default();
         let word = decision.word();
         // Nothing tells it where no cluster is asked.
         let slash = if namespace.is_empty() { "" } else { "/" };
@@ -83,7 +80,7 @@ impl Verdict {
         let sentence = format!(
             "{word} {kind} {namespace}{slash}{name} {container} {chart}{arrow} ({reason}{warning})"
         );
-        Self { decision, sentence: one_line(&sentence), notes }
+        Self { decision, sentence: one_line(&sentence), notes: Vec::new() }
     }
 }
 

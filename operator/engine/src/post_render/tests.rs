@@ -117,7 +117,6 @@ fn offline_passes_everything(
 
 #[rstest]
 #[case(Role::Hook)]
-#[case(Role::Other)]
 fn hooks_and_other_kinds_pass(#[case] role: Role, #[values(CSA, SSA)] apply: Apply) {
     let found = Live::Found(live(Followed::Yes, &["belay-operator"]));
     let question = Question { role, ..ask(N, found) };
@@ -238,7 +237,7 @@ fn force_preserves_what_would_be_kept(
     #[case] expected: &str,
     #[values(CSA, SSA, Apply::Unknown)] apply: Apply,
 ) {
-    let settings = Settings { force: Force::Yes, ..settings(apply) };
+    let settings = Settings { force: true, ..settings(apply) };
     let verdict = decide(&ask(N, Live::Found(live(followed, owners))), &settings);
     assert_eq!(short(&verdict), expected, "{verdict:?}");
     let refused = verdict.notes.iter().any(|note| note.contains("Helm refuses"));
