@@ -27,7 +27,7 @@ pub fn default_path(variable: impl Fn(&str) -> Option<PathBuf>) -> Option<PathBu
 /// The file cannot be written; never a reason to fail a run.
 pub fn write(path: &Path, text: &str) -> io::Result<()> {
     if let Ok(known) = fs::symlink_metadata(path) {
-        if misleads(path, &known) {
+        if misleads(path) {
             return Err(io::Error::other("it is a pipe, or standard output"));
         }
         // Something that is no regular file (a terminal) is written to, not replaced.
@@ -53,20 +53,14 @@ pub fn write(path: &Path, text: &str) -> io::Result<()> {
     written
 }
 
-/// Whether a report there would end up among the manifests, or wait for a reader for ever; `known` is
-/// of `path` itself, which may be a link.
+/// Whether a report there would end up among the manifests, or wait for a reader for ever.
 #[cfg(unix)]
-fn misleads(path: &Path, known: &fs::Metadata) -> bool {
+fn misleads(path: &Path) -> bool {
     use std::os::{
         fd::AsFd as _,
         unix::fs::{FileTypeExt as _, MetadataExt as _},
     };
-    let led = known.is_symlink().then(|| fs::metadata(path));
-    let there = match &led {
-        None => known,
-        Some(Ok(there)) => there,
-        Some(Err(_)) => return false,
-    };
+    let Ok(there) = fs::metadata(path) else { return false };
     let stdout = io::stdout().as_fd().try_clone_to_owned().map(fs::File::from);
     let stdout = stdout.and_then(|stdout| stdout.metadata());
     there.file_type().is_fifo()
@@ -74,7 +68,7 @@ fn misleads(path: &Path, known: &fs::Metadata) -> bool {
 }
 
 #[cfg(not(unix))]
-fn misleads(_: &Path, _: &fs::Metadata) -> bool {
+fn misleads(_: &Path) -> bool {
     false
 }
 

@@ -107,7 +107,6 @@ impl<'t, 'a> Extractor<'t, 'a> {
         };
         let mut target = Target {
             document: self.document,
-            at: self.tree.nodes[object.node].span.start,
             kind,
             name: of_metadata("name")?,
             namespace: of_metadata("namespace")?,
@@ -183,7 +182,6 @@ impl<'t, 'a> Extractor<'t, 'a> {
             name: self.text(found, "name")?.filter(|name| !name.is_empty()).map(str::to_owned),
             image: layout.text().filter(|image| !image.is_empty()).map(str::to_owned),
             has_image: layout.is_present(),
-            at: self.tree.nodes[found.node].span.start,
             layout,
         })
     }

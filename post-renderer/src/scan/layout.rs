@@ -29,7 +29,7 @@ pub enum Form {
 }
 
 /// Why a field cannot be edited.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Hindrance {
     /// Where, as an offset into the input.
     pub at: usize,
@@ -47,7 +47,6 @@ pub(crate) struct Entry {
     pub(crate) form: Form,
     /// 0: none. That of the alias, where the value is one.
     pub(crate) anchor: AnchorId,
-    pub(crate) is_alias: bool,
     /// How many aliases in the document read that anchor.
     pub(crate) uses: usize,
     /// As decoded; `None` for null and for what is no scalar. Aliases are followed.
@@ -137,20 +136,15 @@ pub(crate) fn form_of(node: &Node<'_>) -> Form {
 pub(crate) fn entries_of(tree: &Tree<'_>, pairs: &[(NodeId, NodeId)]) -> Vec<Entry> {
     let entry = |&(key, value): &(NodeId, NodeId)| {
         let node = &tree.nodes[value];
-        let (anchor, is_alias) = match node.kind {
-            Kind::Alias(anchor) => (anchor, true),
-            _ => (node.anchor, false),
-        };
-        let read = match node.kind {
-            Kind::Alias(anchor) => tree.anchors.get(&anchor).map(|&id| &tree.nodes[id]),
-            _ => Some(node),
+        let (anchor, read) = match node.kind {
+            Kind::Alias(anchor) => (anchor, tree.anchors.get(&anchor).map(|&id| &tree.nodes[id])),
+            _ => (node.anchor, Some(node)),
         };
         Entry {
             key: tree.nodes[key].span.clone(),
             value: node.span.clone(),
             form: form_of(node),
             anchor,
-            is_alias,
             uses: tree.uses.get(&anchor).map_or(0, |uses| uses.count),
             text: read.and_then(text_of).map(str::to_owned),
         }

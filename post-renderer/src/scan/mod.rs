@@ -97,8 +97,6 @@ impl fmt::Display for WorkloadKind {
 pub struct Target {
     /// Which document it stands in.
     pub document: usize,
-    /// Where it starts, as an offset into the input.
-    pub at: usize,
     /// Its kind; the group is `apps/v1`.
     pub kind: WorkloadKind,
     /// Its name. Helm 4 passes documents without one.
@@ -153,8 +151,6 @@ pub struct Container {
     /// Whether `image` is written, be it empty or null, or comes from a merge key. An absent image
     /// is never added.
     pub has_image: bool,
-    /// Where it starts, as an offset into the input.
-    pub at: usize,
     pub(crate) layout: Layout,
 }
 
@@ -162,11 +158,6 @@ impl Container {
     /// How the image that counts is written; `None` where the container has no such key itself.
     pub fn form(&self) -> Option<Form> {
         self.layout.entry().map(|entry| entry.form)
-    }
-
-    /// What stands in the way of an edit, where something does.
-    pub fn hindrance(&self) -> Option<&Hindrance> {
-        self.layout.hindrance.as_ref()
     }
 }
 

@@ -18,7 +18,7 @@ use belay_engine::image::is_writable;
 use belay_ownership::Element;
 use serde_json::Value;
 
-use crate::scan::{Entry, Field, Layout, Manifest, Position};
+use crate::scan::{Entry, Field, Form, Hindrance, Layout, Manifest, Position};
 
 /// What to do with a field, and its live value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -102,9 +102,9 @@ pub enum SpliceError {
     Impossible {
         /// The field.
         subject: String,
-        /// Where the obstacle is, in the whole input.
+        /// Where the hindrance is, in the whole input.
         position: Position,
-        /// The obstacle.
+        /// The hindrance.
         what: &'static str,
     },
     /// The live image is empty or has characters that no image has.
@@ -118,13 +118,6 @@ pub enum SpliceError {
     /// Two edits name one field.
     #[error("edit {0}: it is named twice")]
     Twice(String),
-}
-
-/// Why bytes cannot be edited.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Obstacle {
-    at: usize,
-    what: &'static str,
 }
 
 /// A replaced range of the input.
@@ -164,11 +157,11 @@ pub fn apply<'a>(manifest: &Manifest<'a>, edits: &[Edit]) -> Result<Spliced<'a>,
             return Err(SpliceError::Unwritable { subject: subject(), image: image.to_owned() });
         }
         let (outcome, mut own) =
-            change(manifest.input, edit, &replaced, &mut strips).map_err(|obstacle| {
+            change(manifest.input, edit, &replaced, &mut strips).map_err(|hindrance| {
                 SpliceError::Impossible {
                     subject: subject(),
-                    position: Position::of(manifest.input, obstacle.at),
-                    what: obstacle.what,
+                    position: Position::of(manifest.input, hindrance.at),
+                    what: hindrance.what,
                 }
             })?;
         outcomes.push(outcome);
@@ -196,7 +189,7 @@ fn replaced_aliases(edits: &[Edit]) -> Result<Replaced, SpliceError> {
         for (place, &index) in layout.own.iter().enumerate() {
             let entry = &layout.entries[index];
             let goes = stripped || place + 1 == layout.own.len() && !edit.is_written();
-            if entry.is_alias && goes {
+            if entry.form == Form::Alias && goes {
                 *replaced.entry((*document, entry.anchor)).or_default() += 1;
             }
         }
@@ -209,18 +202,18 @@ fn change(
     edit: &Edit,
     replaced: &Replaced,
     strips: &mut Strips,
-) -> Result<(Outcome, Vec<Change>), Obstacle> {
+) -> Result<(Outcome, Vec<Change>), Hindrance> {
     let Field { document, path, layout, is_image, .. } = &edit.field;
     let is_hindered = layout.hindrance.is_some();
     let stays_absent = !layout.is_present() && (*is_image || edit.strips() && !is_hindered);
     if stays_absent || is_hindered && !edit.strips() && edit.is_written() {
         return Ok((Outcome::Unchanged, Vec::new()));
     }
-    if let Some(hindrance) = &layout.hindrance {
-        return Err(Obstacle { at: hindrance.at, what: hindrance.what });
+    if let Some(hindrance) = layout.hindrance {
+        return Err(hindrance);
     }
     let Some(Element::Field(key)) = path.elements().last() else {
-        return Err(Obstacle { at: layout.at, what: "it has no key" });
+        return Err(Hindrance { at: layout.at, what: "it has no key" });
     };
     let survivors = |entry: &Entry| {
         let gone = replaced.get(&(*document, entry.anchor)).copied().unwrap_or_default();
@@ -236,7 +229,7 @@ fn change(
                 *so_far = (together.own, changes);
                 return Ok((Outcome::Stripped, Vec::new()));
             }
-            Err(obstacle) => instead = Some(obstacle.what),
+            Err(hindrance) => instead = Some(hindrance.what),
         }
     }
     Ok(match (preserve::preserve(input, layout, key, edit.action.value(), survivors)?, instead) {

@@ -3,31 +3,31 @@
 use std::ops::Range;
 
 use crate::{
-    scan::{Entry, Form, Layout},
+    scan::{Entry, Form, Hindrance, Layout},
     splice::{
-        Change, Obstacle,
+        Change,
         preserve::{block_end, collection_end},
         text,
     },
 };
 
-/// What a Strip does to the bytes. An obstacle here still leaves Preserve.
+/// What a Strip does to the bytes. A hindrance here still leaves Preserve.
 pub(super) fn strip(
     input: &[u8],
     layout: &Layout,
     survivors: impl Fn(&Entry) -> usize,
-) -> Result<Vec<Change>, Obstacle> {
+) -> Result<Vec<Change>, Hindrance> {
     if let Some(merge) = &layout.merge {
         let at = layout.entries[merge.entry].key.start;
-        return Err(Obstacle { at, what: "a merge key brings it back" });
+        return Err(Hindrance { at, what: "a merge key brings it back" });
     }
     let own = || layout.own.iter().map(|&index| &layout.entries[index]);
     if let Some(entry) = own().find(|entry| entry.form == Form::Unusable) {
-        return Err(Obstacle { at: entry.key.start, what: "a value has a tag" });
+        return Err(Hindrance { at: entry.key.start, what: "a value has a tag" });
     }
-    if let Some(entry) = own().find(|entry| !entry.is_alias && survivors(entry) > 0) {
+    if let Some(entry) = own().find(|entry| entry.form != Form::Alias && survivors(entry) > 0) {
         let what = "an alias elsewhere reads its anchor";
-        return Err(Obstacle { at: entry.value.start, what });
+        return Err(Hindrance { at: entry.value.start, what });
     }
     if layout.flow { flow(input, layout) } else { block(input, layout) }
 }
@@ -59,10 +59,6 @@ struct Lead {
 
 fn lead(input: &[u8], entry: &Entry) -> Option<Lead> {
     let line_start = text::line_start(input, entry.key.start);
-    let line_start = match input[line_start..entry.key.start] {
-        [0xef, 0xbb, 0xbf, ..] => return None,
-        _ => line_start,
-    };
     let before = &input[line_start..entry.key.start];
     let column = before.iter().take_while(|byte| matches!(byte, b' ' | b'-')).count();
     // `? image`, the explicit form of a key, is part of the entry; anything else is a surprise.
@@ -75,12 +71,12 @@ fn lead(input: &[u8], entry: &Entry) -> Option<Lead> {
     })
 }
 
-fn block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
+fn block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Hindrance> {
     let mut changes = Vec::new();
     let mut dash: Option<Range<usize>> = None;
     for &index in &layout.own {
         let entry = &layout.entries[index];
-        let odd = Obstacle { at: entry.key.start, what: "it shares its line" };
+        let odd = Hindrance { at: entry.key.start, what: "it shares its line" };
         let Some(lead) = lead(input, entry) else { return Err(odd) };
         let Some(line_end) =
             entry_end(input, entry, layout.flow).and_then(|end| text::rest_is_trivia(input, end))
@@ -113,20 +109,20 @@ fn block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
 }
 
 /// Puts the dash that stood before the field before the first entry that stays.
-fn move_dash(input: &[u8], layout: &Layout, dash: &Range<usize>) -> Result<Change, Obstacle> {
-    let obstacle = |at| Obstacle { at, what: "there is no key to move the dash to" };
+fn move_dash(input: &[u8], layout: &Layout, dash: &Range<usize>) -> Result<Change, Hindrance> {
+    let hindrance = |at| Hindrance { at, what: "there is no key to move the dash to" };
     let next = (0..layout.entries.len())
         .find(|&index| !goes(layout, index))
         .map(|index| &layout.entries[index])
-        .ok_or_else(|| obstacle(dash.start))?;
+        .ok_or_else(|| hindrance(dash.start))?;
     let next_start = text::line_start(input, next.key.start);
     let indent = next_start..next_start + dash.len();
     let is_indent = input.get(indent.clone()).is_some_and(|bytes| bytes.iter().all(|b| *b == b' '));
     let prefix = String::from_utf8_lossy(&input[dash.clone()]).into_owned();
-    if is_indent { Ok(Change::new(indent, prefix)) } else { Err(obstacle(next.key.start)) }
+    if is_indent { Ok(Change::new(indent, prefix)) } else { Err(hindrance(next.key.start)) }
 }
 
-fn flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
+fn flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Hindrance> {
     let mut changes = Vec::new();
     // After the opening brace, or after the comma before the entry.
     let mut start = text::skip_trivia(input, layout.at + 1);
@@ -134,7 +130,7 @@ fn flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
     let mut kept_comma = None;
     let last = layout.entries.len().saturating_sub(1);
     for (index, entry) in layout.entries.iter().enumerate() {
-        let odd = Obstacle { at: entry.key.start, what: "the flow mapping is written oddly" };
+        let odd = Hindrance { at: entry.key.start, what: "the flow mapping is written oddly" };
         let Some(end) = entry_end(input, entry, layout.flow) else { return Err(odd) };
         let after = text::skip_trivia(input, end);
         let comma = (input.get(after) == Some(&b',')).then_some(after);
