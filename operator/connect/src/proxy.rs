@@ -7,7 +7,7 @@ use std::{
     task::{Context, Poll},
 };
 
-use http::{HeaderValue, Uri};
+use http::Uri;
 use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder, MaybeHttpsStream};
 use hyper_util::{
     client::{
@@ -33,15 +33,9 @@ pub(crate) type Wire = MaybeHttpsStream<TokioIo<TcpStream>>;
 #[derive(Clone)]
 pub struct Proxy {
     uri: Uri,
-    login: Login,
+    /// Holds the user and the password of its URL.
+    login: Intercept,
     origin: String,
-}
-
-#[derive(Clone)]
-enum Login {
-    Nobody,
-    Header(HeaderValue),
-    Pair(String, String),
 }
 
 /// Why there is no way through a proxy.
@@ -112,7 +106,7 @@ impl Proxy {
             }
             _ => return Err(refused("is of a kind that kubectl does not use either")),
         };
-        Ok(Self { uri, login: Login::of(&intercept), origin: origin.to_owned() })
+        Ok(Self { uri, login: intercept, origin: origin.to_owned() })
     }
 
     /// Its URL without user and password.
@@ -136,9 +130,11 @@ impl Proxy {
         let said = error.to_string();
         let login = ["authorization", "authentication", "credentials"];
         if login.iter().any(|word| said.contains(word)) {
-            return self.error(match &self.login {
-                Login::Nobody => "asks for a user and a password, and its URL has none",
-                _ => "does not accept the user and the password of its URL",
+            let has_login = self.login.raw_auth().is_some() || self.login.basic_auth().is_some();
+            return self.error(if has_login {
+                "does not accept the user and the password of its URL"
+            } else {
+                "asks for a user and a password, and its URL has none"
             });
         }
         let target = server.authority().map_or("the API server", |authority| authority.as_str());
@@ -150,15 +146,6 @@ impl Proxy {
             why => why,
         };
         self.error(&format!("opened no way to {target}: {why}"))
-    }
-}
-
-impl Login {
-    fn of(intercept: &Intercept) -> Self {
-        let pair = intercept.raw_auth();
-        let pair = pair.map(|(user, password)| Self::Pair(user.to_owned(), password.to_owned()));
-        let header = intercept.basic_auth().cloned().map(Self::Header);
-        pair.or(header).unwrap_or(Self::Nobody)
     }
 }
 
@@ -227,13 +214,13 @@ async fn through(
     let refused = |error: &dyn std::error::Error| proxy.refused(&server, error);
     if is_socks {
         let mut handshake = SocksV5::new(proxy.uri.clone(), open);
-        if let Login::Pair(user, password) = &proxy.login {
-            handshake = handshake.with_auth(user.clone(), password.clone());
+        if let Some((user, password)) = proxy.login.raw_auth() {
+            handshake = handshake.with_auth(user.to_owned(), password.to_owned());
         }
         return handshake.call(server.clone()).await.map_err(|error| refused(&error));
     }
     let mut tunnel = Tunnel::new(proxy.uri.clone(), open);
-    if let Login::Header(header) = &proxy.login {
+    if let Some(header) = proxy.login.basic_auth() {
         tunnel = tunnel.with_auth(header.clone());
     }
     tunnel.call(server.clone()).await.map_err(|error| refused(&error))
