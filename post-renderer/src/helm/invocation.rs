@@ -140,11 +140,6 @@ pub struct Invocation {
 }
 
 impl Invocation {
-    /// Whether every argument was understood.
-    pub fn is_certain(&self) -> bool {
-        self.doubt.is_none()
-    }
-
     /// Makes the paths absolute, from the folder that Helm runs in.
     #[must_use]
     pub fn resolve(mut self, folder: &Path) -> Self {

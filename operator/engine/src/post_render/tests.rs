@@ -116,10 +116,9 @@ fn offline_passes_everything(
 }
 
 #[rstest]
-#[case(Role::Hook)]
-fn hooks_and_other_kinds_pass(#[case] role: Role, #[values(CSA, SSA)] apply: Apply) {
+fn hooks_pass(#[values(CSA, SSA)] apply: Apply) {
     let found = Live::Found(live(Followed::Yes, &["belay-operator"]));
-    let question = Question { role, ..ask(N, found) };
+    let question = Question { role: Role::Hook, ..ask(N, found) };
     assert_eq!(decide(&question, &settings(apply)).decision, Decision::PASS);
 }
 

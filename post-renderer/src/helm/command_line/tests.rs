@@ -137,7 +137,7 @@ fn an_empty_value_is_none_but_was_given() {
     assert_eq!(invocation.kube.kube_token, None);
     assert_eq!(invocation.given, ["namespace", "kube-context", "kube-token"]);
     assert_eq!(invocation.release.as_deref(), Some("web"));
-    assert!(invocation.is_certain());
+    assert!(invocation.doubt.is_none());
 }
 
 #[rstest]
@@ -160,7 +160,7 @@ fn an_empty_value_is_none_but_was_given() {
 fn the_release_is_the_first_of_two_names(#[case] args: &str, #[case] release: Option<&str>) {
     let invocation = line(args);
     assert_eq!(invocation.release.as_deref(), release);
-    assert_eq!(invocation.is_certain(), release.is_some());
+    assert_eq!(invocation.doubt.is_none(), release.is_some());
 }
 
 #[rstest]
@@ -184,7 +184,7 @@ fn a_name_that_helm_makes_up_is_not_known(
 ) {
     let invocation = line(args);
     assert_eq!(invocation.release.as_deref(), release);
-    assert_eq!(invocation.is_certain(), certain);
+    assert_eq!(invocation.doubt.is_none(), certain);
 }
 
 #[rstest]
@@ -206,7 +206,6 @@ fn a_name_that_helm_makes_up_is_not_known(
 fn what_is_not_understood_hides_the_release(#[case] args: &str, #[case] doubt: Doubt) {
     let invocation = line(args);
     assert_eq!(invocation.doubt, Some(doubt));
-    assert!(!invocation.is_certain());
     assert_eq!(invocation.release, None);
 }
 
@@ -216,7 +215,7 @@ fn what_is_not_understood_hides_the_release(#[case] args: &str, #[case] doubt: D
 #[case("upgrade web ./c -X --kube-context=prod -n shop")]
 fn flags_beside_an_unknown_one_still_count(#[case] args: &str) {
     let invocation = line(args);
-    assert!(!invocation.is_certain());
+    assert!(invocation.doubt.is_some());
     assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
     assert_eq!(invocation.kube.kube_context.as_deref(), Some("prod"));
 }
@@ -224,7 +223,7 @@ fn flags_beside_an_unknown_one_still_count(#[case] args: &str) {
 #[test]
 fn an_unknown_flag_that_holds_its_value_hides_nothing() {
     let invocation = line("upgrade web ./c --new=x -X=y -n shop");
-    assert!(invocation.is_certain());
+    assert!(invocation.doubt.is_none());
     assert_eq!(invocation.release.as_deref(), Some("web"));
     assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
 }
@@ -245,7 +244,6 @@ fn a_value_helm_refuses_leaves_a_doubt_but_the_names(
 ) {
     let invocation = line(args);
     assert_eq!(invocation.doubt, Some(Doubt::Value { flag }));
-    assert!(!invocation.is_certain());
     assert_eq!((invocation.server_side, invocation.dry_run), (None, None));
     assert!(!invocation.force_replace);
     assert_eq!(invocation.release.as_deref(), Some("web"));
@@ -267,7 +265,7 @@ fn server_side_is_a_switch_but_for_upgrade(
 ) {
     let invocation = line(args);
     assert_eq!(invocation.server_side, expected);
-    assert!(invocation.is_certain());
+    assert!(invocation.doubt.is_none());
 }
 
 #[rstest]
@@ -294,7 +292,7 @@ fn server_side_is_a_switch_but_for_upgrade(
 fn a_dry_run_is_what_helm_makes_of_its_value(#[case] args: &str, #[case] expected: Option<DryRun>) {
     let invocation = line(args);
     assert_eq!(invocation.dry_run, expected);
-    assert!(invocation.is_certain());
+    assert!(invocation.doubt.is_none());
 }
 
 #[rstest]
@@ -335,7 +333,7 @@ fn helm_takes_its_own_flags_out_of_other_arguments(
     assert_eq!(invocation.strays == ["namespace"], namespace.is_some());
     assert_eq!(invocation.given, invocation.strays);
     assert_eq!(invocation.release.as_deref(), Some("web"));
-    assert!(invocation.is_certain());
+    assert!(invocation.doubt.is_none());
 }
 
 #[test]

@@ -162,7 +162,7 @@ fn an_argument_that_is_no_text_leaves_a_doubt_and_the_rest() {
     let line = ["helm", "upgrade", "web", "./c", "--set", "a=\u{fffd}", "-n", "shop"];
     let odd = Process { doubt: Some(Doubt::Encoding), ..process(None, &line) };
     let invocation = helm(judge(odd));
-    assert_eq!((invocation.is_certain(), invocation.doubt), (false, Some(Doubt::Encoding)));
+    assert_eq!(invocation.doubt, Some(Doubt::Encoding));
     assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
     assert_eq!(invocation.release.as_deref(), Some("web"));
 }
@@ -220,7 +220,7 @@ fn from_ps(comm: &str, command: &str) -> Parent {
 fn arguments_that_ps_prints_in_one_line_are_parted_at_blanks() {
     let command = "/opt/homebrew/bin/helm upgrade web ./chart -n shop --set a=b,c=d\n";
     let invocation = helm(from_ps("/opt/homebrew/bin/helm\n", command));
-    assert!(invocation.is_certain(), "{:?}", invocation.doubt);
+    assert!(invocation.doubt.is_none(), "{:?}", invocation.doubt);
     assert_eq!(invocation.release.as_deref(), Some("web"));
     assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
 }
@@ -228,7 +228,7 @@ fn arguments_that_ps_prints_in_one_line_are_parted_at_blanks() {
 #[test]
 fn a_program_whose_path_holds_blanks_is_one_word() {
     let invocation = helm(from_ps("/Users/a b/helm\n", "/Users/a b/helm upgrade web ./chart\n"));
-    assert!(invocation.is_certain());
+    assert!(invocation.doubt.is_none());
     assert_eq!(invocation.release.as_deref(), Some("web"));
 }
 
@@ -244,7 +244,7 @@ fn a_program_whose_path_holds_blanks_is_one_word() {
 #[case::another_name("/bin/helm upgrade web ./c -n shop")]
 fn what_ps_leaves_open_is_not_certain(#[case] command: &str) {
     let invocation = helm(from_ps("helm", command));
-    assert!(!invocation.is_certain());
+    assert!(invocation.doubt.is_some());
     assert_eq!(invocation.release, None);
     assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"), "what is there still counts");
 }
