@@ -150,13 +150,15 @@ impl Cluster {
         }
     }
 
-    /// The conflicts that a server-side apply of `object` as Helm would meet. Nothing is written.
+    /// The conflicts that a server-side apply of `object` as `manager` would meet. Nothing is written.
     pub(crate) async fn dry_run(
         &self,
         path: &str,
         object: &Value,
+        manager: &str,
     ) -> Result<Vec<ReportedConflict>, Unread> {
-        let request = Request::patch(format!("{path}?dryRun=All&fieldManager=helm"))
+        let manager = utf8_percent_encode(manager, NON_ALPHANUMERIC);
+        let request = Request::patch(format!("{path}?dryRun=All&fieldManager={manager}"))
             .header(header::ACCEPT, JSON)
             .header(header::CONTENT_TYPE, "application/apply-patch+yaml");
         let (status, body) = self.send(request, object.to_string().into_bytes().into()).await?;

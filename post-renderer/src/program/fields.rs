@@ -211,7 +211,9 @@ impl<'m> Facts<'m> {
         }
         let Some((cluster, runtime)) = &observed.connection else { return Ok(()) };
         let runs = paths.iter().zip(&self.shared);
-        let runs = runs.map(|(path, shared)| cluster.dry_run(path, &shared.comparison.body));
+        let runs = runs.map(|(path, Shared { comparison, .. })| {
+            cluster.dry_run(path, &comparison.body, comparison.helm_manager(settings))
+        });
         for (answer, shared) in runtime.block_on(together(runs)).into_iter().zip(&mut self.shared) {
             let Reference { kind, name, .. } = observed.reference(&shared.object);
             match answer {

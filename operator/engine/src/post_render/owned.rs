@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_ownership::{
-    Element, Entry, FieldPath, Identity, Ownership, Schema, conflict::ReportedConflict,
+    Element, Entry, FieldPath, Identity, Operation, Ownership, Schema, conflict::ReportedConflict,
 };
 use k8s_openapi::ByteString;
 use serde::Deserialize as _;
@@ -70,6 +70,14 @@ impl Comparison {
             set(&mut body, &["data", key], json!(bytes));
         }
         Ok(Self { body, live, ownership, string_data })
+    }
+
+    /// The field manager for a dry run: the one that Helm has applied the object as. The program that
+    /// runs the post-renderer counts only if it has done so, since it may be a mere wrapper.
+    pub fn helm_manager(&self, settings: &Settings) -> &str {
+        let appliers = self.ownership.entries().filter(|one| one.operation() == Operation::Apply);
+        let helms = appliers.filter(|one| settings.is_helm(one.identity())).map(Entry::manager);
+        helms.max_by_key(|manager| *manager == settings.helm).unwrap_or("helm")
     }
 
     /// Whether a listed owner has any field, so that a dry run is worth its request.

@@ -2,6 +2,7 @@
 
 use belay_ownership::Operation;
 use rstest::rstest;
+use serde_json::json;
 
 use super::*;
 
@@ -371,4 +372,28 @@ fn an_image_that_only_helm_owns_is_not_stripped_under_any_of_its_names() {
             "preserve"
         );
     }
+}
+
+#[rstest]
+#[case::helm("helm", &["helm", "vault"], "helm")]
+#[case::a_program_that_embeds_helm("deployer", &["deployer", "helm"], "deployer")]
+#[case::a_wrapper("bash", &["helm"], "helm")]
+#[case::a_wrapper_under_terraform("bash", &["terraform-provider-helm_v3"], "terraform-provider-helm_v3")]
+#[case::never_applied("bash", &["vault"], "helm")]
+fn a_dry_run_uses_helms_field_manager(
+    #[case] parent: &str,
+    #[case] appliers: &[&str],
+    #[case] expected: &str,
+) {
+    let entry = |manager| {
+        json!({
+            "manager": manager, "operation": "Apply", "apiVersion": "v1",
+            "fieldsType": "FieldsV1", "fieldsV1": {"f:data": {"f:key": {}}},
+        })
+    };
+    let entries: Vec<_> = appliers.iter().map(entry).collect();
+    let live = json!({"metadata": {"managedFields": entries}});
+    let comparison = owned::Comparison::new(&json!({}), live).unwrap();
+    let settings = Settings { helm: parent.to_owned(), ..Settings::default() };
+    assert_eq!(comparison.helm_manager(&settings), expected);
 }
