@@ -1,6 +1,7 @@
 use rstest::rstest;
 
 use super::*;
+use crate::helm::Invocation;
 
 const OPTION: Source = Source::Belay("namespace");
 

@@ -209,7 +209,7 @@ mod tests {
     async fn send(answer: Answer) -> Result<Value, WriteError> {
         let server = Server::answering([answer]);
         let sender = Sender::new(server.client(), Clock::of(now), Duration::from_secs(40));
-        let request = request::Request::new("/a").get("b", &kube::api::GetParams::default());
+        let request = request::Request::new("/a").get("b", &GetParams::default());
         sender.send("read b", request).await
     }
 
@@ -303,7 +303,7 @@ mod tests {
         };
         let client = Client::new(tower::service_fn(broken), "default");
         let sender = Sender::new(client, Clock::of(now), Duration::from_secs(40));
-        let request = request::Request::new("/a").get("b", &kube::api::GetParams::default());
+        let request = request::Request::new("/a").get("b", &GetParams::default());
         let error = sender.send::<Value>("read b", request).await.unwrap_err();
         assert_eq!((error.class(), error.category()), (Class::Transient, "transport"));
     }
@@ -318,7 +318,7 @@ mod tests {
     async fn what_cannot_be_sent_is_a_bug() {
         let server = Server::default();
         let sender = Sender::new(server.client(), Clock::of(now), Duration::from_secs(40));
-        let request = request::Request::new("/a").get("", &kube::api::GetParams::default());
+        let request = request::Request::new("/a").get("", &GetParams::default());
         let error = sender.send::<Value>("read nothing", request).await.unwrap_err();
         assert_eq!((error.class(), error.category()), (Class::Bug, "bug"));
         assert!(server.lines().is_empty());
