@@ -15,7 +15,7 @@ use crate::{
     cache::{create_dir, digest, files_with_extension},
     entry::Entry,
     pin::{Pin, required_version},
-    recipe::{BUILD_FLAGS, GO_TOOLCHAIN, Recipe},
+    recipe::{GO_TOOLCHAIN, Recipe},
 };
 
 /// How often a long build says how far it is.
@@ -52,7 +52,7 @@ fn key(component: Component, pin: &Pin) -> String {
     // client-go's version is decided by the module's own go.mod, which the checksum in go.sum covers.
     let stamps = component.stamps(&pin.version, None);
     let recipe = format!("{stamps:?} {:?} {:?}", component.recipe(), component.binaries());
-    let flags = BUILD_FLAGS.join(" ");
+    let flags = component.build_flags().join(" ");
     let parts = [pin.go_mod.as_str(), &pin.go_sum, GO_TOOLCHAIN, &flags, &recipe];
     digest(parts.map(str::as_bytes))
 }
@@ -89,7 +89,7 @@ impl Build<'_> {
             command
                 // It prints each package that it compiles.
                 .args(["build", "-v"])
-                .args(BUILD_FLAGS)
+                .args(self.component.build_flags())
                 .arg(format!("-ldflags={link}"))
                 .arg("-o")
                 .arg(bin.join(name))
@@ -151,6 +151,8 @@ impl Build<'_> {
             .env("GOTOOLCHAIN", GO_TOOLCHAIN)
             .env("CGO_ENABLED", "0")
             .env("GOFLAGS", "")
+            // The compiler otherwise spends much of its time collecting garbage.
+            .env("GOGC", "300")
             .env("GOWORK", "off")
             .env("GOOS", "")
             .env("GOARCH", "")

@@ -8,9 +8,6 @@
 /// The one Go toolchain for all components; another one would invalidate every cached package.
 pub const GO_TOOLCHAIN: &str = "go1.27.3";
 
-/// The one set of flags, without the version stamps.
-pub(crate) const BUILD_FLAGS: [&str; 2] = ["-trimpath", "-buildvcs=false"];
-
 /// A pinned module: one folder beside this crate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Component {
@@ -154,11 +151,17 @@ impl Component {
     pub(crate) fn build_minutes(self) -> u32 {
         match self {
             Self::Kubernetes => 15,
-            Self::Keda => 12,
-            Self::ArgoRollouts => 6,
+            Self::Keda | Self::ArgoRollouts => 6,
             Self::Helm3 | Self::Helm4 => 2,
             Self::Etcd | Self::Registry | Self::Yq | Self::Krew | Self::ArgoCd => 1,
         }
+    }
+
+    /// The flags of `go build`, without the version stamps.
+    pub(crate) fn build_flags(self) -> Vec<&'static str> {
+        // CI builds KEDA, and nearly all of it is scalers that no test runs, so it is not optimised.
+        let quick = (self == Self::Keda).then_some("-gcflags=all=-N -l -dwarf=false");
+        ["-trimpath", "-buildvcs=false"].into_iter().chain(quick).collect()
     }
 
     pub(crate) fn recipe(self) -> Recipe {
