@@ -13,6 +13,10 @@ use belay_suite::{
     operator::Wiring,
 };
 use rstest::rstest;
+use tokio::sync::RwLock;
+
+/// The whole fault matrix keeps two cores busy, so it takes turns with the enumerations.
+static MACHINE: RwLock<()> = RwLock::const_new(());
 
 /// On the terminal even where a test's output is kept back: how many crashes there were is part of the
 /// result.
@@ -53,6 +57,7 @@ async fn the_other_paths_end_the_same_after_every_crash(
 }
 
 async fn enumerate(scenario: &'static Scenario) -> Result<()> {
+    let _shared = MACHINE.read().await;
     let report = Enumeration::of(scenario, settings()).run().await?;
     show(&report)?;
     report.check()
@@ -61,6 +66,7 @@ async fn enumerate(scenario: &'static Scenario) -> Result<()> {
 /// That the enumeration can fail: under another field manager the operator leaves other objects.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_operator_that_ends_differently_is_noticed() -> Result<()> {
+    let _shared = MACHINE.read().await;
     let cut_settings = Settings { field_manager: "somebody-else".to_owned(), ..settings() };
     let wanted = &[Breach::Objects, Breach::End];
     let report =
@@ -74,6 +80,7 @@ async fn an_operator_that_ends_differently_is_noticed() -> Result<()> {
 #[case::all(None)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_fault_of_any_call_breaks_a_rule(#[case] sample: Option<usize>) -> Result<()> {
+    let _alone = if sample.is_none() { Some(MACHINE.write().await) } else { None };
     let mut reports = Vec::new();
     for scenario in [&ROLLBACK, &ROLL] {
         let report = belay_suite::crashes::fault_matrix(scenario, &settings(), sample).await?;
