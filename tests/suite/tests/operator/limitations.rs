@@ -6,7 +6,9 @@ use belay_suite::operator::{Bed, condition};
 use belay_testkit::fault::{Answer, Calls, Fault, FaultPlan, Nth, Verb};
 use http::StatusCode;
 
-use crate::support::{ask_for, ended, rollback, told, traced, wait_for_target, wired};
+use crate::support::{
+    ask_for, ended, rollback, told, traced, wait_for_activation, wait_for_target, wired,
+};
 
 #[tokio::test]
 async fn pods_that_may_not_be_watched_are_listed_and_that_is_said_while_it_is_so() -> Result<()> {
@@ -19,6 +21,8 @@ async fn pods_that_may_not_be_watched_are_listed_and_that_is_said_while_it_is_so
     wiring.client = Some(traced(&bed, &plan)?);
     let operator = bed.following(wiring).await?;
     bed.release("v1.1.0+never-ready").await?;
+    // The baseline's bake has the same note, and nothing to roll back from.
+    wait_for_activation(&bed, "web", "v1.1.0+never-ready", 1).await?;
     let note = Note::PodsListed.as_str();
     let message = wait_for_target(&bed, "web", note, |status| {
         condition(&status.conditions, note).map(|one| one.message.clone())
