@@ -4,7 +4,7 @@ use belay_connect::{ProxyError, error_chain};
 use belay_engine::post_render::Unread;
 use http::StatusCode;
 
-use crate::cluster::{Cluster, live::Status};
+use crate::cluster::{Cluster, status::Status};
 
 /// A cluster that cannot be reached because of how it is configured.
 #[derive(Debug, thiserror::Error)]

@@ -6,27 +6,23 @@ use belay_api::{
     AnnotationPrefix,
     annotations::{OwnAnnotation, TargetAnnotation},
 };
-use belay_connect::redact::one_line;
 use belay_engine::post_render::{
     Followed, Live, LiveContainer, LiveObject, Owner, Unread,
     replicas::{self, Replicas},
 };
 use belay_ownership::{FieldPath, Ownership};
 use http::StatusCode;
-use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 use serde::Deserialize;
 
 use crate::{
     cluster::{
         Cluster,
-        objects::{JSON, collection, rule, together},
+        objects::{JSON, together},
+        path::{collection, rule, segment},
+        status::absent,
     },
     scan::{ContainerList, WorkloadKind},
 };
-
-/// What must not stand bare in a path.
-const SEGMENT: &AsciiSet =
-    &CONTROLS.add(b' ').add(b'"').add(b'#').add(b'%').add(b'/').add(b'<').add(b'>').add(b'?');
 
 /// Which object.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -113,33 +109,6 @@ struct Container {
     image: Option<String>,
 }
 
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-pub(super) struct Status {
-    kind: String,
-    pub(super) message: String,
-    reason: String,
-    details: Option<Details>,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Details {
-    name: String,
-}
-
-impl Status {
-    /// The API server's own words about a refusal; those of something else are cut short.
-    pub(super) fn of(body: &[u8]) -> Self {
-        let status: Self = serde_json::from_slice(body).unwrap_or_default();
-        if status.kind == "Status" && !status.message.is_empty() {
-            return Self { message: one_line(&status.message), ..status };
-        }
-        let text = String::from_utf8_lossy(&body[..body.len().min(200)]);
-        Self { message: one_line(text.trim()), ..Self::default() }
-    }
-}
-
 impl Cluster {
     /// Reads all of `keys`, one GET each, in their order; `prefix` is that of Belay's annotations.
     pub async fn workloads(&self, keys: &[ObjectKey], prefix: &AnnotationPrefix) -> Vec<Fetched> {
@@ -162,17 +131,6 @@ impl Cluster {
         };
         answer.map_err(|why| self.garbage(&key.to_string(), &why))
     }
-}
-
-/// Whether a 404 says that the object does not exist. Only the API server's own word counts: the
-/// 404 page of a proxy would look like a first install.
-pub(super) fn absent(name: &str, body: &[u8]) -> Result<(), String> {
-    let said = Status::of(body);
-    let of_it = said.details.as_ref().is_some_and(|details| details.name == name);
-    if said.kind == "Status" && said.reason == "NotFound" && of_it {
-        return Ok(());
-    }
-    Err(format!("a 404 that is not the API server's: {}", said.message))
 }
 
 pub(super) fn parse(
@@ -201,15 +159,6 @@ pub(super) fn parse(
         init_containers: init_containers.unwrap_or_default(),
         prefix: prefix.clone(),
     })
-}
-
-/// A name as a path segment.
-pub(super) fn segment(text: &str) -> Result<String, Unread> {
-    // The rule of client-go.
-    if text.is_empty() || text == "." || text == ".." || text.contains(['/', '%']) {
-        return Err(Unread::Failed(format!("{text:?} is no name of an object")));
-    }
-    Ok(utf8_percent_encode(text, SEGMENT).to_string())
 }
 
 impl std::fmt::Display for ObjectKey {

@@ -6,8 +6,10 @@ mod config;
 mod error;
 mod live;
 mod objects;
+mod path;
 mod record;
 mod saved;
+mod status;
 
 pub use self::{
     client::Cluster,

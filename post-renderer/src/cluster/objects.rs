@@ -11,7 +11,8 @@ use serde_json::Value;
 
 use crate::cluster::{
     Cluster,
-    live::{absent, segment},
+    path::{base, collection, rule, segment},
+    status::absent,
 };
 
 pub(super) const JSON: &str = "application/json";
@@ -172,33 +173,4 @@ impl Cluster {
         let words = if hides { b"(hidden)" } else { &body[..] };
         Err(self.refused(status, words, &format!("\"patch\" on {path}")))
     }
-}
-
-fn base(api_version: &str) -> Result<String, Unread> {
-    Ok(match api_version.split_once('/') {
-        Some((group, version)) => format!("/apis/{}/{}", segment(group)?, segment(version)?),
-        None => format!("/api/{}", segment(api_version)?),
-    })
-}
-
-pub(super) fn collection(
-    version: &str,
-    resource: &str,
-    namespace: Option<&str>,
-) -> Result<String, Unread> {
-    let (base, resource) = (base(version)?, segment(resource)?);
-    Ok(match namespace {
-        Some(namespace) => format!("{base}/namespaces/{}/{resource}", segment(namespace)?),
-        None => format!("{base}/{resource}"),
-    })
-}
-
-/// What RBAC would have to say.
-pub(super) fn rule(version: &str, resource: &str, verb: &str, namespace: Option<&str>) -> String {
-    let group = version.split_once('/').map_or("", |(group, _)| group);
-    let role = namespace
-        .map_or_else(|| "ClusterRole".to_owned(), |name| format!("Role of the namespace {name}"));
-    format!(
-        "apiGroups: [\"{group}\"], resources: [\"{resource}\"], verbs: [\"{verb}\"] in a {role}"
-    )
 }

@@ -7,7 +7,10 @@ use http::StatusCode;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
 
-use crate::cluster::{Cluster, live::segment, objects::rule};
+use crate::cluster::{
+    Cluster,
+    path::{rule, segment},
+};
 
 const LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 

@@ -2,6 +2,7 @@
 //! that is handed in.
 
 use std::{
+    collections::HashMap,
     fmt,
     path::PathBuf,
     sync::{Arc, Mutex, PoisonError},
@@ -13,10 +14,11 @@ use http::{HeaderMap, Method, StatusCode, header};
 use jiff::Timestamp;
 use oci_client::secrets::RegistryAuth;
 use reqwest::Url;
+use tokio::sync::OnceCell;
 
 use super::{
-    Access, HostPolicy, Identity, Lookup, Refusal, RegistryError, Stage, hosts::place,
-    identity::Tokens, patience::Patience, platforms::PlatformCache, resolver::CheckedResolver,
+    HostPolicy, Identity, Lookup, Platform, Refusal, RegistryError, Stage, hosts::place,
+    identity::Tokens, patience::Patience, resolver::CheckedResolver,
 };
 use crate::{
     body::{self, BodyError},
@@ -29,6 +31,9 @@ use crate::{
 const REDIRECTS: u32 = 3;
 /// The wait of a host that names none.
 const PATIENCE: Duration = Duration::from_mins(1);
+
+/// Platforms by `REGISTRY/REPOSITORY@DIGEST`. Docker Hub counts each GET of a manifest as a pull.
+type PlatformCache = Mutex<HashMap<String, Arc<OnceCell<Vec<Platform>>>>>;
 
 /// How registries are asked.
 #[derive(Debug, Clone)]
@@ -81,6 +86,22 @@ pub struct Registry {
     within: Duration,
     limit: usize,
     clock: Clock,
+}
+
+/// What opened a registry, for further questions about the same image.
+#[derive(Clone)]
+pub struct Access {
+    pub(crate) auth: RegistryAuth,
+    /// The only scheme, host and port that `auth` is sent to.
+    pub(crate) at: Box<Url>,
+    /// Whose limit a request counts against.
+    pub(crate) who: Option<[u8; 32]>,
+}
+
+impl fmt::Debug for Access {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Access")
+    }
 }
 
 /// A request that is to be made.

@@ -1,7 +1,5 @@
 //! Whether an image is there.
 
-use std::fmt;
-
 use data_encoding::HEXLOWER;
 use futures::{Stream, StreamExt as _, stream};
 use http::{HeaderMap, Method, StatusCode};
@@ -12,7 +10,7 @@ use sha2::{Digest as _, Sha256};
 use super::{
     Image, PullCredential, Registry, RegistryError, Stage,
     challenge::{self, Challenge},
-    exchange::{Ask, Reply},
+    exchange::{Access, Ask, Reply},
     realm::is_akin,
 };
 
@@ -34,22 +32,6 @@ pub enum Head {
     },
     /// It is not there (404).
     Missing,
-}
-
-/// What opened a registry, for further questions about the same image.
-#[derive(Clone)]
-pub struct Access {
-    pub(crate) auth: RegistryAuth,
-    /// The only scheme, host and port that `auth` is sent to.
-    pub(crate) at: Box<Url>,
-    /// Whose limit a request counts against.
-    pub(crate) who: Option<[u8; 32]>,
-}
-
-impl fmt::Debug for Access {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Access")
-    }
 }
 
 /// The outcome of a check with all credentials that match.

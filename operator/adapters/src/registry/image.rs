@@ -1,7 +1,10 @@
 //! Where an image is asked for.
 
+use std::fmt;
+
 use oci_client::Reference;
 use reqwest::Url;
+use serde::Deserialize;
 
 /// An image: registry, repository, and a tag or digest.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -88,6 +91,27 @@ impl Image {
         match self.registry.as_str() {
             "docker.io" => "index.docker.io",
             host => host,
+        }
+    }
+}
+
+/// An operating system and an architecture, in Go's words.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
+pub struct Platform {
+    /// Such as `linux`.
+    pub os: String,
+    /// Such as `amd64`.
+    pub architecture: String,
+    /// Such as `v7`.
+    pub variant: Option<String>,
+}
+
+impl fmt::Display for Platform {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.os, self.architecture)?;
+        match &self.variant {
+            Some(variant) => write!(f, "/{variant}"),
+            None => Ok(()),
         }
     }
 }

@@ -30,13 +30,12 @@ mod token;
 pub use self::{
     credential::PullCredential,
     error::{RegistryError, Stage},
-    exchange::{Registry, Settings},
-    head::{Access, Checked, Head},
+    exchange::{Access, Registry, Settings},
+    head::{Checked, Head},
     hosts::{AllowedHost, HostPolicy, InvalidHost, Refusal},
     identity::{Cloud, Identity},
-    image::{Image, InvalidImage},
+    image::{Image, InvalidImage, Platform},
     keyring::Keyring,
-    platforms::Platform,
     pull_secret::{PullSecret, UnreadableSecret},
     resolver::Lookup,
 };

@@ -1,49 +1,20 @@
 //! For which platforms an image is.
 
-use std::{
-    collections::HashMap,
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::sync::PoisonError;
 
 use http::Method;
 use oci_client::manifest::OciManifest;
-use serde::Deserialize;
-use tokio::sync::OnceCell;
 
 use super::{
-    Image, Registry, RegistryError, Stage,
-    exchange::Ask,
-    head::{Access, sha256},
+    Image, Platform, Registry, RegistryError, Stage,
+    exchange::{Access, Ask},
+    head::sha256,
 };
 use crate::object::Object;
 
-/// Platforms by `REGISTRY/REPOSITORY@DIGEST`. Docker Hub counts each GET of a manifest as a pull.
-pub(super) type PlatformCache = Mutex<HashMap<String, Arc<OnceCell<Vec<Platform>>>>>;
 const CACHED: usize = 4096;
 /// An index that lists more is not worth its memory, and counts as one that does not say.
 const MOST_PLATFORMS: usize = 64;
-
-/// An operating system and an architecture, in Go's words.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
-pub struct Platform {
-    /// Such as `linux`.
-    pub os: String,
-    /// Such as `amd64`.
-    pub architecture: String,
-    /// Such as `v7`.
-    pub variant: Option<String>,
-}
-
-impl fmt::Display for Platform {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}/{}", self.os, self.architecture)?;
-        match &self.variant {
-            Some(variant) => write!(f, "/{variant}"),
-            None => Ok(()),
-        }
-    }
-}
 
 impl Registry {
     /// The platforms of a manifest that [`Registry::head`] found: those an index lists, or the one that

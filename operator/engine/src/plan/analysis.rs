@@ -13,9 +13,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::{
     Flow, Look, Step,
-    history::{History, condition},
+    fields::{condition, last_activation, open_activation, tag},
+    history::History,
     objects::{put, set, update_release},
-    view::{Draft, Planner, last_activation, open_activation, tag},
+    planner::{Draft, Planner},
 };
 use crate::{
     analysis::{AnalysisFacts, Run, RunResult, Subject, TemplateQuery},

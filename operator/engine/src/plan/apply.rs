@@ -9,7 +9,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{
     Flow, IntendedImage, Intent, Precondition, Step,
-    view::{NOBODY, Planner},
+    planner::{NOBODY, Planner},
 };
 use crate::{
     annotations::{Adopt, ContainerName, is_gitops},

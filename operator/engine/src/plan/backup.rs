@@ -13,10 +13,11 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::{
     Flow, RecordKind, Step,
-    history::{History, condition, has_ended},
+    fields::{activations, condition, has_ended},
+    history::History,
     objects::write_release,
+    planner::{Planner, precondition},
     rollback_status::{End, has_started, write_rollback},
-    view::{Planner, activations, precondition},
 };
 use crate::{image::ImageRef, observed::Registries, time};
 

@@ -13,9 +13,10 @@ use jiff::Timestamp;
 
 use super::{
     Flow,
+    fields::{activations, images, is_same, name, open_activation, tag},
     objects::{Origin, write_release},
     pause::Move,
-    view::{Planner, activations, images, is_same, name, open_activation, tag},
+    planner::Planner,
 };
 use crate::{
     image::ImageRef,

@@ -10,8 +10,11 @@ use belay_api::{
 use jiff::Timestamp;
 
 use super::{
-    Flow, Plan, Step, pause, pods, status,
-    view::{Draft, Planner, name},
+    Flow, Plan, Step,
+    fields::name,
+    pause,
+    planner::{Draft, Planner},
+    pods, status,
 };
 use crate::{
     annotations::{Adopt, Reading, TargetSettings, nearest},

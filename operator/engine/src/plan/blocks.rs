@@ -9,8 +9,9 @@ use belay_api::{
 use super::{
     Flow, Step,
     failure::must_roll_back,
+    fields::{activations, name, open_activation, tag},
     objects::{put, write_release},
-    view::{Planner, activations, name, open_activation, precondition, tag},
+    planner::{Planner, precondition},
 };
 use crate::{
     block::{Allowed, Block, MAX_TEMPORARY},

@@ -7,9 +7,10 @@ use belay_api::{Release, Rollback, limits::clip, reasons::Note};
 use super::{
     Flow, Step,
     failure::is_counted,
-    history::{History, has_ended},
+    fields::{has_ended, is_same, name, rollback_name},
+    history::History,
+    planner::{Planner, precondition},
     resolve::was_healthy,
-    view::{Planner, is_same, name, precondition, rollback_name},
 };
 use crate::observed::ReleaseLimit;
 

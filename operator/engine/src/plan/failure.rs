@@ -16,10 +16,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::{
     Flow, Step,
     analysis::{analysis_failure, failed_by},
-    history::condition,
+    fields::{condition, last_activation, name, open_activation, rollback_name, tag},
     objects::update_release,
+    planner::Planner,
     resolve::Resolved,
-    view::{Planner, last_activation, name, open_activation, rollback_name, tag},
 };
 use crate::{
     judge::{RolloutState, judge},

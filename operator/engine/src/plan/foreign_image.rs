@@ -13,8 +13,9 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{
     Flow,
+    fields::{last_activation, name, tag},
     pause::Move,
-    view::{NOBODY, Planner, last_activation, name, tag},
+    planner::{NOBODY, Planner},
 };
 use crate::{
     annotations::{ContainerName, Hold},

@@ -6,7 +6,7 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::view::Planner;
+use super::planner::Planner;
 use crate::{judge::RolloutState, time};
 
 const UNDER_WAY: &str = "a rollout that Belay did not begin is under way";

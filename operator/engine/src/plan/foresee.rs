@@ -3,11 +3,7 @@
 use belay_api::reasons::Rejection;
 use jiff::Timestamp;
 
-use super::{
-    begin,
-    resolve::Resolved,
-    view::{Planner, name},
-};
+use super::{begin, fields::name, planner::Planner, resolve::Resolved};
 use crate::{observed::Observed, settings::Settings};
 
 /// Where a Rollback would go, by the rules that the operator itself goes by. It is decided anew

@@ -12,10 +12,11 @@ use belay_api::{
 
 use super::{
     Flow,
+    fields::{images, is_same, last_activation, name, tag},
     objects::{Origin, put, write_release},
     pause::Move,
+    planner::Planner,
     registry::Checked,
-    view::{Planner, images, is_same, last_activation, name, tag},
 };
 use crate::{
     annotations::Hold,

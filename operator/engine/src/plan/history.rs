@@ -5,16 +5,15 @@ use std::cmp::Ordering;
 use belay_api::{
     Release, Rollback, TargetName,
     annotations::Annotation,
-    conditions::find,
     limits,
     names::{ShortHash, rollback_name},
     release::ReleaseRef,
-    rollback::{Driver, Initiator, InitiatorType, RollbackSpec, RollbackStatus, ToReleaseRef},
+    rollback::{Driver, Initiator, InitiatorType, RollbackSpec, ToReleaseRef},
 };
 use jiff::Timestamp;
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
-use super::view::{is_same, last_activation, name};
+use super::fields::{has_ended, is_same, last_activation, name};
 use crate::settings::Settings;
 
 pub(super) struct History<'h, 'a> {
@@ -26,18 +25,6 @@ pub(super) struct History<'h, 'a> {
     pub(super) active: Option<&'a Release>,
     pub(super) settings: &'a Settings,
     pub(super) now: Timestamp,
-}
-
-pub(super) fn condition<'r>(release: &'r Release, kind: &str) -> Option<&'r Condition> {
-    find(&release.status.as_ref()?.conditions, kind)
-}
-
-pub(super) fn created(metadata: &ObjectMeta) -> Option<Timestamp> {
-    metadata.creation_timestamp.as_ref().map(|time| time.0)
-}
-
-pub(super) fn has_ended(rollback: &Rollback) -> bool {
-    rollback.status.as_ref().is_some_and(RollbackStatus::is_terminal)
 }
 
 impl<'a> History<'_, 'a> {

@@ -14,6 +14,7 @@ mod begin;
 mod blocks;
 mod cull;
 mod failure;
+mod fields;
 mod foreign_image;
 mod foreign_rollout;
 mod foresee;
@@ -22,6 +23,7 @@ mod history;
 mod objects;
 mod pause;
 mod pipeline;
+mod planner;
 mod pods;
 mod policy;
 mod record;
@@ -31,7 +33,6 @@ mod rollback;
 mod rollback_status;
 mod status;
 mod verdict;
-mod view;
 
 use std::ops::ControlFlow;
 

@@ -18,7 +18,8 @@ use crate::image::ImageRef;
 
 use super::{
     Step,
-    view::{APPLICATION, Planner, name, precondition},
+    fields::{APPLICATION, name},
+    planner::{Planner, precondition},
 };
 
 /// Replaces the condition of this type; its transition time stays if its status does.

@@ -5,10 +5,7 @@ use belay_api::{
     target::TargetStatus,
 };
 
-use super::{
-    Step,
-    view::{Planner, open_activation},
-};
+use super::{Step, fields::open_activation, planner::Planner};
 use crate::judge::RolloutState;
 
 impl Planner<'_> {

@@ -13,9 +13,10 @@ use belay_api::{
 
 use super::{
     Step,
-    history::{History, condition, created},
+    fields::{activations, condition, created, name, open_activation, rollback_name, tag},
+    history::History,
     objects::put,
-    view::{Planner, activations, name, open_activation, precondition, rollback_name, tag},
+    planner::{Planner, precondition},
 };
 
 /// What a target's policies ask for.

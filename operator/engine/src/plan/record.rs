@@ -20,11 +20,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{
     Flow,
-    objects::{Health, put, put_health, write_release},
-    view::{
-        Planner, activations, image_for, images, is_same, last_activation, name, open_activation,
-        tag,
+    fields::{
+        activations, image_for, images, is_same, last_activation, name, open_activation, tag,
     },
+    objects::{Health, put, put_health, write_release},
+    planner::Planner,
 };
 use crate::image::ImageRef;
 

@@ -10,11 +10,7 @@ use belay_api::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::{
-    Look,
-    rollback::image_of,
-    view::{Planner, images},
-};
+use super::{Look, fields::images, planner::Planner, rollback::image_of};
 use crate::{
     image::ImageRef,
     neighbours::is_healthy,

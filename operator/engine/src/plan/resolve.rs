@@ -3,7 +3,10 @@
 use belay_api::{Duration, Release, Rollback, gates::Verdict, reasons::Rejection};
 use jiff::Timestamp;
 
-use super::view::{Planner, activations, image_for, images, is_same, name};
+use super::{
+    fields::{activations, image_for, images, is_same, name},
+    planner::Planner,
+};
 use crate::{
     image::{ImageRef, Repository},
     observed::{Fact, ImageAnswer, Registries},

@@ -11,10 +11,11 @@ use super::{
     Flow, IntendedImage, Look, Step,
     apply::NotNow,
     failure::is_system,
+    fields::{image_for, is_same, last_activation, name, rollback_name, tag},
     pause::Move,
+    planner::Planner,
     resolve::{Recheck, Resolved},
     rollback_status::{End, MAX_ATTEMPTS, has_started, status_of, write_rollback},
-    view::{Planner, image_for, is_same, last_activation, name, rollback_name, tag},
 };
 use crate::{judge::RolloutState, time};
 
@@ -285,5 +286,5 @@ impl<'a> Planner<'a> {
 }
 
 pub(super) fn image_of(release: &Release) -> Option<String> {
-    super::view::images(release).first().map(|image| image.asked.clone())
+    super::fields::images(release).first().map(|image| image.asked.clone())
 }

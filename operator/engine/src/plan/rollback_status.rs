@@ -14,9 +14,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::{
     Notice, Step,
     failure::is_system,
+    fields::{rollback_name, tag},
     history::History,
     objects::put,
-    view::{precondition, rollback_name, tag},
+    planner::precondition,
 };
 use crate::time;
 

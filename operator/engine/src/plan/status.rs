@@ -16,7 +16,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use super::{
     failure::{is_system, must_roll_back},
-    view::{Draft, Planner, image_for, images, name, open_activation, tag},
+    fields::{image_for, images, name, open_activation, tag},
+    planner::{Draft, Planner},
 };
 use crate::{
     image::ImageRef,

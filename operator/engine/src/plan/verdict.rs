@@ -13,8 +13,9 @@ use belay_api::{
 
 use super::{
     Flow,
+    fields::{open_activation, tag},
     objects::{Health, put, put_health, write_release},
-    view::{Planner, open_activation, tag},
+    planner::Planner,
 };
 use crate::judge::{Facts, Failure, RolloutState, Terms, judge};
 

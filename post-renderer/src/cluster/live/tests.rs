@@ -139,24 +139,3 @@ fn only_the_api_servers_own_404_means_that_there_is_no_object(
 ) {
     assert_eq!(absent("web", body.as_bytes()).is_ok(), expected);
 }
-
-#[rstest]
-#[case("web", Some("web"))]
-#[case("a/../b", None)]
-#[case("a%2Fb", None)]
-#[case("a?b#c", Some("a%3Fb%23c"))]
-#[case("..", None)]
-#[case(".", None)]
-#[case("", None)]
-fn a_name_is_one_segment_of_a_path(#[case] name: &str, #[case] expected: Option<&str>) {
-    assert_eq!(segment(name).ok().as_deref(), expected);
-}
-
-#[test]
-fn the_words_of_a_server_are_one_bounded_line() {
-    let long = format!("{{\"kind\":\"Status\",\"message\":\"a\\nb{}\"}}", "c".repeat(10_000));
-    let message = Status::of(long.as_bytes()).message;
-    assert!(message.starts_with("a b") && message.len() == 500, "{message}");
-    let page = format!("<html>\n{}", "d".repeat(10_000));
-    assert_eq!(Status::of(page.as_bytes()).message.len(), 200);
-}

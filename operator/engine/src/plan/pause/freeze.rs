@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use super::{AGAIN, Wanted};
 use crate::{
     observed::{ClaimFacts, Fact, Refusal, Scaler, ScalerFacts},
-    plan::{Flow, Intent, Look, Precondition, Step, view::Planner},
+    plan::{Flow, Intent, Look, Precondition, Step, planner::Planner},
     text, time,
 };
 

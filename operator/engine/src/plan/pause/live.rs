@@ -18,9 +18,10 @@ use crate::{
     plan::{
         Flow, Look, Precondition, Step,
         failure::is_system,
+        fields::{is_same, last_activation, name, open_activation, rollback_name},
+        planner::Planner,
         resolve::Resolved,
         rollback_status::{has_started, status_of},
-        view::{Planner, is_same, last_activation, name, open_activation, rollback_name},
     },
     time,
 };

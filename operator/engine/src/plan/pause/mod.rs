@@ -14,7 +14,7 @@ use belay_api::{Duration, annotations::PauseMode, target::PauseStatus};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{PauseIntent, Precondition, Step, view::Planner};
+use super::{PauseIntent, Precondition, Step, planner::Planner};
 use crate::{
     observed::{ClaimFacts, Fact, Observed, PauseRefused, Refusal, Scaler, TargetRecord},
     pause::Claim,

@@ -2,7 +2,7 @@
 
 use belay_api::{events::EventReason, reasons::Note};
 
-use crate::plan::view::Planner;
+use crate::plan::planner::Planner;
 
 impl Planner<'_> {
     /// Says which claim should have ended by now, and why it is still there. Whoever is on call must

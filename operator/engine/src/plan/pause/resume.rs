@@ -12,10 +12,7 @@ use super::AGAIN;
 use crate::{
     judge::RolloutState,
     observed::Scaler,
-    plan::{
-        Look,
-        view::{Planner, open_activation},
-    },
+    plan::{Look, fields::open_activation, planner::Planner},
     time,
 };
 

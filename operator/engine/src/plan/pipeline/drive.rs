@@ -11,8 +11,9 @@ use crate::{
     plan::{
         Look, Step,
         failure::is_system,
+        fields::{is_same, name, tag},
+        planner::Draft,
         rollback_status::{End, MAX_ATTEMPTS, has_started, status_of, write_rollback},
-        view::{Draft, is_same, name, tag},
     },
     time,
 };

@@ -27,10 +27,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::{Pipeline, by_age};
 use crate::plan::{
     Step, analysis_failure,
-    history::created,
+    fields::{created, is_same, last_activation, name, open_activation, tag},
     objects::{put, update_release},
+    planner::{Draft, precondition},
     record::activate,
-    view::{Draft, is_same, last_activation, name, open_activation, precondition, tag},
     whole_second,
 };
 

@@ -16,9 +16,10 @@ use jiff::Timestamp;
 use super::{
     Foreseen, Plan, Step,
     analysis::Deployer,
-    history::{History, condition, created},
+    fields::{activations, condition, created, last_activation, name, open_activation},
+    history::History,
+    planner::Draft,
     policy::NO_WAY_BACK,
-    view::{Draft, activations, last_activation, name, open_activation},
 };
 use crate::{observed::PipelineFacts, settings::Settings};
 

@@ -7,13 +7,14 @@ use belay_api::{
     events::EventReason,
     gates::{Gate, WaitReason},
     reasons::{BlockedReason, HeldReason, Note, ProgressingReason, StalledReason},
-    release::{Activation, ContainerImage},
+    release::Activation,
 };
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
     Demand, Flow, Look, Notice, Precondition, Slot, Step,
-    history::{History, has_ended},
+    fields::{has_ended, is_same, last_activation, name, tag},
+    history::History,
 };
 use crate::{
     annotations::{ContainerName, TargetSettings},
@@ -26,8 +27,6 @@ use crate::{
     version::{Rank, parse_version},
 };
 
-/// The name of the revision in Releases that Belay makes.
-pub(super) const APPLICATION: &str = "application";
 /// Who holds a field that nobody owns.
 pub(super) const NOBODY: &str = "unknown";
 
@@ -154,41 +153,6 @@ impl Draft {
     }
 }
 
-pub(super) fn name(release: &Release) -> &str {
-    release.metadata.name.as_deref().unwrap_or_default()
-}
-
-pub(super) fn rollback_name(rollback: &Rollback) -> &str {
-    rollback.metadata.name.as_deref().unwrap_or_default()
-}
-
-pub(super) fn is_same(one: &Release, other: &Release) -> bool {
-    name(one) == name(other)
-}
-
-/// The release tag that a Release stands for.
-pub(super) fn tag(release: &Release) -> &str {
-    let revisions = &release.config().revisions;
-    let revision = revisions.iter().find(|one| one.name == APPLICATION).or(revisions.first());
-    revision.map(|one| one.id.as_str()).unwrap_or_default()
-}
-
-pub(super) fn images(release: &Release) -> &[ContainerImage] {
-    release.status.as_ref().map(|status| status.images.as_slice()).unwrap_or_default()
-}
-
-pub(super) fn activations(release: &Release) -> &[Activation] {
-    release.status.as_ref().map(|status| status.activations.as_slice()).unwrap_or_default()
-}
-
-pub(super) fn last_activation(release: &Release) -> Option<&Activation> {
-    activations(release).last()
-}
-
-pub(super) fn open_activation(release: &Release) -> Option<&Activation> {
-    last_activation(release).filter(|one| one.end_time.is_none())
-}
-
 pub(super) fn precondition(
     metadata: &k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta,
 ) -> Precondition {
@@ -196,17 +160,6 @@ pub(super) fn precondition(
         uid: metadata.uid.clone().unwrap_or_default(),
         resource_version: metadata.resource_version.clone().unwrap_or_default(),
     }
-}
-
-/// The image of a container in a Release; where the Release was made before that container was
-/// followed, the image of its first one: all followed containers have the same.
-pub(super) fn image_for<'r>(
-    release: &'r Release,
-    container: &ContainerName,
-) -> Option<&'r ContainerImage> {
-    let text = container.to_string();
-    let images = images(release);
-    images.iter().find(|one| one.container == text).or(images.first())
 }
 
 impl<'a> Planner<'a> {

@@ -1,0 +1,65 @@
+//! The paths of objects on the API server, and the permissions that they need.
+
+use belay_engine::post_render::Unread;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+
+/// What must not stand bare in a path.
+const SEGMENT: &AsciiSet =
+    &CONTROLS.add(b' ').add(b'"').add(b'#').add(b'%').add(b'/').add(b'<').add(b'>').add(b'?');
+
+/// A name as a path segment.
+pub(super) fn segment(text: &str) -> Result<String, Unread> {
+    // The rule of client-go.
+    if text.is_empty() || text == "." || text == ".." || text.contains(['/', '%']) {
+        return Err(Unread::Failed(format!("{text:?} is no name of an object")));
+    }
+    Ok(utf8_percent_encode(text, SEGMENT).to_string())
+}
+
+pub(super) fn base(api_version: &str) -> Result<String, Unread> {
+    Ok(match api_version.split_once('/') {
+        Some((group, version)) => format!("/apis/{}/{}", segment(group)?, segment(version)?),
+        None => format!("/api/{}", segment(api_version)?),
+    })
+}
+
+pub(super) fn collection(
+    version: &str,
+    resource: &str,
+    namespace: Option<&str>,
+) -> Result<String, Unread> {
+    let (base, resource) = (base(version)?, segment(resource)?);
+    Ok(match namespace {
+        Some(namespace) => format!("{base}/namespaces/{}/{resource}", segment(namespace)?),
+        None => format!("{base}/{resource}"),
+    })
+}
+
+/// What RBAC would have to say.
+pub(super) fn rule(version: &str, resource: &str, verb: &str, namespace: Option<&str>) -> String {
+    let group = version.split_once('/').map_or("", |(group, _)| group);
+    let role = namespace
+        .map_or_else(|| "ClusterRole".to_owned(), |name| format!("Role of the namespace {name}"));
+    format!(
+        "apiGroups: [\"{group}\"], resources: [\"{resource}\"], verbs: [\"{verb}\"] in a {role}"
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case("web", Some("web"))]
+    #[case("a/../b", None)]
+    #[case("a%2Fb", None)]
+    #[case("a?b#c", Some("a%3Fb%23c"))]
+    #[case("..", None)]
+    #[case(".", None)]
+    #[case("", None)]
+    fn a_name_is_one_segment_of_a_path(#[case] name: &str, #[case] expected: Option<&str>) {
+        assert_eq!(segment(name).ok().as_deref(), expected);
+    }
+}

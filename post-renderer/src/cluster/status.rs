@@ -1,0 +1,56 @@
+//! The `Status` with which the API server refuses a request.
+
+use belay_connect::redact::one_line;
+use serde::Deserialize;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Status {
+    kind: String,
+    pub(super) message: String,
+    reason: String,
+    details: Option<Details>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Details {
+    name: String,
+}
+
+impl Status {
+    /// The API server's own words about a refusal; those of something else are cut short.
+    pub(super) fn of(body: &[u8]) -> Self {
+        let status: Self = serde_json::from_slice(body).unwrap_or_default();
+        if status.kind == "Status" && !status.message.is_empty() {
+            return Self { message: one_line(&status.message), ..status };
+        }
+        let text = String::from_utf8_lossy(&body[..body.len().min(200)]);
+        Self { message: one_line(text.trim()), ..Self::default() }
+    }
+}
+
+/// Whether a 404 says that the object does not exist. Only the API server's own word counts: the
+/// 404 page of a proxy would look like a first install.
+pub(super) fn absent(name: &str, body: &[u8]) -> Result<(), String> {
+    let said = Status::of(body);
+    let of_it = said.details.as_ref().is_some_and(|details| details.name == name);
+    if said.kind == "Status" && said.reason == "NotFound" && of_it {
+        return Ok(());
+    }
+    Err(format!("a 404 that is not the API server's: {}", said.message))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_words_of_a_server_are_one_bounded_line() {
+        let long = format!("{{\"kind\":\"Status\",\"message\":\"a\\nb{}\"}}", "c".repeat(10_000));
+        let message = Status::of(long.as_bytes()).message;
+        assert!(message.starts_with("a b") && message.len() == 500, "{message}");
+        let page = format!("<html>\n{}", "d".repeat(10_000));
+        assert_eq!(Status::of(page.as_bytes()).message.len(), 200);
+    }
+}
