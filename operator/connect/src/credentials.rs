@@ -14,8 +14,19 @@ use crate::plugin::Plugin;
 /// Leaves in `login` only what kube uses as Go does. A credential plugin runs here.
 pub(crate) fn settle(login: &mut AuthInfo) -> Result<Option<Plugin>, BoxError> {
     settle_token(login)?;
-    let is_signed = login.token.is_some() || login.token_file.is_some() || login.password.is_some();
-    login.exec.take().filter(|_| !is_signed).map(|exec| Plugin::start(exec, login)).transpose()
+    let exec = login.exec.take().filter(|_| !has_credential(login));
+    exec.map(|exec| Plugin::start(exec, login)).transpose()
+}
+
+/// Go does not run the plugin of a user who has one, and the plugin may name somebody else.
+fn has_credential(login: &AuthInfo) -> bool {
+    let has_certificate = (login.client_certificate.is_some()
+        || login.client_certificate_data.is_some())
+        && (login.client_key.is_some() || login.client_key_data.is_some());
+    has_certificate
+        || login.token.is_some()
+        || login.token_file.is_some()
+        || login.password.is_some()
 }
 
 fn settle_token(login: &mut AuthInfo) -> Result<(), BoxError> {
