@@ -10,6 +10,8 @@ use std::{
 use serde_json::Value;
 use serde_saphyr::options::DuplicateKeyPolicy;
 
+use crate::dialect::{self, Keep};
+
 /// The largest file that is read, in bytes.
 pub const MAX_BYTES: u64 = 64 << 20;
 /// The deepest nesting that is read.
@@ -116,6 +118,18 @@ pub fn documents(text: &str) -> Result<Vec<Value>, FileError> {
     if let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect() {
         return Ok(values);
     }
+    match standard(text) {
+        Ok(values) if !dialect::may_be_misread(text) => Ok(values),
+        Ok(_) | Err(FileError::Syntax { .. }) => {
+            // Joined files keep their byte order marks, and kubectl reads each document by itself.
+            let text = text.replace("---\n\u{feff}", "---\n").replace("---\r\n\u{feff}", "---\r\n");
+            standard(&dialect::respelled(&text, Keep::Values))
+        }
+        refused => refused,
+    }
+}
+
+fn standard(text: &str) -> Result<Vec<Value>, FileError> {
     // The size of the file bounds everything but depth and aliases.
     let options = serde_saphyr::options! {
         duplicate_keys: DuplicateKeyPolicy::LastWins,
@@ -148,6 +162,7 @@ pub fn documents(text: &str) -> Result<Vec<Value>, FileError> {
 #[cfg(test)]
 mod tests {
     use rstest::rstest;
+    use serde_json::json;
 
     use super::*;
 
@@ -158,6 +173,7 @@ mod tests {
     #[case::typed_list("kind: PodList\nitems:\n- kind: Pod\n---\nkind: C\n", &["Pod", "C"])]
     #[case::json("{\n\t\"kind\": \"A\"\n}\n[{\"kind\": \"B\"}]", &["A", "B"])]
     #[case::not_a_list("kind: AllowList\n", &["AllowList"])]
+    #[case::joined_files("kind: A\n---\n\u{feff}kind: B\n", &["A", "B"])]
     #[case::a_key_twice("kind: A\nkind: B\n", &["B"])]
     #[case::a_merge_key("base: &base {kind: A}\n<<: *base\n", &["A"])]
     fn objects_are_found_however_the_file_was_saved(#[case] text: &str, #[case] expected: &[&str]) {
@@ -174,6 +190,19 @@ mod tests {
             let kinds: Vec<_> = found.iter().map(|one| one["kind"].as_str().unwrap()).collect();
             assert_eq!(kinds, expected);
         }
+    }
+
+    #[rstest]
+    #[case::lone_dashes("[-f, -, {to: -}]", json!(["-f", "-", { "to": "-" }]))]
+    #[case::colons("[it's:, é:]", json!(["it's:", "é:"]))]
+    #[case::colon_after_a_key("{a: b:}", json!({ "a": "b:" }))]
+    #[case::colon_in_quotes("['a:,', \"b:]\"]", json!(["a:,", "b:]"]))]
+    #[case::apostrophes(r#""\'a\' \\' \"b\"""#, json!(r#"'a' \' "b""#))]
+    #[case::comment("'7'#was 6", json!("7"))]
+    #[case::tabs("[\n\ta,\n\tb]", json!(["a", "b"]))]
+    fn what_only_go_reads_has_the_same_value(#[case] value: &str, #[case] expected: Value) {
+        let found = documents(&format!("a: 1\n---\nargs: {value}\n")).unwrap();
+        assert_eq!(found[1]["args"], expected);
     }
 
     #[rstest]

@@ -6,6 +6,7 @@
 //! This crate is the inside of Belay's programs. Its items may change in any version.
 
 mod credentials;
+pub mod dialect;
 mod endpoint;
 mod error;
 pub mod file;

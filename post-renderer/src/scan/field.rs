@@ -1,10 +1,11 @@
 //! Finds where a field of a document is written.
 
+use belay_connect::dialect::{Keep, respelled};
 use belay_ownership::{Element, FieldPath};
 
 use crate::scan::{
     Container, Hindrance, Layout, MOST_ALIASED, Manifest, NOT_STANDARD, TOO_MANY_ALIASES, Target,
-    dialect, extract::Extractor, odd_line_break, tree,
+    extract::Extractor, odd_line_break, tree,
 };
 
 /// An entry of a mapping, which need not be there yet.
@@ -72,7 +73,7 @@ impl Manifest<'_> {
     fn layout(&self, index: usize, path: &FieldPath) -> Result<Layout, &'static str> {
         let document = &self.documents[index];
         let body = document.body(self.input);
-        let text = dialect::respelled(str::from_utf8(body).map_err(|_| NOT_STANDARD)?);
+        let text = respelled(str::from_utf8(body).map_err(|_| NOT_STANDARD)?, Keep::Spans);
         let (tree, read) = tree::build(&text, document.body, tree::Keep::Everything);
         if read.is_err() || odd_line_break(body).is_some() {
             return Err(NOT_STANDARD);

@@ -4,16 +4,17 @@
 //! read does. Nothing is decided here, and what makes an edit hard is only noted: most containers
 //! are never edited.
 
-pub(crate) mod dialect;
 mod extract;
 mod field;
 mod layout;
+mod libyaml;
 mod objects;
 mod precheck;
 mod tree;
 
 use std::{borrow::Cow, collections::BTreeMap, fmt};
 
+use belay_connect::dialect::{Keep, respelled};
 use memchr::memmem::Finder;
 
 pub(crate) use self::layout::{Entry, Layout};
@@ -268,19 +269,25 @@ pub(crate) fn read_document(
         }
         Err(_) => return Ok(Vec::new()),
     };
+    let odd = odd_line_break(body);
     let first = match targets_in(text, document.body, index, prefix) {
-        Ok(Some(targets)) => return Ok(targets),
+        Ok(Some(targets)) if odd.is_none() => return Ok(targets),
         Err(broken) if broken.is_too_deep() => return Err(unreadable(broken)),
         other => other,
     };
-    let text = dialect::respelled(text);
+    let text = respelled(text, Keep::Spans);
     let second = match &text {
         Cow::Borrowed(_) => first,
         Cow::Owned(text) => targets_in(text, document.body, index, prefix),
     };
-    let targets = second
-        .or_else(|broken| without_spans(&text, broken.at, index, prefix).map(Some).ok_or(broken));
-    Ok(targets.map_err(unreadable)?.unwrap_or_default())
+    let by_libyaml = |at| without_spans(&text, at, index, prefix);
+    match second {
+        // An odd line break may hide a workload from all but Helm's kind of reader.
+        Ok(targets) => {
+            Ok(odd.and_then(|at| by_libyaml(document.body + at)).or(targets).unwrap_or_default())
+        }
+        Err(broken) => by_libyaml(broken.at).ok_or_else(|| unreadable(broken)),
+    }
 }
 
 /// `None` for a broken document that is no workload.
@@ -313,7 +320,7 @@ fn targets_in(
 
 /// The targets of a document that only Helm's kind of reader takes. They can be decided about, not edited.
 fn without_spans(text: &str, at: usize, index: usize, prefix: &str) -> Option<Vec<Target>> {
-    let json = dialect::as_json(text)?.replace(['\u{85}', '\u{2028}', '\u{2029}'], " ");
+    let json = libyaml::as_json(text)?.replace(['\u{85}', '\u{2028}', '\u{2029}'], " ");
     let mut targets = targets_in(&json, 0, index, prefix).ok()??;
     hinder(&mut targets, at, NOT_STANDARD);
     Some(targets)

@@ -1,10 +1,13 @@
 //! Whole objects of a stream, for the rules that need more than a workload's containers.
 
-use belay_connect::file;
+use belay_connect::{
+    dialect::{Keep, respelled},
+    file,
+};
 use belay_ownership::{Element, FieldPath};
 use serde_json::Value;
 
-use crate::scan::{FILENAME_ANNOTATION, Manifest, dialect, field::index};
+use crate::scan::{FILENAME_ANNOTATION, Manifest, field::index, libyaml};
 
 /// An object of any kind.
 #[derive(Debug, Clone)]
@@ -41,9 +44,8 @@ impl Manifest<'_> {
             }
             let text = String::from_utf8_lossy(body);
             let read = file::documents(&text).or_else(|error| {
-                let text = dialect::respelled(&text);
-                let as_json = || file::documents(&dialect::as_json(&text)?).ok();
-                file::documents(&text).ok().or_else(as_json).ok_or(error)
+                let json = libyaml::as_json(&respelled(&text, Keep::Values));
+                json.and_then(|json| file::documents(&json).ok()).ok_or(error)
             });
             match read.map(|values| values.into_iter().next().unwrap_or_default()) {
                 Ok(value) => flatten(index, value, FieldPath::root(), &mut objects),

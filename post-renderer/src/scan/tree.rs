@@ -162,9 +162,7 @@ struct Builder<'a> {
     sizes: HashMap<AnchorId, usize>,
 }
 
-pub(super) fn parser(
-    text: &str,
-) -> impl Iterator<Item = Result<(Event<'_>, Span), granit_parser::ScanError>> {
+fn parser(text: &str) -> impl Iterator<Item = Result<(Event<'_>, Span), granit_parser::ScanError>> {
     let mut options = granit_parser::options! {
         flow_nesting_limit: MAX_NESTING,
         block_nesting_limit: MAX_NESTING,

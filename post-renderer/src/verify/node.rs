@@ -7,12 +7,11 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher as _},
 };
 
+use belay_connect::dialect::{Keep, respelled};
 use belay_ownership::{Element, FieldPath};
 use serde::de::{
     Deserialize, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess as _, Visitor,
 };
-
-use crate::scan::dialect::respelled;
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Node {
@@ -30,7 +29,9 @@ impl Node {
             let first = serde_yaml::Deserializer::from_str(text).next();
             first.map_or_else(|| Ok(Self::scalar(())), Self::deserialize)
         };
-        read(text).or_else(|_| read(&respelled(text)))
+        // In joined files, a byte order mark may follow a separator.
+        let text = text.trim_start_matches(['\r', '\n']).strip_prefix('\u{feff}').unwrap_or(text);
+        read(text).or_else(|_| read(&respelled(text, Keep::Spans)))
     }
 
     pub(super) fn scalar<T: Hash>(value: T) -> Self {

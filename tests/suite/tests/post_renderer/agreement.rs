@@ -40,24 +40,28 @@ users:
 - {name: bob, user: {token: bob, as: deployer, as-groups: [ci]}}
 - name: plugin
   user:
-    exec:
+    exec: &exec
       apiVersion: client.authentication.k8s.io/v1beta1
       command: echo
       args: ['{"apiVersion": "client.authentication.k8s.io/v1beta1", "kind": "ExecCredential", "status": {"token": "printed"}}']
+      env: [{name: DASH, value: -}, {name: COLON, value: to:}]#only Go reads this
+- {name: certified, user: {client-certificate: ../cy.crt, client-key: ../cy.key, exec: *exec}}
 contexts:
 - {name: named, context: {cluster: blue, user: ann, namespace: shop}}
 - {name: bare, context: {cluster: green, user: bob}}
 - {name: default, context: {cluster: far, user: plugin, namespace: default}}
+- {name: certified, context: {cluster: blue, user: certified}}
 - {name: only-namespace, context: {namespace: lab}}
 "#;
 
 /// The first file.
-const KUBECONFIGS: [&str; 6] = [
+const KUBECONFIGS: [&str; 7] = [
     "",
     "current-context: bare",
     "current-context: named",
     "current-context: default",
     "current-context: only-namespace",
+    "current-context: certified",
     "{current-context: named, contexts: [{name: named, context: {cluster: green, user: ann, namespace: ''}}]}",
 ];
 
@@ -137,13 +141,15 @@ async fn compare(major: Major, in_pod: bool, cases: &[Case]) -> Result<()> {
             text.replace("$SERVER", &format!("https://{HOST}:{port}")).replace("$PORT", &port);
         text.replace("$PROXY", &proxy.url()).replace("$OTHER_PROXY", &other_proxy.url())
     };
-    let home = home.path();
+    let (home, client) = (home.path(), authority.client("cy", &[])?);
     write(
         home,
         &[
             ("account/ca.crt", authority.certificate()),
             ("account/token", "pod"),
             ("account/namespace", "runners"),
+            ("cy.crt", &client.certificate),
+            ("cy.key", &client.key),
             ("files/shared", &fill(SHARED)),
         ],
     )?;

@@ -12,7 +12,7 @@ use belay_suite::{helms::Major, random::SplitMix64};
 use rstest::rstest;
 use serde_json::Value;
 
-use crate::runs::{Helm, LIVE, WEB_MANIFEST};
+use crate::runs::{CHART_IMAGE, Helm, LIVE, WEB_MANIFEST};
 
 /// Ways to write the image.
 const IMAGES: &[&str] = &[
@@ -53,6 +53,8 @@ const VALUES: &[&str] = &[
     "[a:b, c: d]",
     "{a: [b]}",
     "[a, b,]",
+    "[echo, Status:, é:]",
+    "{a: b:, c: d:}",
 ];
 
 fn generated() -> Vec<String> {
@@ -151,6 +153,25 @@ fn what_cannot_be_edited_stops_only_an_edit(#[case] more: String, #[case] why: &
         let error = edited(text.as_bytes(), action).unwrap_err().to_string();
         assert!(error.contains(why), "{error}");
     }
+}
+
+#[rstest]
+#[case("\u{85}")]
+#[case("\u{2028}")]
+fn a_line_break_that_only_helm_knows_hides_no_workload(#[case] line_break: &str) {
+    let text = WEB_MANIFEST.replacen("apps/v1", &format!("apps/v1{line_break}"), 1);
+    let error = edited(text.as_bytes(), Action::Preserve(LIVE)).unwrap_err().to_string();
+    assert!(error.contains("not standard YAML"), "{error}");
+}
+
+#[test]
+fn joined_files_may_keep_their_byte_order_marks() {
+    let workload = &WEB_MANIFEST[WEB_MANIFEST.find("apiVersion").unwrap()..];
+    let text = format!("\u{feff}kind: Other\r\n---\r\n\u{feff}{workload}");
+    assert_eq!(
+        edited(text.as_bytes(), Action::Preserve(LIVE)).unwrap(),
+        text.replace(CHART_IMAGE, LIVE)
+    );
 }
 
 #[test]
