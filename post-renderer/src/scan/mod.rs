@@ -272,7 +272,6 @@ pub(crate) fn read_document(
     let odd = odd_line_break(body);
     let first = match targets_in(text, document.body, index, prefix) {
         Ok(Some(targets)) if odd.is_none() => return Ok(targets),
-        Err(broken) if broken.is_too_deep() => return Err(unreadable(broken)),
         other => other,
     };
     let text = respelled(text, Keep::Spans);
@@ -286,6 +285,7 @@ pub(crate) fn read_document(
         Ok(targets) => {
             Ok(odd.and_then(|at| by_libyaml(document.body + at)).or(targets).unwrap_or_default())
         }
+        Err(broken) if broken.is_too_deep() => Err(unreadable(broken)),
         Err(broken) => by_libyaml(broken.at).ok_or_else(|| unreadable(broken)),
     }
 }

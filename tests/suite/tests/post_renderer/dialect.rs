@@ -164,6 +164,16 @@ fn a_line_break_that_only_helm_knows_hides_no_workload(#[case] line_break: &str)
     assert!(error.contains("not standard YAML"), "{error}");
 }
 
+#[rstest]
+fn deep_nesting_is_named_whatever_stands_before_it(
+    #[values("a", "[-]", "\"a\u{2028}\"")] before: &str,
+) {
+    let text =
+        format!("{WEB_MANIFEST}w: {before}\nx: {}{}\n", "[".repeat(100_000), "]".repeat(100_000));
+    let error = format!("{:#}", edited(text.as_bytes(), Action::Preserve(LIVE)).unwrap_err());
+    assert!(error.contains("deeper than 512 levels"), "{error}");
+}
+
 #[test]
 fn joined_files_may_keep_their_byte_order_marks() {
     let workload = &WEB_MANIFEST[WEB_MANIFEST.find("apiVersion").unwrap()..];
