@@ -101,9 +101,8 @@ impl<'v> Package<'v> {
         if manager.ends_with("pixi") {
             command.args(["global", "install", "--environment", name]).env("PIXI_HOME", scratch);
         } else {
-            command
-                .args(["create", "--yes", "--quiet", "--override-channels", "--prefix"])
-                .arg(&prefix);
+            // Not `--quiet`: with it, mamba fails without a word.
+            command.args(["create", "--yes", "--override-channels", "--prefix"]).arg(&prefix);
             command.env("CONDA_REGISTER_ENVS", "false");
         }
         let output =
