@@ -229,9 +229,8 @@ impl Poller {
         let outcome = entry.outcome(&reading);
         let seed = seed(self.settings.seed, repo, entry.readings);
         let next = next_poll(now, outcome, &pace, seed);
-        let more =
-            std::mem::take(&mut entry.again) && !matches!(outcome, Outcome::Throttled { .. });
-        let next = if more { now } else { next };
+        // Also under a rate limit: the client then sends nothing, and the follower learns why.
+        let next = if std::mem::take(&mut entry.again) { now } else { next };
         let next = entry.hinted.filter(|due| *due > reading.at).map_or(next, |due| due.min(next));
         entry.due = Some(next);
         let changed = match &entry.view {

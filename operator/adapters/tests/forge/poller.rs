@@ -12,6 +12,7 @@ use belay_testkit::{
     github::{GitHub, Matching, NewRelease, Reply, Rights, Times},
     wait,
 };
+use rstest::rstest;
 use tokio::sync::oneshot;
 
 use crate::support::{LATEST, REPO, TokenFile, forge, github, hurried, settings, slug};
@@ -151,10 +152,17 @@ async fn what_one_follower_wants_beyond_the_others_is_read_at_once() {
     running.until("less again", REPO, |view| view.reading.list.is_none()).await;
 }
 
+#[rstest]
 #[tokio::test]
-async fn what_is_wanted_while_a_reading_is_under_way_does_not_wait_for_the_next() {
+async fn what_is_wanted_while_a_reading_is_under_way_does_not_wait_for_the_next(
+    #[values(false, true)] meets_a_limit: bool,
+) {
     let github = github();
     github.script(Matching::any(), Times::Next(1), Reply::Hang).unwrap();
+    if meets_a_limit {
+        let limit = Reply::SecondaryLimit { status: 429, retry_after: Some(3600) };
+        github.script(Matching::any(), Times::Always, limit).unwrap();
+    }
     let running = Running::every(Duration::from_hours(1), Forge::new(hurried(&github)));
     running.follow("a", REPO, latest());
     wait::until("the first request", wait::SOON, || {
@@ -163,7 +171,10 @@ async fn what_is_wanted_while_a_reading_is_under_way_does_not_wait_for_the_next(
     .await
     .unwrap();
     running.follow("b", REPO, listed());
-    running.until("the list", REPO, |view| view.reading.list.is_some()).await;
+    let view = running.until("the list", REPO, |view| view.reading.list.is_some()).await;
+    let is_limited = matches!(view.reading.list, Some(Err(Unknown::Throttled { .. })));
+    let asked = github.log().count(|it| it.path.ends_with("/releases"));
+    assert_eq!((is_limited, asked == 0), (meets_a_limit, meets_a_limit));
 }
 
 #[tokio::test]
