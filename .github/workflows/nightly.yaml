@@ -12,7 +12,7 @@ jobs:
       matrix:
         kubernetes: ["1.31", "1.37"]
     runs-on: ubuntu-22.04
-    timeout-minutes: 150
+    timeout-minutes: 240
     steps:
     - uses: actions/checkout@v5
       with:
