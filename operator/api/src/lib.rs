@@ -24,6 +24,7 @@ pub mod reference;
 pub mod release;
 pub mod rollback;
 mod schema;
+pub mod shell;
 pub mod target;
 pub mod values;
 

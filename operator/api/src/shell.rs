@@ -1,0 +1,55 @@
+//! Quoting for the commands that Belay suggests. People paste them into a shell, and tags,
+//! annotation values and the names of field managers are written by others.
+
+use std::borrow::Cow;
+
+/// Returns `word` so that a POSIX shell, zsh or fish reads it as exactly one word, unchanged.
+/// A word without special characters is returned as it is.
+///
+/// ```
+/// use belay_api::shell::quote;
+///
+/// assert_eq!(quote("v1.2.3+build.4"), "v1.2.3+build.4");
+/// assert_eq!(quote("v1+$(id)"), "'v1+$(id)'");
+/// ```
+pub fn quote(word: &str) -> Cow<'_, str> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "_-./:@+,=".contains(c);
+    // zsh expands `=name` to the path of a program.
+    if !word.is_empty() && !word.starts_with('=') && word.chars().all(is_plain) {
+        return word.into();
+    }
+    // fish reads a backslash inside single quotes as an escape, so backslashes go outside.
+    let inner = word.replace('\'', r#"'"'"'"#).replace('\\', r"'\\'");
+    format!("'{inner}'").into()
+}
+
+#[cfg(all(test, unix))]
+mod tests {
+    use std::process::Command;
+
+    use proptest::{collection::vec, prelude::*, test_runner::RngSeed};
+
+    use super::quote;
+
+    const WORD: &str = r#"([ -~]|['"\\$`\n\t]|\PC|\$\(echo x\)|\{a,b\}|~/|\*){0,8}"#;
+
+    proptest! {
+        #![proptest_config(ProptestConfig {
+            cases: 64,
+            rng_seed: RngSeed::Fixed(1),
+            ..ProptestConfig::default()
+        })]
+
+        #[test]
+        fn a_shell_reads_the_same_words_back(words in vec(WORD, 1..40)) {
+            let quoted: Vec<_> = words.iter().map(|word| quote(word)).collect();
+            let script = format!(r"printf '%s\0' {}", quoted.join(" "));
+            for shell in ["sh", "bash"] {
+                let output = Command::new(shell).args(["-c", &script]).output()?;
+                let printed = String::from_utf8(output.stdout)?;
+                let read: Vec<_> = printed.split_terminator('\0').collect();
+                prop_assert_eq!(&read, &words, "{}: {}", shell, script);
+            }
+        }
+    }
+}
