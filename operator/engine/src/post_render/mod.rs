@@ -29,7 +29,10 @@ use crate::{
 /// Whether a field manager is Helm. Programs that embed it sign with their own file name, and before
 /// 3.7 Helm signed with the name of Go's HTTP client.
 pub fn is_helm(manager: &str) -> bool {
-    matches!(manager, "helm" | "Go-http-client") || manager.starts_with("terraform-provider-helm")
+    matches!(manager, "helm" | "Go-http-client")
+        || ["terraform-provider-helm", "pulumi-resource-kubernetes"]
+            .iter()
+            .any(|name| manager.starts_with(name))
 }
 
 /// Decides about one container.
