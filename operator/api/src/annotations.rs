@@ -99,6 +99,7 @@ impl Annotation for ApplicationAnnotation {}
 impl Annotation for OwnAnnotation {}
 impl Annotation for RolloutAnnotation {}
 impl Annotation for BackupAnnotation {}
+impl Annotation for ProgressAnnotation {}
 
 named_values! {
     "annotation of a workload";
@@ -216,6 +217,17 @@ named_values! {
     pub enum BackupAnnotation {
         /// A copy of the status. Belay reads it only if the object has no status.
         SavedStatus = "saved-status",
+    }
+}
+
+named_values! {
+    "annotation about work in progress";
+    /// What Belay writes on Releases and Rollbacks, so that a restart loses nothing.
+    pub enum ProgressAnnotation {
+        /// On a Release: the analysis templates that apply to its last activation, and their runs.
+        Checks = "checks",
+        /// On a Rollback: what its driver changes, and how to undo that.
+        Journal = "journal",
     }
 }
 

@@ -299,6 +299,7 @@ fn kind(step: &Step) -> &'static str {
         Step::ReleaseStatus { .. } => "release-status",
         Step::BlockRelease { .. } => "block-release",
         Step::SaveStatus { .. } => "save-status",
+        Step::Annotate { .. } => "annotate",
         Step::MarkActive { .. } => "mark-active",
         Step::PolicyStatus { .. } => "policy-status",
         Step::CreateAnalysisRun(_) => "create-analysis-run",
@@ -321,6 +322,7 @@ fn what(step: &Step) -> &str {
         Step::CreateRollback(rollback) => rollback.metadata.name.as_deref().unwrap_or_default(),
         Step::ReleaseStatus { name, .. }
         | Step::SaveStatus { name, .. }
+        | Step::Annotate { name, .. }
         | Step::MarkActive { name, .. }
         | Step::PolicyStatus { name, .. }
         | Step::BlockRelease { name, .. }

@@ -37,8 +37,13 @@ mod verdict;
 use std::ops::ControlFlow;
 
 use belay_api::{
-    NamedValue as _, Release, Rollback, annotations::PauseMode, events::EventReason,
-    policy::PolicyStatus, reasons::StalledReason, release::ReleaseStatus, rollback::RollbackStatus,
+    NamedValue as _, Release, Rollback,
+    annotations::{PauseMode, ProgressAnnotation},
+    events::EventReason,
+    policy::PolicyStatus,
+    reasons::StalledReason,
+    release::ReleaseStatus,
+    rollback::RollbackStatus,
     target::TargetStatus,
 };
 use jiff::{Timestamp, Unit};
@@ -135,7 +140,7 @@ pub struct Precondition {
     pub resource_version: String,
 }
 
-/// The kinds whose status is saved for backups.
+/// The kinds that Belay annotates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum RecordKind {
     /// A Release.
@@ -177,6 +182,19 @@ pub enum Step {
         /// What it was decided from.
         from: Precondition,
         /// The annotation's value.
+        value: String,
+    },
+    /// Write an annotation about work in progress.
+    Annotate {
+        /// The object's kind.
+        kind: RecordKind,
+        /// Its name.
+        name: String,
+        /// What it was decided from.
+        from: Precondition,
+        /// The annotation.
+        key: ProgressAnnotation,
+        /// Its value.
         value: String,
     },
     /// Set or remove the annotation `active` of a Release from a pipeline.

@@ -199,6 +199,7 @@ impl World {
             }
             Step::DeleteTarget { .. } => *value_mut(&mut self.seen.target) = None,
             Step::SaveStatus { .. }
+            | Step::Annotate { .. }
             | Step::MarkActive { .. }
             | Step::PolicyStatus { .. }
             | Step::CreateAnalysisRun(_) => {
@@ -315,6 +316,7 @@ pub(crate) fn kind(step: &Step) -> &'static str {
         Step::DeleteRollback { .. } => "step DeleteRollback",
         Step::DeleteTarget { .. } => "step DeleteTarget",
         Step::SaveStatus { .. }
+        | Step::Annotate { .. }
         | Step::MarkActive { .. }
         | Step::PolicyStatus { .. }
         | Step::CreateAnalysisRun(_) => "another step",

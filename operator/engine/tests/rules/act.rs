@@ -133,6 +133,18 @@ impl Case {
                     .get_or_insert_default()
                     .insert("belay.dev/saved-status".to_owned(), value.clone());
             }
+            Step::Annotate { kind, name, key, value, .. } => {
+                let metadata = match kind {
+                    RecordKind::Release => &mut Self::named(self.releases(), name).metadata,
+                    RecordKind::Rollback => {
+                        &mut Self::named_rollback(self.rollbacks(), name).metadata
+                    }
+                };
+                metadata
+                    .annotations
+                    .get_or_insert_default()
+                    .insert(format!("belay.dev/{key}"), value.clone());
+            }
             Step::MarkActive { name, active, .. } => {
                 let annotations =
                     Self::named(self.releases(), name).metadata.annotations.get_or_insert_default();

@@ -133,6 +133,12 @@ impl Writer {
             Step::SaveStatus { kind: RecordKind::Rollback, name, from, value } => {
                 self.annotate(place, name, from, SavedStatus, Some(value)).await.map(Done::Rollback)
             }
+            Step::Annotate { kind: RecordKind::Release, name, from, key, value } => {
+                self.annotate(place, name, from, *key, Some(value)).await.map(Done::Release)
+            }
+            Step::Annotate { kind: RecordKind::Rollback, name, from, key, value } => {
+                self.annotate(place, name, from, *key, Some(value)).await.map(Done::Rollback)
+            }
             Step::MarkActive { name, from, active } => self
                 .annotate(place, name, from, ReleaseAnnotation::Active, active.then_some("true"))
                 .await
