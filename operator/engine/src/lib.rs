@@ -20,6 +20,7 @@ pub mod plan;
 pub mod post_render;
 pub mod selection;
 pub mod settings;
+pub mod stored;
 mod text;
 mod time;
 pub mod version;

@@ -7,15 +7,12 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::planner::Planner;
-use crate::{judge::RolloutState, time};
-
-const UNDER_WAY: &str = "a rollout that Belay did not begin is under way";
+use crate::{judge::RolloutState, stored::FOREIGN_ROLLOUT, time};
 
 impl Planner<'_> {
-    /// Says what is done about the pause, unless the condition is the clock of others.
+    /// Reports the progress of a pause, unless `Progressing` is timing another tool's rollout.
     pub(super) fn busy_pausing(&mut self, reason: ProgressingReason, message: String) {
-        let is_clock = |said: &(ProgressingReason, String)| said.1 == UNDER_WAY;
-        if !self.draft.progressing.as_ref().is_some_and(is_clock) {
+        if !self.draft.reports_foreign_rollout {
             self.draft.busy(reason, message);
         }
     }
@@ -40,11 +37,12 @@ impl Planner<'_> {
             return;
         }
         let ends = time::after(self.last_progress_of_others(), self.wants.deadline);
-        // The condition is the clock, and so it stays even when the time is over.
-        self.draft.busy(ProgressingReason::Rolling, UNDER_WAY);
+        // The condition stays after the deadline too, because its transition time is the clock.
+        self.draft.busy(ProgressingReason::Rolling, FOREIGN_ROLLOUT);
+        self.draft.reports_foreign_rollout = true;
         if self.now < ends {
             self.draft.wake(ends);
-            self.draft.others_rollout = Some(UNDER_WAY.to_owned());
+            self.draft.others_rollout = Some(FOREIGN_ROLLOUT.to_owned());
         } else {
             let message = format!(
                 "a rollout that Belay did not begin makes no progress for {}; a newer release may \
@@ -72,7 +70,7 @@ impl Planner<'_> {
         let conditions = self.record.map(|record| record.status.conditions.as_slice());
         let first_seen = find(conditions.unwrap_or_default(), "Progressing")
             .filter(|one| one.status == belay_api::NamedValue::as_str(ConditionStatus::True))
-            .filter(|one| one.message == UNDER_WAY)
+            .filter(|one| one.message == FOREIGN_ROLLOUT)
             .map_or(self.now, |condition| condition.last_transition_time.0);
         let facts = &self.workload.rollout;
         let Some(progressing) = &facts.progressing else { return first_seen };

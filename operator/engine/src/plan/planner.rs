@@ -62,6 +62,8 @@ pub(super) struct Draft {
     pub(super) notices: Vec<Notice>,
     pub(super) stalled: Option<(StalledReason, String)>,
     pub(super) progressing: Option<(ProgressingReason, String)>,
+    /// Whether `progressing` is about a rollout that Belay did not begin.
+    pub(super) reports_foreign_rollout: bool,
     pub(super) held: Option<(HeldReason, String)>,
     pub(super) notes: BTreeMap<&'static str, (Note, String)>,
     pub(super) unknown: Option<String>,
@@ -128,6 +130,7 @@ impl Draft {
 
     pub(super) fn busy(&mut self, reason: ProgressingReason, message: impl Into<String>) {
         self.progressing = Some((reason, message.into()));
+        self.reports_foreign_rollout = false;
     }
 
     pub(super) fn wake(&mut self, time: Timestamp) {

@@ -17,9 +17,10 @@ use super::{
     objects::{Health, put, put_health, write_release},
     planner::Planner,
 };
-use crate::judge::{Facts, Failure, RolloutState, Terms, judge};
-
-const PAUSED: &str = "the workload is paused (spec.paused)";
+use crate::{
+    judge::{Facts, Failure, RolloutState, Terms, judge},
+    stored::WORKLOAD_PAUSED,
+};
 
 impl Planner<'_> {
     /// The workload's numbers, as those of an image of ours.
@@ -93,7 +94,7 @@ impl Planner<'_> {
                 ((Unknown, HealthyReason::Rolling), ReleaseReadyReason::Rolling, message)
             }
             RolloutState::Paused => {
-                let message = PAUSED.to_owned();
+                let message = WORKLOAD_PAUSED.to_owned();
                 ((Unknown, HealthyReason::Rolling), ReleaseReadyReason::Rolling, message)
             }
             RolloutState::ScaledToZero => (
@@ -153,7 +154,7 @@ impl Planner<'_> {
         let conditions = &active.status.as_ref()?.conditions;
         let said = find(conditions, NamedValue::as_str(ReleaseCondition::Healthy))?;
         let is_rolling = parse::<HealthyReason>(&said.reason).ok() == Some(HealthyReason::Rolling);
-        if !is_rolling || said.message.is_empty() || said.message == PAUSED {
+        if !is_rolling || said.message.is_empty() || said.message == WORKLOAD_PAUSED {
             return None;
         }
         let record = self.record.map(|record| record.status.conditions.as_slice());
@@ -184,7 +185,7 @@ impl Planner<'_> {
                 }
             }
             RolloutState::Paused => {
-                self.draft.busy(ProgressingReason::TargetPaused, PAUSED);
+                self.draft.busy(ProgressingReason::TargetPaused, WORKLOAD_PAUSED);
             }
             RolloutState::Baking { until } => {
                 self.draft.busy(ProgressingReason::Baking, "");

@@ -1,0 +1,59 @@
+//! Sentences that are stored format.
+//!
+//! The operator writes these into a status and recognises them in a later reconcile, possibly after
+//! an upgrade. Rewording one changes what Belay does with objects that users already have. No other
+//! message of Belay's may steer a decision: use an enum, a reason or a field.
+//!
+//! One more is public API and so lives in `belay-api`: `Activation::changed_by`.
+
+use belay_api::AnnotationPrefix;
+
+/// Message of a ReleaseTarget's `Progressing`. The condition's transition time is when the rollout
+/// was first seen, and its deadline counts from there.
+pub const FOREIGN_ROLLOUT: &str = "a rollout that Belay did not begin is under way";
+
+/// Message of a Release's `Healthy`. Any other message of a running rollout describes a pod.
+pub const WORKLOAD_PAUSED: &str = "the workload is paused (spec.paused)";
+
+/// Initiator of an activation that Belay began for a GitHub release.
+pub fn github_initiator(tag: &str) -> String {
+    format!("GitHub {tag}")
+}
+
+/// Message of a pipeline's activation that ended in favour of the Release `name`. It orders
+/// activations that ended in the same second.
+pub fn replaced_by(name: &str) -> String {
+    format!("replaced by {name}")
+}
+
+/// Message of `AnnotationsValid=True`.
+pub fn annotations_read(prefix: &AnnotationPrefix) -> String {
+    format!("{prefix}/* was read")
+}
+
+/// Whether the operator with this prefix wrote a message of `AnnotationsValid`. Every such message
+/// starts with an annotation key.
+pub fn is_about_prefix(message: &str, prefix: &AnnotationPrefix) -> bool {
+    message.starts_with(&format!("{prefix}/"))
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_api::release::Activation;
+
+    use super::*;
+
+    #[test]
+    fn stored_sentences_keep_their_released_wording() {
+        let prefix = AnnotationPrefix::default();
+        assert_eq!(FOREIGN_ROLLOUT, "a rollout that Belay did not begin is under way");
+        assert_eq!(WORKLOAD_PAUSED, "the workload is paused (spec.paused)");
+        assert_eq!(github_initiator("v2.0.1"), "GitHub v2.0.1");
+        assert_eq!(replaced_by("api-0a1b2c3"), "replaced by api-0a1b2c3");
+        assert_eq!(annotations_read(&prefix), "belay.dev/* was read");
+        assert_eq!(Activation::changed_by_message("helm"), "ChangedBy:helm");
+        assert!(is_about_prefix(&annotations_read(&prefix), &prefix));
+        assert!(is_about_prefix("belay.dev/active: \"x\": expected true or false", &prefix));
+        assert!(!is_about_prefix("belay.dev.example/* was read", &prefix));
+    }
+}
