@@ -5,10 +5,10 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use crate::{
     limits,
     reasons::{
-        ActiveReason, AnnotationsValidReason, AutomatedReason, BlockedReason, HealthyReason,
-        HeldReason, InProgressReason, Note, ProgressingReason, ReleaseReadyReason,
-        RollbackBlockedReason, RollbackRequiredReason, StalledReason, SucceededReason,
-        TargetReadyReason,
+        ActiveReason, AnnotationsValidReason, AutomatedReason, AvailableReason, BlockedReason,
+        ContainersStartedReason, HealthyReason, HeldReason, InProgressReason, Note,
+        ProgressingReason, ReleaseReadyReason, RollbackBlockedReason, RollbackRequiredReason,
+        StalledReason, SucceededReason, TargetReadyReason,
     },
     values::{NamedValue, UnknownValue, named_values, parse},
 };
@@ -55,6 +55,11 @@ named_values! {
 pub const ANALYSIS_STARTED: &str = "AnalysisStarted";
 /// The condition of a Release that sums up all those runs, with the `Analysis…` reasons of `Healthy`.
 pub const ANALYSIS_PASSED: &str = "AnalysisPassed";
+/// The condition of a failed Release that says why its containers never started, where the reason of
+/// `Healthy` does not say whose fault that was.
+pub const CONTAINERS_STARTED: &str = "ContainersStarted";
+/// The condition of a Release that follows the workload's availability after the bake.
+pub const AVAILABLE: &str = "Available";
 
 named_values! {
     "condition of a Rollback";
@@ -242,6 +247,47 @@ states! {
         Held(HeldReason),
     }
 }
+
+/// Implements [`State`] for the reasons of a condition that is outside its object's enum.
+macro_rules! reasons_of {
+    ($type:ident, $reason:ident) => {
+        impl State for $reason {
+            fn all() -> Vec<Self> {
+                Self::ALL.to_vec()
+            }
+
+            fn parse(condition_type: &str, reason: &str) -> Result<Self, UnknownValue> {
+                if condition_type != $type {
+                    return Err(UnknownValue::of::<Self>(condition_type));
+                }
+                parse(reason)
+            }
+
+            fn condition_type(self) -> &'static str {
+                $type
+            }
+
+            fn reason(self) -> &'static str {
+                self.as_str()
+            }
+
+            fn describe(self) -> &'static str {
+                NamedValue::describe(self)
+            }
+
+            fn next_steps(self) -> &'static [&'static str] {
+                NamedValue::next_steps(self)
+            }
+
+            fn is_reserved(self) -> bool {
+                Self::RESERVED.contains(&self)
+            }
+        }
+    };
+}
+
+reasons_of!(CONTAINERS_STARTED, ContainersStartedReason);
+reasons_of!(AVAILABLE, AvailableReason);
 
 /// A note's type and reason are the same word.
 impl State for Note {

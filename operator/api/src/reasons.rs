@@ -62,9 +62,9 @@ named_values! {
         /// False: its image reference is not valid.
         InvalidImageName = "InvalidImageName"
             => ["correct the `image`, `tag-pattern` or `tag-template` annotation"],
-        /// False: a container cannot be created from its configuration.
+        /// False: a container cannot be created from its configuration or its image.
         CreateContainerConfigError = "CreateContainerConfigError"
-            => ["check the ConfigMaps and Secrets that the container names", STATUS],
+            => ["check the Secret, ConfigMap or image setting that the message names", STATUS],
         /// False: its image cannot be pulled: it is missing, access is denied, or the platform is
         /// wrong.
         ImagePullFailed = "ImagePullFailed" => ["check the image and the pull secret", STATUS],
@@ -81,7 +81,7 @@ named_values! {
         AdmissionDenied = "AdmissionDenied" => [STATUS],
         /// False: its rollout made no progress for the target's `deadline`.
         DeadlineExceeded = "DeadlineExceeded" => [STATUS],
-        /// False: its pods failed during the `bake` time.
+        /// False: its pods failed or kept restarting during the `bake` time.
         BakeFailed = "BakeFailed" => [STATUS],
         /// False: its pods did not stay available within three `bake` times plus the `deadline`.
         BakeUnstable = "BakeUnstable" => [STATUS],
@@ -128,7 +128,7 @@ named_values! {
         /// True: a manual Rollback interrupted its rollout.
         Superseded = "Superseded" => [ALLOW],
         /// True, for one hour and at most twice: the environment made it fail, for example through
-        /// scheduling, a quota, admission control, a pull error or a missing Secret.
+        /// scheduling, a quota, admission control, a pull error, a volume or a missing Secret.
         BlockedTemporarily = "BlockedTemporarily" => [ALLOW],
         /// False: `allow` named it and it may be tried once more.
         [reserved] Allowed = "Allowed",
@@ -189,6 +189,31 @@ named_values! {
         TemplatesSkipped = "TemplatesSkipped" => ["correct what the message names"],
         /// False: templates cannot be listed, or an AnalysisRun cannot be created; Belay tries again.
         Unavailable = "Unavailable" => ["install Argo Rollouts, or correct what the message names"],
+    }
+}
+
+named_values! {
+    "reason of ContainersStarted";
+    /// Reasons of a Release's [`ContainersStarted`](crate::conditions::CONTAINERS_STARTED).
+    pub enum ContainersStartedReason {
+        /// False: its containers never started because of the environment, such as a missing or held
+        /// volume, no node, or old pods that end slowly. The block is temporary.
+        EnvironmentNotReady = "EnvironmentNotReady" => ["correct what the message names", STATUS],
+        /// False: no container can be created from its image: it has no command or an unknown user, or
+        /// it violates `runAsNonRoot`.
+        ImageCannotRun = "ImageCannotRun" => ["correct the image, and publish a new release"],
+    }
+}
+
+named_values! {
+    "reason of Available";
+    /// Reasons of a Release's [`Available`](crate::conditions::AVAILABLE).
+    pub enum AvailableReason {
+        /// True: it was judged healthy, and the workload is available.
+        MinimumReplicasAvailable = "MinimumReplicasAvailable",
+        /// False: it was judged healthy, but for over a minute no pod has been available, or fewer
+        /// than `maxUnavailable` allows. Belay does not roll back for that; a policy can.
+        MinimumReplicasUnavailable = "MinimumReplicasUnavailable" => [STATUS, ROLLBACK],
     }
 }
 
@@ -309,7 +334,7 @@ named_values! {
         Stalled = "Stalled" => [WHY],
         /// The target is on hold.
         Held = "Held" => [RESUME],
-        /// The last update failed and was not rolled back.
+        /// The last update failed and was not rolled back, or the workload has lost its availability.
         Failed = "Failed" => [ROLLBACK, WHY],
         /// The last update failed and was rolled back.
         RolledBack = "RolledBack" => [WHY, HISTORY],

@@ -13,7 +13,7 @@ use crate::{
     },
     events::EventReason,
     gates::{ForgeBudget, Gate, Verdict, WaitReason},
-    reasons::{AnalysisStartedReason, Note, Rejection},
+    reasons::{AnalysisStartedReason, AvailableReason, ContainersStartedReason, Note, Rejection},
     values::NamedValue,
 };
 
@@ -28,6 +28,8 @@ pub fn conditions_page() -> String {
          write other values.\n"
     );
     object::<ReleaseCondition, ReleaseState>(&mut page, "Release", "rel");
+    values::<ContainersStartedReason>(&mut page, "`ContainersStarted`");
+    values::<AvailableReason>(&mut page, "`Available`");
     values::<AnalysisStartedReason>(&mut page, "`AnalysisStarted`");
     page.push_str(
         "\n`AnalysisPassed` sums up all runs, with the `Analysis…` reasons of `Healthy`.\n",

@@ -3,7 +3,7 @@
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Release,
     annotations::OwnAnnotation,
-    conditions::find,
+    conditions::{CONTAINERS_STARTED, find},
     gates::Verdict,
     reasons::{BlockedReason, ReleaseReadyReason},
     release::Activation,
@@ -97,12 +97,13 @@ fn failed_by_itself(release: &Release, prefix: &AnnotationPrefix) -> bool {
         })
 }
 
-/// Whether the condition `Healthy` names a cause outside the release.
+/// Whether the conditions of a failed Release name a cause outside it.
 pub(crate) fn failed_by_environment(release: &Release, fail_fast: bool) -> bool {
-    let healthy = release.status.as_ref().and_then(|status| find(&status.conditions, "Healthy"));
-    healthy
-        .and_then(|one| one.reason.parse().ok())
-        .is_some_and(|reason| is_environmental(reason, fail_fast))
+    let reason = |kind| Some(&find(&release.status.as_ref()?.conditions, kind)?.reason);
+    let not_started = reason(CONTAINERS_STARTED).and_then(|reason| reason.parse().ok());
+    reason("Healthy")
+        .and_then(|reason| reason.parse().ok())
+        .is_some_and(|reason| is_environmental(reason, not_started, fail_fast))
 }
 
 #[cfg(test)]

@@ -124,6 +124,12 @@ impl Operator {
                 .memory
                 .peek(key, |of| of.pods.as_ref().and_then(|(_, watch, _)| watch.limitation()))
                 .flatten(),
+            pods_pending: seen.workload.as_ref().is_some_and(|one| one.pods.is_some())
+                && self
+                    .memory
+                    .peek(key, |of| of.pods.as_ref().map(|(_, watch, _)| watch.is_pending()))
+                    .flatten()
+                    .unwrap_or(true),
             no_platforms: !self.images.config.check_platforms,
         };
         let scaler = seen.workload.as_ref().and_then(|one| one.scaled_object.as_ref());

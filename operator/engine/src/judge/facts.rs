@@ -33,8 +33,22 @@ pub struct Facts {
     pub progress_deadline: Option<i32>,
     /// The condition `ReplicaFailure`, while it is True.
     pub replica_failure: Option<ReplicaFailure>,
+    /// Whether the workload is available; `None` until its controller has said so.
+    pub availability: Option<Availability>,
     /// The pods; `None` if they are not known.
     pub pods: Option<Vec<PodFacts>>,
+    /// Whether the pods are unknown only because their first list has not arrived.
+    pub pods_pending: bool,
+}
+
+/// Whether a workload has a pod available, and as many as its strategy promises.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Availability {
+    /// Also true without replicas.
+    pub available: bool,
+    /// It has been so at least since this time.
+    pub since: Option<Timestamp>,
 }
 
 /// A Deployment's condition `Progressing`.
@@ -58,7 +72,7 @@ pub struct ReplicaFailure {
 }
 
 /// A pod.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PodFacts {
     /// Its name.
@@ -84,6 +98,10 @@ pub struct PodFacts {
     /// Its containers, init containers included.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub containers: Vec<ContainerFacts>,
+    /// Volumes that can keep it from starting, such as `data (PersistentVolumeClaim web)`. The kubelet
+    /// names the one that does only in an event.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub volumes: Vec<String>,
 }
 
 /// A container of a pod.
@@ -104,4 +122,51 @@ pub struct ContainerFacts {
     /// Whether its image has been pulled.
     #[serde(default)]
     pub pulled: bool,
+    /// Whether it is ready.
+    #[serde(default)]
+    pub ready: bool,
+    /// Whether its state is `running`.
+    #[serde(default)]
+    pub running: bool,
+    /// When the current run began, by the node's clock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub started: Option<Timestamp>,
+    /// Its last exit. The kubelet sometimes reports none after a restart.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exit: Option<Exit>,
+    /// Whether a liveness or startup probe can stop it.
+    #[serde(default)]
+    pub has_liveness_probe: bool,
+}
+
+impl ContainerFacts {
+    /// A container that has no status yet.
+    pub fn new(name: ContainerName) -> Self {
+        Self {
+            name,
+            waiting: None,
+            message: None,
+            restarts: 0,
+            pulled: false,
+            ready: false,
+            running: false,
+            started: None,
+            exit: None,
+            has_liveness_probe: false,
+        }
+    }
+}
+
+/// How a container exited.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Exit {
+    /// The exit code.
+    pub code: i32,
+    /// Such as `OOMKilled`, `Error` or `StartError`.
+    pub reason: Option<String>,
+    /// The termination message, or the runtime's error.
+    pub message: Option<String>,
+    /// When, by the node's clock.
+    pub finished: Option<Timestamp>,
 }

@@ -4,6 +4,7 @@
 //! and even `ProgressDeadlineExceeded` are true of other rollouts than the one that is judged, some
 //! for milliseconds, some for ever. What counts are numbers that belong to our generation.
 
+mod container;
 mod facts;
 mod pod;
 mod pods;
@@ -11,13 +12,16 @@ mod rollout;
 
 use belay_api::{
     Duration,
-    reasons::{HealthyReason, ProgressingReason},
+    reasons::{ContainersStartedReason, HealthyReason, ProgressingReason},
     release::Progress,
 };
 use jiff::Timestamp;
 
 pub use self::{
-    facts::{ContainerFacts, Facts, PodFacts, ProgressingFacts, ReplicaFailure},
+    container::Problem,
+    facts::{
+        Availability, ContainerFacts, Exit, Facts, PodFacts, ProgressingFacts, ReplicaFailure,
+    },
     rollout::judge,
 };
 use crate::annotations::ContainerName;
@@ -93,7 +97,7 @@ pub struct Trouble {
 pub enum TroubleKind {
     /// A pull error.
     ImagePull,
-    /// A Secret or ConfigMap is missing.
+    /// A container cannot be created, for example because a Secret is missing.
     Config,
     /// A container crashes.
     Crash,
@@ -135,12 +139,28 @@ impl TroubleKind {
 pub struct Failure {
     /// The reason of a Release's `Healthy`.
     pub reason: HealthyReason,
-    /// In words for people.
+    /// The cause, in words for people. It outlives the pods.
     pub message: String,
+    /// Whose fault it was that no container started, where `reason` does not say.
+    pub not_started: Option<ContainersStartedReason>,
+}
+
+impl Failure {
+    /// A failure whose reason says whose fault it was.
+    pub fn new(reason: HealthyReason, message: String) -> Self {
+        Self { reason, message, not_started: None }
+    }
 }
 
 /// Whether a failure is the environment's fault, so that the release may be tried again.
-pub fn is_environmental(reason: HealthyReason, fail_fast: bool) -> bool {
+pub fn is_environmental(
+    reason: HealthyReason,
+    not_started: Option<ContainersStartedReason>,
+    fail_fast: bool,
+) -> bool {
+    if let Some(cause) = not_started {
+        return cause == ContainersStartedReason::EnvironmentNotReady;
+    }
     match reason {
         HealthyReason::ImagePullTimedOut
         | HealthyReason::Unschedulable

@@ -1,14 +1,17 @@
 //! What a pod says of itself.
 
-use belay_api::limits;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{ContainerState, ContainerStatus, Pod, PodCondition};
+use k8s_openapi::api::core::v1::{
+    ContainerStateTerminated, ContainerStatus, Pod, PodCondition, PodSpec, Volume,
+};
 
-use super::{ContainerFacts, PodFacts};
-use crate::annotations::ContainerName;
+use super::{ContainerFacts, Exit, PodFacts};
+use crate::{annotations::ContainerName, text::one_line};
 
 /// The longest message that is kept: others write it.
 const MAX_MESSAGE: usize = 1024;
+const MAX_REASON: usize = 64;
+const MAX_VOLUMES: usize = 10;
 /// Reasons of a pod's status that mean that it was ended from outside.
 const DISRUPTIONS: [&str; 6] =
     ["Evicted", "Preempted", "Preempting", "NodeLost", "NodeShutdown", "Terminated"];
@@ -21,7 +24,7 @@ impl PodFacts {
         let conditions = status.and_then(|status| status.conditions.as_deref()).unwrap_or_default();
         let statuses = |is_init: bool, all: Option<&Vec<ContainerStatus>>| {
             let all = all.map(Vec::as_slice).unwrap_or_default();
-            all.iter().map(|one| container(is_init, one)).collect::<Vec<_>>()
+            all.iter().map(|one| container(is_init, one, pod.spec.as_ref())).collect::<Vec<_>>()
         };
         let mut containers =
             statuses(true, status.and_then(|status| status.init_container_statuses.as_ref()));
@@ -40,6 +43,7 @@ impl PodFacts {
                 || is_cut_off(conditions),
             unschedulable: unschedulable(conditions),
             containers,
+            volumes: pod.spec.as_ref().map(volumes).unwrap_or_default(),
         }
     }
 }
@@ -65,25 +69,78 @@ fn unschedulable(conditions: &[PodCondition]) -> Option<String> {
     let scheduled = find(conditions, "PodScheduled").filter(|one| one.status == "False")?;
     let reason = scheduled.reason.as_deref()?;
     matches!(reason, "Unschedulable" | "SchedulingGated").then(|| {
-        let message = scheduled.message.as_deref().filter(|message| !message.is_empty());
-        limits::clip(message.unwrap_or(reason), MAX_MESSAGE)
+        let message = scheduled.message.as_deref().and_then(|text| one_line(text, MAX_MESSAGE));
+        message.unwrap_or_else(|| reason.to_owned())
     })
 }
 
-fn container(is_init: bool, status: &ContainerStatus) -> ContainerFacts {
+fn volumes(spec: &PodSpec) -> Vec<String> {
+    let source = |volume: &Volume| {
+        if let Some(claim) = &volume.persistent_volume_claim {
+            return Some(format!("PersistentVolumeClaim {}", claim.claim_name));
+        }
+        if let Some(secret) = volume.secret.as_ref().filter(|one| one.optional != Some(true)) {
+            return Some(format!("Secret {}", secret.secret_name.as_deref()?));
+        }
+        if let Some(map) = volume.config_map.as_ref().filter(|one| one.optional != Some(true)) {
+            return Some(format!("ConfigMap {}", map.name));
+        }
+        let is_local = volume.empty_dir.is_some() || volume.downward_api.is_some();
+        let is_optional = volume.secret.is_some() || volume.config_map.is_some();
+        // Admission adds this one to every pod, for its service account token.
+        let is_token = volume.name.starts_with("kube-api-access-");
+        (!is_local && !is_optional && !is_token).then(String::new)
+    };
+    let describe = |volume: &Volume| {
+        let text = match source(volume)? {
+            source if source.is_empty() => volume.name.clone(),
+            source => format!("{} ({source})", volume.name),
+        };
+        one_line(&text, MAX_MESSAGE)
+    };
+    spec.volumes.iter().flatten().filter_map(describe).take(MAX_VOLUMES).collect()
+}
+
+fn container(is_init: bool, status: &ContainerStatus, spec: Option<&PodSpec>) -> ContainerFacts {
     let state = status.state.as_ref();
     let waiting = state.and_then(|state| state.waiting.as_ref());
-    let has_run = |state: &ContainerState| state.running.is_some() || state.terminated.is_some();
-    let was_run = [state, status.last_state.as_ref()].into_iter().flatten().any(has_run);
+    let running = state.and_then(|state| state.running.as_ref());
+    let exit = [state, status.last_state.as_ref()]
+        .into_iter()
+        .filter_map(|state| state?.terminated.as_ref())
+        // The kubelet invents this exit for a container that it cannot find, or never started.
+        .find(|exit| exit.reason.as_deref() != Some("ContainerStatusUnknown"));
+    let mut declared = spec
+        .into_iter()
+        .flat_map(|spec| spec.init_containers.iter().flatten().chain(&spec.containers));
     ContainerFacts {
         name: ContainerName { is_init, name: status.name.clone() },
-        waiting: waiting.map(|waiting| waiting.reason.clone().unwrap_or_default()),
-        message: waiting
-            .and_then(|waiting| waiting.message.as_deref())
-            .map(|message| limits::clip(message, MAX_MESSAGE)),
+        waiting: waiting
+            .map(|waiting| line(waiting.reason.as_ref(), MAX_REASON).unwrap_or_default()),
+        message: waiting.and_then(|waiting| line(waiting.message.as_ref(), MAX_MESSAGE)),
         restarts: status.restart_count,
-        pulled: !status.image_id.is_empty() || was_run,
+        pulled: !status.image_id.is_empty() || running.is_some() || exit.is_some(),
+        ready: status.ready,
+        running: running.is_some(),
+        started: running.and_then(|running| running.started_at.as_ref()).map(|time| time.0),
+        exit: exit.map(exit_of),
+        has_liveness_probe: declared
+            .find(|one| one.name == status.name)
+            .is_some_and(|one| one.liveness_probe.is_some() || one.startup_probe.is_some()),
     }
+}
+
+fn exit_of(exit: &ContainerStateTerminated) -> Exit {
+    Exit {
+        code: exit.exit_code,
+        reason: line(exit.reason.as_ref(), MAX_REASON),
+        message: line(exit.message.as_ref(), MAX_MESSAGE),
+        finished: exit.finished_at.as_ref().map(|time| time.0),
+    }
+}
+
+fn line(text: Option<&String>, limit: usize) -> Option<String> {
+    one_line(text?, limit)
 }
 
 #[cfg(test)]

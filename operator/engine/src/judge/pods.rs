@@ -1,9 +1,12 @@
 //! What pods say about a rollout.
 
-use belay_api::{limits, reasons::HealthyReason};
+use belay_api::{
+    limits,
+    reasons::{ContainersStartedReason, HealthyReason},
+};
 use jiff::Timestamp;
 
-use super::{ContainerFacts, Facts, Failure, PodFacts, Terms, Trouble, TroubleKind};
+use super::{ContainerFacts, Facts, Failure, PodFacts, Problem, Terms, Trouble, TroubleKind};
 
 /// From so many restarts on a crash loop is certain.
 const CRASHES: i32 = 3;
@@ -18,51 +21,47 @@ pub(super) struct Certain {
 
 /// The cause that has stood longest. While the workload is degraded, every pull error is one.
 pub(super) fn certain(pods: &[PodFacts], terms: &Terms, is_degraded: bool) -> Option<Certain> {
-    new(pods)
-        .flat_map(|pod| pod.containers.iter().map(move |container| (pod, container)))
+    containers(pods)
         .filter_map(|(pod, container)| {
-            let reason = certain_reason(pods, pod, container, terms)
-                .or((is_degraded && is_pull_error(container))
-                    .then_some(HealthyReason::ImagePullTimedOut))?;
+            let (reason, not_started) = match container.problem()? {
+                Problem::InvalidImageName => (HealthyReason::InvalidImageName, None),
+                Problem::Config => (HealthyReason::CreateContainerConfigError, None),
+                Problem::ImageCannotRun => (
+                    HealthyReason::CreateContainerConfigError,
+                    Some(ContainersStartedReason::ImageCannotRun),
+                ),
+                Problem::Runtime => (
+                    HealthyReason::CreateContainerConfigError,
+                    Some(ContainersStartedReason::EnvironmentNotReady),
+                ),
+                Problem::ImagePull if has_no_image(pods, container) => {
+                    (HealthyReason::ImagePullFailed, None)
+                }
+                Problem::ImagePull if is_degraded => (HealthyReason::ImagePullTimedOut, None),
+                Problem::Crash if crash_loops(pod, container, terms) => {
+                    (HealthyReason::CrashLoopBackOff, None)
+                }
+                Problem::ImagePull | Problem::Crash => return None,
+            };
             // A pod that waited for a node has not tried anything yet.
             let since = pod.started.unwrap_or(pod.created).max(terms.applied);
-            let message = describe(pod, container);
-            let failure = Failure { reason, message };
-            Some(Certain { since, failure })
+            let failure = Failure { reason, message: describe(pod, container)?, not_started };
+            Some((Certain { since, failure }, container.exit.is_none()))
         })
-        .min_by_key(|certain| certain.since)
+        .min_by_key(|(certain, lacks_exit)| (certain.since, *lacks_exit))
+        .map(|(certain, _)| certain)
 }
 
-fn certain_reason(
-    pods: &[PodFacts],
-    pod: &PodFacts,
-    container: &ContainerFacts,
-    terms: &Terms,
-) -> Option<HealthyReason> {
-    match container.waiting.as_deref()? {
-        "InvalidImageName" => Some(HealthyReason::InvalidImageName),
-        "CreateContainerConfigError" => Some(HealthyReason::CreateContainerConfigError),
-        _ if is_pull_error(container) => {
-            let says = container.message.as_deref().is_some_and(says_there_is_no_image);
-            (says && !was_pulled(pods, container)).then_some(HealthyReason::ImagePullFailed)
-        }
-        _ if crash_loops(pod, container, terms) => Some(HealthyReason::CrashLoopBackOff),
-        _ => None,
-    }
-}
-
-/// Restarts before our apply are others' doing: only pods that were made since are counted.
+/// The run after the last tolerated restart may still become ready. Only pods that were made since
+/// our apply count: restarts of older ones may have had other causes.
 fn crash_loops(pod: &PodFacts, container: &ContainerFacts, terms: &Terms) -> bool {
-    container.waiting.as_deref() == Some("CrashLoopBackOff")
-        && container.restarts >= CRASHES
+    container.problem() == Some(Problem::Crash)
+        && container.restarts >= CRASHES + i32::from(container.running)
         && pod.created >= terms.applied
 }
 
-fn is_pull_error(container: &ContainerFacts) -> bool {
-    matches!(
-        container.waiting.as_deref(),
-        Some("ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "RegistryUnavailable")
-    )
+fn has_no_image(pods: &[PodFacts], container: &ContainerFacts) -> bool {
+    container.message.as_deref().is_some_and(says_there_is_no_image) && !was_pulled(pods, container)
 }
 
 /// Whether a pull error says that there is no such image for us, rather than that it could not be
@@ -84,7 +83,8 @@ fn says_there_is_no_image(message: &str) -> bool {
 }
 
 fn was_pulled(pods: &[PodFacts], container: &ContainerFacts) -> bool {
-    new(pods)
+    pods.iter()
+        .filter(|pod| pod.is_new && !pod.deleting)
         .flat_map(|pod| &pod.containers)
         .any(|other| other.name == container.name && other.pulled)
 }
@@ -110,50 +110,138 @@ pub(super) fn trouble(facts: &Facts) -> Option<Trouble> {
             return Some(Trouble { kind: TroubleKind::Unschedulable, message });
         }
         pod.containers.iter().find_map(|container| {
-            let kind = match container.waiting.as_deref()? {
-                "CreateContainerConfigError" => TroubleKind::Config,
-                "CrashLoopBackOff" => TroubleKind::Crash,
-                _ if is_pull_error(container) => TroubleKind::ImagePull,
-                _ => return None,
+            let kind = match container.problem()? {
+                Problem::Config | Problem::ImageCannotRun | Problem::Runtime => TroubleKind::Config,
+                Problem::Crash => TroubleKind::Crash,
+                Problem::ImagePull => TroubleKind::ImagePull,
+                Problem::InvalidImageName => return None,
             };
-            Some(Trouble { kind, message: describe(pod, container) })
+            Some(Trouble { kind, message: describe(pod, container)? })
         })
     })
+}
+
+/// Whether a container that is being restarted is down right now.
+pub(super) fn is_down(pods: &[PodFacts]) -> bool {
+    containers(pods).any(|(_, one)| one.problem() == Some(Problem::Crash) && !one.running)
+}
+
+/// Why new pods are not ready although the kubelet reports no error, and whether that is because the
+/// release never got to run.
+pub(super) fn stuck(pods: &[PodFacts], terms: &Terms) -> Option<(String, bool)> {
+    let has_started = |pod: &PodFacts| {
+        let mut ran = pod.containers.iter().filter(|one| one.has_run());
+        ran.clone().any(|one| terms.followed.contains(&one.name))
+            && ran.any(|one| !one.has_completed())
+    };
+    let mut unready = new(pods).filter(|pod| !pod.ready);
+    match unready.clone().find(|pod| has_started(pod)) {
+        Some(pod) => Some((not_ready(pod), false)),
+        None => unready.next().map(|pod| (not_started(pod), true)),
+    }
+}
+
+fn not_ready(pod: &PodFacts) -> String {
+    let Some(container) = pod.containers.iter().find(|one| one.running && !one.ready) else {
+        return format!("pod {} is not ready", pod.name);
+    };
+    let text = format!("pod {} {} is running but not ready", pod.name, container.name);
+    if container.restarts > 0 { join(&text, &container.restart_details()) } else { text }
+}
+
+fn not_started(pod: &PodFacts) -> String {
+    let text = format!("pod {} never started", pod.name);
+    let cause = match pod.containers.iter().find(|one| one.running) {
+        Some(other) => format!("it waits for {}", other.name),
+        None if pod.started.is_none() && pod.containers.is_empty() => {
+            "no node has taken it".to_owned()
+        }
+        // Volumes are mounted before the first container starts.
+        None if pod.volumes.is_empty() || pod.containers.iter().any(ContainerFacts::has_run) => {
+            "it waits for its network or its image".to_owned()
+        }
+        None => format!("it may be waiting for the volume {}", pod.volumes.join(" or ")),
+    };
+    join(&text, &cause)
 }
 
 /// Whether a pod shows that the image does not work although it once succeeded: one that was there
 /// at `succeeded` is unready, for a cause of its own; or a followed container crashes again and
 /// again. Pods that came since (replacements, a scale-out) show nothing by not being ready yet.
-pub(super) fn evidence_against<'p>(
-    pods: &'p [PodFacts],
+pub(super) fn evidence_against(
+    pods: &[PodFacts],
     succeeded: Timestamp,
     terms: &Terms,
 ) -> Option<String> {
-    let is_unready = |pod: &&'p PodFacts| {
-        // Both are whole seconds: a pod of the same second may be a replacement.
-        let was_there = pod.created < succeeded;
+    let is_unready = |pod: &&PodFacts| {
         let crashes = pod.containers.iter().any(|container| {
             terms.followed.contains(&container.name) && crash_loops(pod, container, terms)
         });
-        !pod.ready && !pod.disrupted && pod.unschedulable.is_none() && (was_there || crashes)
+        !pod.ready && pod.unschedulable.is_none() && (was_there(pod, succeeded) || crashes)
     };
     new(pods).find(is_unready).map(|pod| {
-        match pod.containers.iter().find(|container| container.waiting.is_some()) {
-            Some(container) => describe(pod, container),
-            None => format!("pod {} is not ready", pod.name),
-        }
+        let problem = pod.containers.iter().find_map(|container| describe(pod, container));
+        problem.unwrap_or_else(|| not_ready(pod))
     })
 }
 
-fn new(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> {
-    pods.iter().filter(|pod| pod.is_new && !pod.deleting)
+/// Both times are whole seconds, so a pod of the same second may be a replacement.
+fn was_there(pod: &PodFacts, succeeded: Timestamp) -> bool {
+    pod.created < succeeded
 }
 
-fn describe(pod: &PodFacts, container: &ContainerFacts) -> String {
-    let reason = container.waiting.as_deref().unwrap_or_default();
-    let text = format!("pod {} {} {reason}", pod.name, container.name);
-    match &container.message {
-        Some(message) => format!("{text}: {}", limits::clip(message, MAX_MESSAGE)),
-        None => text,
+/// A Ready pod that has been restarted too often, the last time after `succeeded`. Without a
+/// readiness probe, restarts never show in the Deployment's status.
+pub(super) fn keeps_restarting(
+    pods: &[PodFacts],
+    succeeded: Timestamp,
+    terms: &Terms,
+) -> Option<String> {
+    let fails = |(pod, container): &(&PodFacts, &ContainerFacts)| {
+        let stopped = container.exit.as_ref().and_then(|exit| exit.finished).or(container.started);
+        pod.ready
+            && pod.created >= terms.applied
+            && container.restarts >= CRASHES
+            && stopped > Some(succeeded)
+            && (terms.followed.contains(&container.name) || was_there(pod, succeeded))
+    };
+    let failing = containers(pods).filter(fails);
+    let (pod, container) = failing.min_by_key(|(_, container)| container.exit.is_none())?;
+    Some(restarts(pod, container))
+}
+
+/// The latest restart of a container up to `until`, and a description of it.
+pub(super) fn last_restart(pods: &[PodFacts], until: Timestamp) -> Option<(Timestamp, String)> {
+    let restarted = containers(pods).filter(|(_, container)| container.restarts > 0);
+    let (time, pod, container) = restarted
+        .filter_map(|(pod, one)| Some((one.started.filter(|time| *time <= until)?, pod, one)))
+        .max_by_key(|(time, ..)| *time)?;
+    Some((time, restarts(pod, container)))
+}
+
+fn restarts(pod: &PodFacts, container: &ContainerFacts) -> String {
+    let text = format!("pod {} {} keeps restarting", pod.name, container.name);
+    join(&text, &container.restart_details())
+}
+
+/// The pods of the current template that say something about it. An evicted pod stays, with its
+/// containers terminated.
+fn new(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> + Clone {
+    pods.iter().filter(|pod| pod.is_new && !pod.deleting && !pod.disrupted)
+}
+
+fn containers(pods: &[PodFacts]) -> impl Iterator<Item = (&PodFacts, &ContainerFacts)> {
+    new(pods).flat_map(|pod| pod.containers.iter().map(move |container| (pod, container)))
+}
+
+fn describe(pod: &PodFacts, container: &ContainerFacts) -> Option<String> {
+    let (word, details) = container.summary()?;
+    Some(join(&format!("pod {} {} {word}", pod.name, container.name), &details))
+}
+
+fn join(text: &str, details: &str) -> String {
+    if details.is_empty() {
+        return text.to_owned();
     }
+    format!("{text}: {}", limits::clip(details, MAX_MESSAGE))
 }

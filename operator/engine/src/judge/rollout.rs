@@ -1,14 +1,20 @@
 //! The predicates and the clocks.
 
-use belay_api::{Duration, reasons::HealthyReason, release::Progress};
+use belay_api::{
+    Duration,
+    reasons::{ContainersStartedReason, HealthyReason},
+    release::Progress,
+};
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{Facts, Failure, Judgement, RolloutState, Terms, Trouble, pods};
+use super::{Facts, Failure, Judgement, RolloutState, Terms, Trouble, TroubleKind, pods};
 use crate::time;
 
 /// Kubernetes stamps its conditions with whole seconds.
 const RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
+/// How far a node's clock may be ahead. A restart that is dated later is ignored until then.
+const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(1);
 
 /// Says where the rollout of our image stands at `now`. `progress` is what the last judgement of
 /// this activation asked to be remembered; a new activation starts with none.
@@ -105,7 +111,8 @@ impl Judge<'_> {
         }
         let trouble = pods::trouble(self.facts);
         if is_late {
-            return failed(progress, self.out_of_time(trouble));
+            let failure = self.out_of_time(trouble, &progress);
+            return failed(progress, failure);
         }
         let state = RolloutState::Rolling { trouble, deadline: Some(deadline) };
         Judgement { state, progress, wake: Some(wake) }
@@ -128,21 +135,25 @@ impl Judge<'_> {
             && self.terms.deadline <= own
     }
 
-    fn out_of_time(&self, trouble: Option<Trouble>) -> Failure {
-        match trouble {
-            Some(trouble) => {
-                Failure { reason: trouble.kind.healthy_reason(), message: trouble.message }
+    fn out_of_time(&self, trouble: Option<Trouble>, progress: &Progress) -> Failure {
+        let Facts { updated, wanted, available, .. } = self.facts;
+        let known = self.facts.pods.as_deref().unwrap_or_default();
+        // A container that runs again after a restart or two is only not ready.
+        let trouble = trouble.filter(|one| one.kind != TroubleKind::Crash || pods::is_down(known));
+        if let Some(trouble) = trouble {
+            return Failure::new(trouble.kind.healthy_reason(), trouble.message);
+        }
+        let (cause, never_started) = pods::stuck(known, self.terms).unwrap_or_else(|| {
+            if progress.updated.unwrap_or_default() == 0 {
+                let cause = "no pod of it was created; old pods may still be ending";
+                return (cause.to_owned(), true);
             }
-            None => Failure {
-                reason: HealthyReason::DeadlineExceeded,
-                message: format!(
-                    "no progress for {}: {} of {} pods are new, {} available in all",
-                    self.terms.deadline,
-                    self.facts.updated,
-                    self.facts.wanted,
-                    self.facts.available
-                ),
-            },
+            (format!("{updated} of {wanted} pods are new, {available} available in all"), false)
+        });
+        Failure {
+            reason: HealthyReason::DeadlineExceeded,
+            message: format!("no progress for {}: {cause}", self.terms.deadline),
+            not_started: never_started.then_some(ContainersStartedReason::EnvironmentNotReady),
         }
     }
 
@@ -181,6 +192,10 @@ impl Judge<'_> {
             // Somebody scaled or annotated the workload: for a moment nothing is known.
             return self.baking(progress, succeeded);
         }
+        let known = self.facts.pods.as_deref().unwrap_or_default();
+        if let Some(message) = pods::keeps_restarting(known, succeeded, self.terms) {
+            return failed(progress, Failure::new(HealthyReason::BakeFailed, message));
+        }
         if self.is_success(&progress) {
             progress.broken_since = None;
             self.start_bake(&mut progress);
@@ -202,17 +217,26 @@ impl Judge<'_> {
         if let Some(message) = evidence {
             let since = progress.broken_since.get_or_insert(Time(self.now)).0;
             if self.now >= time::after(since, self.terms.fast) {
-                let failure = Failure { reason: HealthyReason::BakeFailed, message };
-                return failed(progress, failure);
+                return failed(progress, Failure::new(HealthyReason::BakeFailed, message));
             }
         }
         self.baking(progress, succeeded)
     }
 
+    /// Starts the bake, and starts it over at each restart of a container.
     fn start_bake(&self, progress: &mut Progress) {
-        if !self.terms.awaits_resume {
-            progress.bake_since.get_or_insert(Time(self.now));
+        if self.terms.awaits_resume {
+            return;
         }
+        let since = progress.bake_since.get_or_insert(Time(self.now)).0;
+        if let Some((restarted, _)) = self.last_restart().filter(|(time, _)| *time > since) {
+            progress.bake_since = Some(Time(restarted));
+            progress.bake_total = None;
+        }
+    }
+
+    fn last_restart(&self) -> Option<(Timestamp, String)> {
+        pods::last_restart(self.facts.pods.as_deref()?, time::plus(self.now, CLOCK_SKEW))
     }
 
     /// Baking, healthy, or unstable for too long.
@@ -224,7 +248,10 @@ impl Judge<'_> {
             time::after(since.0, Duration::from_secs(remaining))
         });
         if self.is_success(&progress) && until.is_some_and(|until| self.now >= until) {
-            return Judgement { state: RolloutState::Healthy, progress, wake: None };
+            // Only pods show restarts, and an operator that has just started has not listed them yet.
+            let waits = self.facts.pods_pending && bake.as_secs() > 0;
+            let state = if waits { RolloutState::Baking { until } } else { RolloutState::Healthy };
+            return Judgement { state, progress, wake: None };
         }
         let window = time::signed(bake)
             .saturating_mul(3)
@@ -234,11 +261,13 @@ impl Judge<'_> {
         // A bake that begins when that is over was not seen to come and go: nobody looked. Neither
         // does it count against the workload that its controller has not looked yet.
         let is_late_bake = progress.bake_since.as_ref().is_some_and(|since| since.0 >= unstable);
+        let restart = self.last_restart().filter(|(time, _)| *time > succeeded);
         if self.now >= unstable && self.is_current() && !is_late_bake {
-            let message = format!("the pods were never continuously available for {bake}");
-            let reason = HealthyReason::BakeUnstable;
-            let failure = Failure { reason, message };
-            return failed(progress, failure);
+            let mut message = format!("the pods were never continuously available for {bake}");
+            if let Some((_, restart)) = restart {
+                message = format!("{message}; {restart}");
+            }
+            return failed(progress, Failure::new(HealthyReason::BakeUnstable, message));
         }
         let broken =
             progress.broken_since.as_ref().map(|since| time::after(since.0, self.terms.fast));

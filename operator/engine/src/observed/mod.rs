@@ -232,6 +232,8 @@ pub enum Registries {
 pub struct Limitations {
     /// Why pods are listed from time to time instead of watched.
     pub pods_listed: Option<String>,
+    /// Whether the first list of the pods has neither arrived nor failed.
+    pub pods_pending: bool,
     /// Whether nodes are not read, so that platforms of images are not checked.
     pub no_platforms: bool,
 }

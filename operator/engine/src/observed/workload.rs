@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     annotations::{ContainerName, LiveContainer, Reading, Subject, Support, read},
-    judge::{Facts, ProgressingFacts, ReplicaFailure},
+    judge::{Availability, Facts, ProgressingFacts, ReplicaFailure},
     settings::Settings,
 };
 
@@ -178,7 +178,7 @@ fn facts(deployment: &Deployment) -> Facts {
         status.and_then(read).unwrap_or_default()
     };
     let text = |text: &Option<String>| text.clone().unwrap_or_default();
-    Facts {
+    let mut facts = Facts {
         generation: deployment.metadata.generation.unwrap_or_default(),
         observed_generation: status.and_then(|one| one.observed_generation).unwrap_or_default(),
         images_are_stored: false,
@@ -200,6 +200,33 @@ fn facts(deployment: &Deployment) -> Facts {
                 reason: text(&condition.reason),
                 message: text(&condition.message),
             }),
+        availability: None,
         pods: None,
+        pods_pending: false,
+    };
+    facts.availability =
+        condition("Available").map(|condition| availability(deployment, &facts, condition));
+    facts
+}
+
+fn availability(
+    deployment: &Deployment,
+    facts: &Facts,
+    condition: &DeploymentCondition,
+) -> Availability {
+    if facts.wanted == 0 {
+        return Availability { available: true, since: None };
     }
+    let changed = condition.last_transition_time.as_ref().map(|time| time.0);
+    if facts.max_unavailable < facts.wanted {
+        return Availability { available: condition.status == "True", since: changed };
+    }
+    // The strategy allows every pod to be unavailable, so the condition is always True. The counts
+    // have held at least since the status was last written.
+    let entries = deployment.metadata.managed_fields.iter().flatten();
+    let written = entries
+        .filter(|entry| entry.subresource.as_deref() == Some("status"))
+        .filter_map(|entry| Some(entry.time.as_ref()?.0))
+        .max();
+    Availability { available: facts.available > 0, since: written.or(changed) }
 }

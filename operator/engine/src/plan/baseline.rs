@@ -1,12 +1,12 @@
 //! The first sight of a workload, and of one that took the place of another.
 
-use belay_api::release::Progress;
 use belay_api::{
-    Release,
+    Open, Release,
     conditions::{ConditionStatus, find},
     events::EventReason,
     gates::Verdict,
     reasons::{ActiveReason, ProgressingReason, StalledReason},
+    release::{Activation, Progress},
     values::parse,
 };
 use jiff::Timestamp;
@@ -22,8 +22,26 @@ use crate::{
     image::ImageRef,
     judge::{RolloutState, judge},
     observed::{Forge, TargetRecord},
+    stored::github_initiator,
     time,
+    version::Rank,
 };
+
+/// Whether a Release ran when Belay first saw the target, and was replaced without ever being judged,
+/// as happens without replicas.
+pub(super) fn is_unjudged_baseline(release: &Release) -> bool {
+    let is_first = release.status.as_ref().is_some_and(|one| one.previous_release.is_none());
+    let first = activations(release).first().filter(|first| is_first && first.ordinal == 1);
+    let is_unjudged = activations(release)
+        .iter()
+        .all(|one| one.verdict.as_ref().and_then(Open::known) == Some(Verdict::Superseded));
+    first.is_some_and(|first| was_found(release, first)) && is_unjudged
+}
+
+/// Whether an activation began otherwise than by one of Belay's updates.
+pub(super) fn was_found(release: &Release, activation: &Activation) -> bool {
+    activation.initiator != Some(github_initiator(tag(release)))
+}
 
 impl<'a> Planner<'a> {
     /// Whether any Release was active on this workload.
@@ -54,7 +72,9 @@ impl<'a> Planner<'a> {
             judgement.state,
             RolloutState::Baking { .. } | RolloutState::Healthy | RolloutState::ScaledToZero
         );
-        if !is_complete {
+        // An old version may never start on a database that a later one has migrated.
+        let is_outdated = self.newer_good_release(&self.live_version().1).is_some();
+        if !is_complete && !is_outdated {
             if self.workload.rollout.paused {
                 self.frozen = true;
                 let message = "its own rollout is paused (spec.paused)";
@@ -150,6 +170,11 @@ impl<'a> Planner<'a> {
         if !self.is_of_this_workload(open) || !is_found || !is_only {
             return None;
         }
+        self.newer_good_release(&self.rank(active))
+    }
+
+    /// The last Release that was healthy on an earlier workload of this target, if it is above `rank`.
+    fn newer_good_release(&self, rank: &Rank) -> Option<&'a Release> {
         let was_good = |release: &Release| {
             let mut earlier = activations(release).iter();
             let last = earlier.rfind(|one| !self.is_of_this_workload(one));
@@ -159,10 +184,10 @@ impl<'a> Planner<'a> {
         self.releases
             .iter()
             .copied()
-            .filter(|release| !is_same(release, active) && !self.is_blocked(release))
+            .filter(|release| !self.history().is_active(release) && !self.is_blocked(release))
             .filter(|release| was_good(release))
             .max_by(|one, other| self.by_age(one, other))
-            .filter(|release| self.rank(active).is_below(&self.rank(release)))
+            .filter(|release| rank.is_below(&self.rank(release)))
     }
 
     /// Whether a Release that begins now was active on the workload before this one, and on this one
@@ -172,7 +197,8 @@ impl<'a> Planner<'a> {
             && activations(release).iter().all(|one| !self.is_of_this_workload(one))
     }
 
-    /// A workload that came with a lower version than the one before it gets the good one back first.
+    /// A workload that came with a lower version than the one before it gets the good one back at
+    /// once. Its own rollout is not waited for, because it may never succeed.
     pub(super) fn restore(&mut self) -> Flow {
         let Some(good) = self.to_restore() else { return Flow::Continue(()) };
         if let Some(until) = self.restore_ends() {
@@ -183,9 +209,7 @@ impl<'a> Planner<'a> {
         if self.frozen || self.wants.hold.is_some() || self.pending().next().is_some() {
             return Flow::Continue(());
         }
-        let is_under_way =
-            matches!(self.state, Some(RolloutState::Rolling { .. } | RolloutState::Paused) | None);
-        if is_under_way || self.workload.rollout.paused {
+        if self.workload.rollout.paused {
             return Flow::Continue(());
         }
         self.draft.busy(ProgressingReason::Restoring, format!("to {}", tag(good)));

@@ -219,6 +219,7 @@ impl Planner<'_> {
         self.judge_active()?;
         self.check_running_tag();
         self.mind_pause()?;
+        self.track_availability()?;
         self.record_analysis()?;
         self.block_failure()?;
         self.mirror_blocks()?;

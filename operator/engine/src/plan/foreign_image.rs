@@ -13,7 +13,8 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{
     Flow,
-    fields::{last_activation, name, tag},
+    baseline::was_found,
+    fields::{activations, last_activation, name, tag},
     pause::Move,
     planner::{NOBODY, Planner},
 };
@@ -183,17 +184,29 @@ impl<'a> Planner<'a> {
 
     /// A person changed the image.
     fn answer_person(&mut self, lost: &Lost<'a>, manager: &str) -> Flow {
-        let undone = self.active.filter(|active| self.annotated() == Some(name(active)));
         let (to, rank) = match self.active {
             Some(active) => (tag(active).to_owned(), self.rank(active)),
             None => self.live_version(),
         };
         let from = self.rank(lost.release);
         // An image without a version is a step back only if it ran before.
-        if rank.is_below(&from) || self.active.is_some() && rank.is_back_from(&from) {
+        let is_back = rank.is_below(&from) || self.active.is_some() && rank.is_back_from(&from);
+        if is_back {
             self.block_lost(lost, &to, BlockedReason::RolledBackByPerson)?;
         }
-        if undone.is_some() {
+        // `kubectl rollout undo` also restores the annotations of the old ReplicaSet. One from before
+        // Belay's first update has no `release` annotation.
+        let is_undo = self.active.is_some_and(|active| match self.annotated() {
+            Some(annotated) => annotated == name(active),
+            None => {
+                is_back
+                    && activations(active)
+                        .iter()
+                        .nth_back(1)
+                        .is_some_and(|one| was_found(active, one))
+            }
+        });
+        if is_undo {
             // The next free candidate may be forced against exactly this manager.
             self.leave.push(manager.to_owned());
             return Flow::Continue(());

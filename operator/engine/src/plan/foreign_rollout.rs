@@ -55,7 +55,7 @@ impl Planner<'_> {
 
     /// Whether pods of an earlier template are left, or none of the present one has come up. A
     /// scale-out of a finished rollout is none.
-    fn is_unfinished(&self) -> bool {
+    pub(super) fn is_unfinished(&self) -> bool {
         let facts = &self.workload.rollout;
         let is_complete = facts
             .progressing

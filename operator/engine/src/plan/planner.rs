@@ -64,6 +64,8 @@ pub(super) struct Draft {
     pub(super) progressing: Option<(ProgressingReason, String)>,
     /// Whether `progressing` is about a rollout that Belay did not begin.
     pub(super) reports_foreign_rollout: bool,
+    /// Whether the workload has lost its availability after the bake.
+    pub(super) is_unavailable: bool,
     pub(super) held: Option<(HeldReason, String)>,
     pub(super) notes: BTreeMap<&'static str, (Note, String)>,
     pub(super) unknown: Option<String>,

@@ -4,6 +4,7 @@ use belay_api::{Duration, Release, Rollback, gates::Verdict, reasons::Rejection}
 use jiff::Timestamp;
 
 use super::{
+    baseline::is_unjudged_baseline,
     fields::{activations, image_for, images, is_same, name},
     planner::Planner,
 };
@@ -183,13 +184,14 @@ impl<'a> Planner<'a> {
     }
 }
 
-/// Whether the last finished activation was judged healthy, and no analysis has failed it since.
+/// Whether the last finished activation was judged healthy, and no analysis has failed it since. A
+/// baseline that was never judged counts too, because its owner deployed it.
 pub(super) fn was_healthy(release: &Release) -> bool {
-    activations(release)
+    let is_healthy = activations(release)
         .iter()
         .rev()
         .find(|one| one.end_time.is_some() || one.verdict.is_some())
         .and_then(|one| one.verdict.as_ref()?.known())
-        .is_some_and(|verdict| verdict == Verdict::Healthy)
-        && super::analysis_failure(release).is_none()
+        .is_some_and(|verdict| verdict == Verdict::Healthy);
+    (is_healthy || is_unjudged_baseline(release)) && super::analysis_failure(release).is_none()
 }

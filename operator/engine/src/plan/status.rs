@@ -18,6 +18,7 @@ use super::{
     failure::{is_system, must_roll_back},
     fields::{image_for, images, name, open_activation, tag},
     planner::{Draft, Planner},
+    verdict::availability::UNAVAILABLE,
 };
 use crate::{
     image::ImageRef,
@@ -188,6 +189,14 @@ impl Planner<'_> {
 
     fn ready(&self) -> (ConditionStatus, TargetReadyReason, String) {
         use ConditionStatus::{False, True, Unknown};
+        let is_leaving = matches!(
+            self.draft.progressing,
+            Some((ProgressingReason::RollingBack | ProgressingReason::Pausing, _))
+        );
+        if let Some(active) = self.active.filter(|_| self.draft.is_unavailable && !is_leaving) {
+            let message = format!("{} was healthy, but {UNAVAILABLE}", tag(active));
+            return (False, TargetReadyReason::Failed, message);
+        }
         if let Some((_, message)) = &self.draft.held {
             return (Unknown, TargetReadyReason::Held, message.clone());
         }

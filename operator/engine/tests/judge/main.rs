@@ -3,6 +3,7 @@
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
+mod containers;
 mod samples;
 
 use belay_api::{Duration, reasons::HealthyReason, release::Progress};
@@ -293,7 +294,7 @@ fn a_cause_that_may_pass_waits_for_the_deadline(
     let rolling = format!("rolling {expected:?}");
     assert_eq!(words, [rolling.clone(), rolling, format!("failed {}", expected.healthy_reason())]);
     let RolloutState::Failed(failure) = last.state else { panic!("{words:?}") };
-    assert!(is_environmental(failure.reason, true));
+    assert!(is_environmental(failure.reason, failure.not_started, true));
 }
 
 #[rstest]

@@ -68,21 +68,15 @@ pub(crate) fn pod(name: &str, created: i64) -> PodFacts {
         is_new: true,
         created: at(created),
         started: Some(at(created)),
-        ready: false,
-        deleting: false,
-        disrupted: false,
-        unschedulable: None,
-        containers: Vec::new(),
+        ..PodFacts::default()
     }
 }
 
 pub(crate) fn waiting(mut pod: PodFacts, container: &str, reason: &str, message: &str) -> PodFacts {
     pod.containers.push(ContainerFacts {
-        name: container.parse().unwrap(),
         waiting: Some(reason.to_owned()),
         message: Some(message.to_owned()),
-        restarts: 0,
-        pulled: false,
+        ..ContainerFacts::new(container.parse().unwrap())
     });
     pod
 }

@@ -147,8 +147,7 @@ impl Deployment {
                     last_update: Some(at(self.last_update)),
                 }),
                 progress_deadline: Some(600),
-                replica_failure: None,
-                pods: None,
+                ..Facts::default()
             },
         }
     }
@@ -160,16 +159,16 @@ impl Deployment {
             created: at(pod.created),
             started: Some(at(pod.created)),
             ready: pod.ready,
-            deleting: false,
-            disrupted: false,
-            unschedulable: None,
             containers: vec![ContainerFacts {
-                name: self.containers[0].name.clone(),
                 waiting: pod.waiting.map(ToOwned::to_owned),
                 message: pod.waiting.map(|_| "manifest unknown".to_owned()),
                 restarts: pod.restarts,
                 pulled: pod.ready,
+                ready: pod.ready,
+                running: pod.waiting.is_none(),
+                ..ContainerFacts::new(self.containers[0].name.clone())
             }],
+            ..PodFacts::default()
         };
         self.pods.iter().map(facts).collect()
     }

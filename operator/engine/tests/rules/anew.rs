@@ -39,6 +39,17 @@ fn a_workload_that_came_back_lower_gets_the_good_release_back() {
 }
 
 #[rstest]
+#[case::with_a_release("1.0.0")]
+#[case::without_one("0.9.0")]
+fn an_old_version_that_cannot_start_is_not_waited_for(#[case] version: &str) {
+    let mut case = made_anew(version);
+    case.hang();
+    case.work(2);
+    assert_eq!(case.live(), image("1.1.0"));
+    assert!(case.told.contains("Restored"));
+}
+
+#[rstest]
 #[case::higher("1.2.0")]
 #[case::the_same("1.1.0")]
 fn a_workload_that_came_back_no_lower_is_left(#[case] version: &str) {
@@ -53,10 +64,6 @@ fn a_workload_that_came_back_no_lower_is_left(#[case] version: &str) {
 #[case::owned_by_gitops(|case: &mut Case| {
     let now = case.now;
     case.workload().containers[0].held_by = vec![held_by("argocd-controller", true, now)];
-})]
-#[case::not_complete(|case: &mut Case| {
-    case.work(30);
-    case.hang();
 })]
 fn what_speaks_against_a_move_speaks_against_restoring(#[case] change: fn(&mut Case)) {
     let mut case = made_anew("1.0.0");

@@ -201,23 +201,40 @@ fn what_one_pod_could_pull_is_blocked_for_a_while_only() {
     assert_eq!(case.block("v1.1.0").unwrap().reason, BlockedReason::BlockedTemporarily);
 }
 
+#[rstest]
+#[case::volume("ContainerCreating", "", BlockedReason::BlockedTemporarily)]
+#[case::secret("CreateContainerConfigError", "no secret", BlockedReason::BlockedTemporarily)]
+#[case::root("CreateContainerConfigError", "has runAsNonRoot", BlockedReason::RolloutFailed)]
+#[case::no_command("CreateContainerError", "no command", BlockedReason::RolloutFailed)]
+fn a_container_that_never_started_blocks_by_whose_fault_it_is(
+    #[case] waiting: &str,
+    #[case] message: &str,
+    #[case] expected: BlockedReason,
+) {
+    let mut case = Case::new();
+    case.fate = Fate::Hangs;
+    case.publish("v1.1.0");
+    case.work(5);
+    case.observed.pods = Fact::known(vec![stuck(&case, waiting, message)], at(case.now));
+    case.fate = Fate::Succeeds;
+    case.work(700);
+    assert_eq!((case.live(), case.block("v1.1.0").unwrap().reason), (image("1.0.0"), expected));
+    let cause = case.last("v1.1.0").message.unwrap();
+    assert!(cause.contains("pod web-a") && cause.contains(message), "{cause}");
+}
+
 fn stuck(case: &Case, waiting: &str, message: &str) -> PodFacts {
     PodFacts {
         name: "web-a".to_owned(),
         is_new: true,
         created: at(case.now),
         started: Some(at(case.now)),
-        ready: false,
-        deleting: false,
-        disrupted: false,
-        unschedulable: None,
         containers: vec![ContainerFacts {
-            name: "app".parse().unwrap(),
             waiting: Some(waiting.to_owned()),
             message: Some(message.to_owned()),
-            restarts: 0,
-            pulled: false,
+            ..ContainerFacts::new("app".parse().unwrap())
         }],
+        ..PodFacts::default()
     }
 }
 

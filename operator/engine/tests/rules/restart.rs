@@ -39,12 +39,8 @@ fn what_was_said_of_pods_stands_while_they_are_not_known() {
         name: "web-2".to_owned(),
         is_new: true,
         created: at(case.now),
-        started: None,
-        ready: false,
-        deleting: false,
-        disrupted: false,
         unschedulable: Some("0/1 nodes are available".to_owned()),
-        containers: Vec::new(),
+        ..PodFacts::default()
     };
     let pods = Fact::known(vec![pod], at(case.now));
     case.observed.pods = pods.clone();

@@ -2,7 +2,7 @@
 
 use belay_engine::judge::PodFacts;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::api::core::v1::Pod;
 
 use crate::print::Icon;
 
@@ -63,15 +63,15 @@ fn describe(pod: &Pod, facts: &PodFacts) -> (Icon, String, String) {
         return (Icon::Bad, "Unschedulable".to_owned(), message.clone());
     }
     let trouble = facts.containers.iter().find_map(|container| {
-        let word = container.waiting.as_deref().filter(|word| !HARMLESS.contains(word))?;
-        let said = ended(pod, &container.name.name).or_else(|| container.message.clone());
-        let info = match said {
-            Some(said) => format!("{}: {said}", container.name),
-            None => container.name.to_string(),
-        };
-        Some((Icon::Bad, word.to_owned(), format!("{info}{}", restarts(container.restarts))))
+        let (word, details) = container.summary().or_else(|| {
+            let word = container.waiting.as_deref().filter(|word| !HARMLESS.contains(word))?;
+            Some((word, container.message.clone().unwrap_or_default()))
+        })?;
+        let name = &container.name;
+        let info = if details.is_empty() { name.to_string() } else { format!("{name}: {details}") };
+        Some((Icon::Bad, word.to_owned(), info))
     });
-    if let Some(trouble) = trouble {
+    if let Some(trouble) = trouble.filter(|_| !facts.disrupted) {
         return trouble;
     }
     let status = pod.status.as_ref();
@@ -101,23 +101,6 @@ fn restarts(count: i32) -> String {
         1 => ", 1 restart".to_owned(),
         _ => format!(", {count} restarts"),
     }
-}
-
-fn statuses(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
-    let status = pod.status.as_ref();
-    let init = status.and_then(|status| status.init_container_statuses.as_deref());
-    let ordinary = status.and_then(|status| status.container_statuses.as_deref());
-    init.unwrap_or_default().iter().chain(ordinary.unwrap_or_default())
-}
-
-/// How a container that is started again and again ended last: that says more than the back-off.
-fn ended(pod: &Pod, container: &str) -> Option<String> {
-    let status = statuses(pod).find(|status| status.name == container)?;
-    let last = status.last_state.as_ref()?.terminated.as_ref()?;
-    let why =
-        last.reason.as_deref().filter(|reason| !matches!(*reason, "Error" | "Completed" | ""));
-    let why = why.map(|why| format!(" ({why})")).unwrap_or_default();
-    Some(format!("exit code {}{why}", last.exit_code))
 }
 
 fn ready(pod: &Pod) -> String {
@@ -166,7 +149,12 @@ mod tests {
         json!({"phase": "Running", "containerStatuses": container(
             waits("CrashLoopBackOff", Some("back-off 40s")),
             json!({"terminated": {"exitCode": 1, "reason": "Error"}}), 4)}),
-        Icon::Bad, "CrashLoopBackOff", "app: exit code 1, 4 restarts"
+        Icon::Bad, "CrashLoopBackOff", "app: exit code 1 (Error), 4 restarts"
+    )]
+    #[case::between_two_crashes(
+        json!({"phase": "Running", "containerStatuses": container(
+            json!({"running": {}}), json!({"terminated": {"exitCode": 1, "reason": "Error"}}), 4)}),
+        Icon::Bad, "CrashLoopBackOff", "app: exit code 1 (Error), 4 restarts"
     )]
     #[case::killed(
         json!({"phase": "Running", "containerStatuses": container(

@@ -52,6 +52,8 @@ fn the_reference_has_the_words_that_the_operator_uses_and_no_others() -> Result<
         astray::<HealthyReason>(&code),
         astray::<RollbackRequiredReason>(&code),
         astray::<AnalysisStartedReason>(&code),
+        astray::<ContainersStartedReason>(&code),
+        astray::<AvailableReason>(&code),
         astray::<BlockedReason>(&code),
         astray::<AnnotationsValidReason>(&code),
         astray::<ReleaseReadyReason>(&code),

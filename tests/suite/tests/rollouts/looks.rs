@@ -61,7 +61,7 @@ impl Patience {
             // Three bakes and a deadline after the success, which is not when it broke.
             HealthyReason::BakeUnstable => 0,
             HealthyReason::DeadlineExceeded => deadline,
-            _ if is_environmental(failure.reason, true) => deadline,
+            _ if is_environmental(failure.reason, failure.not_started, true) => deadline,
             _ => fast.min(deadline),
         };
         SignedDuration::from_secs(seconds)

@@ -110,6 +110,11 @@ impl PodWatch {
         self.view.facts(workload)
     }
 
+    /// Whether a first list has neither arrived nor failed yet.
+    pub fn is_pending(&self) -> bool {
+        self.view.is_pending()
+    }
+
     /// Why the pods are listed from time to time instead of watched, in words for people.
     pub fn limitation(&self) -> Option<String> {
         self.view.limitation()

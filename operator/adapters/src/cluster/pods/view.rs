@@ -44,12 +44,19 @@ pub(super) struct Kept<T> {
     /// By name; or why they are not known.
     objects: Result<BTreeMap<String, T>, String>,
     read: Timestamp,
+    /// Whether the first list has neither arrived nor failed.
+    is_pending: bool,
     limitation: Option<String>,
 }
 
 impl<T> Kept<T> {
     fn none(read: Timestamp, kind: &str) -> Self {
-        Self { objects: Err(format!("{kind} have not been listed yet")), read, limitation: None }
+        Self {
+            objects: Err(format!("{kind} have not been listed yet")),
+            read,
+            is_pending: true,
+            limitation: None,
+        }
     }
 }
 
@@ -174,6 +181,7 @@ impl View {
             let mut known = self.lock();
             let kept = K::kept(&mut known);
             kept.read = now;
+            kept.is_pending = false;
             change(&mut kept.objects)
         };
         if differs {
@@ -184,6 +192,11 @@ impl View {
     /// Objects of a kind are listed from time to time, or watched again.
     pub(super) fn set_limitation<K: Watched>(&self, why: Option<String>) {
         K::kept(&mut self.lock()).limitation = why;
+    }
+
+    pub(super) fn is_pending(&self) -> bool {
+        let known = self.lock();
+        known.pods.is_pending || known.sets.is_pending
     }
 
     pub(super) fn limitation(&self) -> Option<String> {

@@ -1,12 +1,20 @@
 //! Judging the active Release, and writing the judgement down.
 
+pub(super) mod availability;
+
 use belay_api::{
     NamedValue, Release,
-    conditions::{ConditionStatus, ReleaseCondition, ReleaseState, TargetCondition, find},
+    conditions::{
+        AVAILABLE, CONTAINERS_STARTED, ConditionStatus, ReleaseCondition, ReleaseState,
+        TargetCondition, find,
+    },
     events::EventReason,
     gates::{Verdict, WaitReason},
     limits,
-    reasons::{HealthyReason, ProgressingReason, ReleaseReadyReason, RollbackRequiredReason},
+    reasons::{
+        AvailableReason, HealthyReason, ProgressingReason, ReleaseReadyReason,
+        RollbackRequiredReason,
+    },
     release::{Progress, ReleaseStatus},
     values::parse,
 };
@@ -28,6 +36,7 @@ impl Planner<'_> {
         Facts {
             images_are_stored: true,
             pods: self.observed.pods.value().cloned(),
+            pods_pending: self.observed.limitations.pods_pending,
             ..self.workload.rollout.clone()
         }
     }
@@ -51,10 +60,10 @@ impl Planner<'_> {
         if let Some(verdict) = &open.verdict {
             self.state = Some(match verdict.known() {
                 Some(Verdict::Healthy) => RolloutState::Healthy,
-                _ => RolloutState::Failed(Failure {
-                    reason: HealthyReason::DeadlineExceeded,
-                    message: open.message.clone().unwrap_or_default(),
-                }),
+                _ => RolloutState::Failed(Failure::new(
+                    HealthyReason::DeadlineExceeded,
+                    open.message.clone().unwrap_or_default(),
+                )),
             });
             return Flow::Continue(());
         }
@@ -113,6 +122,17 @@ impl Planner<'_> {
             }
         };
         put_health(to, &Health { healthy, ready, message: &message }, now);
+        // Both conditions belong to a verdict, so any that is there is from an earlier activation.
+        to.conditions.retain(|one| ![AVAILABLE, CONTAINERS_STARTED].contains(&&*one.type_));
+        match state {
+            RolloutState::Healthy => {
+                put(&mut to.conditions, AvailableReason::MinimumReplicasAvailable, True, "", now);
+            }
+            RolloutState::Failed(Failure { not_started: Some(reason), .. }) => {
+                put(&mut to.conditions, *reason, False, &message, now);
+            }
+            _ => {}
+        }
         let required = match state {
             RolloutState::Baking { .. } | RolloutState::Healthy => {
                 Some((False, RollbackRequiredReason::RolloutHealthy))

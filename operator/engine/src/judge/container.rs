@@ -1,0 +1,113 @@
+//! What is wrong with one container, and how to say it.
+
+use super::{ContainerFacts, Exit};
+
+/// Exit codes of a process that the kubelet stopped: it obeyed SIGTERM, was killed, or died of it.
+const STOPPED: [i32; 3] = [0, 137, 143];
+
+/// Why a container does not run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Problem {
+    /// Its image reference is invalid.
+    InvalidImageName,
+    /// Its image cannot be pulled.
+    ImagePull,
+    /// A Secret or ConfigMap is missing.
+    Config,
+    /// Its image has no command or an unknown user, or violates `runAsNonRoot`.
+    ImageCannotRun,
+    /// The node's container runtime is overloaded or out of disk.
+    Runtime,
+    /// It exits or cannot be started.
+    Crash,
+}
+
+impl ContainerFacts {
+    /// Why it does not run. A crash loop cycles through `running`, `terminated` and `waiting`, and is
+    /// a crash in all three until the container is ready.
+    pub fn problem(&self) -> Option<Problem> {
+        let says = |phrases: &[&str]| {
+            let message = self.message.as_deref().unwrap_or_default();
+            phrases.iter().any(|phrase| message.contains(phrase))
+        };
+        Some(match self.waiting.as_deref() {
+            Some("InvalidImageName") => Problem::InvalidImageName,
+            Some(
+                "ErrImagePull" | "ImagePullBackOff" | "ErrImageNeverPull" | "RegistryUnavailable",
+            ) => Problem::ImagePull,
+            Some("CreateContainerConfigError") if says(&["runAsNonRoot"]) => {
+                Problem::ImageCannotRun
+            }
+            Some("CreateContainerConfigError") => Problem::Config,
+            Some("CreateContainerError")
+                if says(&["deadline exceeded", "is reserved", "no space left"]) =>
+            {
+                Problem::Runtime
+            }
+            Some("CreateContainerError") => Problem::ImageCannotRun,
+            Some("CrashLoopBackOff" | "RunContainerError" | "PostStartHookError") => Problem::Crash,
+            None if !self.ready && !self.has_completed() && self.has_stopped_before() => {
+                Problem::Crash
+            }
+            Some(_) | None => return None,
+        })
+    }
+
+    /// kubectl's word for its problem, and the details. Both stay the same through a round of a
+    /// crash loop.
+    pub fn summary(&self) -> Option<(&str, String)> {
+        Some(match self.problem()? {
+            Problem::Crash => ("CrashLoopBackOff", self.restart_details()),
+            _ => (self.waiting.as_deref()?, self.message.clone().unwrap_or_default()),
+        })
+    }
+
+    /// How it last exited and how often it was restarted, then the kubelet's message.
+    pub fn restart_details(&self) -> String {
+        let mut parts = Vec::new();
+        if let Some(exit) = &self.exit {
+            parts.push(exit.describe());
+            if self.has_liveness_probe && STOPPED.contains(&exit.code) && !exit.is_out_of_memory() {
+                parts.push("probably stopped by its liveness probe".to_owned());
+            }
+        }
+        let plural = if self.restarts == 1 { "" } else { "s" };
+        parts.push(format!("{} restart{plural}", self.restarts));
+        // The message of a back-off only gives its length.
+        let is_back_off = self.waiting.as_deref() == Some("CrashLoopBackOff");
+        let waiting = self.message.as_ref().filter(|_| !is_back_off);
+        match self.exit.as_ref().and_then(|exit| exit.message.as_ref()).or(waiting) {
+            Some(message) => format!("{}: {message}", parts.join(", ")),
+            None => parts.join(", "),
+        }
+    }
+
+    /// Whether it is an init container that has done its work.
+    pub(super) fn has_completed(&self) -> bool {
+        self.name.is_init
+            && !self.running
+            && self.waiting.is_none()
+            && self.exit.as_ref().is_some_and(|exit| exit.code == 0)
+    }
+
+    pub(super) fn has_run(&self) -> bool {
+        self.running || self.has_stopped_before()
+    }
+
+    fn has_stopped_before(&self) -> bool {
+        self.exit.is_some() || self.restarts > 0
+    }
+}
+
+impl Exit {
+    fn describe(&self) -> String {
+        match &self.reason {
+            Some(reason) => format!("exit code {} ({reason})", self.code),
+            None => format!("exit code {}", self.code),
+        }
+    }
+
+    fn is_out_of_memory(&self) -> bool {
+        self.reason.as_deref() == Some("OOMKilled")
+    }
+}

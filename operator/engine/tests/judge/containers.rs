@@ -1,0 +1,207 @@
+//! Verdicts and causes from container statuses, in the kubelet's own format.
+
+use belay_api::release::Progress;
+use belay_engine::judge::{Facts, PodFacts, RolloutState, Terms, is_environmental, judge};
+use rstest::rstest;
+use serde_json::{Value, json};
+
+use crate::samples::{at, numbers, replay, terms, with_pods};
+
+/// A pod from second 1 whose container `app` has a liveness probe and these status fields.
+fn pod(fields: &Value) -> PodFacts {
+    let mut status = json!({
+        "name": "app", "image": "web:2", "imageID": "", "ready": false, "restartCount": 0,
+    });
+    status.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    let ready = if status["ready"] == true { "True" } else { "False" };
+    let pod = json!({
+        "metadata": { "name": "a", "creationTimestamp": at(1) },
+        "spec": {
+            "containers": [{ "name": "app", "livenessProbe": {} }],
+            "volumes": [
+                { "name": "tmp", "emptyDir": {} },
+                { "name": "uploads", "persistentVolumeClaim": { "claimName": "shared" } },
+                { "name": "extra", "configMap": { "name": "extra", "optional": true } },
+                { "name": "tls", "secret": { "secretName": "cert" } },
+                { "name": "kube-api-access-x7k2p", "projected": {} },
+            ],
+        },
+        "status": {
+            "startTime": at(1),
+            "conditions": [{ "type": "Ready", "status": ready }],
+            "containerStatuses": [status],
+        },
+    });
+    PodFacts::of(&serde_json::from_value(pod).unwrap(), true)
+}
+
+fn waits(reason: &str, message: &str) -> Value {
+    json!({ "waiting": { "reason": reason, "message": message } })
+}
+
+fn exited(code: i32, reason: &str, message: &str) -> Value {
+    json!({ "terminated": { "exitCode": code, "reason": reason, "message": message } })
+}
+
+fn back_off(last: &Value) -> Value {
+    let state = waits("CrashLoopBackOff", "back-off 40s");
+    json!({ "state": state, "lastState": last, "restartCount": 3 })
+}
+
+/// Ready, and running since its last restart at `second`.
+fn restarted(count: i32, second: i64) -> Facts {
+    let mut last = exited(0, "Completed", "");
+    last["terminated"]["finishedAt"] = json!(at(second));
+    let state = json!({ "running": { "startedAt": at(second) } });
+    let status = json!({ "ready": true, "restartCount": count, "state": state, "lastState": last });
+    with_pods(numbers(1, 1, 1, 1), &[pod(&status)])
+}
+
+/// With no pod available: when it fails, the cause, and whether the block is temporary.
+#[rstest]
+#[case::exit(back_off(&exited(1, "Error", "no such table")), 31, false,
+    "pod a app CrashLoopBackOff: exit code 1 (Error), 3 restarts: no such table")]
+#[case::out_of_memory(json!({ "state": exited(137, "OOMKilled", ""), "restartCount": 3 }), 31, false,
+    "pod a app CrashLoopBackOff: exit code 137 (OOMKilled), 3 restarts")]
+#[case::liveness(
+    json!({ "state": { "running": {} }, "lastState": exited(137, "Error", ""), "restartCount": 4 }),
+    31, false,
+    "pod a app CrashLoopBackOff: exit code 137 (Error), probably stopped by its liveness probe, 4 restarts")]
+#[case::no_entrypoint(
+    json!({ "state": waits("RunContainerError", "exec: no such file"), "restartCount": 3,
+        "lastState": exited(128, "StartError", "") }),
+    31, false,
+    "pod a app CrashLoopBackOff: exit code 128 (StartError), 3 restarts: exec: no such file")]
+#[case::empty_last_state(back_off(&json!({})), 31, false, "pod a app CrashLoopBackOff: 3 restarts")]
+#[case::no_command(json!({ "state": waits("CreateContainerError", "no command specified") }), 31, false,
+    "pod a app CreateContainerError: no command specified")]
+#[case::busy_runtime(json!({ "state": waits("CreateContainerError", "context deadline exceeded") }), 31, true,
+    "pod a app CreateContainerError: context deadline exceeded")]
+#[case::root(json!({ "state": waits("CreateContainerConfigError", "container has runAsNonRoot") }), 31, false,
+    "pod a app CreateContainerConfigError: container has runAsNonRoot")]
+#[case::no_secret(json!({ "state": waits("CreateContainerConfigError", "secret not found") }), 31, true,
+    "pod a app CreateContainerConfigError: secret not found")]
+#[case::unready(json!({ "state": { "running": {} } }), 601, false,
+    "no progress for 10m: pod a app is running but not ready")]
+#[case::unready_after_a_restart(
+    json!({ "state": { "running": {} }, "lastState": exited(2, "Error", ""), "restartCount": 1 }),
+    601, false,
+    "no progress for 10m: pod a app is running but not ready: exit code 2 (Error), 1 restart")]
+#[case::volume(json!({ "state": waits("ContainerCreating", "") }), 601, true,
+    "no progress for 10m: pod a never started: it may be waiting for the volume \
+     uploads (PersistentVolumeClaim shared) or tls (Secret cert)")]
+fn a_failure_keeps_its_cause(
+    #[case] status: Value,
+    #[case] end: i64,
+    #[case] is_temporary: bool,
+    #[case] cause: &str,
+) {
+    let facts = with_pods(numbers(1, 1, 1, 0), &[pod(&status)]);
+    let (words, last) = replay(&terms(), &[1, end - 1, end].map(|second| (second, facts.clone())));
+    assert!(words[1].starts_with("rolling"), "{words:?}");
+    let RolloutState::Failed(failure) = last.state else { panic!("{words:?}") };
+    assert_eq!(failure.message, cause);
+    assert_eq!(is_environmental(failure.reason, failure.not_started, false), is_temporary);
+}
+
+#[rstest]
+#[case::old_pods_end_slowly(numbers(2, 0, 0, 0), "no pod of it was created")]
+#[case::no_node(
+    with_pods(numbers(1, 1, 1, 0), &[PodFacts { is_new: true, ..PodFacts::default() }]),
+    "no node has taken it"
+)]
+#[case::behind_another_init_container(
+    {
+        let mut pod = pod(&json!({ "state": { "running": {} } }));
+        pod.containers[0].name = "init:wait".parse().unwrap();
+        with_pods(numbers(1, 1, 1, 0), &[pod])
+    },
+    "it waits for init:wait"
+)]
+fn a_release_that_never_ran_is_not_to_blame(#[case] facts: Facts, #[case] cause: &str) {
+    let (words, last) = replay(&terms(), &[(1, facts.clone()), (601, facts)]);
+    let RolloutState::Failed(failure) = last.state else { panic!("{words:?}") };
+    assert!(failure.message.contains(cause), "{failure:?}");
+    assert!(is_environmental(failure.reason, failure.not_started, true));
+}
+
+#[test]
+fn a_round_of_a_crash_loop_reads_the_same_throughout() {
+    let exit = exited(1, "Error", "");
+    for (state, last) in [
+        (json!({ "running": {} }), exit.clone()),
+        (exit.clone(), json!({})),
+        (waits("CrashLoopBackOff", "back-off 20s"), exit),
+    ] {
+        let pod = pod(&json!({ "state": state, "lastState": last, "restartCount": 2 }));
+        let expected = ("CrashLoopBackOff", "exit code 1 (Error), 2 restarts".to_owned());
+        assert_eq!(pod.containers[0].summary(), Some(expected));
+    }
+}
+
+#[rstest]
+#[case::restarts_reset_the_bake(&[
+    (2, restarted(0, 1), "baking"),
+    (40, restarted(1, 40), "baking"),
+    (90, restarted(2, 90), "baking"),
+    (149, restarted(2, 90), "baking"),
+    (150, restarted(2, 90), "healthy"),
+])]
+#[case::the_third_fails(&[
+    (2, restarted(0, 1), "baking"),
+    (20, restarted(1, 20), "baking"),
+    (40, restarted(2, 40), "baking"),
+    (60, restarted(3, 60), "failed BakeFailed"),
+])]
+#[case::earlier_restarts_are_forgiven(&[
+    (50, restarted(3, 49), "baking"),
+    (110, restarted(3, 49), "healthy"),
+])]
+#[case::a_node_whose_clock_is_a_day_ahead(&[
+    (2, restarted(1, 86_400), "baking"),
+    (62, restarted(1, 86_400), "healthy"),
+])]
+#[case::an_operator_that_has_just_started_waits_for_the_pods(&[
+    (2, restarted(0, 1), "baking"),
+    (70, Facts { pods: None, pods_pending: true, ..numbers(1, 1, 1, 1) }, "baking"),
+    (71, restarted(3, 60), "failed BakeFailed"),
+])]
+fn restarts_of_a_ready_pod_count(#[case] samples: &[(i64, Facts, &str)]) {
+    let facts: Vec<_> = samples.iter().map(|(second, facts, _)| (*second, facts.clone())).collect();
+    let expected: Vec<_> = samples.iter().map(|(.., word)| *word).collect();
+    assert_eq!(replay(&terms(), &facts).0, expected);
+}
+
+#[test]
+fn a_pod_from_before_the_activation_that_keeps_restarting_is_never_healthy() {
+    let terms = Terms { applied: at(5), ..terms() };
+    let mut samples: Vec<_> = (1..=16).map(|n| (n * 50, restarted(40, n * 50))).collect();
+    samples.push((830, restarted(40, 800)));
+    let (words, last) = replay(&terms, &samples);
+    assert!(words[..16].iter().all(|word| word == "baking"), "{words:?}");
+    let RolloutState::Failed(failure) = last.state else { panic!("{words:?}") };
+    assert!(failure.message.contains("keeps restarting"), "{failure:?}");
+}
+
+#[test]
+fn an_evicted_pod_is_no_crash() {
+    let evicted = PodFacts { disrupted: true, ..pod(&back_off(&exited(137, "Error", ""))) };
+    let facts = with_pods(numbers(1, 1, 1, 0), &[evicted]);
+    assert_eq!(replay(&terms(), &[(100, facts)]).0, ["rolling"]);
+}
+
+#[rstest]
+#[case::megabytes("é".repeat(3_000_000))]
+#[case::control_characters("\u{1b}[2J\u{1b}]0;x\u{7}a\r\nb\0\u{9b}\u{202e}\u{2028}".repeat(9))]
+fn hostile_messages_stay_one_bounded_line(#[case] text: String) {
+    for status in [
+        back_off(&exited(1, &text, &text)),
+        json!({ "state": waits("CreateContainerError", &text) }),
+    ] {
+        let facts = with_pods(numbers(1, 1, 1, 0), &[pod(&status)]);
+        let state = judge(&facts, &terms(), &Progress::default(), at(100)).state;
+        let RolloutState::Failed(failure) = state else { panic!("{state:?}") };
+        assert!(failure.message.chars().count() < 600);
+        assert!(failure.message.chars().all(|c| c.is_ascii_graphic() || " é…".contains(c)));
+    }
+}

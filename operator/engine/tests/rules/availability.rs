@@ -1,0 +1,130 @@
+//! A workload that loses its availability after the bake.
+
+use belay_api::{annotations::TargetAnnotation, conditions::find};
+use belay_engine::judge::Availability;
+use rstest::rstest;
+use serde_json::{from_value, json};
+
+use crate::case::{Case, DAY, HOUR, at, image};
+
+impl Case {
+    fn set_available(&mut self, available: bool) {
+        let since = Some(at(self.now));
+        let rollout = &mut self.workload().rollout;
+        rollout.available = if available { rollout.wanted } else { 0 };
+        rollout.availability = Some(Availability { available, since });
+    }
+
+    fn ready(&mut self) -> String {
+        let ready = find(&self.status().conditions, "Ready").unwrap();
+        format!("{}/{}", ready.status, ready.reason)
+    }
+
+    fn add_policy(&mut self, trigger: &serde_json::Value) {
+        let policy = json!({
+            "metadata": { "name": "web", "creationTimestamp": at(self.now) },
+            "spec": { "targetName": "web", "enabled": true, "trigger": trigger },
+        });
+        self.observed.automation.policies.push(from_value(policy).unwrap());
+    }
+}
+
+fn baked() -> Case {
+    Case::moved(DAY, Some(DAY))
+}
+
+fn on_unavailable() -> serde_json::Value {
+    json!({ "conditionType": "Available", "conditionStatus": "False" })
+}
+
+#[rstest]
+#[case::following(false, "True/Ready")]
+#[case::held(true, "Unknown/Held")]
+fn after_a_minute_the_target_is_not_ready_until_it_recovers(
+    #[case] held: bool,
+    #[case] usual: &str,
+) {
+    let mut case = baked();
+    if held {
+        case.annotate(TargetAnnotation::Hold, "true");
+    }
+    case.set_available(false);
+    assert_eq!(case.work(59), []);
+    assert_eq!(case.ready(), usual);
+    assert_eq!(case.work(1).len(), 1);
+    assert_eq!(case.ready(), "False/Failed");
+    assert!(case.message("Ready").contains("too few pods"));
+    assert_eq!(case.work(DAY), []);
+    assert!(!case.plan().pods);
+    case.set_available(true);
+    assert_eq!(case.work(10).len(), 1);
+    assert_eq!(case.ready(), usual);
+}
+
+#[rstest]
+#[case::short_outages(0, 50, "True/Ready")]
+#[case::ready_for_a_moment(60, 300, "False/Failed")]
+fn flaps_are_not_written(#[case] first: i64, #[case] down: i64, #[case] expected: &str) {
+    let mut case = baked();
+    case.set_available(false);
+    case.work(first);
+    let status = case.status().clone();
+    for (available, seconds) in [(true, 3), (false, down)].repeat(5) {
+        case.set_available(available);
+        assert_eq!(case.work(seconds), []);
+        assert_eq!(*case.status(), status);
+    }
+    assert_eq!(case.ready(), expected);
+}
+
+#[test]
+fn a_newer_release_still_rolls_out() {
+    let mut case = baked();
+    case.set_available(false);
+    case.work(HOUR);
+    case.publish("v1.1.1");
+    case.work(5);
+    case.set_available(true);
+    case.work(100);
+    assert_eq!((case.live(), case.ready()), (image("1.1.1"), "True/Ready".to_owned()));
+}
+
+#[rstest]
+#[case::on_availability(on_unavailable(), "1.0.0")]
+#[case::default_trigger(json!({}), "1.1.0")]
+fn only_a_policy_that_asks_for_it_rolls_back(
+    #[case] trigger: serde_json::Value,
+    #[case] expected: &str,
+) {
+    let mut case = baked();
+    case.add_policy(&trigger);
+    case.set_available(false);
+    case.work(61);
+    assert_eq!(case.live(), image(expected));
+}
+
+#[test]
+fn a_later_healthy_release_rearms_the_policy() {
+    let mut case = baked();
+    case.add_policy(&on_unavailable());
+    for tag in ["v1.2.0", "v1.3.0"] {
+        case.set_available(false);
+        case.work(61);
+        assert_eq!(case.live(), image("1.0.0"));
+        case.set_available(true);
+        case.work(2 * DAY);
+        case.publish(tag);
+        case.work(HOUR);
+        assert_eq!(case.live(), image(&tag[1..]));
+    }
+}
+
+#[test]
+fn the_image_is_not_blamed_for_another_tools_rollout() {
+    let mut case = baked();
+    case.add_policy(&on_unavailable());
+    case.hang();
+    case.set_available(false);
+    case.work(120);
+    assert_eq!((case.live(), case.ready()), (image("1.1.0"), "False/Failed".to_owned()));
+}

@@ -1,0 +1,58 @@
+//! Going back to what ran before Belay's first update.
+
+use belay_api::reasons::BlockedReason;
+use rstest::rstest;
+
+use crate::case::{Case, DAY, Fate, HOUR, image};
+
+#[rstest]
+#[case::one_release(&["v1.1.0"])]
+#[case::past_another_that_never_ran(&["v1.1.0", "v1.2.0"])]
+fn a_baseline_first_seen_without_replicas_is_the_way_back(#[case] published: &[&str]) {
+    let mut case = Case::bare("1.0.0");
+    case.workload().rollout.wanted = 0;
+    case.complete();
+    case.work(HOUR);
+    for tag in published {
+        case.publish(tag);
+        case.work(HOUR);
+        assert_eq!(case.live(), image(&tag[1..]));
+    }
+    case.workload().rollout.wanted = 2;
+    case.hang();
+    case.work(HOUR);
+    assert_eq!((case.live(), case.stalled()), (image("1.0.0"), None));
+    assert_eq!(case.reason("Ready").as_deref(), Some("RolledBack"));
+}
+
+#[test]
+fn a_baseline_that_failed_is_no_way_back() {
+    let mut case = Case::bare("1.0.0");
+    case.work(5);
+    case.hang();
+    case.work(HOUR);
+    case.fate = Fate::Hangs;
+    case.publish("v1.1.0");
+    case.work(HOUR);
+    assert_eq!((case.live(), case.stalled().as_deref()), (image("1.1.0"), Some("Broken")));
+}
+
+#[rstest]
+#[case::during_the_rollout(5)]
+#[case::after_the_bake(DAY)]
+fn an_undo_of_the_first_update_is_accepted(#[case] after: i64) {
+    let mut case = Case::bare("1.0.0");
+    case.work(HOUR);
+    case.publish("v1.1.0");
+    case.work(after);
+    // The baseline's ReplicaSet has no `release` annotation, so kubectl removes it.
+    case.write("kubectl", false, &image("1.0.0"));
+    case.workload().annotations.remove("belay.dev/release");
+    case.workload().annotation_held_by.clear();
+    case.work(HOUR);
+    assert_eq!((case.live(), case.stalled()), (image("1.0.0"), None));
+    assert_eq!(case.block("v1.1.0").unwrap().reason, BlockedReason::RolledBackByPerson);
+    case.publish("v1.1.1");
+    case.work(HOUR);
+    assert_eq!(case.live(), image("1.1.1"));
+}
