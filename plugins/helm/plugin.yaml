@@ -1,7 +1,6 @@
 # Helm 4 runs `belay` as a post-renderer: helm upgrade web ./chart --post-renderer belay
 #
-# Each command is looked up on PATH and started by Helm itself. A shell or a wrapper in between
-# would hide Helm's command line, which tells belay the namespace, the cluster and the release.
+# Each command is looked up on PATH.
 apiVersion: v1
 type: postrenderer/v1
 name: belay

@@ -36,6 +36,8 @@ pub enum Meaning {
     Nothing,
     /// Nothing but an integer: Helm's first reading ends at one that is none.
     Integer,
+    /// Helm runs a post-renderer.
+    PostRenderer,
     /// The namespace.
     Namespace,
     /// The context of the kubeconfig.
@@ -209,7 +211,7 @@ pub const FLAGS: &[Flag] = &[
     switch("pass-credentials", ALL),
     value("password", ALL),
     switch("plain-http", ALL),
-    value("post-renderer", ALL),
+    value("post-renderer", ALL).means(Meaning::PostRenderer),
     value("post-renderer-args", ALL),
     value("repo", ALL),
     switch("atomic", ALL).only_in(HELM_3).means(Meaning::RollbackOnFailure),

@@ -82,9 +82,6 @@ pub enum Doubt {
     /// A name, and a flag that makes one up.
     #[error("the release is both named and to be named")]
     NamedTwice,
-    /// The platform prints the arguments without saying where one ends and the next begins.
-    #[error("its arguments may hold blanks")]
-    Blanks,
     /// Bytes that are no UTF-8 text.
     #[error("an argument is no UTF-8 text")]
     Encoding,
@@ -137,6 +134,10 @@ pub struct Invocation {
     pub take_ownership: bool,
     /// `--rollback-on-failure`, or `--atomic`, its name in Helm 3.
     pub rollback_on_failure: bool,
+    /// Whether `--post-renderer` names a program.
+    pub post_renderer: bool,
+    /// Whether other processes stand between Helm and this one.
+    pub behind_script: bool,
 }
 
 impl Invocation {

@@ -2,10 +2,10 @@
 //!
 //! Helm passes a post-renderer neither the release nor the namespace nor the cluster, and looking
 //! for live objects in the wrong place makes an upgrade look like a first install. All of it
-//! stands on Helm's own command line, though, which Linux and macOS show, and in the variables
+//! stands on Helm's own command line, though, and in the variables
 //! that Helm takes as defaults of its flags.
 //!
-//! [`parent`] finds the process and says whether it is a Helm, [`command_line`] reads its
+//! [`parent`] finds Helm among this process's ancestors, [`command_line`] reads its
 //! arguments exactly as Helm does, [`environment`] the variables, and [`flags`] is the one table
 //! of flags that Helm 3 and Helm 4 have where they run a post-renderer.
 

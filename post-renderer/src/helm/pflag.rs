@@ -23,8 +23,6 @@ pub(super) struct Reading<'a> {
     pub(super) names: Vec<&'a str>,
     /// The first doubt.
     pub(super) doubt: Option<Doubt>,
-    /// The first flag that is not known, though it shows where its value is.
-    pub(super) unknown: Option<Doubt>,
 }
 
 /// Reads arguments, all but the one at `skip`, as a command of this scope does.
@@ -116,11 +114,6 @@ impl<'a> Reader<'_, 'a> {
         Ok(())
     }
 
-    /// An unknown flag whose value, if it is one, is written with `=`.
-    fn unknown_with_value(&mut self) {
-        self.reading.unknown.get_or_insert(Doubt::UnknownFlag { argument: self.at });
-    }
-
     /// `--flag…`, without the dashes.
     fn long(&mut self, text: &'a str) -> Result<(), Doubt> {
         if text.starts_with(['-', '=']) {
@@ -135,10 +128,8 @@ impl<'a> Reader<'_, 'a> {
                 _ if self.scope == Scope::Root && name == "help" => {
                     Err(Doubt::UnknownFlag { argument: self.at })
                 }
-                Some(_) => {
-                    self.unknown_with_value();
-                    Ok(())
-                }
+                // Its value cannot be mistaken for a name.
+                Some(_) => Ok(()),
                 None => self.unknown(),
             };
         };
@@ -164,7 +155,6 @@ impl<'a> Reader<'_, 'a> {
                     return Err(Doubt::UnknownFlag { argument: self.at });
                 }
                 if with_value {
-                    self.unknown_with_value();
                     return Ok(());
                 }
                 self.unknown()?;

@@ -20,6 +20,11 @@ use crate::{
     locate::Options,
 };
 
+const USAGE: &str = "belay [OPTIONS]\n       belay install-plugin    (once, for Helm 4)";
+const KEEP: &str = "What to keep";
+const PLACE: &str = "Where Helm applies (read from Helm's command line if not given)";
+const RUN: &str = "The run and its report";
+
 /// Keeps Helm's hands off the image that an operator owns and the replicas that an autoscaler sets.
 /// Reads manifests on standard input, writes them on standard output, and changes no byte but those
 /// of the fields that it keeps.
@@ -28,14 +33,13 @@ use crate::{
 ///
 /// Helm 4 needs a plugin first: run `belay install-plugin` once.
 ///
-/// Each option has an environment variable, shown beside it. Exit codes: 0; 1 refused or failed,
-/// nothing was written; 2 usage.
+/// Each option has an environment variable, shown beside it. Exit codes: 0; 1 refused or failed; 2
+/// usage. A failure writes a line that is not YAML, so Helm stops even if a script loses the exit code.
 #[derive(Debug, Parser)]
-#[command(name = "belay", version, max_term_width = 100)]
+#[command(name = "belay", version, max_term_width = 100, override_usage = USAGE)]
 pub struct Cli {
-    /// What to do with an image that an operator owns: what the decision table says, or always one
-    /// of the two
-    #[arg(long, value_enum, default_value_t = Mode::Auto, env = "BELAY_MODE")]
+    /// What to do with an image that an operator owns
+    #[arg(long, value_enum, default_value_t = Mode::Auto, env = "BELAY_MODE", help_heading = KEEP)]
     pub mode: Mode,
 
     /// A field manager that may keep its image; repeatable
@@ -43,7 +47,7 @@ pub struct Cli {
         long,
         value_name = "NAME",
         default_value = "belay-operator",
-        env = "BELAY_OWNER",
+        env = "BELAY_OWNER", help_heading = KEEP,
         value_delimiter = ','
     )]
     pub owner: Vec<String>,
@@ -53,63 +57,63 @@ pub struct Cli {
         long,
         value_enum,
         default_value = "image,jobs,replicas",
-        env = "BELAY_FIELDS",
+        env = "BELAY_FIELDS", help_heading = KEEP,
         value_delimiter = ','
     )]
     pub fields: Vec<Fields>,
 
     /// With --fields all: a field manager that may keep any field; repeatable. "autoscalers" stands for
     /// all controllers that write through the scale subresource
-    #[arg(long, value_name = "NAME", default_values = owned::DEFAULT_OWNERS, value_parser = controller, env = "BELAY_KEEP_OWNER", value_delimiter = ',')]
+    #[arg(long, value_name = "NAME", default_values = owned::DEFAULT_OWNERS, value_parser = controller, env = "BELAY_KEEP_OWNER", help_heading = KEEP, value_delimiter = ',')]
     pub keep_owner: Vec<String>,
 
     /// The prefix of Belay's annotations
-    #[arg(long, value_name = "P", default_value_t, env = "BELAY_ANNOTATION_PREFIX")]
+    #[arg(long, value_name = "P", default_value_t, env = "BELAY_ANNOTATION_PREFIX", help_heading = KEEP)]
     pub annotation_prefix: AnnotationPrefix,
 
     /// The Helm release; without it, Helm's command line tells it, or the live objects must agree on
     /// one
-    #[arg(long, value_name = "NAME", env = "BELAY_RELEASE")]
+    #[arg(long, value_name = "NAME", env = "BELAY_RELEASE", help_heading = PLACE)]
     pub release: Option<String>,
 
-    #[command(flatten)]
+    #[command(flatten, next_help_heading = PLACE)]
     kube: KubeFlags,
 
     /// How Helm will apply; auto: as its input, its command line or its newest release record tell
-    #[arg(long, value_enum, default_value_t = ServerSide::Auto, env = "BELAY_SERVER_SIDE")]
+    #[arg(long, value_enum, default_value_t = ServerSide::Auto, env = "BELAY_SERVER_SIDE", help_heading = PLACE)]
     pub server_side: ServerSide,
 
     /// Refuse any other API server
-    #[arg(long, value_name = "URL", env = "BELAY_EXPECT_SERVER")]
+    #[arg(long, value_name = "URL", env = "BELAY_EXPECT_SERVER", help_heading = PLACE)]
     pub expect_server: Option<String>,
 
     /// Let the chart change the image's repository, this once
-    #[arg(long, env = "BELAY_ACCEPT_REPOSITORY", value_parser = BoolishValueParser::new())]
+    #[arg(long, env = "BELAY_ACCEPT_REPOSITORY", help_heading = KEEP, value_parser = BoolishValueParser::new())]
     pub accept_repository: bool,
 
     /// Contact no cluster and pass everything
-    #[arg(long, env = "BELAY_OFFLINE", value_parser = BoolishValueParser::new())]
+    #[arg(long, env = "BELAY_OFFLINE", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub offline: bool,
 
     /// Contact no cluster and take the live objects from this file, as written by
     /// kubectl get deployments,statefulsets,daemonsets -o yaml --show-managed-fields
-    #[arg(long, value_name = "FILE", env = "BELAY_LIVE")]
+    #[arg(long, value_name = "FILE", env = "BELAY_LIVE", help_heading = RUN)]
     pub live: Option<PathBuf>,
 
     /// For the whole run
-    #[arg(long, value_name = "D", default_value = "10s", value_parser = duration, env = "BELAY_TIMEOUT")]
+    #[arg(long, value_name = "D", default_value = "10s", value_parser = duration, env = "BELAY_TIMEOUT", help_heading = RUN)]
     pub timeout: Duration,
 
     /// Where to keep the report instead of the state folder
-    #[arg(long, value_name = "FILE", env = "BELAY_LOG_FILE")]
+    #[arg(long, value_name = "FILE", env = "BELAY_LOG_FILE", help_heading = RUN)]
     pub log_file: Option<PathBuf>,
 
     /// How the report is written
-    #[arg(long, value_enum, default_value_t = Format::Text, env = "BELAY_REPORT")]
+    #[arg(long, value_enum, default_value_t = Format::Text, env = "BELAY_REPORT", help_heading = RUN)]
     pub report: Format,
 
     /// Write the report to standard output instead of manifests
-    #[arg(long, env = "BELAY_EXPLAIN", value_parser = BoolishValueParser::new())]
+    #[arg(long, env = "BELAY_EXPLAIN", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub explain: bool,
 
     /// What clap knew of the sources.
@@ -133,7 +137,7 @@ pub enum Fields {
 /// `--mode`
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Mode {
-    /// The decision table.
+    /// Strip where that is safe, otherwise preserve.
     Auto,
     /// Write the live image where an operator owns it.
     Preserve,
@@ -148,6 +152,36 @@ pub enum Format {
     Text,
     /// One JSON object.
     Json,
+}
+
+/// The options that say how to report a failure.
+#[derive(Debug)]
+pub(super) struct Reporting {
+    pub(super) log_file: Option<PathBuf>,
+    pub(super) format: Format,
+    pub(super) explain: bool,
+}
+
+impl Reporting {
+    /// Picks them out of a command line that clap refuses; clap stops at the first error.
+    pub(super) fn salvage(arguments: impl Iterator<Item = OsString>) -> Self {
+        let words: Vec<_> = arguments.map(|word| word.to_string_lossy().into_owned()).collect();
+        let value = |option: &str, variable: &str| {
+            let given = words.iter().enumerate().rev().find_map(|(at, word)| {
+                match word.strip_prefix(option)? {
+                    "" => words.get(at + 1).filter(|next| !next.starts_with('-')).cloned(),
+                    rest => rest.strip_prefix('=').map(str::to_owned),
+                }
+            });
+            given.or_else(|| env::var(variable).ok())
+        };
+        let format = value("--report", "BELAY_REPORT").map(|word| Format::from_str(&word, false));
+        Self {
+            log_file: value("--log-file", "BELAY_LOG_FILE").map(Into::into),
+            format: format.and_then(Result::ok).unwrap_or(Format::Text),
+            explain: words.iter().any(|word| word == "--explain"),
+        }
+    }
 }
 
 impl From<Mode> for post_render::Mode {
@@ -189,6 +223,10 @@ impl Cli {
     /// Whether `--fields` includes these.
     pub fn keeps(&self, fields: Fields) -> bool {
         self.fields.contains(&fields) || self.fields.contains(&Fields::All)
+    }
+
+    pub(super) fn reporting(&self) -> Reporting {
+        Reporting { log_file: self.log_file.clone(), format: self.report, explain: self.explain }
     }
 
     /// What the options say about the place, and which of them say it.

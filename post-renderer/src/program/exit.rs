@@ -32,9 +32,12 @@ impl Exit {
             Self::Done => "the manifests are written; with `--explain`, the report",
             Self::Failed => {
                 "refused or failed, or ended by a signal, by the end of its parent or by `--timeout`; \
-                 standard error says why, and Helm stops"
+                 standard error says why, and standard output ends with a line that is not YAML"
             }
-            Self::Usage => "an option or a variable is unknown, or has a value that cannot be read",
+            Self::Usage => {
+                "an option or a variable is unknown, or has a value that cannot be read; standard \
+                 output has the same line"
+            }
         }
     }
 }

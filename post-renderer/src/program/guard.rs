@@ -1,172 +1,121 @@
-//! What ends a run from outside: a signal, a parent that is gone, the deadline. Helm waits for a
-//! post-renderer without limit, and a Helm that is killed leaves it running,
-//! so a run looks after itself.
+//! Ends a run on a signal, at the deadline, or when its parent is gone. Helm waits for a post-renderer
+//! without limit, and leaves it running when Helm itself is killed.
 
 use std::{
-    io::Write as _,
-    path::{Path, PathBuf},
+    ffi::c_int,
     sync::{
-        Arc, Mutex, PoisonError,
-        atomic::{AtomicBool, Ordering},
+        Arc,
+        atomic::{AtomicUsize, Ordering},
         mpsc,
     },
-    thread,
+    thread::{self, JoinHandle},
     time::{Duration, Instant},
 };
 
-use belay_engine::post_render::one_line;
-use signal_hook::consts::{SIGINT, SIGTERM};
+use signal_hook::{consts::signal, low_level};
 
 use crate::{
     helm::parent,
-    program::{cli::Format, exit::Exit},
-    report::{Report, file},
+    program::{exit::Exit, reporter::Reporter},
+    report::Report,
 };
 
-/// How often is looked whether somebody wants the run to end.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A thread that ends the process when that is due, since the run itself may be blocked in a read or a
-/// write for ever. Dropping the guard ends the thread.
+/// These end the run with [`Exit::Failed`].
+const STOP_SIGNALS: [c_int; 2] = [signal::SIGINT, signal::SIGTERM];
+
+/// These kill the process as usual, once the failure is reported.
+#[cfg(unix)]
+const FATAL_SIGNALS: &[c_int] = &[
+    signal::SIGHUP,
+    signal::SIGQUIT,
+    signal::SIGUSR1,
+    signal::SIGUSR2,
+    signal::SIGALRM,
+    signal::SIGXCPU,
+];
+#[cfg(not(unix))]
+const FATAL_SIGNALS: &[c_int] = &[];
+
+/// The last signal that arrived.
+#[derive(Debug, Default)]
+pub(super) struct Signals(Arc<AtomicUsize>);
+
+impl Signals {
+    pub(super) fn catch() -> Self {
+        let signals = Self::default();
+        for &signal in FATAL_SIGNALS.iter().chain(&STOP_SIGNALS) {
+            let number = usize::try_from(signal).unwrap_or_default();
+            // Without the handler the signal still ends the process.
+            let _ = signal_hook::flag::register_usize(signal, Arc::clone(&signals.0), number);
+        }
+        signals
+    }
+
+    fn last(&self) -> Option<c_int> {
+        self.0.load(Ordering::Relaxed).try_into().ok().filter(|&signal| signal != 0)
+    }
+}
+
+/// A thread that can end the process, because the run may block in a read or a write for ever.
 #[derive(Debug)]
 pub(super) struct Guard {
-    _alive: mpsc::Sender<()>,
-}
-
-/// What is looked for.
-#[derive(Debug)]
-struct Watch {
-    start: Instant,
-    timeout: Duration,
-    parent: Option<u32>,
-    signals: [(Arc<AtomicBool>, &'static str); 2],
-    last_words: LastWords,
-}
-
-/// What the last words need.
-#[derive(Debug, Clone)]
-pub(super) struct LastWords {
-    pub(super) log_file: Option<PathBuf>,
-    pub(super) format: Format,
-    pub(super) so_far: SoFar,
-}
-
-/// The report as it was when the run last began to wait for something.
-#[derive(Debug, Clone, Default)]
-pub(super) struct SoFar(Arc<Mutex<Report>>);
-
-impl SoFar {
-    /// The run begins to wait, and this is what is known.
-    pub(super) fn keep(&self, report: &Report) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone_from(report);
-    }
-
-    fn get(&self) -> Report {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    /// What Helm has got of the manifests.
-    fn written(&self) -> &'static str {
-        if self.get().succeeded { "what was written is not whole" } else { "nothing was written" }
-    }
-
-    /// What the run waits for, as part of a sentence.
-    fn waiting(&self) -> String {
-        match self.get() {
-            Report { succeeded: true, .. } => ": standard output is not read to its end".to_owned(),
-            Report { server: Some(server), .. } => format!(": {} has not answered", server.value),
-            Report { input, .. } if input.bytes == 0 => ": standard input has not ended".to_owned(),
-            _ => String::new(),
-        }
-    }
+    running: mpsc::Sender<()>,
+    thread: JoinHandle<()>,
 }
 
 impl Guard {
-    /// Takes signals, and the time. From now on the process ends with exit code 1 as soon as one of
-    /// the three happens.
-    pub(super) fn start(timeout: Duration, parent: Option<u32>, last_words: LastWords) -> Self {
-        let start = Instant::now();
-        let signals = [(SIGTERM, "SIGTERM"), (SIGINT, "SIGINT")].map(|(signal, name)| {
-            let flag = Arc::new(AtomicBool::new(false));
-            // Without the handler the signal ends the process all the same, with another code.
-            let _ = signal_hook::flag::register(signal, Arc::clone(&flag));
-            (flag, name)
-        });
-        let watch = Watch { start, timeout, parent, signals, last_words };
-        let (alive, dropped) = mpsc::channel();
-        thread::spawn(move || {
-            while dropped.recv_timeout(LOOK) == Err(mpsc::RecvTimeoutError::Timeout) {
-                watch.look();
+    pub(super) fn start(
+        timeout: Duration,
+        parent_id: Option<u32>,
+        signals: Signals,
+        reporter: Reporter,
+    ) -> Self {
+        let (start, (running, stopped)) = (Instant::now(), mpsc::channel());
+        let thread = thread::spawn(move || {
+            while stopped.recv_timeout(POLL_INTERVAL) == Err(mpsc::RecvTimeoutError::Timeout) {
+                let signal = signals.last();
+                let why = if let Some(signal) = signal {
+                    format!("ended by {}", low_level::signal_name(signal).unwrap_or("a signal"))
+                } else if parent::id() != parent_id {
+                    "ended, since the process that started it is gone".to_owned()
+                } else if start.elapsed() >= timeout {
+                    let waiting = waiting_for(reporter.progress());
+                    format!("not done within {timeout:?}{waiting}; allow more with --timeout")
+                } else {
+                    continue;
+                };
+                abort(&reporter, &why, signal);
             }
         });
-        Self { _alive: alive }
+        Self { running, thread }
+    }
+
+    /// Does not return if the guard has begun to end the process, so only one thread reports.
+    pub(super) fn stop(self) {
+        drop(self.running);
+        let _ = self.thread.join();
     }
 }
 
-impl Watch {
-    /// Ends the process if that is due.
-    fn look(&self) {
-        let Self { start, timeout, parent, signals, last_words } = self;
-        let signal = signals.iter().find(|(flag, _)| flag.load(Ordering::Relaxed));
-        let why = if let Some((_, name)) = signal {
-            format!("ended by {name}")
-        } else if parent::id() != *parent {
-            "ended, since the process that started it is gone".to_owned()
-        } else if start.elapsed() >= *timeout {
-            let waiting = last_words.so_far.waiting();
-            format!("not done within {timeout:?}{waiting}; allow more with --timeout")
-        } else {
-            return;
-        };
-        let written = last_words.so_far.written();
-        last_words.say(&format!("{why}; {written}"));
-        exit();
+fn waiting_for(progress: Report) -> String {
+    match progress {
+        Report { succeeded: true, .. } => ": standard output is not read to its end".to_owned(),
+        Report { server: Some(server), .. } => format!(": {} has not answered", server.value),
+        Report { input, .. } if input.bytes == 0 => ": standard input has not ended".to_owned(),
+        _ => String::new(),
     }
 }
 
 #[expect(clippy::exit, reason = "the other thread may be blocked in a read or a write for ever")]
-fn exit() -> ! {
+fn abort(reporter: &Reporter, why: &str, signal: Option<c_int>) -> ! {
+    let progress = reporter.progress();
+    let written =
+        if progress.succeeded { "what was written is not whole" } else { "nothing was written" };
+    reporter.fail(progress, format!("{why}; {written}"));
+    if let Some(signal) = signal.filter(|signal| FATAL_SIGNALS.contains(signal)) {
+        let _ = low_level::emulate_default_handler(signal);
+    }
     std::process::exit(Exit::Failed.code().into())
-}
-
-impl LastWords {
-    /// Keeps a report and tells the error.
-    fn say(&self, why: &str) {
-        let error = Some(why.to_owned());
-        let report = Report { succeeded: false, error, ..self.so_far.get() };
-        let kept = self.keep(&self.format(&report));
-        // Nobody may be left to read it.
-        let _ = std::io::stderr().write_all(self.shown(report, kept.as_deref()).as_bytes());
-    }
-
-    /// Writes the report file; where it is, if that worked.
-    pub(super) fn keep(&self, text: &str) -> Option<PathBuf> {
-        let path = self.log_file.clone()?;
-        file::write(&path, text).ok().map(|()| path)
-    }
-
-    /// What standard error shows. Those who see nothing but the end of Helm's own error find the
-    /// error last, with the place of the rest.
-    pub(super) fn shown(&self, mut report: Report, kept: Option<&Path>) -> String {
-        let place = match kept {
-            Some(path) => format!("; report: {}", path.display()),
-            None => "; no report could be kept".to_owned(),
-        };
-        report.error = report.error.map(|error| error + &place);
-        match (self.format, report.error.take()) {
-            (Format::Text, Some(last)) => {
-                format!("{}belay: {}\n", report.text(), one_line(&last))
-            }
-            (Format::Text, None) => report.text(),
-            (Format::Json, last) => Report { error: last, ..report }.json(),
-        }
-    }
-
-    /// The report as it was asked for.
-    pub(super) fn format(&self, report: &Report) -> String {
-        match self.format {
-            Format::Text => report.text(),
-            Format::Json => report.json(),
-        }
-    }
 }

@@ -1,4 +1,4 @@
-//! The program `belay`: read → scan → one GET per target → decide → splice → verify → one write.
+//! The program `belay`: read → scan → one GET per target → decide → splice → verify → write.
 
 mod apply;
 pub mod cli;
@@ -7,111 +7,95 @@ mod fields;
 mod guard;
 mod input;
 mod observe;
+mod output;
 mod render;
+mod reporter;
 
 use std::{
     env,
     io::{self, Write as _},
-    path::PathBuf,
     process::ExitCode,
 };
 
-use cli::Cli;
+use cli::{Cli, Reporting};
 use exit::Exit;
-use guard::{Guard, LastWords, SoFar};
+use guard::{Guard, Signals};
+pub use output::FAILURE_LINE;
+use reporter::Reporter;
 
 use crate::{
     helm::{Environment, Parent, environment, parent},
-    report::{Report, file},
+    report::Report,
 };
 
-/// What a run has to do with before it reads its input.
+/// What a run knows before it reads its input.
 #[derive(Debug)]
 pub(crate) struct Setting {
     cli: Cli,
     environment: Environment,
     parent: Parent,
-    so_far: SoFar,
+    reporter: Reporter,
 }
 
 /// Runs with the process's arguments, environment, parent and standard streams.
 pub fn main() -> ExitCode {
-    let parent_id = parent::id();
+    let (parent_id, signals) = (parent::id(), Signals::catch());
+    let environment = environment::read(&|name| env::var(name).ok());
+    let parent = parent::look();
+    let under_helm = parent.helm().is_some() || environment.plugin_name.is_some();
     let cli = match Cli::parse_from(env::args_os()) {
         Ok(cli) => cli,
-        Err(error) => {
-            // Help and version are no errors; what cannot be printed cannot be helped.
-            let exit = if error.use_stderr() { Exit::Usage } else { Exit::Done };
-            return if error.print().is_ok() { exit } else { Exit::Failed }.into();
-        }
+        Err(error) => return usage(&error, under_helm).into(),
     };
-    let so_far = SoFar::default();
-    let last_words =
-        LastWords { log_file: log_file(&cli), format: cli.report, so_far: so_far.clone() };
-    let guard = Guard::start(cli.timeout, parent_id, last_words.clone());
-    let environment = environment::read(&|name| env::var(name).ok());
-    let setting = Setting { cli, environment, parent: parent::look(), so_far };
+    let reporter = Reporter::new(cli.reporting(), under_helm);
+    reporter.catch_panics();
+    let guard = Guard::start(cli.timeout, parent_id, signals, reporter.clone());
+    let setting = Setting { cli, environment, parent, reporter };
     let mut report = Report::new();
-    let result = run(&setting, &mut report);
-    drop(guard);
-    conclude(&setting, report, &result, &last_words).into()
-}
-
-/// Everything up to the one write.
-fn run(setting: &Setting, report: &mut Report) -> Result<(), String> {
-    refuse_explain(setting)?;
-    let input = input::read(io::stdin().lock())?;
-    report.input.bytes = input.len();
-    setting.so_far.keep(report);
-    let output = render::render(setting, &input, report)?;
-    report.succeeded = true;
-    if setting.cli.explain {
-        return Ok(());
+    let result = run(&setting, under_helm, &mut report);
+    guard.stop();
+    if let Err(why) = result {
+        setting.reporter.fail(report, why);
+        return Exit::Failed.into();
     }
-    setting.so_far.keep(report);
-    let mut stdout = io::stdout().lock();
-    stdout
-        .write_all(&output)
-        .and_then(|()| stdout.flush())
-        .map_err(|error| format!("write the manifests to standard output: {error}"))
+    let text = setting.reporter.succeed(&report);
+    if setting.cli.explain {
+        return if output::write(text.as_bytes()).is_ok() { Exit::Done } else { Exit::Failed }
+            .into();
+    }
+    let _ = io::stderr().write_all(text.as_bytes());
+    Exit::Done.into()
 }
 
-/// A report that Helm reads as manifests would be a disaster.
-fn refuse_explain(setting: &Setting) -> Result<(), String> {
-    let under_helm =
-        matches!(setting.parent, Parent::Helm(_)) || setting.environment.plugin_name.is_some();
+/// Prints the help, the version, or why the options are refused.
+fn usage(error: &clap::Error, under_helm: bool) -> Exit {
+    let mut exit = Exit::Done;
+    if error.use_stderr() {
+        let text = error.to_string();
+        let summary = text.lines().take_while(|line| !line.is_empty()).map(str::trim);
+        let why = summary.collect::<Vec<_>>().join(" ").replacen("error: ", "", 1);
+        let reporter = Reporter::new(Reporting::salvage(env::args_os()), under_helm);
+        reporter.fail_without_stderr(&Report::new(), why);
+        exit = Exit::Usage;
+    }
+    if error.print().is_ok() { exit } else { Exit::Failed }
+}
+
+fn run(setting: &Setting, under_helm: bool, report: &mut Report) -> Result<(), String> {
     if setting.cli.explain && under_helm {
         return Err("--explain writes no manifests, and Helm would take the report for them; run \
                     `helm template … | belay --explain --namespace NAME --kube-context NAME`"
             .to_owned());
     }
-    Ok(())
-}
-
-fn conclude(
-    setting: &Setting,
-    mut report: Report,
-    result: &Result<(), String>,
-    last_words: &LastWords,
-) -> Exit {
-    if let Err(error) = result {
-        report.succeeded = false;
-        report.error = Some(error.clone());
+    let input = input::read(io::stdin().lock())?;
+    report.input.bytes = input.len();
+    setting.reporter.save_progress(report);
+    let manifests = render::render(setting, &input, report)?;
+    report.succeeded = true;
+    if setting.cli.explain {
+        return Ok(());
     }
-    let text = last_words.format(&report);
-    let kept = last_words.keep(&text);
-    if setting.cli.explain && result.is_ok() {
-        let mut stdout = io::stdout().lock();
-        let written = stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush());
-        return if written.is_ok() { Exit::Done } else { Exit::Failed };
-    }
-    let shown = if result.is_ok() { text } else { last_words.shown(report, kept.as_deref()) };
-    // Nobody need read it.
-    let _ = io::stderr().lock().write_all(shown.as_bytes());
-    if result.is_ok() { Exit::Done } else { Exit::Failed }
-}
-
-fn log_file(cli: &Cli) -> Option<PathBuf> {
-    let given = cli.log_file.clone().filter(|path| !path.as_os_str().is_empty());
-    given.or_else(|| file::default_path(|name| env::var_os(name).map(PathBuf::from)))
+    setting.reporter.save_progress(report);
+    output::write(&manifests)
+        .map_err(|error| format!("write the manifests to standard output: {error}"))
 }

@@ -61,6 +61,12 @@ impl Observed {
         }
     }
 
+    /// A rendered workload that the cluster does not have.
+    pub(super) fn missing_workload(&self) -> Option<&ObjectKey> {
+        self.connection.as_ref()?;
+        self.objects.iter().find(|(_, fetched)| matches!(fetched, Ok(None))).map(|(key, _)| key)
+    }
+
     /// The release's newest record, read when it is first needed.
     pub(super) fn record(&self, setting: &Setting) -> &RecordAnswer {
         let silent = |why: &str| RecordAnswer::Silent(why.to_owned());
@@ -152,7 +158,7 @@ fn from_cluster(
     targets: &[&Target],
     report: &mut Report,
 ) -> Result<Observed, String> {
-    let Setting { cli, environment, parent, so_far } = setting;
+    let Setting { cli, environment, parent, reporter } = setting;
     let place = locate::locate(
         cli.place(),
         environment,
@@ -165,7 +171,7 @@ fn from_cluster(
     report.server = Some(Fact::from(&destination.server));
     report.context = destination.context.as_ref().map(Fact::from);
     report.namespace = Some(Fact::from(&destination.namespace));
-    so_far.keep(report);
+    reporter.save_progress(report);
     let observed =
         Observed { namespace: destination.namespace.value.clone(), ..Observed::default() };
     let keys = observed.keys(targets);

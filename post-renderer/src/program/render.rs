@@ -1,6 +1,6 @@
 //! From the bytes that came in to those that go out.
 
-use std::borrow::Cow;
+use std::{borrow::Cow, fs};
 
 use belay_connect::error_chain;
 use belay_engine::post_render::{
@@ -34,8 +34,8 @@ pub(super) fn render<'i>(
         .map_err(|error| error_chain(&error))?;
     report.input.documents = split::count(&manifest.documents);
     report.input.workloads = manifest.targets.len();
-    if input.trim_ascii().is_empty() && setting.environment.plugin_name.is_some() {
-        // Legal only because no document came in: a comment alone deletes the whole release.
+    if input.trim_ascii().is_empty() && is_fed_by_helm_4(setting) {
+        // Legal only because the chart has no document: a comment alone deletes the whole release.
         return Ok(Cow::Borrowed(NO_DOCUMENT));
     }
     refuse_without_cluster(setting)?;
@@ -58,6 +58,13 @@ pub(super) fn render<'i>(
         counted(&manifest, output)?;
     }
     Ok(spliced.bytes)
+}
+
+/// In a script, empty input may come from a step that failed, and Helm 4 must get to refuse it.
+fn is_fed_by_helm_4(setting: &Setting) -> bool {
+    let is_redirected = fs::metadata("/dev/stdin").is_ok_and(|stdin| stdin.is_file());
+    let behind_script = setting.parent.helm().is_some_and(|helm| helm.behind_script);
+    setting.environment.plugin_name.is_some() && !behind_script && !is_redirected
 }
 
 /// The lines of all containers that end the run; one cause is told once, however many it meets.
@@ -177,6 +184,17 @@ fn verdicts(
         report
             .notes
             .extend(verdict.notes.iter().map(|note| format!("{}: {note}", subject(target, &live))));
+    }
+    let overridden = verdicts.iter().find_map(|((target, _), verdict)| {
+        let subject = subject(&manifest.targets[*target], &live);
+        Some(format!("{subject}: {}", verdict.overridden.as_ref()?))
+    });
+    report.alerts.extend(overridden);
+    if let (None, Some(missing)) = (setting.parent.helm(), live.missing_workload()) {
+        report.notes.push(format!(
+            "warning: {missing} was not found, and no Helm is visible to confirm the place; \
+             unless this is a first install, this may be the wrong namespace or cluster"
+        ));
     }
     if let Some(helm) = setting.parent.helm() {
         report.notes.extend(helm.strays.iter().map(|flag| {

@@ -45,6 +45,9 @@ pub struct Report {
     pub fields: Vec<FieldLine>,
     /// What a person should know besides.
     pub notes: Vec<String>,
+    /// Lines for the terminal: a change of the chart that may not arrive although the run succeeds.
+    #[serde(skip)]
+    pub alerts: Vec<String>,
 }
 
 /// What came in.
@@ -163,6 +166,7 @@ impl Report {
             decisions: Vec::new(),
             fields: Vec::new(),
             notes: Vec::new(),
+            alerts: Vec::new(),
         }
     }
 

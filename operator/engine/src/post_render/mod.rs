@@ -128,12 +128,12 @@ fn with_container(
     let ownership = Ownership::of(container, settings);
     let followed = object.followed == Followed::Yes;
     let server_side = settings.apply == Apply::ServerSide;
-    let mut notes = Vec::new();
+    let mut overridden = None;
     if followed && let Some(chart) = question.chart_image {
         match repository_change(question, settings, object, container, chart) {
             Some(Ok(warning)) => return warn(question, warnings, &warning),
             Some(Err(why)) => return fail(question, &why),
-            None => notes.extend(overridden(chart, &container.image)),
+            None => overridden = overridden_version(chart, &container.image),
         }
     }
     let keep = || {
@@ -169,7 +169,7 @@ fn with_container(
     };
     let operator = ownership.other.filter(|_| ownership.listed || followed);
     let row = operator.and_then(|owner| forced(settings, owner, &container.image)).unwrap_or(row);
-    finish(question, settings, container, row, warnings, notes)
+    finish(question, settings, container, row, warnings, overridden)
 }
 
 /// `--mode preserve` and `--mode strip`, where an owner owns the field.
@@ -200,7 +200,7 @@ fn finish(
     container: &LiveContainer,
     (decision, reason): Row,
     mut warnings: Vec<String>,
-    mut notes: Vec<String>,
+    overridden: Option<String>,
 ) -> Verdict {
     let edits = decision.image().is_some();
     if edits && container.image.is_empty() {
@@ -221,9 +221,8 @@ fn finish(
     if edits && settings.force && settings.apply == Apply::ServerSide {
         warnings.push("Helm refuses to replace by force under server-side apply".to_owned());
     }
-    if !edits {
-        notes.clear();
-    }
+    let overridden = overridden.filter(|_| edits);
+    let mut notes = Vec::from_iter(overridden.clone());
     let decision = match decision {
         Decision::Pass { warning } => {
             warnings.extend(warning);
@@ -234,7 +233,7 @@ fn finish(
             other
         }
     };
-    Verdict { notes, ..Verdict::new(question, decision, &reason) }
+    Verdict { notes, overridden, ..Verdict::new(question, decision, &reason) }
 }
 
 /// A chart that names another repository than both the live image and the annotations:
@@ -275,7 +274,7 @@ fn version_of(tag: &str) -> Option<semver::Version> {
 }
 
 /// The line that says that the chart's version is overridden.
-fn overridden(chart: &str, live: &str) -> Option<String> {
+fn overridden_version(chart: &str, live: &str) -> Option<String> {
     let (chart, live) = (reference(chart)?, reference(live)?);
     let (wanted, running) = (chart.tag()?, live.tag()?);
     (chart.repository().is_copy_of(live.repository()) && version_of(wanted)? > version_of(running)?)

@@ -61,6 +61,8 @@ pub struct Verdict {
     pub sentence: String,
     /// Lines for the log besides: an overridden version, a warning about a preserved image.
     pub notes: Vec<String>,
+    /// The note about a higher version of the chart, if it is ignored.
+    pub overridden: Option<String>,
 }
 
 impl Verdict {
@@ -80,7 +82,7 @@ impl Verdict {
         let sentence = format!(
             "{word} {kind} {namespace}{slash}{name} {container} {chart}{arrow} ({reason}{warning})"
         );
-        Self { decision, sentence: one_line(&sentence), notes: Vec::new() }
+        Self { decision, sentence: one_line(&sentence), notes: Vec::new(), overridden: None }
     }
 }
 

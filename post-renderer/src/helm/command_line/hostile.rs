@@ -80,7 +80,6 @@ proptest! {
     #[test]
     fn no_arguments_make_it_panic(args in vec(argument(), 0..12)) {
         let invocation = parse(&args);
-        prop_assert!(parse_words(&args).doubt.is_some() || invocation.doubt.is_none());
         prop_assert!(invocation.strays.iter().all(|flag| invocation.given.contains(flag)));
     }
 

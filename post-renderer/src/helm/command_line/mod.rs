@@ -24,21 +24,6 @@ use super::{
 ///
 /// Paths stay as they are written, see [`Invocation::resolve`].
 pub fn parse(args: &[String]) -> Invocation {
-    interpret(args).0
-}
-
-/// Reads a command line of which it is not known where its arguments end.
-///
-/// A flag of which only the name is not known then says that something was cut apart.
-pub(super) fn parse_words(words: &[String]) -> Invocation {
-    let (invocation, unknown) = interpret(words);
-    match unknown {
-        Some(_) => invocation.doubted(Doubt::Blanks),
-        None => invocation,
-    }
-}
-
-fn interpret(args: &[String]) -> (Invocation, Option<Doubt>) {
     let word = command_word(args);
     let command = word.and_then(|at| args.get(at)).map_or(Command::Foreign, |word| named(word));
     let scope = match command {
@@ -51,10 +36,10 @@ fn interpret(args: &[String]) -> (Invocation, Option<Doubt>) {
     draft.invocation.command = command;
     pflag::read(args, None, Scope::Root, &mut |flag, value| draft.set(flag, value));
     let Some(scope) = scope else {
-        return (draft.finish().doubted(Doubt::Command), None);
+        return draft.finish().doubted(Doubt::Command);
     };
     draft.early = mem::take(&mut draft.invocation.given);
-    let Reading { names, doubt, unknown } =
+    let Reading { names, doubt } =
         pflag::read(args, word, scope, &mut |flag, value| draft.set(flag, value));
     let (release, unnamed) = match draft.release(&names, scope) {
         Ok(release) => (release, None),
@@ -66,7 +51,7 @@ fn interpret(args: &[String]) -> (Invocation, Option<Doubt>) {
     for doubt in [doubt, unnamed, malformed].into_iter().flatten() {
         invocation = invocation.doubted(doubt);
     }
-    (invocation, unknown)
+    invocation
 }
 
 /// The index of the word that names the command, as cobra finds it: the first that is neither a
@@ -152,6 +137,7 @@ impl<'a> Draft<'a> {
             }
             Meaning::ServerSide => self.server_side = Some(text),
             Meaning::DryRun => self.dry_run = Some(value.unwrap_or("client")),
+            Meaning::PostRenderer => invocation.post_renderer = !text.is_empty(),
             Meaning::Validate => self.validate = on,
             Meaning::ForceReplace => invocation.force_replace = on,
             Meaning::TakeOwnership => invocation.take_ownership = on,

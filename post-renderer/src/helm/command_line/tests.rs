@@ -19,6 +19,7 @@ fn a_plain_upgrade_says_its_release_and_nothing_else() {
     let expected = Invocation {
         release: Some("web".to_owned()),
         command: Command::Upgrade,
+        post_renderer: true,
         ..Invocation::default()
     };
     assert_eq!(line("upgrade web ./chart --post-renderer belay"), expected);
@@ -68,6 +69,8 @@ fn every_flag_ends_in_its_own_field() {
         force_replace: true,
         take_ownership: true,
         rollback_on_failure: true,
+        post_renderer: true,
+        behind_script: false,
     };
     assert_eq!(invocation, expected);
 }
@@ -400,7 +403,6 @@ fn a_token_is_nowhere_in_what_is_printed() {
 #[case(Doubt::Value { flag: "force" }, "--force has a value that Helm would refuse")]
 #[case(Doubt::Names { count: 3 }, "3 of the arguments are neither flags nor values of flags")]
 #[case(Doubt::NamedTwice, "the release is both named and to be named")]
-#[case(Doubt::Blanks, "its arguments may hold blanks")]
 #[case(Doubt::Encoding, "an argument is no UTF-8 text")]
 #[case(Doubt::Command, "its command runs no post-renderer")]
 fn a_doubt_reads_as_part_of_a_sentence(#[case] doubt: Doubt, #[case] expected: &str) {

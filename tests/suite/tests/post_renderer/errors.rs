@@ -22,7 +22,7 @@ use serde_json::Value;
 
 use crate::{
     fake_server::{Answer, FakeServer, live},
-    runs::{self, Belay, CHART_IMAGE, Helm, LIVE, WEB_MANIFEST, operated_as},
+    runs::{Belay, CHART_IMAGE, Helm, LIVE, WEB_MANIFEST, operated_as},
 };
 use belay_suite::helms::{Major, WEB};
 
@@ -249,18 +249,6 @@ async fn without_helm_the_arguments_to_add_are_named_until_nothing_is_missing() 
     assert_eq!(server.connections(), 0, "nothing is asked before the place is known");
     let ended = run()?.args(["--kube-context", "", "--namespace", "shop"]).run().await?;
     assert_eq!(ended.passed(), WEB_MANIFEST.replace(CHART_IMAGE, LIVE).as_bytes());
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_wrapper_between_helm_and_belay_hides_the_place_and_is_named() -> Result<()> {
-    let helm = Helm::new(Major::Three).await?;
-    let folder = tempfile::tempdir()?;
-    let wrapper = runs::script(folder.path(), "belay \"$@\"; exit $?")?;
-    let tool =
-        helm.tool().await?.args(["template", WEB]).arg(belay_suite::helms::suite("charts/matrix"));
-    let ended = tool.arg("--post-renderer").arg(wrapper).run().await?;
-    helm.refused(&ended, &["the cluster is unknown", "not Helm", "add `--kube-context NAME`"]);
     Ok(())
 }
 

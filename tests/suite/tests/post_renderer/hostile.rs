@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
+use belay_post_renderer::program::FAILURE_LINE;
 use rstest::rstest;
 use rustix::fs::{CWD, FileType, Mode};
 use serde_json::{Value, json};
@@ -283,7 +284,12 @@ async fn a_token_is_sent_and_never_shown(
     let server = failing.server().await?;
     let belay = Belay::at(&server.url(), "shop")?.args(["--kube-token", "hunter2"]);
     let ended = belay.args(["--timeout", "1s", "--report", format]).run().await?;
-    assert_eq!((ended.code, &*ended.stdout), (Some(1), &b""[..]), "{}", ended.stderr);
+    assert_eq!(
+        (ended.code, &*ended.stdout),
+        (Some(1), FAILURE_LINE.as_bytes()),
+        "{}",
+        ended.stderr
+    );
     assert!(server.heads()[0].contains("hunter2"), "the token is for the server");
     for shown in [&ended.stderr, &ended.report()] {
         assert!(!shown.contains("hunter2"), "{shown}");

@@ -8,12 +8,12 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
+use belay_post_renderer::program::FAILURE_LINE;
 use belay_testkit::{Cluster, standing::is_running, wait};
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Secret};
 use kube::{Api, api::ListParams};
 use rstest::rstest;
 use rustix::process::Signal;
-use serde_json::json;
 use tokio::{
     io::{AsyncBufReadExt as _, AsyncReadExt as _, BufReader},
     process::Command,
@@ -69,6 +69,19 @@ async fn a_signal_ends_a_run_that_waits_for_input(
 }
 
 #[rstest]
+#[tokio::test]
+async fn other_signals_still_kill_it_but_after_the_failure_line(
+    #[values(Signal::HUP, Signal::USR1)] signal: Signal,
+) -> Result<()> {
+    let running = Belay::new()?.args(["--timeout", "1h"]).input_stays_open().start()?;
+    running.watches().await?;
+    send(running.id()?, signal)?;
+    let ended = running.end().await?;
+    assert_eq!((ended.code, &*ended.stdout), (None, FAILURE_LINE.as_bytes()));
+    Ok(())
+}
+
+#[rstest]
 #[case(Signal::TERM, "SIGTERM")]
 #[case(Signal::INT, "SIGINT")]
 #[tokio::test]
@@ -88,9 +101,7 @@ async fn a_signal_ends_a_run_that_waits_for_the_server(
 
 #[rstest]
 #[tokio::test]
-async fn a_run_whose_parent_is_killed_ends_without_output(
-    #[values(true, false)] reading: bool,
-) -> Result<()> {
+async fn a_run_whose_parent_is_killed_fails(#[values(true, false)] reading: bool) -> Result<()> {
     let server = silent().await?;
     let state = tempfile::tempdir()?;
     // A command in the background has no standard input of its own in a script.
@@ -120,7 +131,7 @@ async fn a_run_whose_parent_is_killed_ends_without_output(
     is_gone(belay).await?;
     let mut rest = Vec::new();
     output.read_to_end(&mut rest).await?;
-    assert_eq!(rest.escape_ascii().to_string(), "");
+    assert_eq!(String::from_utf8(rest)?, FAILURE_LINE);
     let report = report(&helms::report_below(state.path()));
     assert!(report.contains("the process that started it is gone"), "{report}");
     Ok(())
@@ -165,17 +176,7 @@ impl Waiting {
         let tool = tool.arg(chart).arg("--post-renderer-args=--timeout=1h").arg("--post-renderer");
         let tool = match major {
             Major::Three => tool.arg(script),
-            Major::Four => {
-                let plugin = folder.path().join("plugins/slow");
-                fs::create_dir_all(&plugin)?;
-                let manifest = json!({
-                    "apiVersion": "v1", "type": "postrenderer/v1", "name": "slow",
-                    "version": "0.1.0", "runtime": "subprocess", "config": {},
-                    "runtimeConfig": { "platformCommand": [{ "command": script }] },
-                });
-                fs::write(plugin.join("plugin.yaml"), manifest.to_string())?;
-                tool.arg("slow").env("HELM_PLUGINS", folder.path().join("plugins"))
-            }
+            Major::Four => tool.arg("script").env("HELM_PLUGINS", runs::plugin(&script)?),
         };
         let upgrade = tokio::spawn(tool.run());
         is_asked(server).await?;
@@ -278,13 +279,13 @@ async fn an_output_whose_reader_leaves_half_way_is_an_error() -> Result<()> {
 }
 
 #[tokio::test]
-async fn an_output_that_nobody_takes_ends_with_the_deadline() -> Result<()> {
+async fn a_slow_reader_finds_the_failure_line_after_the_deadline() -> Result<()> {
     let (reader, writer) = pipe()?;
-    let comments = "# a line that fills a pipe\n".repeat(3_000);
+    let comments = "# a line that fills a pipe\n".repeat(30_000);
     let belay = Belay::new()?.args(["--timeout", "3s"]).input(format!("{comments}kind: A\n"));
     let ended = belay.stdout(writer).run().await?;
     ended.refused(&["not done within 3s", "standard output is not read"]);
-    drop(reader);
+    assert!(std::io::read_to_string(reader)?.ends_with(&format!("\n{FAILURE_LINE}")));
     Ok(())
 }
 
@@ -361,7 +362,12 @@ async fn a_report_that_cannot_be_kept_fails_no_run_and_disturbs_no_output(
     let ended = run(&server.url())?.run().await?;
     assert_eq!(ended.passed(), WEB_MANIFEST.replace(CHART_IMAGE, LIVE).as_bytes());
     let ended = run("http://127.0.0.1:1")?.run().await?;
-    assert_eq!((ended.code, &*ended.stdout), (Some(1), &b""[..]), "{}", ended.stderr);
+    assert_eq!(
+        (ended.code, &*ended.stdout),
+        (Some(1), FAILURE_LINE.as_bytes()),
+        "{}",
+        ended.stderr
+    );
     let last = ended.stderr.lines().last().unwrap_or_default();
     assert!(
         last.contains("cannot be reached") && last.ends_with("; no report could be kept"),
@@ -453,7 +459,7 @@ async fn a_run_that_is_ended_reports_in_json_where_that_is_asked_for() -> Result
     let state = tempfile::tempdir()?;
     let belay = Belay::at(&server.url(), "shop")?.args(["--report", "json", "--timeout", "1s"]);
     let ended = belay.env("XDG_STATE_HOME", state.path()).run().await?;
-    assert_eq!((ended.code, &*ended.stdout), (Some(1), &b""[..]));
+    assert_eq!((ended.code, &*ended.stdout), (Some(1), FAILURE_LINE.as_bytes()));
     let kept: serde_json::Value =
         serde_json::from_str(&report(&helms::report_below(state.path())))?;
     assert_eq!(kept["succeeded"], false);

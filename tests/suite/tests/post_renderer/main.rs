@@ -18,4 +18,5 @@ mod plugin;
 mod refusals;
 mod runs;
 mod schema;
+mod scripts;
 mod waits;

@@ -1,6 +1,7 @@
 //! What belay will not do, although it could: each refusal says why, and what to do instead.
 
 use anyhow::Result;
+use belay_post_renderer::program::FAILURE_LINE;
 use belay_testkit::{Cluster, objects::Workload};
 use rstest::rstest;
 use serde_json::json;
@@ -221,14 +222,16 @@ async fn explain_without_helm_writes_the_report_and_no_manifest() -> Result<()> 
 #[case(&["web"], "web")]
 #[case(&["--annotation-prefix", "a b"], "--annotation-prefix")]
 #[tokio::test]
-async fn wrong_usage_is_exit_code_2_and_no_output(
+async fn wrong_usage_is_exit_code_2_and_reported_like_any_failure(
     #[case] arguments: &[&str],
     #[case] named: &str,
 ) -> Result<()> {
-    let ended = Belay::new()?.args(arguments).run().await?;
-    assert_eq!(ended.code, Some(2), "{}", ended.stderr);
-    assert_eq!(ended.stdout, b"");
+    let ended = Belay::new()?.args(arguments).args(["--log-file", "log"]).run().await?;
+    assert_eq!((ended.code, &*ended.stdout), (Some(2), FAILURE_LINE.as_bytes()));
     assert!(ended.stderr.contains(named), "{}", ended.stderr);
+    assert!(crate::runs::report(&ended.home().join("log")).contains(named));
+    let explained = Belay::new()?.args(arguments).arg("--explain").run().await?;
+    assert_eq!((explained.code, &*explained.stdout), (Some(2), &b""[..]));
     Ok(())
 }
 

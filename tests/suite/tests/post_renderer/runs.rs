@@ -9,6 +9,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
+use belay_post_renderer::program::FAILURE_LINE;
 use belay_testkit::{
     Cluster,
     objects::Workload,
@@ -77,6 +78,8 @@ pub(crate) struct Ended {
     pub(crate) stdout: Vec<u8>,
     /// Standard error.
     pub(crate) stderr: String,
+    /// False where the test gave it another standard output.
+    is_captured: bool,
     home: TempDir,
 }
 
@@ -182,6 +185,7 @@ impl Running {
 
     /// Waits for its end, which must come soon.
     pub(crate) async fn end(self) -> Result<Ended> {
+        let is_captured = self.child.stdout.is_some();
         let ended = tokio::time::timeout(wait::SOON, self.child.wait_with_output()).await;
         self.feeding.abort();
         let output = ended.context("belay did not end")?.context("wait for belay")?;
@@ -189,6 +193,7 @@ impl Running {
             code: output.status.code(),
             stdout: output.stdout,
             stderr: String::from_utf8(output.stderr).context("read its words")?,
+            is_captured,
             home: self.home,
         })
     }
@@ -222,13 +227,15 @@ impl Ended {
         &self.stdout
     }
 
-    /// Asserts that it refused in a way that helps: exit code 1, not one byte on standard output,
+    /// Asserts that it refused in a way that helps: exit code 1, the failure line on standard output,
     /// these words at the end, and the place of a private file that holds the same. Returns the
     /// error.
     #[track_caller]
     pub(crate) fn refused(&self, words: &[&str]) -> String {
         assert_eq!(self.code, Some(1), "{}", self.stderr);
-        assert_eq!(self.stdout.escape_ascii().to_string(), "", "{}", self.stderr);
+        if self.is_captured {
+            assert_eq!(String::from_utf8_lossy(&self.stdout), FAILURE_LINE, "{}", self.stderr);
+        }
         let last = self.stderr.lines().last().unwrap_or_default();
         let (error, path) = last
             .strip_prefix("belay: ")
@@ -390,4 +397,17 @@ pub(crate) fn script(folder: &Path, lines: &str) -> Result<PathBuf> {
     fs::write(&path, format!("#!/bin/sh\n{lines}\n")).context("write a script")?;
     fs::set_permissions(&path, fs::Permissions::from_mode(0o755)).context("make it executable")?;
     Ok(path)
+}
+
+/// Makes a script Helm 4's post-renderer `script`, and returns the folder for `HELM_PLUGINS`.
+pub(crate) fn plugin(script: &Path) -> Result<PathBuf> {
+    let plugins = script.with_file_name("plugins");
+    fs::create_dir_all(plugins.join("script"))?;
+    let manifest = json!({
+        "apiVersion": "v1", "type": "postrenderer/v1", "name": "script",
+        "version": "0.1.0", "runtime": "subprocess", "config": {},
+        "runtimeConfig": { "platformCommand": [{ "command": script }] },
+    });
+    fs::write(plugins.join("script/plugin.yaml"), manifest.to_string())?;
+    Ok(plugins)
 }

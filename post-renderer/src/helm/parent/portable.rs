@@ -1,0 +1,28 @@
+//! Reads a process on macOS and Windows.
+
+use std::{env, ffi::OsString};
+
+use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System, UpdateKind::Always};
+
+use super::Process;
+
+pub(super) fn process(id: u32) -> Result<Process, String> {
+    let (pid, mut system) = (Pid::from_u32(id), System::new());
+    let wanted = ProcessRefreshKind::nothing().with_exe(Always).with_cmd(Always).with_cwd(Always);
+    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), false, wanted);
+    let process = system.process(pid).ok_or_else(|| format!("process {id} could not be read"))?;
+    let is_exact = !cfg!(target_os = "macos") || !ends_in_a_variable(process.cmd());
+    Ok(Process {
+        parent: process.parent().map(Pid::as_u32),
+        executable: process.exe().map(Into::into),
+        arguments: if is_exact { process.cmd().to_vec() } else { Vec::new() },
+        folder: process.cwd().map(Into::into),
+    })
+}
+
+/// On macOS `sysinfo` skips each empty argument, and reads on into the environment to make up the count.
+/// Flags would then get the wrong values. This process has inherited that environment.
+pub(super) fn ends_in_a_variable(arguments: &[OsString]) -> bool {
+    let variable = arguments.last().and_then(|last| last.to_str()?.split_once('='));
+    variable.is_some_and(|(name, value)| env::var_os(name).is_some_and(|own| own == value))
+}

@@ -1,0 +1,148 @@
+//! Tells how a run ended: in the report file, on standard error, and on the terminal.
+
+use std::{
+    env, fs,
+    io::{self, IsTerminal as _, Write as _},
+    panic,
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use belay_engine::post_render::one_line;
+
+use crate::{
+    program::{
+        cli::{Format, Reporting},
+        output,
+    },
+    report::{Report, file},
+};
+
+/// Clones share the progress, so any thread can report a failure.
+#[derive(Debug, Clone)]
+pub(super) struct Reporter {
+    log_file: Option<PathBuf>,
+    format: Format,
+    /// False only for `--explain` outside Helm, where nobody takes the output for manifests.
+    writes_manifests: bool,
+    progress: Arc<Mutex<Report>>,
+}
+
+impl Reporter {
+    pub(super) fn new(options: Reporting, under_helm: bool) -> Self {
+        let given = options.log_file.filter(|path| !path.as_os_str().is_empty());
+        Self {
+            log_file: given
+                .or_else(|| file::default_path(|name| env::var_os(name).map(Into::into))),
+            format: options.format,
+            writes_manifests: under_helm || !options.explain,
+            progress: Arc::default(),
+        }
+    }
+
+    /// Saves what is known before the run waits, in case it is interrupted.
+    pub(super) fn save_progress(&self, report: &Report) {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner).clone_from(report);
+    }
+
+    pub(super) fn progress(&self) -> Report {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Makes a panic a failure like any other, but for its exit code.
+    pub(super) fn catch_panics(&self) {
+        let (reporter, default) = (self.clone(), panic::take_hook());
+        panic::set_hook(Box::new(move |info| {
+            default(info);
+            let place = info.location().map(|at| format!(" at {at}")).unwrap_or_default();
+            let why = format!("an internal error{place}; please report it as a bug");
+            reporter.fail(reporter.progress(), why);
+        }));
+    }
+
+    /// Writes the report file, and returns its text.
+    pub(super) fn succeed(&self, report: &Report) -> String {
+        let text = self.format(report);
+        self.save(&text);
+        report.alerts.iter().for_each(|alert| tell_terminal(alert));
+        text
+    }
+
+    /// Reports a failure everywhere. The error comes last, because Helm 3 shows the end best.
+    pub(super) fn fail(&self, report: Report, why: String) {
+        let error = self.fail_without_stderr(&report, why);
+        let shown = match self.format {
+            Format::Text => {
+                format!(
+                    "{}belay: {}\n",
+                    Report { succeeded: false, ..report }.text(),
+                    one_line(&error)
+                )
+            }
+            Format::Json => Report { succeeded: false, error: Some(error), ..report }.json(),
+        };
+        let _ = io::stderr().write_all(shown.as_bytes());
+    }
+
+    /// Returns the error with the place of the report.
+    pub(super) fn fail_without_stderr(&self, report: &Report, why: String) -> String {
+        if self.writes_manifests {
+            output::write_failure();
+        }
+        let failed = Report { succeeded: false, error: Some(why.clone()), ..report.clone() };
+        let error = match self.save(&self.format(&failed)) {
+            Some(path) => why + &format!("; report: {}", path.display()),
+            None => why + "; no report could be kept",
+        };
+        tell_terminal(&error);
+        error
+    }
+
+    fn save(&self, text: &str) -> Option<&PathBuf> {
+        self.log_file.as_ref().filter(|path| file::write(path, text).is_ok())
+    }
+
+    fn format(&self, report: &Report) -> String {
+        match self.format {
+            Format::Text => report.text(),
+            Format::Json => report.json(),
+        }
+    }
+}
+
+/// Helm 4 hides a post-renderer's standard error, and Helm 3 shows it only after a failure.
+fn tell_terminal(line: &str) {
+    if io::stderr().is_terminal() {
+        return;
+    }
+    let device = if cfg!(windows) { "CONOUT$" } else { "/dev/tty" };
+    if let Ok(mut terminal) = fs::OpenOptions::new().write(true).open(device) {
+        let _ = terminal.write_all(format!("belay: {}\n", one_line(line)).as_bytes());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use super::*;
+
+    /// No input makes `belay` panic, so this test runs itself again and panics there.
+    #[test]
+    fn a_panic_ends_the_output_with_the_failure_line() {
+        const LOG_FILE: &str = "PANIC_TEST_LOG_FILE";
+        if let Some(log_file) = env::var_os(LOG_FILE) {
+            let log_file = Some(log_file.into());
+            let options = Reporting { log_file, format: Format::Text, explain: false };
+            Reporter::new(options, false).catch_panics();
+            output::write(b"kind: Cut").unwrap();
+            panic!("on purpose");
+        }
+        let log_file = tempfile::NamedTempFile::new().unwrap();
+        let mut again = Command::new(env::current_exe().unwrap());
+        let ended = again.arg("a_panic_ends_the_output").env(LOG_FILE, log_file.path()).output();
+        let stdout = String::from_utf8(ended.unwrap().stdout).unwrap();
+        assert!(stdout.contains(&format!("kind: Cut\n{}", output::FAILURE_LINE)), "{stdout}");
+        assert!(fs::read_to_string(log_file).unwrap().starts_with("error: an internal error at "));
+    }
+}
