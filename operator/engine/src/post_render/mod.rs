@@ -269,7 +269,7 @@ fn reference(image: &str) -> Option<ImageRef> {
 }
 
 /// In a tag, `_` stands for the `+` of build metadata.
-fn version_of(tag: &str) -> Option<semver::Version> {
+fn version_of(tag: &str) -> Option<impl Ord + use<>> {
     parse_version(tag.split('_').next()?)
 }
 
