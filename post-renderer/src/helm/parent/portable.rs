@@ -7,7 +7,9 @@ use sysinfo::{Pid, ProcessRefreshKind, ProcessesToUpdate, System, UpdateKind::Al
 use super::Process;
 
 pub(super) fn process(id: u32) -> Result<Process, String> {
-    let (pid, mut system) = (Pid::from_u32(id), System::new());
+    let pid = Pid::from_u32(id);
+    let mut system =
+        System::new().map_err(|error| format!("processes could not be read: {error}"))?;
     let wanted = ProcessRefreshKind::nothing().with_exe(Always).with_cmd(Always).with_cwd(Always);
     system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), false, wanted);
     let process = system.process(pid).ok_or_else(|| format!("process {id} could not be read"))?;
