@@ -1,11 +1,25 @@
 //! The way out of the cluster: what all HTTP clients share, and the proxy.
 
-use std::{fmt, time::Duration};
+use std::{fmt, sync::Arc, time::Duration};
 
-use reqwest::{Certificate, ClientBuilder, NoProxy, Url};
+use belay_connect::{Trust, matches_no_proxy};
+use reqwest::{ClientBuilder, Url};
+use rustls::{ClientConfig, crypto::aws_lc_rs, pki_types::CertificateDer};
+use rustls_platform_verifier::Verifier;
 
 /// What Belay calls itself to GitHub and registries.
 pub(crate) const USER_AGENT: &str = concat!("belay/", env!("CARGO_PKG_VERSION"));
+
+/// Why a client cannot be built.
+#[derive(Debug, thiserror::Error)]
+pub enum SetupError {
+    /// The certificates cannot be used.
+    #[error(transparent)]
+    Tls(#[from] rustls::Error),
+    /// reqwest refuses the settings.
+    #[error(transparent)]
+    Http(#[from] reqwest::Error),
+}
 
 /// An HTTP proxy.
 #[derive(Clone)]
@@ -15,14 +29,17 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// `direct` is written as `NO_PROXY` is; `login` is a user and a password.
-    pub fn new(url: &Url, direct: &[String], login: Option<(&str, &str)>) -> reqwest::Result<Self> {
-        let mut inner =
-            reqwest::Proxy::all(url.clone())?.no_proxy(NoProxy::from_string(&direct.join(",")));
+    /// `direct` is written as Go's `NO_PROXY` is; `login` is a user and a password.
+    pub fn new(url: &Url, direct: &[String], login: Option<(&str, &str)>) -> Self {
+        let (proxy, direct) = (url.clone(), direct.join(","));
+        let mut inner = reqwest::Proxy::custom(move |to| {
+            let is_direct = to.as_str().parse().is_ok_and(|to| matches_no_proxy(&to, &direct));
+            (!is_direct).then(|| proxy.clone())
+        });
         if let Some((user, password)) = login {
             inner = inner.basic_auth(user, password);
         }
-        Ok(Self { host: url.host_str().unwrap_or_default().to_owned(), inner })
+        Self { host: url.host_str().unwrap_or_default().to_owned(), inner }
     }
 }
 
@@ -34,15 +51,34 @@ impl fmt::Debug for Proxy {
 
 /// A client that follows no redirect and sends nothing twice. `ca` are trusted beside the system's. Without
 /// `proxy`, the variables `HTTPS_PROXY` and `NO_PROXY` apply.
-pub fn builder(ca: impl IntoIterator<Item = Certificate>, proxy: Option<&Proxy>) -> ClientBuilder {
+///
+/// # Errors
+/// The certificates cannot be used.
+pub fn builder(
+    ca: &[CertificateDer<'static>],
+    proxy: Option<&Proxy>,
+) -> Result<ClientBuilder, rustls::Error> {
     let builder = reqwest::Client::builder()
         .redirect(reqwest::redirect::Policy::none())
         .retry(reqwest::retry::never())
         .referer(false)
         .connect_timeout(Duration::from_secs(10))
-        .tls_certs_merge(ca);
-    match proxy {
+        .tls_backend_preconfigured(tls(ca)?);
+    Ok(match proxy {
         Some(proxy) => builder.proxy(proxy.inner.clone()),
         None => builder,
-    }
+    })
+}
+
+/// What reqwest would set up, but a server may also present one of `ca` itself.
+fn tls(ca: &[CertificateDer<'static>]) -> Result<ClientConfig, rustls::Error> {
+    let provider = Arc::new(aws_lc_rs::default_provider());
+    let chains = Verifier::new_with_extra_roots(ca.to_vec(), provider.clone())?;
+    let mut tls = ClientConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()?
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(Trust::new(ca.to_vec(), Arc::new(chains))))
+        .with_no_client_auth();
+    tls.alpn_protocols = vec![b"h2".into(), b"http/1.1".into()];
+    Ok(tls)
 }

@@ -24,17 +24,27 @@ pub fn load(flag: Option<&Path>, environment: &Environment) -> Result<Kubeconfig
     let paths = match (flag, nonempty(environment.get("KUBECONFIG"))) {
         (Some(path), _) => vec![path.to_owned()],
         (None, Some(list)) => env::split_paths(list).collect(),
-        (None, None) => {
-            // Without HOME, Go looks in the current folder and not in the user database.
-            let home = environment.get("HOME").or_else(|| environment.get("USERPROFILE"));
-            vec![home.map(PathBuf::from).unwrap_or_default().join(".kube/config")]
-        }
+        (None, None) => vec![in_home(environment, cfg!(windows))],
     };
     let mut paths =
         paths.into_iter().filter(|path| flag.is_some() || !matches!(path.try_exists(), Ok(false)));
     paths.try_fold(Kubeconfig::default(), |merged, path| {
         merge(merged, &path).map_err(|why| ConfigError::Kubeconfig(path, why))
     })
+}
+
+/// `.kube/config` in the home folder. On Windows client-go takes the first of three homes that has it.
+fn in_home(environment: &Environment, is_windows: bool) -> PathBuf {
+    let variable = |name: &str| nonempty(environment.get(name)).map(str::to_owned);
+    let mut homes = vec![variable("HOME")];
+    if is_windows {
+        let drive = variable("HOMEDRIVE").zip(variable("HOMEPATH"));
+        homes.extend([drive.map(|(drive, path)| drive + &path), variable("USERPROFILE")]);
+    }
+    let config = |home: &str| Path::new(home).join(".kube").join("config");
+    let files: Vec<_> = homes.iter().flatten().map(|home| config(home)).collect();
+    // Without a home, Go looks in the current folder and not in the user database.
+    files.iter().find(|file| file.exists()).or(files.first()).cloned().unwrap_or_else(|| config(""))
 }
 
 /// kube's own reader refuses files that Go takes: a key that stands twice, a context without a cluster.
@@ -93,4 +103,38 @@ fn wrong_at(bytes: &[u8]) -> String {
         return format!("it is wrong at line {}, column {}", at.line(), at.column());
     }
     "a value has the wrong type; `kubectl config view` says which".to_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[rstest::rstest]
+    #[case(true, &["home", "drive", "profile"], "home")]
+    #[case(true, &["drive", "profile"], "drive")]
+    #[case(true, &["profile"], "profile")]
+    #[case(false, &["drive", "profile"], "home")]
+    fn the_home_is_the_one_that_client_go_takes(
+        #[case] is_windows: bool,
+        #[case] with_file: &[&str],
+        #[case] expected: &str,
+    ) {
+        let top = tempfile::tempdir().unwrap();
+        for home in with_file {
+            fs::create_dir_all(top.path().join(home).join(".kube")).unwrap();
+            fs::write(top.path().join(home).join(".kube/config"), "").unwrap();
+        }
+        let top = top.path().display();
+        let variables = [
+            ("HOME", format!("{top}/home")),
+            ("HOMEDRIVE", top.to_string()),
+            ("HOMEPATH", "/drive".to_owned()),
+            ("USERPROFILE", format!("{top}/profile")),
+        ];
+        let environment = variables.map(|(name, value)| (name.to_owned(), value)).into();
+        let expected = format!("{top}/{expected}/.kube/config");
+        assert_eq!(in_home(&environment, is_windows), Path::new(&expected));
+    }
 }

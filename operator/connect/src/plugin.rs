@@ -2,6 +2,8 @@
 //! log in twice, and its errors quote the plugin's output.
 
 use std::{
+    env,
+    path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::Arc,
 };
@@ -18,7 +20,7 @@ use serde_json::{Value, json};
 use tokio::sync::Mutex;
 use tower::BoxError;
 
-use crate::redact::one_line;
+use crate::{Environment, environment, nonempty, redact::one_line};
 
 /// A plugin, and what it printed last.
 #[derive(Clone)]
@@ -74,8 +76,9 @@ fn run(exec: &ExecConfig) -> Result<Credential, BoxError> {
     let interactive = exec.interactive_mode != Some(ExecInteractiveMode::Never);
     let spec = json!({ "interactive": interactive, "cluster": exec.cluster });
     let info = json!({ "apiVersion": exec.api_version, "kind": "ExecCredential", "spec": spec });
-    let mut command =
-        Command::new(exec.command.as_ref().ok_or("the credential plugin has no command")?);
+    let program = exec.command.as_ref().ok_or("the credential plugin has no command")?;
+    let found = cfg!(windows).then(|| find_by_pathext(program, &environment())).flatten();
+    let mut command = Command::new(found.unwrap_or_else(|| program.into()));
     command.args(exec.args.iter().flatten()).env("KUBERNETES_EXEC_INFO", info.to_string());
     command.envs(exec.env.iter().flatten().filter_map(|one| one.get("name").zip(one.get("value"))));
     if interactive {
@@ -95,9 +98,48 @@ fn run(exec: &ExecConfig) -> Result<Credential, BoxError> {
         .ok_or_else(|| "the credential plugin printed no ExecCredential with a status".into())
 }
 
+/// Finds a program as Go does on Windows. Rust only tries `.exe`, and so misses `aws.cmd`.
+fn find_by_pathext(program: &str, environment: &Environment) -> Option<PathBuf> {
+    let listed = nonempty(environment.get("PATHEXT")).unwrap_or(".com;.exe;.bat;.cmd");
+    let listed = listed.to_ascii_lowercase();
+    let as_it_is = Path::new(program).extension().map(|_| "");
+    let endings = as_it_is.into_iter().chain(listed.split(';').filter(|one| !one.is_empty()));
+    let names: Vec<_> = endings.map(|ending| format!("{program}{ending}")).collect();
+    let folders: Vec<_> = if program.contains(['/', '\\', ':']) {
+        vec![PathBuf::new()]
+    } else {
+        env::split_paths(environment.get("PATH")?).filter(|folder| folder.is_absolute()).collect()
+    };
+    let mut files = folders.iter().flat_map(|folder| names.iter().map(|name| folder.join(name)));
+    files.find(|file| file.is_file())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[rstest::rstest]
+    #[case("aws", "", Some("a/aws.cmd"))]
+    #[case("aws", ".EXE", Some("b/aws.exe"))]
+    #[case("aws.exe", ".CMD", Some("b/aws.exe"))]
+    #[case("TOP/b/aws", "", Some("b/aws.exe"))]
+    #[case("az", "", None)]
+    fn on_windows_a_plugin_may_have_any_ending_of_pathext(
+        #[case] program: &str,
+        #[case] pathext: &str,
+        #[case] expected: Option<&str>,
+    ) {
+        let top = tempfile::tempdir().unwrap();
+        let top = top.path();
+        for (folder, file) in [("a", "aws"), ("a", "aws.cmd"), ("b", "aws.exe")] {
+            std::fs::create_dir_all(top.join(folder)).unwrap();
+            std::fs::write(top.join(folder).join(file), "").unwrap();
+        }
+        let path = env::join_paths([top.join("a"), top.join("b")]).unwrap().into_string().unwrap();
+        let environment = [("PATH".into(), path), ("PATHEXT".into(), pathext.into())].into();
+        let found = find_by_pathext(&program.replace("TOP", top.to_str().unwrap()), &environment);
+        assert_eq!(found, expected.map(|file| top.join(file)));
+    }
 
     #[rstest::rstest]
     #[case::token(json!({ "token": "t", "expirationTimestamp": "2999-01-01T00:00:00Z" }), 1)]

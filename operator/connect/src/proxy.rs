@@ -84,7 +84,7 @@ impl Proxy {
         };
         let Some((variable, text)) = first(variables) else { return Ok(None) };
         let exceptions = first(["NO_PROXY", "no_proxy"]).map_or("", |(_, list)| list);
-        if is_loopback(server) || is_excepted(server, &exceptions.to_ascii_lowercase()) {
+        if is_loopback(server) || matches_no_proxy(server, exceptions) {
             return Ok(None);
         }
         Self::read(text, variable, server).map(Some)
@@ -242,8 +242,9 @@ fn is_loopback(uri: &Uri) -> bool {
         || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
-/// Whether `NO_PROXY` names the API server. Go's clients also know entries with a port and with `*.`.
-fn is_excepted(server: &Uri, list: &str) -> bool {
+/// Whether a `NO_PROXY` list names a server, by Go's rules: they include `HOST:PORT` and `*.DOMAIN`.
+pub fn matches_no_proxy(server: &Uri, list: &str) -> bool {
+    let list = list.to_ascii_lowercase();
     let host = server.host().unwrap_or_default().to_ascii_lowercase();
     let port = server
         .port_u16()

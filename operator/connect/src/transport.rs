@@ -2,7 +2,7 @@
 //! (no TCP_NODELAY, 44 ms for each connection), speaks HTTP/1.1 alone, hence one handshake for each
 //! request under way, and takes the environment's proxy whatever the host is.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use http::{HeaderValue, Request, header};
 use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
@@ -22,6 +22,7 @@ use crate::{
     credentials,
     proxy::{Proxy, Route},
     retry::Retries,
+    trust::Trust,
 };
 
 /// A connection that nobody answers any more is noticed after that.
@@ -52,7 +53,10 @@ pub fn transport(config: &Config, options: TransportOptions<'_>) -> Result<Trans
     let TransportOptions { agent, proxy, patience, multiplex } = options;
     let mut config = config.clone();
     let plugin = credentials::settle(&mut config.auth_info)?;
-    let tls = config.rustls_client_config()?;
+    let mut tls = config.rustls_client_config()?;
+    if let Some(trust) = Trust::of(&config)? {
+        tls.dangerous().set_certificate_verifier(Arc::new(trust));
+    }
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
     tcp.set_nodelay(true);

@@ -3,5 +3,6 @@
 use std::process::ExitCode;
 
 fn main() -> ExitCode {
+    belay_connect::use_built_in_name_lookup();
     kubectl_release::main()
 }

@@ -41,7 +41,7 @@ pub struct Settings {
     /// Which hosts may be asked.
     pub hosts: HostPolicy,
     /// Authorities that are trusted beside the system's.
-    pub ca: Vec<reqwest::Certificate>,
+    pub ca: Vec<rustls::pki_types::CertificateDer<'static>>,
     /// The time that all requests for one image have together.
     pub within: Duration,
     /// The most bytes of an answer that are read.
@@ -133,7 +133,7 @@ impl Registry {
     ///
     /// # Errors
     /// When TLS cannot be set up.
-    pub fn new(settings: Settings) -> Result<Self, reqwest::Error> {
+    pub fn new(settings: Settings) -> Result<Self, egress::SetupError> {
         let tokens = settings
             .identity
             .as_ref()
@@ -142,7 +142,7 @@ impl Registry {
         let Settings { hosts, ca, within, limit, lookup, clock, proxy, credentials_file, .. } =
             settings;
         let hosts = Arc::new(hosts);
-        let http = egress::builder(ca, proxy.as_ref());
+        let http = egress::builder(&ca, proxy.as_ref())?;
         let http = if proxy.is_some() { http } else { http.no_proxy() };
         let resolver =
             CheckedResolver { hosts: hosts.clone(), proxy: proxy.map(|proxy| proxy.host), lookup };

@@ -20,7 +20,11 @@ pub(crate) fn github() -> GitHub {
 
 pub(crate) fn settings(github: &GitHub, credential: Credential) -> Settings {
     let base = github.base_url().parse().unwrap();
-    Settings::new(base, credential, belay_adapters::egress::builder([], None).build().unwrap())
+    Settings::new(
+        base,
+        credential,
+        belay_adapters::egress::builder(&[], None).unwrap().build().unwrap(),
+    )
 }
 
 pub(crate) fn anonymous(github: &GitHub) -> Client {

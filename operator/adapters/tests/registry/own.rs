@@ -197,6 +197,8 @@ async fn the_mounted_file_is_read_for_each_check() {
 #[rstest]
 #[case::through_it(LOGIN, "other.example", "found", true)]
 #[case::no_proxy(LOGIN, ".pkg.dev", "found", false)]
+#[case::no_proxy_with_a_star(LOGIN, "*.PKG.dev", "found", false)]
+#[case::no_proxy_for_another_port(LOGIN, ".pkg.dev:1", "found", true)]
 #[case::wrong_password("belay:wrong", "", "407", true)]
 #[tokio::test]
 async fn a_named_registry_is_asked_through_the_proxy(
@@ -207,9 +209,11 @@ async fn a_named_registry_is_asked_through_the_proxy(
 ) {
     let proxy = EgressProxy::start(0).await.unwrap();
     let pod = Pod::new(GOOGLE, |settings| {
-        settings.proxy =
-            Proxy::new(&proxy.url.parse().unwrap(), &[direct.to_owned()], login.split_once(':'))
-                .ok();
+        settings.proxy = Some(Proxy::new(
+            &proxy.url.parse().unwrap(),
+            &[direct.to_owned()],
+            login.split_once(':'),
+        ));
         settings.hosts = settings.hosts.clone().closed(Vec::new());
     })
     .await;

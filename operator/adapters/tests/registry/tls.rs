@@ -1,4 +1,4 @@
-//! A registry whose certificate comes from a private authority.
+//! A registry whose certificate comes from a private authority, or is self-signed.
 
 use std::sync::{Arc, Mutex};
 
@@ -10,16 +10,22 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::fake::{DIGEST, Seen, found, serve, settings, word};
 
+#[rstest::rstest]
 #[tokio::test]
-async fn a_private_authority_is_trusted_where_it_is_handed_in() {
+async fn a_private_authority_is_trusted_where_it_is_handed_in(
+    #[values(false, true)] is_self_signed: bool,
+) {
     let ca_key = KeyPair::generate().unwrap();
-    let mut ca = CertificateParams::new(Vec::<String>::new()).unwrap();
+    let mut ca = CertificateParams::new(vec!["registry.test".to_owned()]).unwrap();
     ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let authority = ca.self_signed(&ca_key).unwrap();
-    let issuer = Issuer::new(ca, ca_key);
-    let key = KeyPair::generate().unwrap();
-    let leaf = CertificateParams::new(vec!["registry.test".to_owned()]).unwrap();
-    let leaf = leaf.signed_by(&key, &issuer).unwrap();
+    let (leaf, key) = if is_self_signed {
+        (authority.clone(), ca_key)
+    } else {
+        let key = KeyPair::generate().unwrap();
+        let leaf = CertificateParams::new(vec!["registry.test".to_owned()]).unwrap();
+        (leaf.signed_by(&key, &Issuer::new(ca, ca_key)).unwrap(), key)
+    };
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(key.serialize_der()));
     let config = rustls::ServerConfig::builder_with_provider(provider)
@@ -48,7 +54,7 @@ async fn a_private_authority_is_trusted_where_it_is_handed_in() {
     let client = Registry::new(settings.clone()).unwrap();
     assert_eq!(word(&client.head(&image, None).await), "transport");
     assert_eq!(log.lock().unwrap().len(), 0, "nothing is sent to whom is not trusted");
-    let ca = vec![reqwest::Certificate::from_der(authority.der()).unwrap()];
+    let ca = vec![authority.der().clone()];
     let client = Registry::new(Settings { ca, ..settings }).unwrap();
     assert_eq!(word(&client.head(&image, None).await), format!("found {DIGEST}"));
 }

@@ -30,10 +30,10 @@ pub(super) fn argocd(
     if url.scheme() != "https" && !is_loopback(url) && hosts.check(url).is_err() {
         return Err(ConfigError::PlainArgoCd);
     }
-    let http =
-        egress::builder(certificates("--argocd-ca-file", run.argocd_ca_file.as_deref())?, proxy)
-            .build();
-    let http = http.map_err(|error| ConfigError::Tls { what: "Argo CD", source: error.into() })?;
+    let tls = |source| ConfigError::Tls { what: "Argo CD", source };
+    let ca = certificates("--argocd-ca-file", run.argocd_ca_file.as_deref())?;
+    let http = egress::builder(&ca, proxy).map_err(|error| tls(error.into()))?;
+    let http = http.build().map_err(|error| tls(error.into()))?;
     // It appears in the status of Rollbacks, so it must hold no password.
     let url = url.origin().ascii_serialization() + url.path().trim_end_matches('/');
     Ok(Some(ArgoCd { url, token_file, http }))

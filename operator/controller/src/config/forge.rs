@@ -12,7 +12,8 @@ use belay_adapters::{
     registry::HostPolicy,
 };
 use belay_api::Duration;
-use reqwest::{Certificate, Url};
+use reqwest::Url;
+use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 
 use super::ConfigError;
 use crate::cli::GithubArguments;
@@ -68,8 +69,8 @@ impl ForgeConfig {
     pub fn client(&self, clock: Clock) -> Result<Client, ConfigError> {
         let tls = |source| ConfigError::Tls { what: "GitHub", source };
         let ca = certificates("--github-ca-file", self.ca_file.as_deref())?;
-        let http =
-            egress::builder(ca, self.proxy.as_ref()).build().map_err(|error| tls(error.into()))?;
+        let http = egress::builder(&ca, self.proxy.as_ref()).map_err(|error| tls(error.into()))?;
+        let http = http.build().map_err(|error| tls(error.into()))?;
         let settings = Settings::new(self.base.clone(), self.credential.clone(), http);
         Client::new(Settings { clock, ..settings }).map_err(|error| tls(error.into()))
     }
@@ -87,14 +88,14 @@ pub(super) fn is_loopback(url: &Url) -> bool {
 pub(super) fn certificates(
     option: &'static str,
     file: Option<&Path>,
-) -> Result<Vec<Certificate>, ConfigError> {
+) -> Result<Vec<CertificateDer<'static>>, ConfigError> {
     let Some(path) = file else { return Ok(Vec::new()) };
     let path = path.to_owned();
     let pem = match fs::read(&path) {
         Ok(pem) => pem,
         Err(source) => return Err(ConfigError::Certificates { option, path, source }),
     };
-    match Certificate::from_pem_bundle(&pem) {
+    match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
         Ok(found) if !found.is_empty() => Ok(found),
         // A bundle without any is mostly a wrong key of a Secret; nothing of it is repeated.
         Ok(_) | Err(_) => Err(ConfigError::NoCertificate { option, path }),

@@ -20,5 +20,5 @@ pub(super) fn proxy(run: &Run) -> Result<Option<Proxy>, ConfigError> {
         let login = text.split_once(':');
         login.ok_or_else(|| ConfigError::ProxyLogin("expected USER:PASSWORD".to_owned()))
     });
-    Proxy::new(&url, &run.no_proxy, login.transpose()?).map(Some).map_err(|_| ConfigError::ProxyUrl)
+    Ok(Some(Proxy::new(&url, &run.no_proxy, login.transpose()?)))
 }

@@ -82,9 +82,8 @@ impl RegistryConfig {
         let Self { hosts, proxy, credentials_file, identity, .. } = self.clone();
         let settings =
             Settings { ca, clock, proxy, credentials_file, identity, ..Settings::new(hosts) };
-        let tls =
-            |source: reqwest::Error| ConfigError::Tls { what: "registries", source: source.into() };
-        Registry::new(settings).map_err(tls)
+        Registry::new(settings)
+            .map_err(|source| ConfigError::Tls { what: "registries", source: source.into() })
     }
 }
 

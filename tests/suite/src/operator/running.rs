@@ -188,7 +188,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
         ..ForgeSettings::new(
             base.parse()?,
             token,
-            belay_adapters::egress::builder([], None).build()?,
+            belay_adapters::egress::builder(&[], None)?.build()?,
         )
     })?;
     let own = format!("http://{}", bed.world.registry.host());

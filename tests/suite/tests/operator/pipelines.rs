@@ -42,7 +42,7 @@ pub(crate) fn drivers(bed: &Bed, argocd: &str) -> Result<Wiring> {
     let argocd = ArgoCd {
         url: argocd.to_owned(),
         token_file: bed.token.path().to_owned(),
-        http: belay_adapters::egress::builder([], None).build()?,
+        http: belay_adapters::egress::builder(&[], None)?.build()?,
     };
     let allow =
         Allow::default().with_deployments(vec![format!("{}={REPO}", bed.namespace).parse()?]);

@@ -48,6 +48,9 @@ impl Region {
                 name,
                 format!("https://{}.{name}.api.aws", ecr.trim_start_matches("dkr-")),
             ),
+            [account, "dkr-ecr", name, "on", "amazonwebservices", "com", "cn"] => {
+                (account, name, format!("https://ecr.{name}.api.amazonwebservices.com.cn"))
+            }
             _ => return None,
         };
         // Anybody can have a bucket below `s3.amazonaws.com`.

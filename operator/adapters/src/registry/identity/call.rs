@@ -23,10 +23,13 @@ pub(super) struct Calls {
 }
 
 impl Calls {
-    pub(super) fn new(environment: Environment, settings: &Settings) -> reqwest::Result<Self> {
+    pub(super) fn new(
+        environment: Environment,
+        settings: &Settings,
+    ) -> Result<Self, egress::SetupError> {
         Ok(Self {
-            local: egress::builder(settings.ca.clone(), None).no_proxy().build()?,
-            remote: egress::builder(settings.ca.clone(), settings.proxy.as_ref()).build()?,
+            local: egress::builder(&settings.ca, None)?.no_proxy().build()?,
+            remote: egress::builder(&settings.ca, settings.proxy.as_ref())?.build()?,
             clock: settings.clock.clone(),
             environment,
             within: settings.within / 3,

@@ -8,7 +8,9 @@ use super::{Token, call::Calls};
 use crate::clock::after;
 
 pub(super) fn owns(host: &str) -> bool {
-    host == "gcr.io" || [".gcr.io", "-docker.pkg.dev"].iter().any(|end| host.ends_with(end))
+    let labels: Vec<_> = host.split('.').collect();
+    matches!(labels[..], ["gcr", "io"] | ["docker", _, "rep", "pkg", "dev"])
+        || [".gcr.io", "-docker.pkg.dev"].iter().any(|end| host.ends_with(end))
 }
 
 pub(super) async fn token(calls: &Calls) -> Result<Token, String> {

@@ -108,7 +108,10 @@ pub(super) struct Tokens {
 }
 
 impl Tokens {
-    pub(super) fn new(identity: &Identity, settings: &Settings) -> reqwest::Result<Self> {
+    pub(super) fn new(
+        identity: &Identity,
+        settings: &Settings,
+    ) -> Result<Self, crate::egress::SetupError> {
         Ok(Self {
             cloud: identity.cloud,
             calls: Calls::new(identity.environment.clone(), settings)?,
@@ -186,6 +189,10 @@ mod tests {
     #[rstest]
     #[case("123456789012.dkr.ecr.eu-west-1.amazonaws.com", Some(Cloud::Aws))]
     #[case("europe-west3-docker.pkg.dev", Some(Cloud::Google))]
+    #[case("123456789012.dkr-ecr.cn-north-1.on.amazonwebservices.com.cn", Some(Cloud::Aws))]
+    #[case("docker.me-central2.rep.pkg.dev", Some(Cloud::Google))]
+    #[case("docker.a.b.rep.pkg.dev", None)]
+    #[case("docker.me-central2.rep.pkg.dev.example", None)]
     #[case("gcr.io", Some(Cloud::Google))]
     #[case("eu.gcr.io", Some(Cloud::Google))]
     #[case("acme.azurecr.io", Some(Cloud::Azure))]
