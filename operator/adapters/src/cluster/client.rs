@@ -7,7 +7,7 @@ use http::{Request, Response};
 use kube::client::Body;
 use tower::{BoxError, Service, ServiceExt as _};
 
-use super::{ServerClock, pace::PaceWatches};
+use super::{ServerClock, lists::PatientLists, pace::PaceWatches};
 use crate::retry_after;
 
 /// What the operator calls itself.
@@ -47,15 +47,15 @@ pub fn transport(config: &kube::Config) -> kube::Result<Transport> {
 /// A client over `send` that sets `clock` by the date of every answer.
 pub fn over<S, B>(config: &kube::Config, clock: &ServerClock, send: S) -> kube::Client
 where
-    S: Service<Request<Body>, Response = Response<B>> + Send + 'static,
+    S: Service<Request<Body>, Response = Response<B>> + Clone + Send + 'static,
     S::Future: Send + 'static,
     S::Error: Into<BoxError>,
     B: http_body::Body<Data = bytes::Bytes> + Send + 'static,
     B::Error: Into<BoxError>,
 {
-    let clock = clock.clone();
+    let noted = clock.clone();
     let service = send.map_future(move |answer| {
-        let (clock, asked) = (clock.clone(), Instant::now());
+        let (clock, asked) = (noted.clone(), Instant::now());
         async move {
             let answer: Response<B> = answer.await?;
             if let Some(date) = retry_after::date(answer.headers()) {
@@ -64,6 +64,7 @@ where
             Ok::<_, S::Error>(answer)
         }
     });
+    let service = PatientLists::new(service, clock.clone());
     kube::Client::new(PaceWatches(service), &config.default_namespace)
 }
 

@@ -11,7 +11,7 @@
 //! * [`Stopper`] stops another operator.
 //! * [`Events`] tells users what was done.
 //!
-//! Nothing is decided here: no call is repeated, none is left out because of what an object holds.
+//! Nothing is decided here: only lists and watches are repeated, and no call is left out because of what an object holds.
 
 mod analysis;
 mod client;
@@ -21,6 +21,7 @@ mod events;
 #[cfg(test)]
 mod fake;
 mod lease;
+mod lists;
 mod pace;
 mod pods;
 mod scaler;

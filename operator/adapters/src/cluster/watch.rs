@@ -6,11 +6,12 @@ use futures::StreamExt as _;
 use kube::{
     Api, Resource, ResourceExt as _,
     runtime::{
-        WatchStreamExt as _,
-        watcher::{self, Error, Event, watcher},
+        utils::Backoff as _,
+        watcher::{self, DefaultBackoff, Error, Event, watcher},
     },
 };
 use serde::de::DeserializeOwned;
+use tokio::time::Instant;
 
 /// Namespaces and names of objects.
 pub type Names = HashSet<(String, String)>;
@@ -41,10 +42,15 @@ pub async fn watch<K>(api: Api<K>, config: watcher::Config, mut cache: impl Cach
 where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
 {
+    // kube's own back-off starts over with each list, so it never slows down one that keeps failing.
+    let mut backoff = DefaultBackoff::default();
     loop {
-        let mut events = pin!(watcher(api.clone(), config.clone()).default_backoff());
+        let mut events = pin!(watcher(api.clone(), config.clone()));
         let mut listed = Names::new();
         while let Some(event) = events.next().await {
+            if matches!(event, Ok(Event::Apply(_) | Event::Delete(_))) {
+                backoff.reset();
+            }
             match event {
                 Ok(Event::Init) => listed.clear(),
                 Ok(Event::InitApply(object)) => {
@@ -58,8 +64,102 @@ where
                     if cache.failed(error).await == Recovery::Relist {
                         break;
                     }
+                    let wait = backoff.next().unwrap_or_default();
+                    tokio::time::sleep_until(Instant::now() + wait).await;
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use k8s_openapi::api::core::v1::ConfigMap;
+    use rstest::rstest;
+    use serde_json::json;
+
+    use super::*;
+    use crate::cluster::{
+        ServerClock,
+        fake::{Answer, Server},
+        over,
+    };
+
+    impl Cache<ConfigMap> for &mut Names {
+        fn put(&mut self, _: ConfigMap) {}
+
+        fn remove(&mut self, _: &ConfigMap) {}
+
+        fn retain(&mut self, listed: &Names) {
+            self.clone_from(listed);
+        }
+
+        async fn failed(&mut self, _: Error) -> Recovery {
+            Recovery::Resume
+        }
+    }
+
+    fn page(name: &str, next: &str) -> Answer {
+        let metadata = json!({ "resourceVersion": "1", "continue": next });
+        Answer::ok(&json!({ "metadata": metadata, "items": [{ "metadata": { "name": name } }] }))
+    }
+
+    fn refused(status: u16, retry_after: Option<&str>) -> Answer {
+        let answer = Answer::Of(status, Vec::new(), "try again later".to_owned());
+        retry_after.into_iter().fold(answer, |answer, wait| answer.with("retry-after", wait))
+    }
+
+    /// Watches for so many virtual seconds. Returns the requests, and how many objects were listed.
+    async fn watched(answers: Vec<Answer>, seconds: u64) -> (Vec<&'static str>, usize) {
+        let server = Server::answering(answers);
+        let served = server.clone();
+        let send = tower::service_fn(move |request| served.clone().serve(request));
+        let config = kube::Config::new("https://api.example".parse().unwrap());
+        let api = Api::<ConfigMap>::all(over(&config, &ServerClock::new(), send));
+        let mut listed = Names::new();
+        let watching = watch(api, watcher::Config::default(), &mut listed);
+        tokio::time::timeout(Duration::from_secs(seconds), watching).await.unwrap_err();
+        let requests = server.asked().into_iter().map(|asked| {
+            let has = |start: &&str| asked.query.iter().any(|part| part.starts_with(start));
+            ["watch", "continue"].into_iter().find(has).unwrap_or("list")
+        });
+        (requests.collect(), listed.len())
+    }
+
+    #[rstest]
+    #[case::backs_off(None, 3..=6)]
+    #[case::obeys_retry_after(Some("20"), 2..=2)]
+    #[tokio::test(start_paused = true)]
+    async fn a_list_that_keeps_failing_slows_down(
+        #[case] retry_after: Option<&str>,
+        #[case] expected: std::ops::RangeInclusive<usize>,
+    ) {
+        let (requests, _) = watched(vec![refused(429, retry_after); 50], 30).await;
+        assert!(expected.contains(&requests.len()), "{requests:?}");
+    }
+
+    #[rstest]
+    #[case::not_before_its_time(429, Some("8"), 15, &["list", "continue", "continue"], 0)]
+    #[case::throttled(429, Some("8"), 17, &["list", "continue", "continue", "continue", "watch"], 2)]
+    #[case::unavailable(503, None, 17, &["list", "continue", "continue", "continue", "watch"], 2)]
+    #[tokio::test(start_paused = true)]
+    async fn only_the_refused_page_is_repeated(
+        #[case] status: u16,
+        #[case] retry_after: Option<&str>,
+        #[case] seconds: u64,
+        #[case] requests: &[&str],
+        #[case] listed: usize,
+    ) {
+        let refusal = refused(status, retry_after);
+        let answers = vec![page("a", "next"), refusal.clone(), refusal, page("b", "")];
+        assert_eq!(watched(answers, seconds).await, (requests.to_vec(), listed));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_expired_page_starts_the_list_again() {
+        let answers = vec![page("a", "next"), refused(410, None), page("b", "")];
+        assert_eq!(watched(answers, 5).await, (vec!["list", "continue", "list", "watch"], 1));
     }
 }

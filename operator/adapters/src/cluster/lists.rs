@@ -1,0 +1,103 @@
+//! kube ignores `Retry-After`, and starts a list again from its first page when any page is refused.
+//! A large list on a busy API server would then never end.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError},
+    task::{Context, Poll},
+    time::Duration,
+};
+
+use futures::future::BoxFuture;
+use http::{Method, Request, Response, StatusCode};
+use kube::{client::Body, runtime::watcher::DefaultBackoff};
+use tokio::time::Instant;
+use tower::{BoxError, Service, ServiceExt as _};
+
+use super::ServerClock;
+use crate::retry_after;
+
+/// How often a refused page is repeated, as in client-go.
+const RETRIES: usize = 10;
+
+/// Delays lists and watches until the time that the API server asked for, and repeats a refused
+/// later page. A refused first page fails at once, so that its caller knows that its cache is stale.
+#[derive(Clone)]
+pub(super) struct PatientLists<S> {
+    inner: S,
+    clock: ServerClock,
+    /// When each path may be listed or watched again.
+    not_before: Arc<Mutex<HashMap<String, Instant>>>,
+}
+
+impl<S, B> PatientLists<S>
+where
+    S: Service<Request<Body>, Response = Response<B>, Error: Into<BoxError>>,
+{
+    pub(super) fn new(inner: S, clock: ServerClock) -> Self {
+        Self { inner, clock, not_before: Arc::default() }
+    }
+
+    async fn send(mut self, request: Request<Body>) -> Result<Response<B>, BoxError> {
+        let query = request.uri().query().unwrap_or_default();
+        let has = |start: &str| query.split('&').any(|part| part.starts_with(start));
+        if request.method() != Method::GET || !(has("limit=") || has("watch=true")) {
+            return self.inner.oneshot(request).await.map_err(Into::into);
+        }
+        let mut backoff =
+            DefaultBackoff::default().take(if has("continue=") { RETRIES } else { 0 });
+        let (head, _) = request.into_parts();
+        let path = head.uri.path();
+        loop {
+            if let Some(time) = self.allowed_from(path) {
+                tokio::time::sleep_until(time).await;
+            }
+            let request = Request::from_parts(head.clone(), Body::empty());
+            let inner = self.inner.ready().await.map_err(Into::into)?;
+            let answer = inner.call(request).await.map_err(Into::into)?;
+            let status = answer.status();
+            if status != StatusCode::TOO_MANY_REQUESTS && !status.is_server_error() {
+                return Ok(answer);
+            }
+            let (asked, own) =
+                (retry_after::of(answer.headers(), self.clock.now()), backoff.next());
+            if let Some(wait) = asked.or(own) {
+                self.postpone(path, wait);
+            }
+            if own.is_none() {
+                return Ok(answer);
+            }
+            tracing::warn!(path, %status, "a page of a list was refused; it is requested again");
+        }
+    }
+
+    fn allowed_from(&self, path: &str) -> Option<Instant> {
+        let mut times = self.not_before.lock().unwrap_or_else(PoisonError::into_inner);
+        times.retain(|_, time| *time > Instant::now());
+        times.get(path).copied()
+    }
+
+    fn postpone(&self, path: &str, wait: Duration) {
+        let mut times = self.not_before.lock().unwrap_or_else(PoisonError::into_inner);
+        times.insert(path.to_owned(), Instant::now() + wait);
+    }
+}
+
+impl<S, B> Service<Request<Body>> for PatientLists<S>
+where
+    S: Service<Request<Body>, Response = Response<B>, Error: Into<BoxError>, Future: Send>,
+    S: Clone + Send + 'static,
+    B: Send + 'static,
+{
+    type Response = Response<B>;
+    type Error = BoxError;
+    type Future = BoxFuture<'static, Result<Response<B>, BoxError>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<Body>) -> Self::Future {
+        Box::pin(self.clone().send(request))
+    }
+}
