@@ -189,9 +189,13 @@ impl<'a> Planner<'a> {
     fn is_taken_over_by_name(&self, manager: &str) -> bool {
         let owners = self.others().into_iter().chain(&self.workload.annotation_held_by);
         let mut named = owners.filter(|owner| owner.manager == manager).peekable();
+        // `kubectl apply --server-side` owns every image that it leaves as it is. An image that it
+        // changed counts as a person's, and stops the plan before this point.
+        let may_replace =
+            |owner: &HeldBy| self.is_taken_over(owner) || (manager == "kubectl" && owner.applies);
         // The API server's name for the owner of everything after `managedFields` were cleared.
         manager == belay_ownership::BEFORE_FIRST_APPLY
-            || named.peek().is_some() && named.all(|owner| self.is_taken_over(owner))
+            || named.peek().is_some() && named.all(may_replace)
     }
 
     /// A person's leave to take over once counts while that manager holds that value.

@@ -193,6 +193,7 @@ fn a_person_is_respected(
         ("kubectl-edit", false),
         ("kubectl-set", false),
         ("kubectl-client-side-apply", true),
+        ("kubectl", true),
         ("Lens", false),
         ("Helm", false),
         ("helm-deployer", true),
@@ -384,6 +385,26 @@ fn force_needs_leave_against_all_that_conflict(#[case] managers: &[&str], #[case
     case.publish("v1.2.0");
     let managers = managers.iter().map(|one| (*one).to_owned()).collect();
     case.refusals = vec![Refusal::Conflict { managers }];
+    let steps = case.work(HOUR);
+    assert_eq!(applies(&steps).iter().any(|(_, forced)| *forced), forced, "{steps:?}");
+}
+
+#[rstest]
+#[case::kubectl_apply_server_side("kubectl", true, true)]
+#[case::kubectl_rollout_undo("kubectl", false, false)]
+#[case::pulumi("pulumi-resource-kubernetes", false, true)]
+#[case::pulumi_on_windows("pulumi-resource-kubernetes.exe", false, true)]
+fn a_tool_that_applied_the_running_image_does_not_stop_the_next_update(
+    #[case] manager: &str,
+    #[case] applies_it: bool,
+    #[case] forced: bool,
+) {
+    let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
+    let now = case.now;
+    case.workload().containers[0].held_by.push(held_by(manager, applies_it, now));
+    case.passes();
+    case.publish("v1.2.0");
+    case.refusals = vec![Refusal::Conflict { managers: vec![manager.to_owned()] }];
     let steps = case.work(HOUR);
     assert_eq!(applies(&steps).iter().any(|(_, forced)| *forced), forced, "{steps:?}");
 }

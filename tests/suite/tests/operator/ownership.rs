@@ -295,3 +295,29 @@ async fn ours(bed: &Bed) -> Result<()> {
     ensure!(paths == expected, "{paths:?}");
     Ok(())
 }
+
+#[rstest]
+#[case::pulumis_helm("pulumi-resource-kubernetes", false)]
+#[case::kubectl_apply_server_side("kubectl", true)]
+#[tokio::test]
+async fn what_a_tool_created_or_applied_is_updated_without_adopt(
+    #[case] manager: &str,
+    #[case] applies: bool,
+) -> Result<()> {
+    let bed = Bed::new("tool").await?;
+    bed.release("v1.0.0").await?;
+    if applies {
+        apply(&bed, manager, Some(&bed.image("1.0.0"))).await?;
+    } else {
+        bed.create(&bed.web("1.0.0"), manager).await?;
+    }
+    let _operator = bed.operator()?;
+    bed.wait_for_healthy("web", "v1.0.0").await?;
+    roll(&bed, "v1.1.0").await?;
+    if applies {
+        // The post-renderer has kept the image, so kubectl becomes its second owner.
+        apply(&bed, manager, Some(&bed.image("1.1.0"))).await?;
+        roll(&bed, "v1.2.0").await?;
+    }
+    Ok(())
+}
