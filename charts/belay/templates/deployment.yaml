@@ -100,7 +100,7 @@ spec:
         {{- end }}
         {{- with include "belay.webhookPort" . }}
         - --webhook-secret-file=/etc/belay/webhook/secret
-        - --webhook-bind=0.0.0.0:{{ . }}
+        - --webhook-bind=[::]:{{ . }}
         {{- end }}
         {{- range $host, $mirror := .Values.registry.mirrors }}
         - {{ printf "--registry-mirror=%s=%s" $host $mirror | quote }}
@@ -141,7 +141,7 @@ spec:
         - {{ printf "--poll-interval=%s" .Values.pollInterval | quote }}
         - {{ printf "--revert-window=%s" .Values.revertWindow | quote }}
         - {{ printf "--max-concurrent-rollouts=%d" (int .Values.maxConcurrentRollouts) | quote }}
-        - --health-bind=0.0.0.0:8080
+        - --health-bind=[::]:8080
         - --admin-bind=127.0.0.1:8081
         - {{ printf "--log-format=%s" .Values.logFormat | quote }}
         - {{ printf "--log-filter=%s" .Values.logFilter | quote }}

@@ -14,6 +14,7 @@ pub mod explain;
 mod forge;
 mod images;
 pub mod key;
+mod listen;
 mod memory;
 pub mod metrics;
 mod namespaces;

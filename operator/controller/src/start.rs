@@ -16,6 +16,7 @@ use crate::{
     admin::{Bounds, serve_admin, serve_health, serve_webhook},
     cli::ReleasePauses,
     config::Config,
+    listen::listen,
     metrics::{ForgeSample, Metrics, Sample},
     release_pauses::{self, Task},
     run::{Handle, Options, Parts, operate},
@@ -111,7 +112,7 @@ fn connect(clock: &ServerClock) -> anyhow::Result<kube::Client> {
 }
 
 async fn bind(option: &str, address: SocketAddr) -> anyhow::Result<TcpListener> {
-    let bound = TcpListener::bind(address).await;
+    let bound = listen(address).await;
     bound.with_context(|| format!("listen on {address}; another address is set with {option}"))
 }
 

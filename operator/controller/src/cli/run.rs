@@ -1,7 +1,7 @@
 //! `belay-operator run`
 
 use std::{
-    net::{Ipv4Addr, SocketAddr},
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     path::PathBuf,
 };
 
@@ -99,7 +99,7 @@ pub struct Run {
     #[arg(long, value_name = "URL", env = "BELAY_PROXY", hide_env_values = true)]
     pub proxy: Option<String>,
 
-    /// Hosts, domains and networks that are reached without the proxy; repeatable
+    /// Hosts, domains and networks that are reached without the proxy, as in Go's NO_PROXY; repeatable
     #[arg(
         long,
         value_name = "HOST",
@@ -238,11 +238,11 @@ pub struct Run {
     #[arg(long, value_name = "FILE", env = "BELAY_ARGOCD_CA_FILE")]
     pub argocd_ca_file: Option<PathBuf>,
 
-    /// Where /healthz, /readyz and /metrics are served
+    /// Where /healthz, /readyz and /metrics are served. The default is every IPv6 and IPv4 address
     #[arg(
         long,
         value_name = "IP:PORT",
-        default_value_t = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 8080)),
+        default_value_t = SocketAddr::from((Ipv6Addr::UNSPECIFIED, 8080)),
         env = "BELAY_HEALTH_BIND"
     )]
     pub health_bind: SocketAddr,
@@ -265,7 +265,7 @@ pub struct Run {
     pub webhook_secret_file: Option<PathBuf>,
 
     /// Where GitHub's webhook is received
-    #[arg(long, value_name = "IP:PORT", default_value_t = SocketAddr::from((Ipv4Addr::UNSPECIFIED, 8082)), env = "BELAY_WEBHOOK_BIND")]
+    #[arg(long, value_name = "IP:PORT", default_value_t = SocketAddr::from((Ipv6Addr::UNSPECIFIED, 8082)), env = "BELAY_WEBHOOK_BIND")]
     pub webhook_bind: SocketAddr,
 
     /// How it logs.

@@ -70,7 +70,7 @@ fn the_defaults_are_the_released_ones() {
     assert_eq!(run.github.github_url.as_str(), "https://api.github.com/");
     assert_eq!((run.poll_interval.as_secs(), run.revert_window.as_secs()), (60, 3600));
     assert_eq!(run.max_concurrent_rollouts, 10);
-    assert_eq!(run.health_bind.to_string(), "0.0.0.0:8080");
+    assert_eq!(run.health_bind.to_string(), "[::]:8080");
     assert_eq!(run.admin_bind.to_string(), "127.0.0.1:8081");
     assert_eq!((run.log.log_format, run.log.log_filter.as_str()), (LogFormat::Text, "info"));
     assert!(run.check_platforms && !run.read_pull_secrets && !run.allow_image_check_skip);

@@ -1,0 +1,66 @@
+//! Listening sockets. The kubelet probes a pod's primary address, which may be of either family.
+
+use std::{
+    io,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+};
+
+use socket2::{Domain, Socket, Type};
+use tokio::net::{TcpListener, TcpSocket};
+
+const BACKLOG: u32 = 128;
+
+/// Listens on `address`. `[::]` means IPv6 and IPv4, or IPv4 alone on a host without IPv6.
+pub(crate) async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
+    if address.ip() == Ipv6Addr::UNSPECIFIED {
+        everywhere(dual_stack(), address.port()).await
+    } else {
+        TcpListener::bind(address).await
+    }
+}
+
+/// Whether an IPv6 socket also takes IPv4 would otherwise depend on the host's settings.
+fn dual_stack() -> io::Result<TcpSocket> {
+    let socket = Socket::new(Domain::IPV6, Type::STREAM, None)?;
+    socket.set_only_v6(false)?;
+    socket.set_reuse_address(cfg!(unix))?;
+    socket.set_nonblocking(true)?;
+    Ok(TcpSocket::from_std_stream(socket.into()))
+}
+
+async fn everywhere(dual_stack: io::Result<TcpSocket>, port: u16) -> io::Result<TcpListener> {
+    let bound = dual_stack.and_then(|socket| {
+        socket.bind((Ipv6Addr::UNSPECIFIED, port).into())?;
+        socket.listen(BACKLOG)
+    });
+    match bound {
+        Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
+            tracing::info!(%error, port, "IPv6 is not available; listening on IPv4 only");
+            TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)).await
+        }
+        bound => bound,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::net::TcpStream;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn both_families_reach_one_listener() {
+        let listener = listen("[::]:0".parse().unwrap()).await.unwrap();
+        let address = listener.local_addr().unwrap();
+        for host in ["::1", "127.0.0.1"] {
+            TcpStream::connect((host, address.port())).await.expect(host);
+        }
+        assert_eq!(listen(address).await.unwrap_err().kind(), io::ErrorKind::AddrInUse);
+    }
+
+    #[tokio::test]
+    async fn without_ipv6_it_listens_on_ipv4() {
+        let listener = everywhere(Err(io::ErrorKind::Unsupported.into()), 0).await.unwrap();
+        TcpStream::connect(("127.0.0.1", listener.local_addr().unwrap().port())).await.unwrap();
+    }
+}
