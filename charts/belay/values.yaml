@@ -62,6 +62,10 @@ admissionPolicy:
     # Fields of containers: [resources].
     containerFields: []
 
+# What the cluster does when Helm, run without the post-renderer, would change an image that Belay updates: off, warn or deny.
+# deny is recommended. It also refuses a `helm rollback` to another image. Installs a ValidatingAdmissionPolicy.
+helmGuard: "off"
+
 serviceAccount:
   create: true
   # Empty: the name of the Deployment.
@@ -181,11 +185,9 @@ resources:
     memory: 256Mi
 
 # Security of the pod and of its container, as Kubernetes names the fields: the "restricted" Pod Security Standard.
+# They name no user, because OpenShift assigns one. Elsewhere the image's user, 65532, applies.
 podSecurityContext:
   runAsNonRoot: true
-  runAsUser: 65532
-  runAsGroup: 65532
-  fsGroup: 65532
   seccompProfile:
     type: RuntimeDefault
 securityContext:

@@ -8,10 +8,11 @@ use serde_json::Value;
 
 use super::{
     service::Service,
-    stage::{SHOP, Stage},
+    stage::{HOME, SHOP, Stage},
     tell,
 };
 use crate::{
+    guard,
     helms::OPERATOR,
     keda::{Change, Kind, Log, SCALE_IN},
     rollouts::objects::version,
@@ -30,7 +31,7 @@ pub(super) struct Act {
 }
 
 /// All acts.
-pub(super) const ACTS: [Act; 9] = [
+pub(super) const ACTS: [Act; 10] = [
     Act { title: "Helm installs a web service", play: |stage| Box::pin(install(stage)) },
     Act { title: "A release is published", play: |stage| Box::pin(roll(stage)) },
     Act { title: "Helm 3 without belay", play: |stage| Box::pin(three_alone(stage)) },
@@ -40,6 +41,7 @@ pub(super) const ACTS: [Act; 9] = [
     Act { title: "Helm 4 with belay", play: |stage| Box::pin(kept(stage.api(), "four")) },
     Act { title: "A person goes back", play: |stage| Box::pin(person(stage)) },
     Act { title: "An autoscaler takes over", play: |stage| Box::pin(autoscaled(stage)) },
+    Act { title: "The guard stops a forgotten flag", play: |stage| Box::pin(guarded(stage)) },
 ];
 
 async fn install(stage: &Stage) -> Result<String> {
@@ -252,4 +254,29 @@ async fn autoscaled(stage: &Stage) -> Result<String> {
         tell::fact("still 5 replicas: no reset, and no conflict");
     }
     Ok("5 replicas survive both Helms".to_owned())
+}
+
+async fn guarded(stage: &Stage) -> Result<String> {
+    const UPGRADE: &str = "--set minReplicas=5 --set motd=guarded";
+    let web = stage.web();
+    tell::say("Somebody will forget the flag again. So let the cluster refuse that.");
+    tell::command(&format!(
+        "helm upgrade belay charts/belay --namespace {HOME} --reuse-values --set helmGuard=deny"
+    ));
+    guard::switch_to(stage.cluster, HOME, "deny").await?;
+    let refused = web.helm("upgrade", UPGRADE).await?;
+    tell::output(&refused.stderr);
+    ensure!(
+        !refused.status.success() && refused.stderr.contains(guard::MESSAGE),
+        "it was not refused"
+    );
+    let live = web.live().await?;
+    ensure!(live == web.image("1.3.0"), "{live} is live");
+    tell::fact("the cluster refused Helm 3; 1.3.0 still runs");
+    let _ = web.helm("upgrade", &format!("{UPGRADE} --post-renderer belay")).await?.ok()?;
+    let (live, said) = (web.live().await?, web.motd().await?);
+    ensure!(live == web.image("1.3.0") && said == "guarded", "{live} is live, MOTD is {said}");
+    tell::fact("with the flag, the same upgrade succeeds and keeps 1.3.0");
+    web.ready(5, "1.3.0").await?;
+    Ok("refused; repaired with the flag".to_owned())
 }

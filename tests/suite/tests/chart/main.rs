@@ -7,6 +7,7 @@ mod bed;
 mod company;
 mod crds;
 mod failover;
+mod guard;
 mod hosted;
 mod people;
 mod pod;

@@ -37,6 +37,7 @@ fn everything() -> Value {
         "podAnnotations": { "a.example/b": "c" }, "nodeSelector": { "disk": "ssd" },
         "tolerations": [{ "operator": "Exists" }], "priorityClassName": "high",
         "affinity": { "nodeAffinity": {} }, "admissionPolicy": { "install": true },
+        "helmGuard": "deny",
         "rbac": { "editCanRollback": true },
         "serviceMonitor": { "install": true, "interval": "1m", "labels": { "release": "prometheus" } },
         "prometheusRule": { "install": true, "labels": { "release": "prometheus" } },
@@ -89,18 +90,41 @@ async fn one_replica_runs_and_leaves_a_lost_node_after_30_seconds() -> Result<()
     Ok(())
 }
 
-/// The profile `restricted` of the Pod Security Standards, and a root that cannot be written.
+/// The API server judges Pod Security's `restricted`. OpenShift's `restricted-v2` also refuses fixed ids.
 #[tokio::test]
 async fn the_pods_are_restricted() -> Result<()> {
     let objects = render(Binary::Helm4, &json!({})).await?;
     let job = of_kind(&objects, "Job").next().context("no Job")?;
-    restricted(&deployment(&objects)?["spec"]["template"]["spec"])?;
-    restricted(&job["spec"]["template"]["spec"])
+    let cluster = crate::bed::cluster().await?;
+    let namespace = cluster.namespace("restricted").await?;
+    let kubectl = || anyhow::Ok(cluster.tool(Binary::Kubectl)?.args(["--namespace", &namespace]));
+    let enforce = "pod-security.kubernetes.io/enforce=restricted";
+    kubectl()?.args(["label", "namespace", &namespace, enforce]).ok().await?;
+    let create = async |spec: &Value| {
+        let mut pod =
+            json!({ "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "a" }, "spec": spec });
+        pod["spec"]["serviceAccountName"] = json!("default");
+        let create = kubectl()?.args(["create", "--dry-run=server", "--filename=-"]);
+        anyhow::Ok(create.input(pod.to_string()).run().await?)
+    };
+    belay_testkit::wait::until("the label to count", belay_testkit::wait::SOON, || async {
+        let plain = create(&json!({ "containers": [{ "name": "a", "image": "a" }] })).await?;
+        ensure!(plain.stderr.contains("violates PodSecurity"), "{plain:?}");
+        Ok(())
+    })
+    .await?;
+    for workload in [deployment(&objects)?, job] {
+        restricted(&workload["spec"]["template"]["spec"])?;
+        create(&workload["spec"]["template"]["spec"]).await?.ok()?;
+    }
+    Ok(())
 }
 
 fn restricted(pod: &Value) -> Result<()> {
-    assert_eq!(pod["securityContext"]["runAsNonRoot"], true);
-    assert_eq!(pod["securityContext"]["seccompProfile"], json!({ "type": "RuntimeDefault" }));
+    assert_eq!(
+        pod["securityContext"],
+        json!({ "runAsNonRoot": true, "seccompProfile": { "type": "RuntimeDefault" } })
+    );
     for key in ["hostNetwork", "hostPID", "hostIPC", "volumes", "initContainers"] {
         ensure!(pod.get(key).is_none(), "{key}");
     }
@@ -188,7 +212,7 @@ async fn the_defaults_become_these_arguments() -> Result<()> {
             "--poll-interval=60s",
             "--revert-window=1h",
             "--max-concurrent-rollouts=10",
-            "--health-bind=0.0.0.0:8080",
+            "--health-bind=[::]:8080",
             "--admin-bind=127.0.0.1:8081",
             "--log-format=text",
             "--log-filter=info",
@@ -227,7 +251,7 @@ async fn every_value_becomes_an_argument() -> Result<()> {
             "--poll-interval=5m",
             "--revert-window=0s",
             "--max-concurrent-rollouts=1000",
-            "--health-bind=0.0.0.0:8080",
+            "--health-bind=[::]:8080",
             "--admin-bind=127.0.0.1:8081",
             "--log-format=json",
             "--log-filter=info,belay_operator=debug",
@@ -428,7 +452,7 @@ async fn credentials_proxy_and_webhook_reach_the_pod_and_its_network_policy() ->
             "--github-app-installation-id=87654321",
             "--no-proxy=.corp",
             "--registry-credentials-file=/etc/belay/registry/config.json",
-            "--webhook-bind=0.0.0.0:8082",
+            "--webhook-bind=[::]:8082",
             r#""azure.workload.identity/use":"true""#,
             r#""secretName":"hook""#,
             r#""port":3128"#,

@@ -43,6 +43,7 @@ async fn an_unknown_value_is_refused_by_its_name(
 #[rstest]
 #[case("/scope", json!("everything"))]
 #[case("/replicas", json!(3))]
+#[case("/helmGuard", json!(true))]
 #[case("/registry/credentials/for", json!(["shop=*.azurecr.io"]))]
 #[case("/annotationPrefix", json!("belay.dev/"))]
 #[case("/annotationPrefix", json!("Belay.dev"))]
@@ -246,6 +247,7 @@ fn compare(defaults: &Value, schema: &Value, path: &str, problems: &mut Vec<Stri
             "/webhook",
             "/env",
             "/podLabels",
+            "/helmGuard",
             "/admissionPolicy/allowMutations",
         ]
         .iter()

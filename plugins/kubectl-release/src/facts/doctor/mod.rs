@@ -1,11 +1,13 @@
 //! The checks of `doctor`, each under an id that never changes, and what each of them found.
 
+mod guard;
 mod target;
 mod upgrade;
 
 use serde_json::{Value, json};
 
 pub use self::{
+    guard::{Guard, Guards},
     target::{Examined, examine},
     upgrade::Upgrade,
 };
@@ -94,7 +96,7 @@ checks! {
     Owner = "RL105",
     /// No other manager has taken the image from the operator.
     Overwritten = "RL106",
-    /// The next `helm upgrade` leaves a followed image as it is.
+    /// The next `helm upgrade` leaves a followed image as it is, or `helmGuard` refuses it.
     Helm = "RL110",
     /// The operator has no remark about the target.
     Notes = "RL111",
@@ -127,6 +129,8 @@ pub struct Finding {
     pub forecast: Option<Forecast>,
     /// For programs: the field, in findings about one.
     pub field: Option<Value>,
+    /// What the cluster does about Helm, in findings about a followed image.
+    pub guard: Option<Guard>,
 }
 
 impl Finding {
@@ -138,7 +142,7 @@ impl Finding {
         message: impl Into<String>,
     ) -> Self {
         let (object, message) = (object.into(), message.into());
-        Self { check, level, object, message, fix: None, forecast: None, field: None }
+        Self { check, level, object, message, fix: None, forecast: None, field: None, guard: None }
     }
 
     /// With what to do.
@@ -170,6 +174,9 @@ impl Finding {
         }
         if let Some(field) = &self.field {
             value["field"] = field.clone();
+        }
+        if let Some(guard) = &self.guard {
+            value["guard"] = guard.word().into();
         }
         value
     }

@@ -12,7 +12,7 @@ use belay_ownership::{BEFORE_FIRST_APPLY, FieldPath, Operation, Ownership};
 use jiff::Timestamp;
 use kube::{ResourceExt as _, api::DynamicObject};
 
-use super::{Check, Finding, Level};
+use super::{Check, Finding, Guard, Guards, Level};
 use crate::{
     facts::{
         explanation::Explanation,
@@ -34,6 +34,8 @@ pub struct Examined<'a> {
     pub prefix: &'a AnnotationPrefix,
     /// The namespace, where commands must say it.
     pub namespace: Option<&'a str>,
+    /// The cluster's guards against Helm.
+    pub guards: &'a Guards,
 }
 
 impl Examined<'_> {
@@ -45,6 +47,10 @@ impl Examined<'_> {
     fn command(&self, verb: &str, rest: &str) -> String {
         let place = self.namespace.map(|space| format!(" -n {space}")).unwrap_or_default();
         format!("kubectl release {verb} {}{place}{rest}", self.snapshot.name)
+    }
+
+    fn guard(&self, live: &Live, container: &LiveContainer) -> Guard {
+        self.guards.of(&self.snapshot.namespace, live, container, self.prefix)
     }
 
     fn finding(&self, check: Check, level: Level, message: impl Into<String>) -> Finding {
@@ -182,6 +188,7 @@ fn owners(target: &Examined<'_>, live: &Live, container: &LiveContainer) -> Opti
     let is_taken = |manager: &str, operation| {
         is_helm(manager)
             || (manager == "kubectl-client-side-apply" && operation == Operation::Update)
+            || (manager == "kubectl" && operation == Operation::Apply)
             || manager == BEFORE_FIRST_APPLY
             || take_over.split(',').any(|one| one.trim() == manager)
     };
@@ -192,7 +199,7 @@ fn owners(target: &Examined<'_>, live: &Live, container: &LiveContainer) -> Opti
             let message = format!("{} owns {field}: the next roll is refused", owner(person));
             target.finding(Check::Owner, Level::Error, message).fix(target.command("adopt", ""))
         }
-        (None, Some(other)) if is_ours => {
+        (None, Some(other)) if is_ours && target.guard(live, container) != Guard::Deny => {
             let message = format!(
                 "{} co-owns {field}: the next roll takes it whole, and a Helm upgrade that changes \
                  it may take it over",
@@ -255,24 +262,37 @@ fn helm(
     live: &Live,
     container: &LiveContainer,
 ) -> Option<Finding> {
-    let forecast = Forecast::of(source, live, container, target.prefix)?;
+    let mut forecast = Forecast::of(source, live, container, target.prefix)?;
+    let guard = target.guard(live, container);
+    let mut lines = forecast.lines();
+    let first_rendered = lines.iter().position(|line| line.contains("--post-renderer belay`"));
+    let rendered_lines = lines.split_off(first_rendered.unwrap_or(lines.len()));
+    if guard == Guard::Deny {
+        lines.clear();
+        for outcome in [&mut forecast.three, &mut forecast.four] {
+            if matches!(outcome, Outcome::Resets(_)) {
+                *outcome = Outcome::Denied;
+            }
+        }
+    }
+    lines.push(guard.words().to_owned());
+    lines.extend(rendered_lines);
     let plain = [&forecast.three, &forecast.four];
     let rendered = [&forecast.three_rendered, &forecast.four_rendered];
     let is_unknown = |outcome: &&&Outcome| matches!(outcome, Outcome::Unknown(_));
     let level = if rendered.iter().any(|one| !one.is_good() && !is_unknown(&one)) {
         Level::Error
-    } else if plain.iter().chain(&rendered).all(|one| one.is_good()) {
+    } else if guard == Guard::Deny || plain.iter().chain(&rendered).all(|one| one.is_good()) {
         Level::Ok
     } else {
         Level::Warning
     };
-    let explanation = forecast.lines().join("; ");
-    let message = format!("{}.image: {explanation}", container.name);
+    let message = format!("{}.image: {}", container.name, lines.join("; "));
     let mut finding = target.finding(Check::Helm, level, message);
     if level == Level::Warning && rendered.iter().all(|one| one.is_good()) {
         finding = finding.fix("run Helm with --post-renderer belay");
     }
-    finding.forecast = Some(forecast);
+    (finding.forecast, finding.guard) = (Some(forecast), Some(guard));
     Some(finding)
 }
 
@@ -326,7 +346,8 @@ mod tests {
 
     fn of(snapshot: &Snapshot, check: Check) -> Option<Level> {
         let prefix = AnnotationPrefix::default();
-        let target = Examined { snapshot, prefix: &prefix, namespace: None };
+        let target =
+            Examined { snapshot, prefix: &prefix, namespace: None, guards: &Guards::default() };
         let found = examine(&target, at(100));
         found.iter().find(|one| one.check == check).map(|one| one.level)
     }
@@ -337,6 +358,7 @@ mod tests {
     #[case::shared(&[("belay-operator", "Apply"), ("helm", "Apply")], Check::Owner, Level::Warning)]
     #[case::a_persons(&[("kubectl-edit", "Update")], Check::Owner, Level::Error)]
     #[case::a_client(&[("kubectl-client-side-apply", "Update")], Check::Owner, Level::Ok)]
+    #[case::server_side(&[("kubectl", "Apply")], Check::Owner, Level::Ok)]
     #[case::gitops(&[("argocd-controller", "Apply")], Check::GitOps, Level::Error)]
     #[case::nobodys(&[("x", "")], Check::Owner, Level::Ok)]
     fn owners_say_what_the_next_roll_meets(

@@ -65,6 +65,8 @@ pub enum Outcome {
     Conflicts(Vec<String>),
     /// The post-renderer refuses, and nothing is changed.
     Refuses(String),
+    /// The chart's `helmGuard` refuses; other objects may be changed by then.
+    Denied,
     /// Nobody can say; why.
     Unknown(String),
 }
@@ -205,6 +207,7 @@ impl Outcome {
             Self::Resets(None) => "resets it to the chart's image".to_owned(),
             Self::Conflicts(with) => format!("fails: conflict with {}", with.join(", ")),
             Self::Refuses(why) => format!("is refused by the post-renderer: {why}"),
+            Self::Denied => "is refused by the cluster".to_owned(),
             Self::Unknown(why) => format!("unknown: {why}"),
         }
     }
@@ -217,6 +220,7 @@ impl Outcome {
             Self::Resets(_) => "Resets",
             Self::Conflicts(_) => "Conflicts",
             Self::Refuses(_) => "Refuses",
+            Self::Denied => "Denied",
             Self::Unknown(_) => "Unknown",
         }
     }

@@ -13,7 +13,7 @@ use crate::{
     Cluster, Error,
     cli::doctor::DoctorArgs,
     error::Class,
-    facts::doctor::{Check, Examined, Finding, Level, examine},
+    facts::doctor::{Check, Examined, Finding, Guards, Level, examine},
     read::{Parts, api::kind_of},
 };
 
@@ -35,6 +35,7 @@ pub(super) async fn findings(
     cluster: &Cluster,
     args: &DoctorArgs,
     asked: Option<&AnnotationPrefix>,
+    guards: &Guards,
     now: Timestamp,
 ) -> Result<Fleet, Error> {
     let own = cluster.namespace.as_str();
@@ -61,8 +62,10 @@ pub(super) async fn findings(
         let snapshot = cluster.snapshot(space, name, parts).await;
         let prefix = snapshot.prefix(asked);
         let said = Some(space.as_str()).filter(|space| cluster.is_namespace_told || *space != own);
-        let findings =
-            examine(&Examined { snapshot: &snapshot, prefix: &prefix, namespace: said }, now);
+        let findings = examine(
+            &Examined { snapshot: &snapshot, prefix: &prefix, namespace: said, guards },
+            now,
+        );
         let record = snapshot.helm.value().and_then(|records| records.first());
         let release = record.and_then(|one| one.namespace().zip(one.labels().get("name").cloned()));
         (findings, snapshot.workload().and_then(|one| one.metadata.uid.clone()), release)

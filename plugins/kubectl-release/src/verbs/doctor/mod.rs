@@ -6,18 +6,22 @@ mod releases;
 
 use std::collections::BTreeSet;
 
+use k8s_openapi::api::admissionregistration::v1::{
+    ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding,
+};
+use kube::api::ListParams;
 use serde_json::Value;
 
 use super::version::PLUGIN;
 use crate::{
-    Error, Exit, Session,
+    Cluster, Error, Exit, Session,
     cli::doctor::DoctorArgs,
     facts::{
-        doctor::{Check, Finding, Level},
+        doctor::{Check, Finding, Guards, Level},
         version::of_operator,
     },
     print::{Line, Paint, object, width},
-    read::helm_release::Autoscalers,
+    read::{api::kind_of, helm_release::Autoscalers},
 };
 
 /// Where a line is so long that its fix stands in the next one.
@@ -31,19 +35,27 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
     let cluster = session.cluster()?;
     let prefix = session.global.annotation_prefix.clone();
     let or_default = prefix.clone().unwrap_or_default();
+    let guards = guards(&cluster).await;
     if let Some(name) = &args.release {
         let (namespace, none) = (&cluster.namespace, BTreeSet::new());
         let autoscalers = Autoscalers::default();
-        let findings =
-            releases::of_release(&cluster, namespace, name, &none, &or_default, &autoscalers)
-                .await?;
+        let findings = releases::of_release(
+            &cluster,
+            namespace,
+            name,
+            &none,
+            &or_default,
+            &guards,
+            &autoscalers,
+        )
+        .await?;
         return conclude(&findings, &format!("Helm release {namespace}/{name}"), args, session);
     }
     let now = session.out.now();
     let namespace = cluster.scope(args.all_namespaces);
     let (installation, fleet) = futures::join!(
         install::findings(&cluster, or_default.clone(), namespace),
-        fleet::findings(&cluster, args, prefix.as_ref(), now),
+        fleet::findings(&cluster, args, prefix.as_ref(), &guards, now),
     );
     let mut findings = installation.findings;
     let is_served =
@@ -62,7 +74,7 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
         }
     }
     findings.append(&mut seen.findings);
-    findings.extend(releases::findings(&cluster, args, &seen, &or_default).await);
+    findings.extend(releases::findings(&cluster, args, &seen, &or_default, &guards).await);
     let operators = &installation.operators;
     let operator = operators.value().and_then(|all| all.first());
     let operator = operator
@@ -72,6 +84,16 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
     let server = installation.server.value().map_or("version unknown", String::as_str);
     let heading = format!("{place}, {operator} (plugin v{PLUGIN}), Kubernetes {server}");
     conclude(&findings, &heading, args, session)
+}
+
+async fn guards(cluster: &Cluster) -> Guards {
+    let ours = ListParams::default().labels("app.kubernetes.io/name=belay");
+    let list = async |kind| cluster.list(&kind, None, &ours).await.into();
+    let (policies, bindings) = futures::join!(
+        list(kind_of::<ValidatingAdmissionPolicy>()),
+        list(kind_of::<ValidatingAdmissionPolicyBinding>()),
+    );
+    Guards { policies, bindings }
 }
 
 fn conclude(

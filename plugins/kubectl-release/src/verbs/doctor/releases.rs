@@ -11,7 +11,7 @@ use crate::{
     cli::doctor::DoctorArgs,
     error::Class,
     facts::{
-        doctor::{Check, Finding, Level, Upgrade},
+        doctor::{Check, Finding, Guards, Level, Upgrade},
         helm::{Record, chart},
     },
     read::helm_release::Autoscalers,
@@ -26,6 +26,7 @@ pub(super) async fn findings(
     args: &DoctorArgs,
     fleet: &Fleet,
     prefix: &AnnotationPrefix,
+    guards: &Guards,
 ) -> Vec<Finding> {
     let unknown = |object: String, error: Error| {
         let message = format!("forecast for Helm: unknown: {}", error.message);
@@ -42,7 +43,8 @@ pub(super) async fn findings(
     let autoscalers = &Autoscalers::default();
     let reads = releases.into_iter().map(|(namespace, name)| async move {
         let found =
-            of_release(cluster, &namespace, &name, &fleet.workloads, prefix, autoscalers).await;
+            of_release(cluster, &namespace, &name, &fleet.workloads, prefix, guards, autoscalers)
+                .await;
         found.unwrap_or_else(|error| unknown(format!("{namespace}/{name}"), error))
     });
     stream::iter(reads).buffered(AT_ONCE).concat().await
@@ -55,6 +57,7 @@ pub(super) async fn of_release(
     name: &str,
     told: &BTreeSet<String>,
     prefix: &AnnotationPrefix,
+    guards: &Guards,
     autoscalers: &Autoscalers,
 ) -> Result<Vec<Finding>, Error> {
     let secrets = cluster.records_of_helm(namespace, name).await?;
@@ -68,5 +71,9 @@ pub(super) async fn of_release(
     let (objects, unreadable) = chart::objects(&record.manifest);
     let upgrade = Upgrade::of(&record, prefix, told);
     let installed = cluster.installed(&objects, namespace, &upgrade.settings, autoscalers).await;
-    Ok(upgrade.findings(&objects, &installed, &unreadable))
+    let mut findings = upgrade.findings(&objects, &installed, &unreadable);
+    for object in installed.iter().flatten().flatten() {
+        guards.amend(&mut findings, &object.live, prefix);
+    }
+    Ok(findings)
 }

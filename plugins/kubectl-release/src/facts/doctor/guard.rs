@@ -1,0 +1,185 @@
+//! Whether the chart's `helmGuard` protects an image from Helm.
+
+use belay_api::{
+    AnnotationPrefix,
+    annotations::{OwnAnnotation, TargetAnnotation},
+};
+use belay_ownership::FieldPath;
+use kube::{ResourceExt as _, api::DynamicObject};
+use serde_json::Value;
+
+use super::{Finding, Level};
+use crate::{
+    facts::live::{Live, LiveContainer},
+    read::{Fact, Why},
+};
+
+/// What the cluster does when Helm changes an image.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Guard {
+    /// It refuses.
+    Deny,
+    /// It lets Helm print a warning.
+    Warn,
+    /// Nothing.
+    Off,
+    /// Nothing yet: the image is Helm's until Belay first updates it.
+    Pending,
+    /// The admission policies cannot be read.
+    Unknown,
+}
+
+impl Guard {
+    /// The word for programs.
+    pub const fn word(&self) -> &'static str {
+        match self {
+            Self::Deny => "deny",
+            Self::Warn => "warn",
+            Self::Off => "off",
+            Self::Pending => "pending",
+            Self::Unknown => "unknown",
+        }
+    }
+
+    /// The same for people.
+    pub const fn words(&self) -> &'static str {
+        match self {
+            Self::Deny => "guarded: the cluster refuses a `helm upgrade` that would change it",
+            Self::Warn => "not guarded: helmGuard only warns",
+            Self::Off => "not guarded",
+            Self::Pending => "guarded from Belay's first update on",
+            Self::Unknown => "guard unknown: the admission policies cannot be listed",
+        }
+    }
+}
+
+/// The chart's ValidatingAdmissionPolicies and their bindings.
+#[derive(Debug, Default)]
+pub struct Guards {
+    /// The policies.
+    pub policies: Fact<Vec<DynamicObject>>,
+    /// The bindings.
+    pub bindings: Fact<Vec<DynamicObject>>,
+}
+
+impl Guards {
+    /// The guard of one container of a workload in `namespace`.
+    pub fn of(
+        &self,
+        namespace: &str,
+        live: &Live,
+        container: &LiveContainer,
+        prefix: &AnnotationPrefix,
+    ) -> Guard {
+        if live.kind != "Deployment" || live.annotation(prefix, TargetAnnotation::Repo).is_none() {
+            return Guard::Off;
+        }
+        let (policies, bindings) = match (self.policies.get(), self.bindings.get()) {
+            (Ok(policies), Ok(bindings)) => (policies, bindings),
+            (Err(Why::NotServed(_)), _) => return Guard::Off,
+            _ => return Guard::Unknown,
+        };
+        let key = format!("'{}'", prefix.key(TargetAnnotation::Repo));
+        let is_guard = |policy: &&DynamicObject| {
+            policy.name_any().ends_with(".helm-guard")
+                && policy.data["spec"]["matchConditions"].to_string().contains(&key)
+        };
+        let names: Vec<_> = policies.iter().filter(is_guard).map(DynamicObject::name_any).collect();
+        let applies = |spec: &&Value| {
+            let labels = &spec["matchResources"]["namespaceSelector"]["matchLabels"];
+            names.iter().any(|name| spec["policyName"] == **name)
+                && labels.get("kubernetes.io/metadata.name").is_none_or(|only| only == namespace)
+        };
+        let specs = bindings.iter().map(|binding| &binding.data["spec"]).filter(applies);
+        let actions: Vec<_> =
+            specs.filter_map(|spec| spec["validationActions"].as_array()).flatten().collect();
+        let has = |action: &str| actions.iter().any(|one| *one == action);
+        let is_updated = live.annotations.contains_key(&prefix.key(OwnAnnotation::Release))
+            || container.is_owned_by(&live.operator);
+        match (has("Deny"), has("Warn")) {
+            (true, _) if is_updated => Guard::Deny,
+            (true, _) => Guard::Pending,
+            (false, true) => Guard::Warn,
+            (false, false) => Guard::Off,
+        }
+    }
+
+    /// Adds the guard to the findings about the followed images of `workload`, in a Helm release.
+    pub fn amend(
+        &self,
+        findings: &mut [Finding],
+        workload: &DynamicObject,
+        prefix: &AnnotationPrefix,
+    ) {
+        let live = Live::of(workload, prefix);
+        if live.annotation(prefix, TargetAnnotation::Repo).is_none() {
+            return;
+        }
+        for container in live.followed(&[], prefix) {
+            let path = FieldPath::image(container.name.list(), &container.name.name).to_string();
+            let is_about_it = |field: &Value| {
+                field["kind"] == live.kind && field["name"] == live.name && field["path"] == path
+            };
+            for finding in findings.iter_mut().filter(|one| one.field.iter().any(is_about_it)) {
+                let guard =
+                    self.of(&workload.namespace().unwrap_or_default(), &live, container, prefix);
+                if guard == Guard::Deny {
+                    finding.message = format!("{} {} {path}", live.kind, live.name);
+                    (finding.level, finding.fix) = (Level::Ok, None);
+                }
+                finding.message = format!("{}; {}", finding.message, guard.words());
+                finding.guard = Some(guard);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+    use serde_json::json;
+
+    use super::*;
+
+    #[rstest]
+    #[case::all_namespaces("belay.dev", None, true, Guard::Deny)]
+    #[case::its_namespace("belay.dev", Some("shop"), true, Guard::Deny)]
+    #[case::another_namespace("belay.dev", Some("other"), true, Guard::Off)]
+    #[case::another_prefix("a.belay.dev", None, true, Guard::Off)]
+    #[case::not_updated_yet("belay.dev", None, false, Guard::Pending)]
+    fn a_guard_counts_where_it_applies(
+        #[case] guarded_prefix: &str,
+        #[case] only: Option<&str>,
+        #[case] is_updated: bool,
+        #[case] expected: Guard,
+    ) {
+        let object = |value: Value| serde_json::from_value::<DynamicObject>(value).unwrap();
+        let named = |spec| {
+            Fact::Known(vec![object(
+                json!({ "metadata": { "name": "a.helm-guard" }, "spec": spec }),
+            )])
+        };
+        let labels = only.map(|name| json!({ "kubernetes.io/metadata.name": name }));
+        let guards = Guards {
+            policies: named(
+                json!({ "matchConditions": [format!("'{guarded_prefix}/repo' in a")] }),
+            ),
+            bindings: named(json!({
+                "policyName": "a.helm-guard", "validationActions": ["Deny"],
+                "matchResources": { "namespaceSelector": { "matchLabels": labels } },
+            })),
+        };
+        let other = if is_updated { "belay.dev/release" } else { "a" };
+        let workload = object(json!({
+            "apiVersion": "apps/v1", "kind": "Deployment",
+            "metadata": { "name": "web", "annotations": { "belay.dev/repo": "a/b", other: "r" } },
+            "spec": { "template": { "spec": { "containers": [{ "name": "app", "image": "a:1" }] } } },
+        }));
+        let prefix = AnnotationPrefix::default();
+        let live = Live::of(&workload, &prefix);
+        let of = |guards: &Guards| guards.of("shop", &live, &live.containers[0], &prefix);
+        assert_eq!(of(&guards), expected);
+        let bindings = Fact::Unknown(Why::Forbidden(String::new()));
+        assert_eq!(of(&Guards { bindings, ..guards }), Guard::Unknown);
+    }
+}

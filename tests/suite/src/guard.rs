@@ -1,0 +1,41 @@
+//! The chart's guard against a forgotten post-renderer.
+
+use anyhow::{Result, ensure};
+use belay_components::Binary;
+use belay_testkit::{Cluster, operator::chart, wait};
+use serde_json::json;
+
+/// How each of the guard's messages begins.
+pub const MESSAGE: &str = "Belay updates the image of container";
+
+/// Sets `helmGuard` of the Helm release `belay` in `namespace`, and waits until the API server
+/// acts on it, which takes about a second.
+///
+/// # Errors
+/// What Helm or the API server said.
+pub async fn switch_to(cluster: &Cluster, namespace: &str, mode: &str) -> Result<()> {
+    let tool = |binary| anyhow::Ok(cluster.tool(binary)?.args(["--namespace", namespace]));
+    let upgrade = tool(Binary::Helm4)?.args(["upgrade", "belay"]).arg(chart());
+    upgrade.args(["--reuse-values", "--set", &format!("helmGuard={mode}")]).ok().await?;
+    // The guard ignores dry runs, so this needs a Deployment of its own.
+    let probe = json!({
+        "apiVersion": "apps/v1", "kind": "Deployment",
+        "metadata": { "name": "probe", "annotations": { "belay.dev/repo": "", "belay.dev/release": "" } },
+        "spec": { "replicas": 0, "selector": { "matchLabels": { "app": "probe" } }, "template": {
+            "metadata": { "labels": { "app": "probe" } },
+            "spec": { "containers": [{ "name": "app", "image": "probe:1" }] },
+        }},
+    });
+    let kubectl = |words: &str| anyhow::Ok(tool(Binary::Kubectl)?.args(words.split(' ')));
+    wait::until(&format!("helmGuard={mode} to take effect"), wait::SOON, || async {
+        kubectl("apply --filename=-")?.input(probe.to_string()).ok().await?;
+        let change = kubectl("set image deployment/probe app=probe:2 --field-manager=helm")?;
+        let change = change.run().await?;
+        let found = (change.stderr.contains(MESSAGE), change.status.success());
+        ensure!(found == (mode != "off", mode != "deny"), "{change:?}");
+        Ok(())
+    })
+    .await?;
+    kubectl("delete deployment/probe")?.ok().await?;
+    Ok(())
+}

@@ -1,0 +1,213 @@
+//! `helmGuard`: which writes the API server refuses, and that the post-renderer repairs each refusal.
+
+use anyhow::{Result, ensure};
+use belay_components::Binary;
+use belay_suite::{
+    guard::{MESSAGE, switch_to},
+    helms::{self, Major, OPERATOR, suite},
+    operator::{
+        Bed,
+        support::{kubectl, roll, target},
+    },
+    programs::beside_test,
+};
+use belay_testkit::{operator::chart, tool::Finished};
+use rstest::rstest;
+use serde_json::{Value, json};
+
+use crate::bed::{self, parse, render};
+
+/// A namespace with the chart installed in it. The chart's own operator does not run.
+async fn guarded(mode: &str) -> Result<Bed> {
+    let cluster = bed::cluster().await?;
+    let bed = Bed::new("guard").await?;
+    let install = cluster.tool(Binary::Helm4)?.args(["install", "belay"]).arg(chart());
+    let values = "--set=scope=namespace,crds.install=false";
+    install.args(["--namespace", &bed.namespace, values]).ok().await?;
+    switch_to(cluster, &bed.namespace, mode).await?;
+    Ok(bed)
+}
+
+/// Runs Helm on the release `web`, whose chart names 1.0.0. `CHART` stands for that chart.
+async fn helm(bed: &Bed, major: Major, words: &str) -> Result<Finished> {
+    let state = tempfile::tempdir()?;
+    let registry = bed.image("").replace("/web:", "");
+    let chart = format!("{} --set=image.registry={registry}", suite("charts/demo").display());
+    let helm = helms::helm(bed.world.cluster, major, state.path()).await?;
+    let helm = helm.args(words.replace("CHART", &chart).split_whitespace());
+    Ok(helm.args(["--namespace", &bed.namespace]).run().await?)
+}
+
+/// A release that Helm installed at 1.0.0, and that the operator must update to 1.1.0.
+async fn install_and_update(bed: &Bed, major: Major) -> Result<()> {
+    bed.release("v1.0.0").await?;
+    helm(bed, major, "install web CHART").await?.ok()?;
+    bed.wait_for_healthy("web", "v1.0.0").await?;
+    roll(bed, "v1.1.0").await.map(drop)
+}
+
+#[rstest]
+#[case::helm_3(Major::Three, &[
+    ("upgrade web CHART", MESSAGE),
+    ("upgrade web CHART --force", MESSAGE),
+    ("upgrade web CHART --atomic", MESSAGE),
+    ("rollback web 1", MESSAGE),
+])]
+#[case::helm_4(Major::Four, &[
+    // The API server reports a conflict before it asks any policy.
+    ("upgrade web CHART", OPERATOR),
+    ("upgrade web CHART --force-conflicts", MESSAGE),
+    ("upgrade web CHART --force-conflicts --rollback-on-failure", MESSAGE),
+    ("rollback web 1", OPERATOR),
+    ("rollback web 1 --force-conflicts", MESSAGE),
+    ("upgrade web CHART --server-side=false --force-replace", MESSAGE),
+])]
+#[tokio::test]
+async fn helm_is_refused_and_the_post_renderer_repairs_the_release(
+    #[case] major: Major,
+    #[case] attempts: &[(&str, &str)],
+) -> Result<()> {
+    let bed = guarded("deny").await?;
+    let _operator = bed.operator()?;
+    install_and_update(&bed, major).await?;
+    let running = bed.image("1.1.0");
+    for (number, (attempt, says)) in attempts.iter().enumerate() {
+        let refused = helm(&bed, major, attempt).await?;
+        ensure!(
+            !refused.status.success() && refused.stderr.contains(says),
+            "{attempt}: {refused:?}"
+        );
+        ensure!(*says != MESSAGE || refused.stderr.contains(&running), "{attempt}: {refused:?}");
+        assert_eq!(bed.live("web").await?, running, "{attempt}");
+
+        let repair = format!("upgrade web CHART --set=motd=m{number} --post-renderer belay");
+        let said = helm(&bed, major, &repair).await?.ok()?;
+        ensure!(said.contains("STATUS: deployed"), "{attempt}: {said}");
+        let live = kubectl(&bed, &["get", "deploy/web", "-o=jsonpath={..image} {..env..value}"]);
+        assert_eq!(live.await?, format!("{running} m{number}"), "{attempt}");
+    }
+    roll(&bed, "v1.2.0").await?;
+    assert_eq!(target(&bed, "web").await?.blocked, []);
+
+    // Here the previous revision has an older image, so the automatic rollback is refused too.
+    let atomic = if major == Major::Three { "--atomic" } else { "--rollback-on-failure" };
+    ensure!(!helm(&bed, major, &format!("upgrade web CHART {atomic}")).await?.status.success());
+    helm(&bed, major, "upgrade web CHART --post-renderer belay").await?.ok()?;
+    assert_eq!(bed.live("web").await?, bed.image("1.2.0"));
+
+    // By now Helm 4 applies on the client side too, so it meets no conflict.
+    let moved = "upgrade web CHART --set=image.registry=registry.example/moved \
+                 --post-renderer belay --post-renderer-args=--accept-repository";
+    helm(&bed, major, moved).await?.ok()?;
+    assert_eq!(bed.live("web").await?, "registry.example/moved/web:1.0.0");
+    Ok(())
+}
+
+#[tokio::test]
+async fn doctor_says_whether_a_workload_is_guarded() -> Result<()> {
+    let bed = guarded("off").await?;
+    let _operator = bed.operator()?;
+    install_and_update(&bed, Major::Three).await?;
+    for (mode, level) in [("off", "warning"), ("warn", "warning"), ("deny", "ok")] {
+        switch_to(bed.world.cluster, &bed.namespace, mode).await?;
+        for subject in ["web", "--release=web"] {
+            let mut doctor = tokio::process::Command::new(beside_test("kubectl-release")?);
+            doctor.args(["doctor", subject, "--output=json", "--namespace", &bed.namespace]);
+            let output = doctor.env("KUBECONFIG", bed.world.cluster.admin_kubeconfig()).output();
+            let findings: Vec<Value> = serde_json::from_slice(&output.await?.stdout)?;
+            let about_guard = findings.iter().filter(|one| one["guard"].is_string());
+            let found: Vec<_> = about_guard.map(|one| [&one["guard"], &one["level"]]).collect();
+            assert_eq!(found, [[mode, level]], "{findings:#?}");
+            let asks_for_the_flag = |one: &Value| one["fix"].to_string().contains("post-renderer");
+            assert_eq!(findings.iter().any(asks_for_the_flag), mode != "deny", "{findings:#?}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn only_helms_change_of_an_image_that_belay_keeps_is_refused() -> Result<()> {
+    const DIGEST: &str = "sha256:0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
+    let bed = guarded("deny").await?;
+    let elsewhere = bed.world.cluster.namespace("unguarded").await?;
+    let updated = json!({ "belay.dev/repo": "a/b", "belay.dev/release": "r" });
+    let named = json!({ "belay.dev/repo": "a/b", "belay.dev/release": "r", "belay.dev/container": "app, init:setup" });
+    let not_updated = json!({ "belay.dev/repo": "a/b" });
+    let (by_digest, other_namespace) =
+        (format!("app=host:5000/web:2@{DIGEST}"), format!("app=host:5000/web:1 -n {elsewhere}"));
+    // The annotations and the creator of a Deployment, the writer of a change, the change, and whether it is refused.
+    let rows = [
+        (&updated, "helm", "helm", "app=host:5000/web:1", true),
+        (&updated, "helm", "helm", "app=host:5000/web", true),
+        (&updated, "helm", "helm", &by_digest, true),
+        (&updated, "helm", "helm", "proxy=docker.io/library/envoy:1", true),
+        (&updated, "helm", "terraform-provider-helm_v3.1.2_x5", "app=host:5000/web:1", true),
+        (&updated, "helm", "pulumi-resource-kubernetes", "app=host:5000/web:1", true),
+        (&named, "helm", "helm", "setup=host:5000/web:1", true),
+        // `helm upgrade --force` has removed the annotation `release`.
+        (&not_updated, OPERATOR, "helm", "app=host:5000/web:1", true),
+        (&not_updated, "helm", "helm", "app=host:5000/web:1", false),
+        (&json!({ "belay.dev/release": "r" }), OPERATOR, "helm", "app=host:5000/web:1", false),
+        (&json!({}), "helm", "helm", "app=host:5000/web:1", false),
+        (&named, "helm", "helm", "proxy=envoy:1", false),
+        (&updated, "helm", "helm", "setup=host:5000/web:1", false),
+        (&updated, "helm", "helm", "proxy=docker.io/library/envoy:2", false),
+        (&updated, "helm", "helm", "app=host:5000/web2:1", false),
+        (&updated, "helm", "helm", "app=host:5001/web:1", false),
+        (&updated, "helm", "helm", "app=host:5000/web:1 --dry-run=server", false),
+        (&updated, "helm", "helm", &other_namespace, false),
+        (&updated, "helm", "helm-controller", "app=host:5000/web:1", false),
+        (&updated, "helm", "kubectl-set", "app=host:5000/web:1", false),
+        (&updated, "helm", "kubectl-client-side-apply", "app=host:5000/web:1", false),
+        (&updated, "helm", OPERATOR, "app=host:5000/web:1", false),
+    ];
+    for (number, (annotations, creator, writer, change, is_refused)) in rows.into_iter().enumerate()
+    {
+        let namespace = if change.contains(&elsewhere) { &elsewhere } else { &bed.namespace };
+        let deployment = json!({
+            "metadata": { "name": format!("d{number}"), "annotations": annotations },
+            "spec": { "replicas": 0, "selector": { "matchLabels": { "a": format!("d{number}") } }, "template": {
+                "metadata": { "labels": { "a": format!("d{number}") } },
+                "spec": {
+                    "initContainers": [{ "name": "setup", "image": "host:5000/web:2" }],
+                    "containers": [{ "name": "app", "image": "host:5000/web:2" }, { "name": "proxy", "image": "envoy:2" }],
+                },
+            }},
+        });
+        let api = kube::Api::<k8s_openapi::api::apps::v1::Deployment>::namespaced(
+            bed.client.clone(),
+            namespace,
+        );
+        let params =
+            kube::api::PostParams { field_manager: Some(creator.to_owned()), dry_run: false };
+        api.create(&params, &serde_json::from_value(deployment)?).await?;
+        let words =
+            format!("-n {namespace} set image deploy/d{number} --field-manager={writer} {change}");
+        let done = bed.world.cluster.tool(Binary::Kubectl)?.args(words.split(' ')).run().await?;
+        let found = (!done.status.success(), done.stderr.contains(MESSAGE));
+        assert_eq!(found, (is_refused, is_refused), "{annotations} {words}: {}", done.stderr);
+    }
+    Ok(())
+}
+
+#[rstest]
+#[tokio::test]
+async fn it_is_off_by_default_and_names_a_missing_api(
+    #[values(Binary::Helm3, Binary::Helm4)] helm: Binary,
+) -> Result<()> {
+    let guards = |objects: &[Value]| {
+        let names = objects.iter().filter_map(|one| one["metadata"]["name"].as_str());
+        names.filter(|name| name.ends_with(".helm-guard")).count()
+    };
+    for off in [json!({}), json!({ "helmGuard": false }), json!({ "helmGuard": null })] {
+        assert_eq!(guards(&render(helm, &off).await?), 0, "{off}");
+    }
+    let template = bed::cluster().await?.tool(helm)?.args(["template", "belay"]).arg(chart());
+    assert_eq!(guards(&parse(&template.arg("--set=helmGuard=deny").ok().await?)?), 2);
+    // What Helm learns from a cluster without the policy API.
+    let template = bed::cluster().await?.tool(helm)?.args(["template", "belay"]).arg(chart());
+    let refused =
+        template.args(["--set=helmGuard=deny", "--api-versions=apps/v1/Deployment"]).run().await?;
+    ensure!(refused.stderr.contains("enable that API, or set helmGuard=off"), "{refused:?}");
+    Ok(())
+}
