@@ -2,7 +2,7 @@
 #
 #     docker build --file operator/Dockerfile --tag belay-operator .
 #
-# The chart runs it as user 65532 with a root file system that cannot be written.
+# It runs as user 65532, unless the cluster assigns one. The chart makes its root file system read-only.
 FROM docker.io/library/rust:1.95.0-bookworm AS build
 WORKDIR /src
 COPY . .

@@ -7,11 +7,15 @@ permissions:
   contents: read
 jobs:
   ci:
-    # It has conda and Go, and allows the user namespaces that the group `pod` needs.
-    runs-on: ubuntu-22.04
+    # It has conda and Go.
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
     - uses: actions/checkout@v5
       with:
         persist-credentials: false
+    # The group `pod` needs user namespaces.
+    - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
+    # Building KEDA needs 12 GiB, which are free only before the tests are compiled.
+    - run: cargo xtask components --group keda
     - run: cargo xtask ci

@@ -11,15 +11,16 @@ jobs:
       fail-fast: false
       matrix:
         kubernetes: ["1.31", "1.37"]
-    runs-on: ubuntu-22.04
+    runs-on: ubuntu-24.04
     timeout-minutes: 240
     steps:
     - uses: actions/checkout@v5
       with:
         persist-credentials: false
+    - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
     - run: cargo xtask test --all --kubernetes ${{ matrix.kubernetes }}
   model:
-    runs-on: ubuntu-22.04
+    runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
     - uses: actions/checkout@v5

@@ -6,23 +6,33 @@ permissions:
   contents: read
 env:
   URL: ${{ github.server_url }}/${{ github.repository }}
+defaults:
+  run:
+    shell: bash
 jobs:
-  arm64:
-    runs-on: ubuntu-22.04-arm
-    timeout-minutes: 60
+  archives:
+    strategy:
+      matrix:
+        include:
+        - {platform: linux-arm64, runner: ubuntu-24.04-arm}
+        - {platform: darwin-arm64, runner: macos-15}
+        - {platform: darwin-amd64, runner: macos-15-intel}
+        - {platform: windows-amd64, runner: windows-2025}
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 90
     steps:
     - uses: actions/checkout@v5
       with:
         persist-credentials: false
-    - run: cargo xtask dist --tag "$GITHUB_REF_NAME" --url "$URL"
-    - uses: actions/upload-artifact@v4
+    - run: cargo xtask dist --tag "$GITHUB_REF_NAME" --url "$URL" --smoke-test
+    - uses: actions/upload-artifact@v6
       with:
-        name: arm64
-        path: target/dist/*-linux-arm64.*
+        name: ${{ matrix.platform }}
+        path: target/dist/*-${{ matrix.platform }}.*
         if-no-files-found: error
   release:
-    needs: arm64
-    runs-on: ubuntu-22.04
+    needs: archives
+    runs-on: ubuntu-24.04
     timeout-minutes: 90
     permissions:
       contents: write
@@ -31,13 +41,14 @@ jobs:
     - uses: actions/checkout@v5
       with:
         persist-credentials: false
+    - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
     # Builds and tests the programs that are packed below.
     - run: cargo xtask test --group packages
-    - uses: actions/download-artifact@v5
+    - uses: actions/download-artifact@v7
       with:
-        name: arm64
+        merge-multiple: true
         path: target/dist
-    - run: cargo xtask dist --tag "$GITHUB_REF_NAME" --url "$URL" --push "ghcr.io/$GITHUB_REPOSITORY/belay-operator"
+    - run: cargo xtask dist --tag "$GITHUB_REF_NAME" --url "$URL" --smoke-test --push "ghcr.io/$GITHUB_REPOSITORY/belay-operator"
       env:
         BELAY_REGISTRY_USERNAME: ${{ github.actor }}
         BELAY_REGISTRY_PASSWORD: ${{ github.token }}

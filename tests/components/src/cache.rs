@@ -33,6 +33,7 @@ impl Cache {
         let root = var("BELAY_CACHE")
             .or_else(|| var("XDG_CACHE_HOME").map(|dir| dir.join("belay")))
             .or_else(|| var("HOME").map(|dir| dir.join(".cache/belay")))
+            .or_else(|| var("LOCALAPPDATA").map(|dir| dir.join("belay-cache")))
             .ok_or(ComponentError::NoCacheFolder)?;
         // Tests and installers run in other folders.
         let root = std::path::absolute(&root).map_err(ComponentError::cache("find", &root))?;
@@ -120,9 +121,13 @@ impl Cache {
     }
 
     pub(crate) fn require(&self, wanted: u64) -> Result<(), ComponentError> {
-        let stat = rustix::fs::statvfs(&self.root)
+        #[cfg(unix)]
+        let free = rustix::fs::statvfs(&self.root)
+            .map(|stat| stat.f_bavail.saturating_mul(stat.f_frsize))
             .map_err(|errno| ComponentError::cache("look at", &self.root)(errno.into()))?;
-        let free = stat.f_bavail.saturating_mul(stat.f_frsize);
+        // Windows only packs releases, which needs no component.
+        #[cfg(not(unix))]
+        let free = u64::MAX;
         if free < wanted {
             return Err(ComponentError::CacheFull {
                 folder: self.root.clone(),

@@ -271,7 +271,7 @@ impl Components {
     }
 
     fn package(&self, component: Component) -> Option<Package<'_>> {
-        let only_prebuilt = (component == Component::ArgoCd).then_some(DEFAULT_KUBERNETES);
+        let only_prebuilt = component.is_only_prebuilt().then_some(DEFAULT_KUBERNETES);
         Package::of(component, self.prebuilt.as_deref().or(only_prebuilt)?)
     }
 

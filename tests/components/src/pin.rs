@@ -69,7 +69,7 @@ mod tests {
 
     #[test]
     fn every_pin_of_this_tree_names_its_module_and_its_checksum() {
-        for component in Component::ALL.into_iter().filter(|one| *one != Component::ArgoCd) {
+        for component in Component::ALL.into_iter().filter(|one| !one.is_only_prebuilt()) {
             let pin = Pin::read(crate::pins(), component).unwrap();
             assert!(pin.checksum.starts_with("h1:"), "{component:?}: {}", pin.checksum);
         }

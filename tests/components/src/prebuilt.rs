@@ -1,8 +1,11 @@
 //! Prebuilt programs from conda-forge, installed by exact version with the user's package manager.
 
+#[cfg(unix)]
+use std::os::unix::fs::symlink;
+#[cfg(windows)]
+use std::os::windows::fs::symlink_file as symlink;
 use std::{
     env::consts::{ARCH, OS},
-    os::unix::fs::symlink,
     path::{Path, PathBuf},
     process::{Command, Stdio},
 };
@@ -46,6 +49,27 @@ impl<'v> Package<'v> {
             Component::Registry => (&["crane"], "0.21.6", Some("crane")),
             Component::Yq => (&["go-yq"], "4.53.2", None),
             Component::ArgoCd => (&["argocd-cli", "redis-server==8.8.0"], "3.4.3", None),
+            Component::Tools => (
+                &[
+                    "helmfile",
+                    "kustomize==5.8.1",
+                    "opentofu==1.11.5",
+                    "terraform-provider-helm==3.1.2",
+                ],
+                "1.5.2",
+                None,
+            ),
+            // The channel has no standard library for macOS in the pinned version of Rust.
+            Component::Cross => (
+                &[
+                    "rust",
+                    "rust-std-aarch64-apple-darwin",
+                    "rust-std-x86_64-pc-windows-msvc",
+                    "actionlint==1.7.12",
+                ],
+                "1.96.0",
+                None,
+            ),
             Component::Keda | Component::Krew | Component::ArgoRollouts => return None,
         };
         Some(Self { component, names, version, program })

@@ -31,6 +31,10 @@ pub enum Component {
     Yq,
     /// krew, which installs the plugin, and the validator of its manifests.
     Krew,
+    /// helmfile, kustomize, and OpenTofu with its Helm provider. Only prebuilt.
+    Tools,
+    /// A Rust compiler with the standard libraries of macOS and Windows, and actionlint. Only prebuilt.
+    Cross,
 }
 
 /// A binary of a component.
@@ -66,6 +70,16 @@ pub enum Binary {
     Krew,
     /// `validate-krew-manifest`
     ValidateKrewManifest,
+    /// `helmfile`
+    Helmfile,
+    /// `kustomize`
+    Kustomize,
+    /// `tofu`; its providers are in `../plugins`
+    Tofu,
+    /// `rustc`
+    Rustc,
+    /// `actionlint`
+    Actionlint,
 }
 
 /// Where the build runs.
@@ -77,7 +91,7 @@ pub(crate) enum Recipe {
 
 impl Component {
     /// In the order they are installed: what most tests need comes first.
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 12] = [
         Self::Etcd,
         Self::Registry,
         Self::Kubernetes,
@@ -88,6 +102,8 @@ impl Component {
         Self::Krew,
         Self::ArgoRollouts,
         Self::ArgoCd,
+        Self::Tools,
+        Self::Cross,
     ];
 
     /// What the demo and most tests need. All of these come prebuilt.
@@ -107,7 +123,14 @@ impl Component {
             Self::ArgoCd => "argo-cd",
             Self::Yq => "yq",
             Self::Krew => "krew",
+            Self::Tools => "tools",
+            Self::Cross => "cross",
         }
+    }
+
+    /// Whether it has no pin, and so comes from conda-forge or not at all.
+    pub(crate) fn is_only_prebuilt(self) -> bool {
+        matches!(self, Self::ArgoCd | Self::Tools | Self::Cross)
     }
 
     /// The Go module that the pin names.
@@ -123,6 +146,7 @@ impl Component {
             Self::ArgoCd => "github.com/argoproj/argo-cd/v3",
             Self::Yq => "github.com/mikefarah/yq/v4",
             Self::Krew => "sigs.k8s.io/krew",
+            Self::Tools | Self::Cross => "",
         }
     }
 
@@ -144,6 +168,8 @@ impl Component {
             Self::ArgoCd => &[Binary::ArgoCd, Binary::Redis],
             Self::Yq => &[Binary::Yq],
             Self::Krew => &[Binary::Krew, Binary::ValidateKrewManifest],
+            Self::Tools => &[Binary::Helmfile, Binary::Kustomize, Binary::Tofu],
+            Self::Cross => &[Binary::Rustc, Binary::Actionlint],
         }
     }
 
@@ -153,7 +179,7 @@ impl Component {
             Self::Kubernetes => 15,
             Self::Keda | Self::ArgoRollouts => 6,
             Self::Helm3 | Self::Helm4 => 2,
-            Self::Etcd | Self::Registry | Self::Yq | Self::Krew | Self::ArgoCd => 1,
+            _ => 1,
         }
     }
 
@@ -217,9 +243,13 @@ impl Component {
             Self::Keda => vec![own("github.com/kedacore/keda/v2/version.Version", version)],
             Self::Krew => vec![own("sigs.k8s.io/krew/internal/version.gitTag", version)],
             // Constants in their sources: nothing to stamp.
-            Self::Etcd | Self::Registry | Self::Yq | Self::ArgoRollouts | Self::ArgoCd => {
-                Vec::new()
-            }
+            Self::Etcd
+            | Self::Registry
+            | Self::Yq
+            | Self::ArgoRollouts
+            | Self::ArgoCd
+            | Self::Tools
+            | Self::Cross => Vec::new(),
         }
     }
 }
@@ -248,6 +278,11 @@ impl Binary {
             Self::Yq => "yq",
             Self::Krew => "krew",
             Self::ValidateKrewManifest => "validate-krew-manifest",
+            Self::Helmfile => "helmfile",
+            Self::Kustomize => "kustomize",
+            Self::Tofu => "tofu",
+            Self::Rustc => "rustc",
+            Self::Actionlint => "actionlint",
         }
     }
 
@@ -267,6 +302,8 @@ impl Binary {
             Self::ArgoCd | Self::Redis => Component::ArgoCd,
             Self::Yq => Component::Yq,
             Self::Krew | Self::ValidateKrewManifest => Component::Krew,
+            Self::Helmfile | Self::Kustomize | Self::Tofu => Component::Tools,
+            Self::Rustc | Self::Actionlint => Component::Cross,
         }
     }
 
@@ -281,9 +318,9 @@ impl Binary {
             Self::Registry => "./cmd/registry",
             Self::KedaOperator => "./cmd/operator",
             Self::RolloutsController => "./cmd/rollouts-controller",
-            Self::Yq | Self::ArgoCd | Self::Redis => ".",
             Self::Krew => "./cmd/krew",
             Self::ValidateKrewManifest => "./cmd/validate-krew-manifest",
+            _ => ".",
         }
     }
 

@@ -4,9 +4,9 @@
 pub mod bench;
 pub mod crashes;
 pub mod demo;
-pub mod dist;
 pub mod folders;
 pub mod fuzz;
+pub mod guard;
 pub mod helms;
 pub mod keda;
 pub mod kills;

@@ -3,7 +3,6 @@
 use std::{
     collections::BTreeMap,
     ffi::OsStr,
-    os::unix::process::CommandExt as _,
     path::{Path, PathBuf},
     process::{Command, ExitCode, Stdio},
 };
@@ -48,7 +47,7 @@ pub(crate) struct TestBinary {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Profile {
     Debug,
-    /// What is packed and what is measured; on Linux linked statically.
+    /// What is packed and what is measured; linked statically, except on macOS.
     Release,
     /// Optimised, with assertions.
     Fuzz,
@@ -193,7 +192,7 @@ impl Cargo {
             Profile::Release => {
                 // With a target, the flags do not reach procedural macros, which cannot be static.
                 arguments.extend(["--release", "--target=host-tuple"]);
-                if cfg!(target_os = "linux") {
+                if cfg!(any(target_os = "linux", windows)) {
                     command.env("RUSTFLAGS", "-C target-feature=+crt-static");
                     command.env_remove("CARGO_ENCODED_RUSTFLAGS");
                 }
@@ -288,7 +287,17 @@ impl Cargo {
 
 /// Becomes a command: signals and the exit code are then its own. A child would be left behind by Ctrl-C while
 /// it still cleans up.
+#[cfg(unix)]
 pub(crate) fn hand_over(mut command: Command) -> Result<ExitCode> {
+    use std::os::unix::process::CommandExt as _;
     let error = command.stdin(Stdio::inherit()).exec();
     Err(error).with_context(|| format!("start {}", command.get_program().display()))
+}
+
+/// Runs a command to its end, because a process cannot become another one here.
+#[cfg(not(unix))]
+pub(crate) fn hand_over(mut command: Command) -> Result<ExitCode> {
+    let status = command.stdin(Stdio::inherit()).status();
+    let status = status.with_context(|| format!("start {}", command.get_program().display()))?;
+    Ok(if status.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

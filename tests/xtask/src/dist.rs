@@ -34,6 +34,9 @@ pub(crate) struct Options {
     /// Fails unless this git tag matches the version.
     #[arg(long)]
     tag: Option<String>,
+    /// Runs the packed `belay` and `kubectl release` on example files before anything is published.
+    #[arg(long)]
+    smoke_test: bool,
     /// Packs the programs in this folder instead of building them. The image needs a static operator.
     #[arg(long, value_name = "DIR", env = PROGRAMS_VARIABLE)]
     programs: Option<PathBuf>,
@@ -54,6 +57,7 @@ pub(crate) fn run(cargo: &Cargo, options: Options) -> Result<ExitCode> {
     packer.arg("--out").arg(path::absolute(out).context("find the folder of --out")?);
     packer.args(options.push.map(|repository| format!("--push={repository}")));
     packer.args(options.plain_http.then_some("--plain-http"));
+    packer.args(options.smoke_test.then_some("--smoke-test"));
     packer.args(options.url.map(|url| format!("--url={url}")));
     cargo::hand_over(packer)
 }
@@ -63,8 +67,10 @@ pub(crate) fn programs(cargo: &Cargo, given: Option<PathBuf>) -> Result<PathBuf>
     if let Some(folder) = given {
         return path::absolute(folder).context("find the folder of the programs");
     }
-    let mut folder =
-        cargo.executable("belay", &["belay-operator", "kubectl-release"], Profile::Release)?;
+    // The operator is released only for Linux.
+    let mut others = vec!["kubectl-release"];
+    others.extend(cfg!(target_os = "linux").then_some("belay-operator"));
+    let mut folder = cargo.executable("belay", &others, Profile::Release)?;
     folder.pop();
     Ok(folder)
 }

@@ -3,6 +3,7 @@
 mod cargo;
 mod chart_crds;
 mod check;
+mod cross;
 mod dist;
 mod generate;
 mod shared_target;
@@ -15,8 +16,8 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use belay_components::{Component, KUBERNETES_VARIABLE};
-use clap::{Parser, Subcommand};
+use belay_components::KUBERNETES_VARIABLE;
+use clap::{Parser, Subcommand, ValueEnum as _};
 
 use crate::cargo::{Cargo, Profile};
 
@@ -40,6 +41,8 @@ enum Task {
     Ci,
     /// Static checks alone: format, lints, dependencies, generated files, links, honest tests.
     Check,
+    /// Type-checks the command-line programs for macOS and Windows, and lints the workflows.
+    Cross,
     /// Runs 20,000 sequences of the operator's model, with the engine optimised.
     Model,
     /// Long runs that do not fit into CI: fresh seeds, many repetitions.
@@ -121,7 +124,11 @@ enum Task {
         out: Option<PathBuf>,
     },
     /// Installs or builds every component that is not in the cache yet.
-    Components,
+    Components {
+        /// Only those that these groups of tests need.
+        #[arg(long, value_enum, value_delimiter = ',')]
+        group: Vec<test::Group>,
+    },
 }
 
 fn main() -> ExitCode {
@@ -141,6 +148,7 @@ fn run(Arguments { task, kubernetes }: Arguments) -> Result<ExitCode> {
         Task::Test(selection) => test::run(&cargo.shared()?, &selection),
         Task::Ci => cargo::hand_over(cargo.child(root.join(".ci/run"))),
         Task::Check => check::run(&cargo.shared()?),
+        Task::Cross => cross::run(&cargo),
         Task::Model => cargo.shared()?.model(1, 20_000).map(|()| ExitCode::SUCCESS),
         Task::Soak { kills: true, .. } => cargo.kills(),
         Task::Soak { minutes, .. } => soak::run(&cargo, minutes),
@@ -155,10 +163,9 @@ fn run(Arguments { task, kubernetes }: Arguments) -> Result<ExitCode> {
         Task::RecordRollouts { only, out } => {
             cargo.record_rollouts(only.as_deref(), out.as_deref())
         }
-        Task::Components => {
-            cargo.components().github_description()?;
-            cargo.components().ensure(&Component::ALL)?;
-            Ok(ExitCode::SUCCESS)
+        Task::Components { group } => {
+            let groups = if group.is_empty() { test::Group::value_variants() } else { &group };
+            test::provide(&cargo, groups).map(|()| ExitCode::SUCCESS)
         }
     }
 }

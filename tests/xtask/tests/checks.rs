@@ -41,7 +41,6 @@ fn workspace(folder: &Path) -> Result<()> {
         ("README.md", PAGE),
         ("operator/Dockerfile", "FROM scratch\n"),
         ("rust-toolchain.toml", "[toolchain]\nchannel = \"1.95.0\"\n"),
-        ("charts/belay/values.yaml", "runAsUser: 65532\n"),
         (".github/workflows/ci.yaml", "    - run: cargo test\n"),
     ] {
         let path = folder.join(path);

@@ -10,3 +10,4 @@ mod pages;
 mod picture;
 mod session;
 mod shown;
+mod tools;

@@ -13,7 +13,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use belay_suite::dist::sha256;
+use belay_dist::sha256;
 use belay_testkit::{
     Cluster,
     process::{Process, free_port},
@@ -86,9 +86,9 @@ impl Container {
 
     /// Starts the pod's command, and waits for its readiness probe.
     pub(crate) async fn start(&self, cluster: &Cluster) -> Result<Process> {
-        let (spec, container) = (&self.pod["spec"], &self.pod["spec"]["containers"][0]);
-        let ids = ["runAsUser", "runAsGroup"].map(|key| spec["securityContext"][key].to_string());
-        assert_eq!(self.config["User"], ids.join(":"));
+        let container = &self.pod["spec"]["containers"][0];
+        // The pod names no user, so the image's applies.
+        let ids = text(&self.config["User"])?.split(':');
         let mut command = Command::new("/usr/bin/unshare");
         command.args(["--map-root-user", "--mount", "/bin/sh", "-euc", ENTER, "sh"]);
         command.arg(self.root.path()).args(ids).env_clear().envs(self.variables(cluster)?);

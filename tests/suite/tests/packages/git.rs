@@ -3,7 +3,7 @@
 use std::{fs, os::unix::fs::symlink, path::Path};
 
 use anyhow::{Context as _, Result, ensure};
-use belay_suite::{dist, helms::Major};
+use belay_suite::helms::Major;
 use belay_testkit::Cluster;
 use tokio::process::Command;
 
@@ -26,7 +26,7 @@ async fn publish(bare: &Path) -> Result<()> {
     for (key, value) in [("NAME", "test"), ("EMAIL", "test@example.com"), ("DATE", "@0 +0000")] {
         shell.env(format!("GIT_AUTHOR_{key}"), value).env(format!("GIT_COMMITTER_{key}"), value);
     }
-    ok(shell.current_dir(dist::root()).args(["-euc", COMMANDS])).await.map(drop)
+    ok(shell.current_dir(belay_dist::root()).args(["-euc", COMMANDS])).await.map(drop)
 }
 
 #[tokio::test]

@@ -4,10 +4,8 @@ use std::{fs, os::unix::fs::symlink, path::Path};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
-use belay_suite::{
-    dist::{self, Platform},
-    helms::{self, Major, OPERATOR},
-};
+use belay_dist::Platform;
+use belay_suite::helms::{self, Major, OPERATOR};
 use belay_testkit::Cluster;
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -72,7 +70,7 @@ impl<'c> Home<'c> {
 
 /// The block of commands in the guide that contains `words`.
 pub(crate) fn documented(words: &str) -> Result<String> {
-    let page = fs::read_to_string(dist::root().join("docs/guide/packages.md"))?;
+    let page = fs::read_to_string(belay_dist::root().join("docs/guide/packages.md"))?;
     let mut blocks = page.split("```").filter_map(|block| block.strip_prefix("sh\n"));
     let block = blocks.find(|block| block.contains(words));
     let block = block.with_context(|| format!("the guide does not show `{words}`"))?;

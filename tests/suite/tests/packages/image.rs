@@ -4,12 +4,10 @@ use std::{fs, future::ready, io::ErrorKind, path::Path};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
-use belay_suite::{
-    dist::VERSION,
-    operator::{
-        Bed,
-        support::{kubectl, roll},
-    },
+use belay_dist::VERSION;
+use belay_suite::operator::{
+    Bed,
+    support::{kubectl, roll},
 };
 use belay_testkit::{
     cluster::identity::{Access, Credential},

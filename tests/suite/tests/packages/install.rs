@@ -1,10 +1,8 @@
 //! The guide's commands, with nothing but the packages.
 
 use anyhow::{Result, ensure};
-use belay_suite::{
-    dist::{self, Platform, VERSION},
-    helms::Major,
-};
+use belay_dist::{Platform, VERSION};
+use belay_suite::helms::Major;
 use belay_testkit::{Cluster, cluster::Options};
 use rstest::rstest;
 
@@ -62,7 +60,7 @@ async fn a_chart_has_the_files_that_helm_packs(
     #[values("belay", "belay-image")] name: &str,
 ) -> Result<()> {
     let home = Home::new(Cluster::shared().await?, Major::Four)?;
-    home.run(&dist::root(), &format!("helm package charts/{name} -d ~")).await?;
+    home.run(&belay_dist::root(), &format!("helm package charts/{name} -d ~")).await?;
     let (packages, chart) = (packages().await?, format!("{name}-{VERSION}.tgz"));
     let files = format!("tar -tvzf {chart} | awk '/^-/ && !/LICENSE/ {{print $NF}}' | sort");
     assert_eq!(home.run(packages, &files).await?, home.run(home.path(), &files).await?);

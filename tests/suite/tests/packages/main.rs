@@ -6,5 +6,6 @@ mod git;
 mod home;
 mod image;
 mod install;
+mod names;
 mod packed;
 mod push;

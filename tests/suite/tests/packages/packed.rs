@@ -6,19 +6,19 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use belay_suite::operator::World;
+use belay_suite::{operator::World, programs::beside_test};
 use oci_client::client::{Client, ClientConfig, ClientProtocol};
 use tokio::{process::Command, sync::OnceCell};
 
 pub(crate) const URL: &str = "https://git.example/Acme/belay";
 
 /// The packer, without the credentials of whoever runs the tests.
-pub(crate) fn packer(programs: &Path, out: &Path, repository: &str) -> Command {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_dist"));
+pub(crate) fn packer(programs: &Path, out: &Path, repository: &str) -> Result<Command> {
+    let mut command = Command::new(beside_test("dist")?);
     command.env_remove("BELAY_REGISTRY_USERNAME").env_remove("BELAY_REGISTRY_PASSWORD");
     command.arg("--programs").arg(programs).arg("--out").arg(out);
     command.args(["--url", URL, "--plain-http", "--push", repository]);
-    command
+    Ok(command)
 }
 
 /// The folder with the packages of the release build. Their image is in the shared registry.
@@ -30,7 +30,7 @@ pub(crate) async fn packages() -> Result<&'static PathBuf> {
         let world = World::shared().await?;
         let out = world.cluster.run().folder().join("dist");
         let repository = format!("{}/Acme/belay-operator", world.registry.host());
-        ok(&mut packer(programs.as_ref(), &out, &repository)).await?;
+        ok(packer(programs.as_ref(), &out, &repository)?.arg("--smoke-test")).await?;
         Ok(out)
     };
     FOLDER.get_or_init(pack).await.as_ref().map_err(|error| anyhow!("{error:#}"))

@@ -3,10 +3,8 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use belay_suite::{
-    dist::{Platform, VERSION, archive::Archive, sha256},
-    operator::World,
-};
+use belay_dist::{Platform, VERSION, archive::Archive, sha256};
+use belay_suite::operator::World;
 use belay_testkit::fault::{Answer, Calls, Fault, FaultPlan, Nth, Relay};
 use flate2::Compression;
 use http::{HeaderValue, StatusCode, header::WWW_AUTHENTICATE};
@@ -59,7 +57,7 @@ async fn a_failed_push_leaves_no_tag_and_no_file(
 
     let programs = programs()?;
     let out = programs.path().join("out");
-    let mut packer = packer(programs.path(), &out, &format!("{}/{name}", relay.host()));
+    let mut packer = packer(programs.path(), &out, &format!("{}/{name}", relay.host()))?;
     packer.env("BELAY_REGISTRY_USERNAME", "ci").env("BELAY_REGISTRY_PASSWORD", "secret-password");
     let done = packer.output().await?;
     let said = String::from_utf8(done.stderr)?;
@@ -78,7 +76,7 @@ async fn the_layout_is_the_pushed_image_and_both_have_the_other_architecture() -
         fs::write(out.path().join(platform.archive("belay-operator")), layer)?;
     }
     let repository = format!("{}/two", World::shared().await?.registry.host());
-    let said = ok(&mut packer(programs.path(), out.path(), &repository)).await?;
+    let said = ok(&mut packer(programs.path(), out.path(), &repository)?).await?;
     let name = format!("{repository}:{VERSION}");
     let (index, digest) = registry_client()
         .pull_manifest_raw(&name.parse()?, &RegistryAuth::Anonymous, &[OCI_IMAGE_INDEX_MEDIA_TYPE])

@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
-use belay_suite::dist::{
+use belay_dist::{
     Platform, TAG,
     archive::Archive,
     krew::{MANIFEST, manifest},

@@ -86,7 +86,6 @@ pub fn run_all(root: &Path) -> Result<Vec<Finding>> {
     findings.extend(outside::dockerfile(
         &repository.text("operator/Dockerfile")?,
         &repository.text("rust-toolchain.toml")?,
-        &repository.text("charts/belay/values.yaml")?,
     ));
     Ok(findings)
 }

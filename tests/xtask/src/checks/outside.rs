@@ -1,5 +1,5 @@
 //! What others run: workflow files, which may hold no step of their own, and the Dockerfile, which
-//! names the toolchain and the user of the chart a second time.
+//! names the toolchain a second time.
 
 use super::Finding;
 
@@ -7,6 +7,9 @@ const CHECK: &str = "outside";
 
 /// What a step may run.
 const TASK: &str = "cargo xtask ";
+
+/// The one exception: Ubuntu forbids the user namespaces that the groups `pod` and `packages` need.
+const ALLOW_NAMESPACES: &str = "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0";
 
 /// Where workflow files are.
 pub(super) const WORKFLOWS: &str = ".github/workflows/";
@@ -17,7 +20,8 @@ pub(super) fn workflow(path: &str, text: &str) -> Vec<Finding> {
     for (number, line) in (1..).zip(text.lines()) {
         let line = line.trim_start().trim_start_matches("- ");
         let Some(command) = line.strip_prefix("run:").map(str::trim) else { continue };
-        if !command.starts_with(TASK) || command.contains([';', '&', '|']) {
+        let is_task = command.starts_with(TASK) && !command.contains([';', '&', '|']);
+        if !is_task && command != ALLOW_NAMESPACES {
             let what = format!("{path}:{number} runs `{command}`");
             findings.push(Finding::new(CHECK, what, "make it a task, and run `cargo xtask TASK`"));
         }
@@ -25,22 +29,22 @@ pub(super) fn workflow(path: &str, text: &str) -> Vec<Finding> {
     findings
 }
 
-/// The Dockerfile builds with the pinned toolchain, and runs as the user of the chart.
-pub(super) fn dockerfile(dockerfile: &str, toolchain: &str, values: &str) -> Vec<Finding> {
+/// The Dockerfile builds with the pinned toolchain, and has a numeric user other than root: the
+/// chart sets `runAsNonRoot` and names no user.
+pub(super) fn dockerfile(dockerfile: &str, toolchain: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
-    let mut expect = |what: &str, found: Option<&str>, wanted: Option<&str>| {
-        if found.is_none() || found != wanted {
-            let what =
-                format!("operator/Dockerfile has {what} {found:?}, and it should be {wanted:?}");
-            findings.push(Finding::new(CHECK, what, "write what the other file says"));
-        }
-    };
     let channel = value_of(toolchain, "channel = \"").and_then(|rest| rest.split('"').next());
     let rust = value_of(dockerfile, "FROM docker.io/library/rust:");
-    expect("Rust", rust.and_then(|rest| rest.split('-').next()), channel);
-    let user = value_of(values, "runAsUser: ").map(str::trim);
-    let own = value_of(dockerfile, "USER ").and_then(|rest| rest.split(':').next());
-    expect("user", own, user);
+    let rust = rust.and_then(|rest| rest.split('-').next());
+    if rust.is_none() || rust != channel {
+        let what = format!("operator/Dockerfile has Rust {rust:?}, and it should be {channel:?}");
+        findings.push(Finding::new(CHECK, what, "write what rust-toolchain.toml says"));
+    }
+    let user = value_of(dockerfile, "USER ").and_then(|rest| rest.split(':').next());
+    if user.is_none_or(|user| user.parse::<std::num::NonZeroU32>().is_err()) {
+        let what = format!("operator/Dockerfile has user {user:?}");
+        findings.push(Finding::new(CHECK, what, "give it a numeric user other than 0"));
+    }
     findings
 }
 
@@ -61,6 +65,7 @@ mod tests {
     #[case("    - run: cargo test", 1)]
     #[case("    - run: cargo xtask ci && curl example.com", 1)]
     #[case("    - run: |", 1)]
+    #[case(&format!("    - run: {ALLOW_NAMESPACES}"), 0)]
     #[case("    - uses: actions/checkout@v5", 0)]
     fn a_step_runs_one_task(#[case] line: &str, #[case] expected: usize) {
         assert_eq!(workflow("ci.yaml", &format!("jobs:\n{line}\n")).len(), expected);
@@ -72,8 +77,7 @@ mod tests {
     #[case("FROM docker.io/library/rust:1.95.0-bookworm\nUSER 0:0", 1)]
     #[case("FROM scratch", 2)]
     fn a_dockerfile_says_what_the_others_say(#[case] text: &str, #[case] expected: usize) {
-        let values = "podSecurityContext:\n  runAsUser: 65532\n";
-        let found = dockerfile(text, "[toolchain]\nchannel = \"1.95.0\"\n", values);
+        let found = dockerfile(text, "[toolchain]\nchannel = \"1.95.0\"\n");
         assert_eq!(found.len(), expected, "{found:?}");
     }
 }

@@ -13,6 +13,8 @@ pub(crate) enum Group {
     /// `unshare` and user namespaces.
     // Runs beside the units, which have no deadlines that its compiler could make them miss.
     Packages,
+    /// `cargo xtask cross`. Needs a package manager for conda-forge.
+    Cross,
     /// The post-renderer, by itself and under both Helms; the guide.
     PostRenderer,
     /// The test bed: real servers, scripted GitHub, faults, clean-up.
@@ -27,6 +29,8 @@ pub(crate) enum Group {
     Argo,
     /// The demo, with and without KEDA and Argo Rollouts. Needs Go.
     Demo,
+    /// The guide's recipes for helmfile, kustomize and OpenTofu. Needs a package manager for conda-forge.
+    Tools,
     /// The plugin installed by krew. Needs Go.
     Krew,
     /// The scripted GitHub against GitHub's OpenAPI description. Needs npm.
@@ -43,6 +47,7 @@ const SAMPLED: &[(&str, &[&str])] = &[
     ("operator/engine:model cuts::without_keda", &["Story__Roll"]),
     ("operator/engine:model cuts::wherever", &["mode_1"]),
     ("tests/suite:chart failover::", &["killed"]),
+    ("tests/suite:chart guard::helm_is_refused", &["helm_3"]),
     ("tests/suite:chart upgrade::", &["_1"]),
     ("tests/suite:crashes", &["case_1_roll", "sample"]),
     ("tests/suite:hostile forge::a_wait_without_an_end", &["case_1"]),
@@ -84,6 +89,7 @@ const MEMBERS: &[(&str, Group)] = &[
     ("tests/suite:operator argo::", Group::Argo),
     ("tests/suite:demo", Group::Demo),
     ("tests/suite:plugin krew::", Group::Krew),
+    ("tests/suite:guide tools::", Group::Tools),
     ("tests/suite:packages", Group::Packages),
     ("tests/testkit:github_openapi", Group::Openapi),
     ("operator/adapters:cluster pauses::", Group::Keda),
@@ -110,6 +116,7 @@ const MEMBERS: &[(&str, Group)] = &[
     ("operator/", Group::Units),
     ("plugins/", Group::Units),
     ("tests/components:", Group::Units),
+    ("tests/dist:", Group::Units),
     ("tests/suite:bin:", Group::Units),
     ("tests/suite:fuzz_corpus", Group::Units),
     ("tests/suite:lib", Group::Units),
@@ -143,10 +150,12 @@ impl Group {
             Component::Keda => matches!(self, Self::Keda | Self::Demo | Self::Exhaustive),
             Component::ArgoRollouts => matches!(self, Self::Argo | Self::Demo),
             Component::ArgoCd => self == Self::Argo,
+            Component::Tools => self == Self::Tools,
+            Component::Cross => self == Self::Cross,
             Component::Krew => self == Self::Krew,
             _ => {
                 Component::CLUSTER.contains(&component)
-                    && !matches!(self, Self::Units | Self::Openapi)
+                    && !matches!(self, Self::Units | Self::Openapi | Self::Cross)
             }
         }
     }

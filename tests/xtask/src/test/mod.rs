@@ -14,7 +14,10 @@ use xtask::floors::{self, Floors};
 
 pub(crate) use self::groups::Group;
 use self::job::{Finished, Job};
-use crate::cargo::{Cargo, Profile, TestBinary};
+use crate::{
+    cargo::{Cargo, Profile, TestBinary},
+    cross,
+};
 
 /// Executables that run side by side: most of them wait for servers much of the time.
 const LANES: usize = 2;
@@ -52,15 +55,20 @@ impl Selection {
     }
 }
 
-/// Runs tests and prints a table; the exit code says whether all passed.
-pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
-    let (groups, components) = (selection.groups(), cargo.components());
+/// Installs or builds what these groups need.
+pub(crate) fn provide(cargo: &Cargo, groups: &[Group]) -> Result<()> {
     let mut needed = Component::ALL.to_vec();
     needed.retain(|component| groups.iter().any(|group| group.needs(*component)));
     if groups.contains(&Group::Openapi) {
-        components.github_description()?;
+        cargo.components().github_description()?;
     }
-    components.ensure(&needed)?;
+    Ok(cargo.components().ensure(&needed)?)
+}
+
+/// Runs tests and prints a table; the exit code says whether all passed.
+pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
+    let (groups, components) = (selection.groups(), cargo.components());
+    provide(cargo, groups)?;
     let binaries = cargo.test_binaries()?;
     let logs = components.cache().root().join("test-output");
     let mut finished = run_all(jobs(cargo, &binaries, selection)?, &logs)?;
@@ -93,6 +101,12 @@ fn jobs(
         let mut doc = cargo.command();
         doc.args(["test", "--workspace", "--locked", "--doc"]);
         jobs.push(Job::program(Group::Units, "documentation examples", doc));
+        if selection.groups().contains(&Group::Cross) {
+            jobs.extend(
+                cross::checks(cargo)?
+                    .map(|(name, command)| Job::program(Group::Cross, name, command)),
+            );
+        }
         if selection.groups().contains(&Group::Exhaustive) {
             // In the profile that is built anyway.
             let mut fuzz = cargo.program("fuzz", Profile::Debug)?;

@@ -7,6 +7,7 @@ pub mod krew;
 mod licences;
 mod platform;
 mod push;
+mod smoke;
 
 use std::{
     collections::BTreeMap,

@@ -44,7 +44,7 @@ pub fn manifest(url: Option<&str>, digest: impl Fn(&str) -> Option<String>) -> R
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::dist::Platform;
+    use crate::Platform;
 
     #[test]
     fn the_manifest_names_the_archives_that_are_there() {

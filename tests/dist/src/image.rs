@@ -21,7 +21,7 @@ use super::{Archive, Files, Platform, VERSION, sha256};
 
 pub(super) const PROGRAM: &str = "belay-operator";
 
-/// The chart's `runAsUser` and `runAsGroup`.
+/// Numeric, so that the kubelet can check `runAsNonRoot`; the chart names no user.
 const USER: u32 = 65532;
 
 /// An image, in the order in which a registry accepts its parts.

@@ -7,7 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
-use belay_suite::dist::{Destination, Packages};
+use belay_dist::{Destination, Packages};
 use clap::Parser;
 use reqwest::Url;
 
@@ -24,6 +24,8 @@ struct Arguments {
     push: Option<String>,
     #[arg(long)]
     plain_http: bool,
+    #[arg(long)]
+    smoke_test: bool,
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -37,7 +39,9 @@ async fn main() -> ExitCode {
     }
 }
 
-async fn run(Arguments { programs, out, url, push, plain_http }: Arguments) -> Result<()> {
+async fn run(
+    Arguments { programs, out, url, push, plain_http, smoke_test }: Arguments,
+) -> Result<()> {
     ensure!(
         url.iter()
             .all(|url| matches!(url.scheme(), "http" | "https") && !url.authority().contains('@')),
@@ -48,6 +52,9 @@ async fn run(Arguments { programs, out, url, push, plain_http }: Arguments) -> R
         push.map(|repository| Destination::new(&repository, plain_http)).transpose()?;
     let repository = destination.as_ref().map(Destination::repository);
     let packages = Packages::pack(&programs, &out, url, repository.as_deref())?;
+    if smoke_test {
+        packages.smoke_test()?;
+    }
     // First, so that no chart names an image that is not there.
     if let Some(destination) = destination {
         let image = packages.image.as_ref().context("there is no image to push: build on Linux")?;

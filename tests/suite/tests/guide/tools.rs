@@ -1,0 +1,103 @@
+//! The recipes of `ci.md`, with the real tools. Each installs a release, then upgrades it after the
+//! operator has changed the image.
+
+use std::fs;
+
+use anyhow::{Context as _, Result};
+use belay_components::Binary;
+use belay_suite::helms::{Major, belay};
+use belay_testkit::Cluster;
+use rstest::rstest;
+
+use super::{
+    page::Page,
+    session::{Session, top},
+};
+
+/// Files of a recipe, each with words that only its block in the page has.
+const FILES: [(&str, &str); 5] = [
+    ("helmfile.yaml", "helmDefaults:"),
+    ("kustomized/run.sh", "kustomize build"),
+    ("kustomized/kustomization.yaml", "resources: [all.yaml]"),
+    ("kustomized/plugin.yaml", "type: postrenderer/v1"),
+    ("main.tf", "resource \"helm_release\""),
+];
+
+/// conda-forge files the provider under Terraform's registry.
+const PROVIDER: &str = r#"terraform {
+  required_providers {
+    helm = { source = "registry.terraform.io/hashicorp/helm" }
+  }
+}"#;
+
+#[rstest]
+#[case::helmfile_3(Major::Three, "true", "helmfile sync")]
+#[case::helmfile_4(Major::Four, "belay install-plugin", "helmfile sync")]
+#[case::kustomize_3(
+    Major::Three,
+    "chmod +x kustomized/run.sh",
+    "helm upgrade --install web ./chart -n shop -f values.yaml --post-renderer ./kustomized/run.sh"
+)]
+#[case::kustomize_4(
+    Major::Four,
+    "chmod +x kustomized/run.sh && helm plugin install ./kustomized",
+    "helm upgrade --install web ./chart -n shop -f values.yaml --post-renderer kustomized"
+)]
+#[case::opentofu(
+    Major::Three,
+    "kubectl config rename-context $(kubectl config current-context) prod && tofu init -plugin-dir=$PROVIDERS",
+    "tofu apply -auto-approve -var kubeconfig=$KUBECONFIG"
+)]
+#[tokio::test]
+async fn a_recipe_keeps_the_operators_image(
+    #[case] major: Major,
+    #[case] prepare: &str,
+    #[case] deploy: &str,
+) -> Result<()> {
+    let cluster = Cluster::shared().await?;
+    let (namespace, folder) = (cluster.namespace("shop").await?, tempfile::tempdir()?);
+    let work = folder.path();
+    let guide = fs::read_to_string(top("docs/guide/ci.md"))?.replace("shop", &namespace);
+    fs::create_dir(work.join("kustomized"))?;
+    for (name, words) in FILES {
+        let block = guide.split("```").skip(1).step_by(2).find(|block| block.contains(words));
+        let (_, text) = block.and_then(|block| block.split_once('\n')).context(words)?;
+        fs::write(work.join(name), text)?;
+    }
+    fs::write(work.join("provider.tf"), PROVIDER)?;
+    std::os::unix::fs::symlink(top("tests/suite/charts/guide"), work.join("chart"))?;
+    let label = if deploy.contains("kustomized") { "payments" } else { "" };
+    let commands = format!(
+        "```console
+$ {prepare}
+$ echo 'replicas: 1' > values.yaml
+$ {deploy}
+$ kubectl -n shop set image deployment/web app=registry.example/web:1.4.2 --field-manager belay-operator
+$ echo 'replicas: 2' > values.yaml
+$ {deploy}
+$ kubectl -n shop get deployment web -o jsonpath='{{..image}} {{.spec.replicas}} {{.metadata.labels.team}}'
+registry.example/web:1.4.2 2 {label}
+```
+"
+    );
+    let component = |binary| cluster.components().binary(binary);
+    let providers = component(Binary::Tofu)?.with_file_name("../plugins");
+    let session = Session {
+        folder: work.to_owned(),
+        work: work.to_owned(),
+        programs: vec![
+            ("belay", belay()?),
+            ("helm", component(major.binary())?),
+            ("kubectl", component(Binary::Kubectl)?),
+            ("helmfile", component(Binary::Helmfile)?),
+            ("kustomize", component(Binary::Kustomize)?),
+            ("tofu", component(Binary::Tofu)?),
+        ],
+        variables: vec![
+            ("PROVIDERS", providers.display().to_string()),
+            ("HELMFILE_UPGRADE_NOTICE_DISABLED", "true".to_owned()),
+        ],
+        kubeconfig: cluster.admin_kubeconfig(),
+    };
+    session.run(&Page::read(&commands.replace("shop", &namespace), major)?).await
+}

@@ -1,0 +1,49 @@
+//! `cargo xtask cross`: what Linux can check of the release for macOS and Windows.
+
+use std::process::{Command, ExitCode};
+
+use anyhow::{Context as _, Result, ensure};
+use belay_components::Binary;
+
+use crate::cargo::Cargo;
+
+const TARGETS: [&str; 2] = ["aarch64-apple-darwin", "x86_64-pc-windows-msvc"];
+
+/// What the release workflow builds on those systems.
+const PACKAGES: [&str; 4] = ["belay-post-renderer", "kubectl-release", "belay-dist", "xtask"];
+
+pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
+    for (name, mut command) in checks(cargo)? {
+        let status = command.status().with_context(|| format!("start: {name}"))?;
+        ensure!(status.success(), "{name} failed ({status})");
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Each check, with its name.
+pub(crate) fn checks(cargo: &Cargo) -> Result<[(&'static str, Command); 2]> {
+    let components = cargo.components();
+    let mut check = cargo.command();
+    check.args(["check", "--locked"]).args(PACKAGES.map(|name| format!("--package={name}")));
+    // This is another compiler, so it can share nothing with the other builds.
+    check.env("RUSTC", components.binary(Binary::Rustc)?);
+    check.env("CARGO_TARGET_DIR", components.cache().root().join("cross-target"));
+    check.env("RUSTFLAGS", "--deny=warnings").env_remove("CARGO_ENCODED_RUSTFLAGS");
+    let library = aws_lc_library(cargo)?;
+    for target in TARGETS {
+        // These replace the output of AWS-LC's build script, which needs the platform's C headers.
+        let script = format!("--config=target.{target}.{library}");
+        check.arg(format!("{script}.rustc-cfg=['{}']", target.replace('-', "_")));
+        check.arg(format!("{script}.include='unused'")).arg(format!("--target={target}"));
+    }
+    let actionlint = cargo.child(components.binary(Binary::Actionlint)?);
+    Ok([("actionlint", actionlint), ("type check for macOS and Windows", check)])
+}
+
+/// The `links` name of aws-lc-sys, which contains its version.
+fn aws_lc_library(cargo: &Cargo) -> Result<String> {
+    let output = cargo.command().args(["pkgid", "aws-lc-sys"]).output().context("start cargo")?;
+    let id = String::from_utf8_lossy(&output.stdout);
+    let (_, version) = id.trim().rsplit_once('@').context("Cargo.lock has no aws-lc-sys")?;
+    Ok(format!("aws_lc_{}", version.replace('.', "_")))
+}
