@@ -1,6 +1,6 @@
-//! The key `release` of Helm's release Secrets: base64 of gzip of JSON.
+//! Helm's release records: where they are, which of them count, and how they are encoded.
 
-use std::io::Read as _;
+use std::{collections::BTreeMap, io::Read as _};
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use flate2::bufread::GzDecoder;
@@ -9,7 +9,54 @@ use serde::de::DeserializeOwned;
 /// The most bytes that are unpacked. A Secret holds 1 MiB, compressed.
 const MAX_BYTES: u64 = 64 << 20;
 
-/// Reads a record.
+/// The kind of object that holds a record.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Driver {
+    /// Helm's default.
+    Secret,
+    /// `HELM_DRIVER=configmap`
+    ConfigMap,
+}
+
+impl Driver {
+    /// Reads the value of `HELM_DRIVER`.
+    ///
+    /// # Errors
+    /// The records are not in the cluster.
+    pub fn of(variable: Option<&str>) -> Result<Self, &'static str> {
+        match variable {
+            None | Some("" | "secret" | "secrets") => Ok(Self::Secret),
+            Some("configmap" | "configmaps") => Ok(Self::ConfigMap),
+            Some(_) => Err("HELM_DRIVER names a storage whose records belay does not read"),
+        }
+    }
+
+    /// The plural of the kind.
+    pub fn resource(self) -> &'static str {
+        match self {
+            Self::Secret => "secrets",
+            Self::ConfigMap => "configmaps",
+        }
+    }
+}
+
+/// Of records with their labels: the newest, then the deployed one if that is another. Helm takes the
+/// apply method from the first, and compares the next manifest with the last.
+pub fn newest_and_deployed<'l, T>(
+    records: impl IntoIterator<Item = (T, &'l BTreeMap<String, String>)>,
+) -> Vec<T> {
+    let numbered = |(record, labels): (T, &BTreeMap<String, String>)| {
+        let is_deployed = labels.get("status").is_some_and(|status| status == "deployed");
+        Some((labels.get("version")?.parse::<u64>().ok()?, is_deployed, record))
+    };
+    let mut records: Vec<_> = records.into_iter().filter_map(numbered).collect();
+    records.sort_by_key(|(version, ..)| *version);
+    let Some((_, is_deployed, newest)) = records.pop() else { return Vec::new() };
+    let deployed = records.into_iter().rfind(|older| older.1 && !is_deployed);
+    [Some(newest), deployed.map(|(.., record)| record)].into_iter().flatten().collect()
+}
+
+/// Reads the key `release` of a record: base64 of gzip of JSON.
 ///
 /// # Errors
 /// Why it is none, as part of a sentence. The content may be secret and is never quoted.
@@ -31,6 +78,19 @@ mod tests {
     use flate2::{Compression, bufread::GzEncoder};
 
     use super::*;
+
+    #[rstest::rstest]
+    #[case("", &[])]
+    #[case("9=superseded 10=deployed x=deployed", &["10"])]
+    #[case("4=failed 2=deployed 3=failed 1=deployed", &["4", "2"])]
+    #[case("1=superseded 2=failed", &["2"])]
+    fn the_records_that_count_are_helms(#[case] history: &str, #[case] expected: &[&str]) {
+        let records = history.split(' ').filter_map(|one| one.split_once('='));
+        let labelled: Vec<(_, BTreeMap<_, _>)> = records
+            .map(|(n, is)| (n, [("version".into(), n.into()), ("status".into(), is.into())].into()))
+            .collect();
+        assert_eq!(newest_and_deployed(labelled.iter().map(|(n, labels)| (*n, labels))), expected);
+    }
 
     #[test]
     fn a_record_is_read_up_to_a_limit_and_never_quoted() {

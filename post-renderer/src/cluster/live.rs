@@ -11,13 +11,14 @@ use belay_engine::post_render::{
     replicas::{self, Replicas},
 };
 use belay_ownership::{FieldPath, Ownership};
+use bytes::Bytes;
 use http::StatusCode;
 use serde::Deserialize;
 
 use crate::{
     cluster::{
         Cluster,
-        objects::{JSON, together},
+        objects::{JSON, Located, together},
         path::{collection, rule, segment},
         status::absent,
     },
@@ -61,6 +62,8 @@ pub struct Found {
     containers: Vec<Container>,
     init_containers: Vec<Container>,
     prefix: AnnotationPrefix,
+    /// The whole answer and its path, so that `--fields all` need not ask again.
+    answer: Option<(Bytes, String)>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -122,10 +125,12 @@ impl Cluster {
     async fn workload(&self, key: &ObjectKey, prefix: &AnnotationPrefix) -> Fetched {
         let ObjectKey { resource, namespace, name, .. } = key;
         let workloads = collection("apps/v1", resource, Some(namespace))?;
-        let (status, body) = self.get(&format!("{workloads}/{}", segment(name)?), JSON).await?;
+        let path = format!("{workloads}/{}", segment(name)?);
+        let (status, body) = self.get(&path, JSON).await?;
         let rule = rule("apps/v1", resource, "get", Some(namespace));
         let answer = match status {
-            StatusCode::OK => parse(key, &body, prefix).map(Some),
+            StatusCode::OK => parse(key, &body, prefix)
+                .map(|found| Some(Found { answer: Some((body, path)), ..found })),
             StatusCode::NOT_FOUND => absent(name, &body).map(|()| None),
             _ => return Err(self.refused(status, &body, &rule)),
         };
@@ -158,6 +163,7 @@ pub(super) fn parse(
         containers,
         init_containers: init_containers.unwrap_or_default(),
         prefix: prefix.clone(),
+        answer: None,
     })
 }
 
@@ -168,6 +174,12 @@ impl std::fmt::Display for ObjectKey {
 }
 
 impl Found {
+    /// The whole object, if it is from the cluster.
+    pub(crate) fn whole(&self) -> Option<Located> {
+        let (body, path) = self.answer.as_ref()?;
+        Some(Located { value: serde_json::from_slice(body).ok()?, path: Some(path.clone()) })
+    }
+
     /// `meta.helm.sh/release-name`.
     pub fn release_name(&self) -> Option<&str> {
         self.annotations.get("meta.helm.sh/release-name").map(String::as_str)

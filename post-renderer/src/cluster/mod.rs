@@ -1,6 +1,7 @@
-//! The cluster: one GET per target, what other fields need, and at most one look at the newest release
-//! record. Changes nothing, and decides nothing.
+//! The cluster: one GET per object, and Helm's records where a decision needs them. Changes nothing, and
+//! decides nothing.
 
+mod built_in;
 mod client;
 mod config;
 mod error;
@@ -16,7 +17,6 @@ pub use self::{
     config::{Destination, resolve},
     error::ConfigError,
     live::{Fetched, Found, ObjectKey},
-    record::RecordAnswer,
 };
 pub(crate) use self::{
     objects::{Located, Reference, together},

@@ -10,7 +10,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
 use crate::cluster::{
-    Cluster,
+    Cluster, built_in,
     path::{base, collection, rule, segment},
     status::absent,
 };
@@ -45,7 +45,7 @@ impl<'o> Reference<'o> {
 }
 
 /// A live object, and its path on the API server; none if it is from a file.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Located {
     pub(crate) value: Value,
     pub(crate) path: Option<String>,
@@ -57,19 +57,37 @@ pub(crate) async fn together<T>(all: impl IntoIterator<Item = impl Future<Output
 }
 
 impl Cluster {
-    /// Reads objects: one GET for each API version, and one for each object.
+    /// Reads objects: one GET each, and one for each API version with a kind that is not built in.
     pub(crate) async fn objects(
         &self,
         wanted: &[Reference<'_>],
     ) -> Vec<Result<Option<Located>, Unread>> {
-        let versions: BTreeSet<_> = wanted.iter().map(|one| one.api_version).collect();
+        let known = |one: &Reference<'_>| built_in::resource(one.api_version, one.kind);
+        let custom = wanted.iter().filter(|one| known(one).is_none());
+        let versions: BTreeSet<_> = custom.map(|one| one.api_version).collect();
         let discover = async |version| (version, self.discover(version).await);
         let served = BTreeMap::from_iter(together(versions.into_iter().map(discover)).await);
         let read = async |one: &Reference<'_>| {
-            let resources = served[one.api_version].as_ref().map_err(Unread::clone)?;
-            self.object(*one, resources).await
+            let resource = match known(one) {
+                None => {
+                    let resources = served[one.api_version].as_ref().map_err(Unread::clone)?;
+                    resources.iter().filter(|it| it["kind"] == one.kind).find_map(|it| {
+                        let resource = it["name"].as_str().filter(|name| !name.contains('/'))?;
+                        Some((resource, it["namespaced"] == true))
+                    })
+                }
+                known => known,
+            };
+            match resource.filter(|_| !one.name.is_empty()) {
+                Some(resource) => self.object(*one, resource).await,
+                None => Ok(None),
+            }
         };
-        together(wanted.iter().map(read)).await
+        let Some((first, others)) = wanted.split_first() else { return Vec::new() };
+        // Alone, so that the others find a connection to share.
+        let mut all = vec![read(first).await];
+        all.extend(together(others.iter().map(read)).await);
+        all
     }
 
     async fn discover(&self, api_version: &str) -> Result<Vec<Value>, Unread> {
@@ -81,16 +99,10 @@ impl Cluster {
     async fn object(
         &self,
         wanted: Reference<'_>,
-        resources: &[Value],
+        (resource, is_namespaced): (&str, bool),
     ) -> Result<Option<Located>, Unread> {
         let Reference { api_version, kind, namespace, name } = wanted;
-        let served = resources.iter().filter(|one| one["kind"] == kind).find_map(|one| {
-            let resource = one["name"].as_str().filter(|name| !name.contains('/'))?;
-            Some((resource, (one["namespaced"] == true).then_some(namespace)))
-        });
-        let Some((resource, namespace)) = served.filter(|_| !name.is_empty()) else {
-            return Ok(None);
-        };
+        let namespace = is_namespaced.then_some(namespace);
         let path = format!("{}/{}", collection(api_version, resource, namespace)?, segment(name)?);
         let (status, body) = self.get(&path, JSON).await?;
         let value: Value = serde_json::from_slice(&body).unwrap_or_default();

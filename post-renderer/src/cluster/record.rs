@@ -1,32 +1,29 @@
-//! How Helm 4 applied the release last: `apply_method` of its newest record. That is what
-//! `--server-side=auto` goes by. The record also has the manifest that the next one is compared with.
+//! Helm's records of a release. They tell how Helm 4 applies, and what the chart rendered last time.
+
+use std::collections::BTreeMap;
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
-use belay_engine::post_render::{Apply, Unread};
+use belay_connect::helm_record::{self, Driver};
+use belay_engine::post_render::{Unread, record::Record};
+use bytes::Bytes;
 use http::StatusCode;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Deserialize;
+use serde_json::Value;
 
 use crate::cluster::{
     Cluster,
-    path::{rule, segment},
+    objects::JSON,
+    path::{collection, rule, segment},
 };
 
-const LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
-
-/// What the records say.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum RecordAnswer {
-    /// The newest record, with its name, and its manifest if it is deployed.
-    Method(Apply, String, Option<String>),
-    /// Nothing; why, as part of a sentence.
-    Silent(String),
-}
+const METADATA_LIST: &str = "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1";
 
 #[derive(Debug, Deserialize)]
 struct List {
     kind: String,
-    items: Vec<Item>,
+    /// The API server says `null` for an empty list of metadata.
+    items: Option<Vec<Item>>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -38,93 +35,53 @@ struct Item {
 struct Metadata {
     name: String,
     #[serde(default)]
-    labels: Labels,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Labels {
-    version: String,
-}
-
-#[derive(Debug, Deserialize)]
-struct Record {
-    /// Asked for so that something else is no record.
-    #[serde(rename = "name")]
-    _name: String,
-    #[serde(default)]
-    apply_method: Option<String>,
-    manifest: Option<String>,
+    labels: BTreeMap<String, String>,
 }
 
 impl Cluster {
-    /// Asks for the newest record of a release: a list of metadata, and one GET.
-    pub async fn apply_method(&self, namespace: &str, release: &str) -> RecordAnswer {
-        match self.newest_record(namespace, release).await {
-            Ok(Some(answer)) => answer,
-            Ok(None) => RecordAnswer::Silent(format!("the release {release} has no record")),
-            Err(error) => RecordAnswer::Silent(format!("its record could not be read: {error}")),
-        }
-    }
-
-    async fn newest_record(
+    /// The newest record and the deployed one, with their names: one list of metadata, and a GET each.
+    pub(crate) async fn records(
         &self,
+        driver: Driver,
         namespace: &str,
         release: &str,
-    ) -> Result<Option<RecordAnswer>, Unread> {
-        let selector = format!("owner=helm,name={release}");
-        let secrets = format!("/api/v1/namespaces/{}/secrets", segment(namespace)?);
-        let query = utf8_percent_encode(&selector, NON_ALPHANUMERIC);
-        let body = self
-            .secret(&format!("{secrets}?labelSelector={query}"), LIST, "list", namespace)
-            .await?;
+    ) -> Result<Vec<(String, Record)>, Unread> {
+        let get = async |path: String, accept, verb| -> Result<Bytes, Unread> {
+            let (status, body) = self.get(&path, accept).await?;
+            if status == StatusCode::OK {
+                return Ok(body);
+            }
+            Err(self.refused(status, &body, &rule("v1", driver.resource(), verb, Some(namespace))))
+        };
         let wanted = format!("the records of the release {namespace}/{release}");
         let garbage = |why: String| self.garbage(&wanted, &why);
+        let all = collection("v1", driver.resource(), Some(namespace))?;
+        let selector = format!("owner=helm,name={release}");
+        let query = utf8_percent_encode(&selector, NON_ALPHANUMERIC);
+        let body = get(format!("{all}?labelSelector={query}"), METADATA_LIST, "list").await?;
         let list: List = serde_json::from_slice(&body).map_err(|e| garbage(e.to_string()))?;
         if !list.kind.ends_with("List") {
             return Err(garbage(format!("it is a {}", list.kind)));
         }
-        let numbered = |item: Item| {
-            let version: u64 = item.metadata.labels.version.parse().ok()?;
-            Some((version, item.metadata.name))
-        };
-        let Some((_, name)) = list.items.into_iter().filter_map(numbered).max() else {
-            return Ok(None);
-        };
-        let path = format!("{secrets}/{}", segment(&name)?);
-        let body = self.secret(&path, "application/json", "get", namespace).await?;
-        let (method, manifest) = decode(&body).map_err(garbage)?;
-        Ok(Some(RecordAnswer::Method(method, name, manifest)))
-    }
-
-    async fn secret(
-        &self,
-        path: &str,
-        accept: &'static str,
-        verb: &str,
-        namespace: &str,
-    ) -> Result<bytes::Bytes, Unread> {
-        let (status, body) = self.get(path, accept).await?;
-        if status == StatusCode::OK {
-            return Ok(body);
+        let items =
+            list.items.iter().flatten().map(|one| (&one.metadata.name, &one.metadata.labels));
+        let mut records = Vec::new();
+        for name in helm_record::newest_and_deployed(items) {
+            let body = get(format!("{all}/{}", segment(name)?), JSON, "get").await?;
+            records.push((name.clone(), decode(driver, &body).map_err(garbage)?));
         }
-        Err(self.refused(status, &body, &rule("v1", "secrets", verb, Some(namespace))))
+        Ok(records)
     }
 }
 
-fn decode(secret: &[u8]) -> Result<(Apply, Option<String>), String> {
-    let secret: serde_json::Value =
-        serde_json::from_slice(secret).map_err(|error| error.to_string())?;
-    let release = secret["data"]["release"].as_str().ok_or("it has no key `release`")?;
-    let release = BASE64_STANDARD.decode(release).map_err(|_| "it is not base64")?;
-    let record: Record = belay_connect::helm_record::decode(&release)?;
-    let manifest = record.manifest.filter(|_| secret["metadata"]["labels"]["status"] == "deployed");
-    match record.apply_method.as_deref() {
-        Some("ssa") => Ok((Apply::ServerSide, manifest)),
-        // `auto` takes a record that does not say for client-side too.
-        None | Some("" | "csa") => Ok((Apply::ClientSide, manifest)),
-        Some(_) => Err("its apply_method is a word unknown to belay".to_owned()),
-    }
+fn decode(driver: Driver, object: &[u8]) -> Result<Record, String> {
+    let object: Value = serde_json::from_slice(object).map_err(|error| error.to_string())?;
+    let release = object["data"]["release"].as_str().ok_or("it has no key `release`")?;
+    let release = match driver {
+        Driver::Secret => BASE64_STANDARD.decode(release).map_err(|_| "it is not base64")?,
+        Driver::ConfigMap => release.into(),
+    };
+    Ok(helm_record::decode(&release)?)
 }
 
 #[cfg(test)]
@@ -140,21 +97,14 @@ mod tests {
     }
 
     #[rstest]
-    #[case(r#"{"name":"web","apply_method":"ssa"}"#, Apply::ServerSide)]
-    #[case(r#"{"name":"web","apply_method":"csa"}"#, Apply::ClientSide)]
-    #[case(r#"{"name":"web"}"#, Apply::ClientSide)]
-    fn a_record_tells_how_helm_applied(#[case] record: &str, #[case] expected: Apply) {
-        assert_eq!(decode(&secret(record)), Ok((expected, None)));
-    }
-
-    #[rstest]
-    #[case::no_json(b"{".to_vec())]
-    #[case::no_release(br#"{"data":{}}"#.to_vec())]
-    #[case::no_base64(br#"{"data":{"release":"*"}}"#.to_vec())]
-    #[case::no_gzip(json!({"data":{"release": BASE64_STANDARD.encode(BASE64_STANDARD.encode("x"))}}).to_string().into_bytes())]
-    #[case::another_word(secret(r#"{"apply_method":"magic"}"#))]
-    #[case::no_record(secret("[]"))]
-    fn what_is_no_record_tells_nothing(#[case] secret: Vec<u8>) {
-        decode(&secret).unwrap_err();
+    #[case::whole(secret(r#"{"name":"web"}"#), true)]
+    #[case::no_json(b"{".to_vec(), false)]
+    #[case::no_release(br#"{"data":{}}"#.to_vec(), false)]
+    #[case::no_base64(br#"{"data":{"release":"*"}}"#.to_vec(), false)]
+    #[case::truncated(secret(r#"{"name":"web","manif"#), false)]
+    #[case::no_name(secret(r#"{"apply_method":"ssa"}"#), false)]
+    #[case::no_record(secret("[]"), false)]
+    fn only_a_whole_record_is_read(#[case] secret: Vec<u8>, #[case] expected: bool) {
+        assert_eq!(decode(Driver::Secret, &secret).is_ok(), expected);
     }
 }

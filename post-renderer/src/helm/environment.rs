@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use belay_connect::helm_record::Driver;
+
 use super::{KubeFlags, Secret, parse_bool};
 
 /// What Helm's variables say; the same in both majors. Helm takes an empty one for unset.
@@ -9,8 +11,8 @@ use super::{KubeFlags, Secret, parse_bool};
 pub struct Environment {
     /// `HELM_NAMESPACE` and `HELM_KUBE…`. A path starts at the folder that Helm runs in, which is ours.
     pub kube: KubeFlags,
-    /// Whether `HELM_DRIVER` keeps the records of releases in Secrets, as by default.
-    pub records_in_secrets: bool,
+    /// `HELM_DRIVER`, or why its records cannot be read.
+    pub driver: Result<Driver, &'static str>,
     /// `HELM_PLUGIN_NAME`. Helm 4 sets it for a post-renderer; under Helm 3 it is there when a
     /// plugin ran that Helm.
     pub plugin_name: Option<String>,
@@ -41,10 +43,7 @@ pub fn read(variable: &dyn Fn(&str) -> Option<String>) -> Environment {
     };
     Environment {
         kube,
-        records_in_secrets: matches!(
-            said("HELM_DRIVER").as_deref(),
-            None | Some("secret" | "secrets")
-        ),
+        driver: Driver::of(said("HELM_DRIVER").as_deref()),
         plugin_name: said("HELM_PLUGIN_NAME"),
     }
 }
@@ -77,7 +76,7 @@ mod tests {
                 kube_tls_server_name: Some("kube.example.com".into()),
                 kube_insecure_skip_tls_verify: true,
             },
-            records_in_secrets: false,
+            driver: Ok(Driver::ConfigMap),
             plugin_name: Some("belay".into()),
         };
         let environment = read_from(&[
@@ -101,7 +100,7 @@ mod tests {
     fn an_empty_variable_says_as_little_as_none() {
         let empty = read(&|_| Some(String::new()));
         assert_eq!(empty, read(&|_| None));
-        assert!(empty.records_in_secrets);
+        assert_eq!(empty.driver, Ok(Driver::Secret));
     }
 
     #[rstest]
@@ -126,13 +125,11 @@ mod tests {
     }
 
     #[rstest]
-    #[case("secret", true)]
-    #[case("secrets", true)]
-    #[case("configmaps", false)]
-    #[case("memory", false)]
-    #[case("sql", false)]
-    #[case("Secret", false)]
-    fn drivers_have_helms_names(#[case] variable: &str, #[case] in_secrets: bool) {
-        assert_eq!(read_from(&[("HELM_DRIVER", variable)]).records_in_secrets, in_secrets);
+    #[case("secrets", Some(Driver::Secret))]
+    #[case("configmaps", Some(Driver::ConfigMap))]
+    #[case("sql", None)]
+    #[case("Secret", None)]
+    fn drivers_have_helms_names(#[case] variable: &str, #[case] driver: Option<Driver>) {
+        assert_eq!(read_from(&[("HELM_DRIVER", variable)]).driver.ok(), driver);
     }
 }

@@ -3,7 +3,6 @@
 use belay_engine::post_render::Apply;
 
 use crate::{
-    cluster::RecordAnswer,
     helm::ServerSide,
     locate::Source,
     program::{Setting, observe::Observed},
@@ -53,9 +52,9 @@ pub(super) fn stated(
 
 /// How Helm applied last time, by the release's newest record; and where that answer comes from.
 pub(super) fn recorded(setting: &Setting, observed: &Observed) -> (Apply, String) {
-    match observed.record(setting) {
-        RecordAnswer::Method(apply, name, _) => (*apply, format!("the record {name}")),
-        RecordAnswer::Silent(why) => (Apply::Unknown, why.clone()),
+    match observed.newest_record(setting) {
+        Ok((name, apply)) => (apply, format!("the record {name}")),
+        Err(why) => (Apply::Unknown, why),
     }
 }
 

@@ -8,7 +8,10 @@ use std::{
 };
 
 use belay_api::AnnotationPrefix;
-use belay_engine::post_render::{self, owned};
+use belay_engine::post_render::{
+    self,
+    owners::{self, KeepField},
+};
 use clap::{
     Arg, CommandFactory as _, FromArgMatches as _, Id, Parser, ValueEnum,
     builder::{BoolishValueParser, Resettable},
@@ -26,8 +29,8 @@ const PLACE: &str = "Where Helm applies (read from Helm's command line if not gi
 const RUN: &str = "The run and its report";
 
 /// Keeps Helm's hands off the image that an operator owns and the replicas that an autoscaler sets.
-/// Reads manifests on standard input, writes them on standard output, and changes no byte but those
-/// of the fields that it keeps.
+/// Reads manifests on standard input, writes them on standard output, and edits only the fields that
+/// it keeps.
 ///
 /// Helm 3 and Helm 4: helm upgrade web ./chart --post-renderer belay
 ///
@@ -62,10 +65,15 @@ pub struct Cli {
     )]
     pub fields: Vec<Fields>,
 
-    /// With --fields all: a field manager that may keep any field; repeatable. "autoscalers" stands for
-    /// all controllers that write through the scale subresource
-    #[arg(long, value_name = "NAME", default_values = owned::DEFAULT_OWNERS, value_parser = controller, env = "BELAY_KEEP_OWNER", help_heading = KEEP, value_delimiter = ',')]
+    /// With --fields all: the field managers whose fields are kept; repeatable. "controllers" stands for
+    /// all but people's tools and deployers, "autoscalers" for those that use the scale subresource
+    #[arg(long, value_name = "NAME", default_value = owners::CONTROLLERS, value_parser = controller, env = "BELAY_KEEP_OWNER", help_heading = KEEP, value_delimiter = ',')]
     pub keep_owner: Vec<String>,
+
+    /// With --fields all: keep a controller's value even if the chart changes it, as for a random
+    /// value. Example: Secret/tls:.data. Repeatable, or separated by semicolons
+    #[arg(long, value_name = "KIND/NAME:.PATH", env = "BELAY_KEEP_FIELD", help_heading = KEEP, value_delimiter = ';')]
+    pub keep_field: Vec<KeepField>,
 
     /// The prefix of Belay's annotations
     #[arg(long, value_name = "P", default_value_t, env = "BELAY_ANNOTATION_PREFIX", help_heading = KEEP)]
@@ -130,7 +138,7 @@ pub enum Fields {
     Jobs,
     /// The replicas of a workload that an HPA or ScaledObject targets.
     Replicas,
-    /// These, and any field of the owners in --keep-owner; reads every object of the release.
+    /// These, and any field that a controller owns and the chart has not changed; reads every object.
     All,
 }
 
@@ -264,7 +272,7 @@ fn without_empty_variable(argument: Arg) -> Arg {
 fn controller(name: &str) -> Result<String, &'static str> {
     match name.trim() {
         "" => Err("a field manager has a name"),
-        name if owned::is_controller(name) => Ok(name.to_owned()),
+        name if owners::may_be_listed(name) => Ok(name.to_owned()),
         _ => Err("only the fields of controllers are kept; put a person's change into the chart"),
     }
 }

@@ -3,18 +3,21 @@
 use std::collections::BTreeMap;
 
 use belay_engine::post_render::{
-    FieldDecision, FieldVerdict, Settings, Unread, is_secret,
+    Comparison, FieldDecision, FieldVerdict, Settings, Unread, is_secret,
     jobs::{self, KeptImage},
-    owned::Comparison,
-    replicas::{self, AUTOSCALERS, Replicas},
+    replicas::{self, AUTOSCALERS, Replicas, Search},
 };
 use belay_ownership::{FieldPath, conflict::ReportedConflict};
 use memchr::memmem::Finder;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{
     cluster::{Reference, together},
-    program::{Setting, cli::Fields, observe::Observed},
+    program::{
+        Setting,
+        cli::Fields,
+        observe::{Observed, READS_ALL},
+    },
     report::FieldLine,
     scan::{HOOK_ANNOTATION, Manifest, Object, Target},
     splice::{Action, Edit},
@@ -51,6 +54,17 @@ impl Decided {
         Self::new(reference, (object.document, object.in_document(&verdict.path)), verdict)
     }
 
+    /// Says that a change of the chart may not arrive.
+    pub(super) fn warning(&self) -> Option<String> {
+        let (FieldLine { path, kind, name, .. }, why) =
+            (&self.line, self.verdict.no_memory.as_ref()?);
+        Some(format!(
+            "{path} of {kind} {name} keeps its live value, because the chart's earlier one is \
+             unknown: {why}. belay remembers it from now on; if you have just changed it, upgrade \
+             again with --fields image,jobs"
+        ))
+    }
+
     pub(super) fn edit(&self, manifest: &Manifest<'_>) -> Option<Edit> {
         let FieldVerdict { decision, chart, live, .. } = &self.verdict;
         let action = match decision {
@@ -69,12 +83,14 @@ struct Scaled<'m> {
     target: &'m Target,
     reference: Reference<'m>,
     replicas: Replicas,
-    autoscaler: Result<Option<String>, Unread>,
+    autoscaler: Search,
 }
 
-/// An object of which a listed owner has fields.
-struct Shared {
-    object: Object,
+/// An object with fields that the chart renders and a kept owner has.
+struct Shared<'m> {
+    object: &'m Object,
+    /// Where to send a dry run, if one can find anything.
+    path: Option<&'m str>,
     comparison: Comparison,
     conflicts: Option<Vec<ReportedConflict>>,
 }
@@ -85,7 +101,7 @@ pub(super) struct Facts<'m> {
     /// Decided at once: how Helm applies makes no difference to them.
     jobs: Vec<Decided>,
     scaled: Vec<Scaled<'m>>,
-    shared: Vec<Shared>,
+    shared: Vec<Shared<'m>>,
     pub(super) notes: Vec<String>,
 }
 
@@ -111,9 +127,11 @@ impl<'m> Facts<'m> {
             facts.notes.push(note.to_owned());
         }
         if cli.keeps(Fields::All) {
-            facts.read_shared(manifest, observed, settings)?;
+            facts.read_shared(observed, settings)?;
         } else if settings.keep_owners != Settings::default().keep_owners {
             facts.notes.push("--keep-owner has no effect without --fields all".to_owned());
+        } else if !settings.keep_fields.is_empty() {
+            facts.notes.push("--keep-field has no effect without --fields all".to_owned());
         }
         Ok(facts)
     }
@@ -153,8 +171,13 @@ impl<'m> Facts<'m> {
             let Some(replicas) = observed.replicas(target)?.filter(Replicas::differ) else {
                 continue;
             };
-            let had_none =
-                || observed.deployed(setting, target).is_some_and(|old| old.replicas.is_none());
+            let (kind, namespace) = (target.kind.as_str(), observed.namespace_of(target));
+            let name = target.name.as_deref().unwrap_or_default();
+            let reference = Reference { api_version: "apps/v1", kind, namespace, name };
+            let had_none = || {
+                let previous = observed.previous(setting, &named(reference));
+                previous.is_ok_and(|it| it.stored(&replicas::path()).is_null())
+            };
             if replicas.is_untouched(settings, had_none) {
                 continue;
             }
@@ -164,8 +187,6 @@ impl<'m> Facts<'m> {
                 self.notes.extend(unreadable.iter().map(|why| format!("{why}; it scales nothing")));
                 objects
             });
-            let (kind, namespace) = (target.kind.as_str(), observed.namespace_of(target));
-            let name = target.name.as_deref().unwrap_or_default();
             let beside = rendered.iter().filter(|it| observed.reference(it).namespace == namespace);
             let mut autoscaler = Ok(replicas::autoscaler(beside.map(|it| &it.value), kind, name));
             for resource in AUTOSCALERS {
@@ -178,47 +199,33 @@ impl<'m> Facts<'m> {
                 let listed = list.as_ref().map(|list| replicas::autoscaler(list, kind, name));
                 autoscaler = replicas::either(autoscaler, listed.map_err(Unread::clone));
             }
-            let reference = Reference { api_version: "apps/v1", kind, namespace, name };
             self.scaled.push(Scaled { target, reference, replicas, autoscaler });
         }
         Ok(())
     }
 
-    fn read_shared(
-        &mut self,
-        manifest: &Manifest<'_>,
-        observed: &Observed,
-        settings: &Settings,
-    ) -> Result<(), String> {
-        const ADVICE: &str = "--fields all must read every object of the release";
-        let (mut objects, unreadable) = manifest.objects(|_| true);
-        if let Some(why) = unreadable.first() {
-            return Err(format!("{why}; {ADVICE}"));
-        }
-        objects.retain(|object| !jobs::is_hook(&object.value));
-        let references: Vec<_> = objects.iter().map(|object| observed.reference(object)).collect();
-        let mut paths = Vec::new();
-        for (live, object) in observed.objects(&references).into_iter().zip(objects) {
-            let Reference { kind, name, .. } = observed.reference(&object);
-            let failed = |why: String| format!("read the live {kind} {name}: {why}; {ADVICE}");
-            let live = live.map_err(|why| failed(why.to_string()))?;
+    fn read_shared(&mut self, observed: &'m Observed, settings: &Settings) -> Result<(), String> {
+        for (object, live) in &observed.all {
             let Some(live) = live else { continue };
-            let comparison = Comparison::new(&object.value, live.value).map_err(failed)?;
-            if comparison.has_kept_owner(settings) {
-                self.shared.push(Shared { object, comparison, conflicts: None });
-                paths.extend(live.path);
+            let Reference { kind, name, .. } = observed.reference(object);
+            let comparison = Comparison::new(&object.value, live.value.clone())
+                .map_err(|why| format!("read the live {kind} {name}: {why}; {READS_ALL}"))?;
+            if comparison.has_shared_field(settings) {
+                let path = live.path.as_deref().filter(|_| comparison.may_conflict(settings));
+                self.shared.push(Shared { object, path, comparison, conflicts: None });
             }
         }
         let Some((cluster, runtime)) = &observed.connection else { return Ok(()) };
-        let runs = paths.iter().zip(&self.shared);
-        let runs = runs.map(|(path, Shared { comparison, .. })| {
-            cluster.dry_run(path, &comparison.body, comparison.helm_manager(settings))
+        let runs = self.shared.iter().map(async |Shared { path, comparison, .. }| {
+            let manager = comparison.helm_manager(settings);
+            Some(cluster.dry_run((*path)?, &comparison.body, manager).await)
         });
         for (answer, shared) in runtime.block_on(together(runs)).into_iter().zip(&mut self.shared) {
-            let Reference { kind, name, .. } = observed.reference(&shared.object);
+            let Reference { kind, name, .. } = observed.reference(shared.object);
             match answer {
-                Ok(conflicts) => shared.conflicts = Some(conflicts),
-                Err(why) => self.notes.push(format!(
+                None => {}
+                Some(Ok(conflicts)) => shared.conflicts = Some(conflicts),
+                Some(Err(why)) => self.notes.push(format!(
                     "the dry run of {kind} {name} failed, so its managedFields alone decide: {why}"
                 )),
             }
@@ -226,18 +233,31 @@ impl<'m> Facts<'m> {
         Ok(())
     }
 
+    /// Whether the rule for any field has work, which depends on how Helm applies.
+    pub(super) fn has_shared_fields(&self) -> bool {
+        !self.shared.is_empty()
+    }
+
     /// At most one verdict for each field. The rule for any field comes last.
-    pub(super) fn decide(&self, settings: &Settings) -> Vec<Decided> {
+    pub(super) fn decide(
+        &self,
+        setting: &Setting,
+        observed: &Observed,
+        settings: &Settings,
+    ) -> Vec<Decided> {
         let (mut all, mut left_over) = (self.jobs.clone(), Vec::new());
         for Scaled { target, reference, replicas, autoscaler } in &self.scaled {
             let at = (target.document, target.in_document(&replicas::path()));
             left_over
                 .extend(replicas::is_left_over(&replicas.owners, autoscaler).then(|| at.clone()));
-            let verdict = replicas::decide(replicas, autoscaler, settings);
+            let previous = || observed.previous(setting, &named(*reference));
+            let workload = (reference.kind, reference.name);
+            let verdict = replicas::decide(workload, replicas, autoscaler, previous, settings);
             all.extend(verdict.map(|verdict| Decided::new(*reference, at, verdict)));
         }
-        for Shared { object, comparison, conflicts } in &self.shared {
-            for verdict in comparison.decide(conflicts.as_deref(), settings) {
+        for Shared { object, comparison, conflicts, .. } in &self.shared {
+            let previous = || observed.previous(setting, &object.value);
+            for verdict in comparison.decide(conflicts.as_deref(), previous, settings) {
                 let new = Decided::within(object, Reference::of(&comparison.live, ""), verdict);
                 match all.iter_mut().find(|known| known.at == new.at) {
                     Some(known)
@@ -249,4 +269,9 @@ impl<'m> Facts<'m> {
         }
         all
     }
+}
+
+/// An object with nothing but what names it.
+fn named(Reference { api_version, kind, namespace, name }: Reference<'_>) -> Value {
+    json!({ "apiVersion": api_version, "kind": kind, "metadata": { "namespace": namespace, "name": name } })
 }

@@ -6,18 +6,27 @@ use std::{
     path::Path,
 };
 
-use belay_connect::error_chain;
-use belay_engine::post_render::{Live, Unread, replicas::Replicas};
+use belay_connect::{error_chain, file};
+use belay_engine::post_render::{
+    Apply, Live, Unread,
+    history::{History, NoMemory, Previous},
+    jobs,
+    record::Record,
+    replicas::Replicas,
+};
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
 use crate::{
-    cluster::{self, Cluster, Fetched, Located, ObjectKey, RecordAnswer, Reference},
+    cluster::{self, Cluster, Fetched, Located, ObjectKey, Reference},
     locate::{self, Source, Sourced},
     program::{Setting, cli::Fields},
     report::{Fact, Report},
-    scan::{self, Container, Object, Target},
+    scan::{Container, Manifest, Object, Target, WorkloadKind},
 };
+
+/// Ends an error of `--fields all`.
+pub(super) const READS_ALL: &str = "--fields all must read every object of the release";
 
 /// The live objects, and where they are from.
 #[derive(Default)]
@@ -29,8 +38,10 @@ pub(super) struct Observed {
     objects: BTreeMap<ObjectKey, Fetched>,
     /// All objects of `--live`.
     saved: Vec<Value>,
-    record: OnceCell<RecordAnswer>,
-    deployed: OnceCell<Option<Vec<Target>>>,
+    /// With `--fields all`: the rendered objects other than hooks, each with the live one.
+    pub(super) all: Vec<(Object, Option<Located>)>,
+    records: OnceCell<Result<Vec<(String, Record)>, String>>,
+    history: OnceCell<History>,
 }
 
 impl Observed {
@@ -67,42 +78,88 @@ impl Observed {
         self.objects.iter().find(|(_, fetched)| matches!(fetched, Ok(None))).map(|(key, _)| key)
     }
 
-    /// The release's newest record, read when it is first needed.
-    pub(super) fn record(&self, setting: &Setting) -> &RecordAnswer {
-        let silent = |why: &str| RecordAnswer::Silent(why.to_owned());
-        self.record.get_or_init(|| match (&self.connection, &self.release) {
-            (None, _) => silent("--live has no release record"),
-            (_, None) => silent("the release is unknown"),
-            _ if !setting.environment.records_in_secrets => {
-                silent("HELM_DRIVER names a storage whose records belay does not read")
+    /// The newest record and the deployed one, read when they are first needed.
+    fn records(&self, setting: &Setting) -> Result<&[(String, Record)], String> {
+        let records = self.records.get_or_init(|| {
+            let (cluster, runtime) =
+                self.connection.as_ref().ok_or("--live has no release record")?;
+            let release = self.release.as_ref().ok_or("the release is unknown")?;
+            let read = cluster.records(setting.environment.driver?, &self.namespace, release);
+            match runtime.block_on(read) {
+                Ok(none) if none.is_empty() => Err(format!("the release {release} has no record")),
+                read => read.map_err(|error| format!("its record could not be read: {error}")),
             }
-            (Some((cluster, runtime)), Some(release)) => {
-                runtime.block_on(cluster.apply_method(&self.namespace, release))
-            }
-        })
-    }
-
-    /// The same workload in the manifest that Helm deployed last, if that is known.
-    pub(super) fn deployed(&self, setting: &Setting, target: &Target) -> Option<&Target> {
-        let targets = self.deployed.get_or_init(|| {
-            let RecordAnswer::Method(_, _, Some(manifest)) = self.record(setting) else {
-                return None;
-            };
-            Some(scan::read(manifest.as_bytes(), "").ok()?.targets)
         });
-        targets.iter().flatten().find(|old| self.key(old) == self.key(target))
+        records.as_deref().map_err(String::clone)
     }
 
-    /// Reads objects of any kind.
+    /// The name of the newest record, and how it says that Helm 4 applies.
+    pub(super) fn newest_record(&self, setting: &Setting) -> Result<(&str, Apply), String> {
+        let (name, record) = self.records(setting)?.first().ok_or_else(String::new)?;
+        Ok((name, record.apply))
+    }
+
+    /// A rendered object as the revision has it that Helm compares with. An object that only a failed
+    /// upgrade created is found in the newest one.
+    pub(super) fn previous(
+        &self,
+        setting: &Setting,
+        object: &Value,
+    ) -> Result<Previous<'_>, NoMemory> {
+        let records = self.records(setting).map_err(NoMemory::NoRecord)?;
+        let history = self.history.get_or_init(|| {
+            let read = |document: &str| {
+                let is_needed = setting.cli.keeps(Fields::All) || document.contains("apps/v1");
+                let objects = is_needed.then(|| file::objects(document.as_bytes()).ok());
+                objects.flatten().unwrap_or_default()
+            };
+            History::new(&self.namespace, records.iter().rev().map(|(_, it)| it.clone()), read)
+        });
+        history.of(object)
+    }
+
+    /// Reads objects of any kind, but none a second time.
     pub(super) fn objects(&self, wanted: &[Reference<'_>]) -> Vec<Result<Option<Located>, Unread>> {
-        if let Some((cluster, runtime)) = &self.connection {
-            return runtime.block_on(cluster.objects(wanted));
+        let known: Vec<_> = wanted.iter().map(|one| self.known(*one)).collect();
+        let unknown = wanted.iter().zip(&known).filter(|(_, known)| known.is_none());
+        let unknown: Vec<_> = unknown.map(|(one, _)| *one).collect();
+        let read = self
+            .connection
+            .iter()
+            .flat_map(|(cluster, runtime)| runtime.block_on(cluster.objects(&unknown)));
+        let mut read = read.fuse();
+        known.into_iter().filter_map(|known| known.or_else(|| read.next())).collect()
+    }
+
+    fn known(&self, wanted: Reference<'_>) -> Option<Result<Option<Located>, Unread>> {
+        if self.connection.is_none() {
+            let found = self.saved.iter().find(|it| Reference::of(it, wanted.namespace) == wanted);
+            return Some(Ok(found.map(|value| Located { value: value.clone(), path: None })));
         }
-        let find = |wanted: &Reference<'_>| {
-            let found = self.saved.iter().find(|it| Reference::of(it, wanted.namespace) == *wanted);
-            Ok(found.map(|value| Located { value: value.clone(), path: None }))
-        };
-        wanted.iter().map(find).collect()
+        if let Some((_, live)) = self.all.iter().find(|(it, _)| self.reference(it) == wanted) {
+            return Some(Ok(live.clone()));
+        }
+        let kind = WorkloadKind::of(wanted.api_version, wanted.kind)?;
+        match self.objects.get(&ObjectKey::new(kind, wanted.namespace, wanted.name))? {
+            Ok(Some(found)) => found.whole().map(|whole| Ok(Some(whole))),
+            Ok(None) => Some(Ok(None)),
+            Err(why) => Some(Err(why.clone())),
+        }
+    }
+
+    fn read_all(&mut self, manifest: &Manifest<'_>) -> Result<(), String> {
+        let (mut objects, unreadable) = manifest.objects(|_| true);
+        if let Some(why) = unreadable.first() {
+            return Err(format!("{why}; {READS_ALL}"));
+        }
+        objects.retain(|object| !jobs::is_hook(&object.value));
+        let references: Vec<_> = objects.iter().map(|object| self.reference(object)).collect();
+        let live = self.objects(&references).into_iter().zip(references).map(|(live, it)| {
+            live.map_err(|why| format!("read the live {} {}: {why}; {READS_ALL}", it.kind, it.name))
+        });
+        let live = live.collect::<Result<Vec<_>, _>>()?;
+        self.all = objects.into_iter().zip(live).collect();
+        Ok(())
     }
 
     /// Lists the objects of an API version, kind and resource.
@@ -131,18 +188,22 @@ impl Observed {
     }
 }
 
-/// Reads the live objects of these workloads.
+/// Reads the live objects of these workloads, and with `--fields all` all others.
 pub(super) fn observe(
     setting: &Setting,
+    manifest: &Manifest<'_>,
     targets: &[&Target],
     report: &mut Report,
 ) -> Result<Observed, String> {
     let told =
         locate::release(setting.cli.place(), &setting.parent).map_err(|error| error.to_string())?;
-    let observed = match &setting.cli.live {
+    let mut observed = match &setting.cli.live {
         Some(path) => from_file(setting, path, targets, report)?,
         None => from_cluster(setting, targets, report)?,
     };
+    if setting.cli.keeps(Fields::All) {
+        observed.read_all(manifest)?;
+    }
     let release = release(told, &observed)?;
     report.release = release.as_ref().map(Fact::from);
     Ok(Observed { release: release.map(|told| told.value), ..observed })
@@ -240,6 +301,11 @@ fn release(
     }
     let found = observed.objects.values().filter_map(|fetched| fetched.as_ref().ok()?.as_ref());
     let mut names: Vec<&str> = found.filter_map(cluster::Found::release_name).collect();
+    if names.is_empty() {
+        let others = observed.all.iter().filter_map(|(_, live)| live.as_ref());
+        let name = "/metadata/annotations/meta.helm.sh~1release-name";
+        names.extend(others.filter_map(|live| live.value.pointer(name)?.as_str()));
+    }
     names.sort_unstable();
     names.dedup();
     match names.as_slice() {

@@ -53,11 +53,19 @@ pub(super) fn render<'i>(
     verify::check(&manifest, &edits, &spliced).map_err(|error| error_chain(&error) + advice)?;
     let notes = sentences.iter().zip(&spliced.outcomes);
     report.notes.extend(notes.filter_map(|(sentence, outcome)| outcome_note(sentence, *outcome)));
+    let memos =
+        fields.iter().filter_map(|one| Some((one.at.0, one.verdict.memo.as_ref()?.comment())));
+    let (memos, mut output): (Vec<_>, _) = (memos.collect(), spliced.bytes);
+    if !memos.is_empty() {
+        let commented = splice::add_comments(&output, &memos);
+        verify::same_values(&output, &commented).map_err(|error| error_chain(&error) + advice)?;
+        output = commented.into();
+    }
     // What is borrowed is the input itself.
-    if let Cow::Owned(output) = &spliced.bytes {
+    if let Cow::Owned(output) = &output {
         counted(&manifest, output)?;
     }
-    Ok(spliced.bytes)
+    Ok(output)
 }
 
 /// In a script, empty input may come from a step that failed, and Helm 4 must get to refuse it.
@@ -152,7 +160,7 @@ fn verdicts(
     let reads = !cli.offline && (reads_all || !named.is_empty());
     if reads {
         method = apply::stated(setting, manifest)?;
-        live = observe(setting, &named, report)?;
+        live = observe(setting, manifest, &named, report)?;
         settings.release.clone_from(&live.release);
         settings.release_namespace = setting.parent.helm().map(|_| live.namespace.clone());
     }
@@ -160,24 +168,31 @@ fn verdicts(
         if cli.keeps(Fields::Image) { each(manifest, &live, settings) } else { Vec::new() }
     };
     // Which images are kept does not depend on how Helm applies. Its record is worth a request only
-    // if something could be stripped.
+    // if a decision does.
     let server_side = Settings { apply: Apply::ServerSide, ..settings.clone() };
     let trial = images(&server_side);
     let mut facts = Facts::default();
     if reads && failures(&trial, &[]).is_none() {
         facts = Facts::read(setting, manifest, &live, &kept(manifest, &live, &trial), &settings)?;
     }
-    if method.is_none() && strips(&trial, &facts.decide(&server_side)) {
+    let decide = |settings: &Settings| facts.decide(setting, &live, settings);
+    if method.is_none() && (facts.has_shared_fields() || strips(&trial, &decide(&server_side))) {
         method = Some(apply::recorded(setting, &live));
     }
     if let Some((method, from)) = method {
         settings.apply = method;
         report.apply = Some(apply::fact(method, &from));
     }
-    let (mut verdicts, mut fields) = (images(&settings), facts.decide(&settings));
+    let (mut verdicts, mut fields) = (images(&settings), decide(&settings));
     one_for_each_image(manifest, &mut verdicts, &mut fields);
     report.fields.extend(fields.iter().map(|one| one.line.clone()));
     report.notes.append(&mut facts.notes);
+    let warnings: Vec<_> = fields.iter().filter_map(Decided::warning).collect();
+    report.alerts.extend(warnings.first().map(|first| match warnings.len() {
+        1 => first.clone(),
+        count => format!("{first} (the report lists {count} such fields)"),
+    }));
+    report.notes.extend(warnings);
     for ((target, container), verdict) in &verdicts {
         let target = &manifest.targets[*target];
         report.decisions.push(line(target, &target.containers[*container], &live, verdict));
@@ -258,6 +273,7 @@ fn settings(setting: &Setting) -> Settings {
         force: helm.is_some_and(|helm| helm.force_replace),
         owners: cli.owner.clone(),
         keep_owners: cli.keep_owner.clone(),
+        keep_fields: cli.keep_field.clone(),
         helm: match &setting.parent {
             Parent::Other { program } => program.clone(),
             _ => "helm".to_owned(),

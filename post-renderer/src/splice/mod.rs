@@ -3,6 +3,7 @@
 //! Nothing is serialised: each edit is a few replaced byte ranges. What comes out is to be checked
 //! with [`crate::verify`] before it is written anywhere.
 
+mod comment;
 mod preserve;
 mod scalar;
 mod strip;
@@ -18,6 +19,7 @@ use belay_engine::image::is_writable;
 use belay_ownership::Element;
 use serde_json::Value;
 
+pub use self::comment::add_comments;
 use crate::scan::{Entry, Field, Form, Hindrance, Layout, Manifest, Position};
 
 /// What to do with a field, and its live value.

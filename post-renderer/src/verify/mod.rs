@@ -108,10 +108,25 @@ pub fn check(
                 .map_err(|cause| VerifyError::Scan { document: index + 1, cause })?;
             check_targets(manifest, index, fields, &targets)?;
         }
-        check_values(manifest, index, fields, after[index].body(output))
+        let before = manifest.documents[index].body(manifest.input);
+        check_values(index, fields, (before, after[index].body(output)))
     };
     in_shares(&edited.iter().collect::<Vec<_>>(), |share| share.iter().try_for_each(check))
         .map(drop)
+}
+
+/// Checks that added comments changed no value.
+///
+/// # Errors
+/// As [`check`].
+pub fn same_values(input: &[u8], output: &[u8]) -> Result<(), VerifyError> {
+    let (before, after) = (split::split(input), split::split(output));
+    if before.len() != after.len() {
+        return Err(VerifyError::Count { input: before.len(), output: after.len() });
+    }
+    let bodies = before.iter().zip(&after).map(|(old, new)| (old.body(input), new.body(output)));
+    let mut changed = bodies.enumerate().filter(|(_, (old, new))| old != new);
+    changed.try_for_each(|(index, bodies)| check_values(index, &Intended::new(), bodies))
 }
 
 fn check_documents(
@@ -172,10 +187,9 @@ fn same_target(old: &Target, new: &Target) -> bool {
 
 /// The second parser sees the intended values, and everything else as it was.
 fn check_values(
-    manifest: &Manifest<'_>,
     index: usize,
     fields: &Intended<'_>,
-    after: &[u8],
+    (before, after): (&[u8], &[u8]),
 ) -> Result<(), VerifyError> {
     let (document, reader) = (index + 1, "second");
     let read = |body, when| {
@@ -185,7 +199,7 @@ fn check_values(
             cause,
         })
     };
-    let mut before = read(manifest.documents[index].body(manifest.input), "before")?;
+    let mut before = read(before, "before")?;
     let mut after = read(after, "after")?;
     for (path, &(subject, value)) in fields {
         let wrong = || VerifyError::Value { subject: subject.to_owned(), reader };

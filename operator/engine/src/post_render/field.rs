@@ -3,7 +3,7 @@
 use belay_ownership::{FieldPath, Identity};
 use serde_json::Value;
 
-use super::{Apply, Mode, Settings, is_helm, one_line};
+use super::{Apply, Mode, Settings, history::NoMemory, is_helm, memo::Memo, one_line};
 
 /// The most characters of a value in a line.
 const LONGEST: usize = 120;
@@ -53,9 +53,22 @@ pub struct FieldVerdict {
     pub live: Value,
     /// Whose value that is, or why it is not kept.
     pub reason: String,
+    /// The chart's value, for the next upgrade.
+    pub memo: Option<Memo>,
+    /// Set if the live value stays although the chart may have changed the field.
+    pub no_memory: Option<NoMemory>,
 }
 
 impl FieldVerdict {
+    pub(super) fn new(
+        decision: FieldDecision,
+        path: FieldPath,
+        (chart, live): (Value, Value),
+        reason: String,
+    ) -> Self {
+        Self { decision, path, container: None, chart, live, reason, memo: None, no_memory: None }
+    }
+
     /// The line of the report:
     /// `preserve Deployment shop/web .spec.replicas 2 -> 5 (HorizontalPodAutoscaler web)`.
     pub fn sentence(&self, kind: &str, namespace: &str, name: &str) -> String {
@@ -74,6 +87,11 @@ impl FieldVerdict {
         let reason = &self.reason;
         one_line(&format!("{word} {kind} {namespace}{slash}{name} {field} {values} ({reason})"))
     }
+}
+
+pub(super) fn kind_and_name(object: &Value) -> (&str, &str) {
+    let [kind, name] = [&object["kind"], &object["metadata"]["name"]].map(Value::as_str);
+    (kind.unwrap_or_default(), name.unwrap_or_default())
 }
 
 /// Whether the values of objects of this kind must not be printed.

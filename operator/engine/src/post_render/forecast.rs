@@ -1,11 +1,14 @@
 //! What an upgrade without a post-renderer does to the fields that others have changed.
 
+use std::collections::BTreeSet;
+
 use belay_ownership::{Element, FieldPath, Identity, conflict::ReportedConflict};
 use serde_json::Value;
 
 use super::{
-    Apply, Settings,
-    owned::{Comparison, is_controller, leaves, ownership},
+    Apply, Comparison, Settings,
+    comparison::{leaves, ownership},
+    history::{Present, Previous},
 };
 
 /// Kubernetes' own API groups with a dot, without `.k8s.io`, as far as Helm knows their types.
@@ -35,25 +38,88 @@ pub struct Drift {
     pub live: Value,
     /// Its owners other than Helm.
     pub owners: Vec<Identity>,
-    /// Whether the upgrade fails. If not, it resets the field silently.
+    /// Whether server-side apply reports a conflict.
     pub conflicts: bool,
+    /// Whether the API server refuses the chart's value, even by force: a volume cannot shrink.
+    pub is_refused: bool,
 }
 
 impl Drift {
-    /// The owner for which `--fields all` can keep the field, and whether it is listed already.
-    pub fn controller(&self, settings: &Settings) -> Option<(&str, bool)> {
-        let controllers = self.owners.iter().filter(|owner| is_controller(owner.manager()));
-        controllers.map(|owner| (owner.manager(), settings.keeps(owner))).max_by_key(|one| one.1)
+    /// Whether the chart has changed the field since that revision.
+    pub fn is_changed_since(
+        &self,
+        older: Previous<'_>,
+        newest: Previous<'_>,
+        settings: &Settings,
+    ) -> bool {
+        let (path, live, owners) = (&self.path, &self.live, &self.owners);
+        // `self.chart` is in the server's normal form.
+        let field = Present { path, chart: newest.stored(path), live, owners };
+        !newest.memos().contains_key(path)
+            && older.rendered(field, settings).is_ok_and(|memo| !memo.is(field.chart))
     }
 }
 
 impl Comparison {
+    /// Undoes `belay`'s edits as far as their comments allow. Returns the drift that a dry run cannot
+    /// show, because only a digest is known or the chart has no value.
+    pub fn restore(&mut self, previous: Previous<'_>, settings: &Settings) -> Vec<Drift> {
+        let mut hidden = Vec::new();
+        let server_side = settings.apply == Apply::ServerSide;
+        for (path, memo) in previous.memos() {
+            let chart = match memo.value() {
+                Ok(Value::Null) => Value::Null,
+                Ok(chart) => {
+                    self.is_restored |=
+                        put(&mut self.body, path.elements(), chart.clone()).is_some();
+                    continue;
+                }
+                Err(digest) => format!("sha256:{digest}").into(),
+            };
+            let mut drift = self.drift_of(path, chart, settings);
+            drift.conflicts = server_side && !drift.owners.is_empty();
+            // Server-side apply deletes a field that the chart drops only if nobody else owns it.
+            let stays = drift.chart.is_null() && drift.conflicts;
+            if !stays && !memo.is(&drift.live) {
+                hidden.push(drift);
+            }
+        }
+        hidden
+    }
+
+    /// Takes the fields that the API server refused out of the next dry run, if others have set them.
+    /// `fields` are spelled as in the causes of its answer.
+    pub fn excuse(&mut self, fields: &[&str], settings: &Settings) -> Vec<Drift> {
+        let others = self.ownership.entries().filter(|entry| !settings.is_helm(entry.identity()));
+        let paths: BTreeSet<_> = others.flat_map(leaves).collect();
+        let mut refused = Vec::new();
+        for path in paths
+            .iter()
+            .filter(|path| fields.contains(&path.api_spelling().trim_start_matches('.')))
+        {
+            let Some(chart) = path.value_in(&self.body) else { continue };
+            let drift = self.drift_of(path, chart.clone(), settings);
+            put(&mut self.body, path.elements(), drift.live.clone());
+            let conflicts = settings.apply == Apply::ServerSide;
+            refused.push(Drift { conflicts, is_refused: true, ..drift });
+        }
+        refused
+    }
+
+    fn drift_of(&self, path: &FieldPath, chart: Value, settings: &Settings) -> Drift {
+        let live = path.value_in(&self.live).cloned().unwrap_or_default();
+        let mut owners = self.owners(path);
+        owners.retain(|owner| !settings.is_helm(owner));
+        Drift { path: path.clone(), chart, live, owners, conflicts: false, is_refused: false }
+    }
+
     /// Whether a dry run could find anything.
     pub fn may_drift(&self, settings: &Settings) -> bool {
         let is_changed = !is_part(&self.body, &self.live);
         if settings.apply != Apply::ServerSide {
             // For a custom resource Helm compares its two manifests, and not the live object.
-            return is_changed && is_built_in(self.body["apiVersion"].as_str().unwrap_or_default());
+            let is_built_in = is_built_in(self.body["apiVersion"].as_str().unwrap_or_default());
+            return is_changed && (is_built_in || self.is_restored);
         }
         let mut entries = self.ownership.entries();
         is_changed
@@ -89,13 +155,10 @@ impl Comparison {
             if !conflicts && (chart == live || is_merged || !self.is_whole(&path)) {
                 continue;
             }
-            let owners = self.ownership.entries().filter(|entry| entry.has(&path));
-            let (helms, owners): (Vec<_>, Vec<_>) =
-                owners.map(|one| one.identity().clone()).partition(|one| settings.is_helm(one));
+            let found = Drift { conflicts, ..self.drift_of(&path, chart.clone(), settings) };
             // What Helm alone wrote differs only after an upgrade that failed.
-            if helms.is_empty() || !owners.is_empty() {
-                let (chart, live) = (chart.clone(), live.clone());
-                drift.push(Drift { path, chart, live, owners, conflicts });
+            if !found.owners.is_empty() || self.owners(&path).is_empty() {
+                drift.push(found);
             }
         }
         drift.dedup_by(|one, other| one.path == other.path);
@@ -112,9 +175,26 @@ impl Comparison {
     }
 }
 
-fn is_built_in(api_version: &str) -> bool {
+pub(super) fn is_built_in(api_version: &str) -> bool {
     let group = api_version.split_once('/').map_or("", |(group, _)| group);
     !group.contains('.') || group.strip_suffix(".k8s.io").is_some_and(|it| BUILT_IN.contains(&it))
+}
+
+/// Sets a field whose parent exists.
+fn put(object: &mut Value, path: &[Element], value: Value) -> Option<()> {
+    match path {
+        [Element::Field(key)] => {
+            object.as_object_mut()?.insert(key.to_string(), value);
+            Some(())
+        }
+        [Element::Field(key), rest @ ..] => put(object.get_mut(&**key)?, rest, value),
+        [item, rest @ ..] => {
+            let found = FieldPath::new(vec![item.clone()]).value_in(object)?;
+            let at = object.as_array()?.iter().position(|one| std::ptr::eq(one, found))?;
+            put(&mut object[at], rest, value)
+        }
+        [] => None,
+    }
 }
 
 /// Whether `whole` has all that `part` says.

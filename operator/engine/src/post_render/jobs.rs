@@ -92,8 +92,8 @@ pub fn decide(
                 (FieldDecision::Fail, Value::Null, format!("the Job could not be read: {why}"))
             }
         };
-        let container = Some(container.to_owned());
-        Some(FieldVerdict { decision, path, container, chart: image.into(), live: value, reason })
+        let verdict = FieldVerdict::new(decision, path, (image.into(), value), reason);
+        Some(FieldVerdict { container: Some(container.to_owned()), ..verdict })
     };
     images(object).into_iter().filter_map(verdict).collect()
 }

@@ -4,17 +4,24 @@
 //! applies on the server side, and that a manager other than Helm owns the image, nothing is
 //! stripped.
 //!
-//! Other fields have rules of their own: [`jobs`], [`replicas`], and [`owned`] for any field.
+//! Other fields have rules of their own: [`jobs`], [`replicas`], and [`Comparison::decide`] for any field. The
+//! last two ask [`history`] whether the chart has changed the field.
 
+mod comparison;
 mod field;
 pub mod forecast;
+pub mod history;
 pub mod jobs;
-pub mod owned;
+pub mod memo;
+mod owned;
+pub mod owners;
 mod question;
+pub mod record;
 pub mod replicas;
 mod report;
 
 pub use self::{
+    comparison::Comparison,
     field::{FieldDecision, FieldVerdict, Unread, is_secret, shown},
     question::{
         Apply, Followed, Live, LiveContainer, LiveObject, Mode, Owner, Question, Role, Settings,

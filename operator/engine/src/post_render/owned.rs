@@ -1,159 +1,198 @@
-//! Any field that the chart renders and a controller owns.
+//! Any field that the chart renders and a controller owns: if the chart did not change it, the live value
+//! stays. If the chart changed it, Helm delivers it.
 
 use std::collections::BTreeMap;
 
-use belay_ownership::{
-    Element, Entry, FieldPath, Identity, Operation, Ownership, Schema, conflict::ReportedConflict,
+use belay_api::shell::quote;
+use belay_ownership::{Element, Entry, FieldPath, conflict::ReportedConflict};
+use serde_json::Value;
+
+use super::{
+    Apply, Comparison, FieldDecision, FieldVerdict, Settings,
+    comparison::leaves,
+    field::kind_and_name,
+    forecast::is_built_in,
+    history::{NoMemory, Present, Previous},
+    jobs,
+    memo::Memo,
+    owners::KeepField,
+    record::decoded,
 };
-use k8s_openapi::ByteString;
-use serde::Deserialize as _;
-use serde_json::{Value, json};
 
-use super::{FieldDecision, FieldVerdict, Settings, is_helm, is_secret};
-
-/// In `--keep-owner`: every controller that writes through the subresource `scale`.
-pub const AUTOSCALERS: &str = "autoscalers";
-
-/// The default of `--keep-owner`.
-pub const DEFAULT_OWNERS: [&str; 2] = [AUTOSCALERS, "cert-manager-cainjector"];
-
-/// Whether a manager's fields may be kept at all. A person's forgotten edit would stay for ever.
-pub fn is_controller(manager: &str) -> bool {
-    !(matches!(manager, "kubectl" | "kubectl.exe" | "oc" | "k9s")
-        || manager.starts_with("kubectl-")
-        || is_helm(manager))
-}
-
-impl Settings {
-    pub(super) fn keeps(&self, owner: &Identity) -> bool {
-        let names = |name: &String| {
-            name == owner.manager() || name == AUTOSCALERS && owner.subresource() == "scale"
-        };
-        is_controller(owner.manager()) && self.keep_owners.iter().any(names)
-    }
-}
-
-/// An object as the chart renders it, beside the live one.
-#[derive(Debug)]
-pub struct Comparison {
-    /// What to send in a dry run: the chart's object as Helm applies it.
-    pub body: Value,
-    /// The live object.
-    pub live: Value,
-    pub(super) ownership: Ownership,
-    /// The `stringData` of a Secret, which `body` has as `data`: only that has owners.
-    string_data: Value,
+/// A field that the chart renders and a kept owner has.
+struct Shared<'c> {
+    manager: &'c str,
+    chart: &'c Value,
+    live: &'c Value,
 }
 
 impl Comparison {
-    /// Sets the two side by side.
-    ///
-    /// # Errors
-    /// The live object's owners cannot be read.
-    pub fn new(chart: &Value, live: Value) -> Result<Self, String> {
-        let ownership = ownership(&live)?;
-        let mut body = chart.clone();
-        for path in [
-            &["metadata", "namespace"][..],
-            &["metadata", "labels", "app.kubernetes.io/managed-by"],
-            &["metadata", "annotations", "meta.helm.sh/release-name"],
-            &["metadata", "annotations", "meta.helm.sh/release-namespace"],
-        ] {
-            if let Some(value) = FieldPath::of_fields(path.iter().copied()).value_in(&live) {
-                set(&mut body, path, value.clone());
-            }
-        }
-        let secret = body.as_object_mut().filter(|_| chart["kind"].as_str().is_some_and(is_secret));
-        let string_data = secret.and_then(|body| body.remove("stringData")).unwrap_or_default();
-        for (key, text) in string_data.as_object().into_iter().flatten() {
-            let bytes = ByteString(text.as_str().unwrap_or_default().into());
-            set(&mut body, &["data", key], json!(bytes));
-        }
-        Ok(Self { body, live, ownership, string_data })
+    /// Whether there is anything to decide.
+    pub fn has_shared_field(&self, settings: &Settings) -> bool {
+        !self.shared(settings).is_empty()
     }
 
-    /// The field manager for a dry run: the one that Helm has applied the object as. The program that
-    /// runs the post-renderer counts only if it has done so, since it may be a mere wrapper.
-    pub fn helm_manager(&self, settings: &Settings) -> &str {
-        let appliers = self.ownership.entries().filter(|one| one.operation() == Operation::Apply);
-        let helms = appliers.filter(|one| settings.is_helm(one.identity())).map(Entry::manager);
-        helms.max_by_key(|manager| *manager == settings.helm).unwrap_or("helm")
+    /// Whether a dry run and Helm's record are worth their requests.
+    pub fn may_conflict(&self, settings: &Settings) -> bool {
+        self.shared(settings).values().any(|field| field.chart != field.live)
     }
 
-    /// Whether a listed owner has any field, so that a dry run is worth its request.
-    pub fn has_kept_owner(&self, settings: &Settings) -> bool {
-        self.ownership.entries().any(|entry| settings.keeps(entry.identity()))
-    }
-
-    /// Decides about the fields of listed owners that a dry run reported. Without a dry run, each of
-    /// their fields counts that the chart renders differently.
-    pub fn decide(
-        &self,
-        reported: Option<&[ReportedConflict]>,
-        settings: &Settings,
-    ) -> Vec<FieldVerdict> {
-        let mut verdicts = BTreeMap::new();
-        for entry in self.ownership.entries().filter(|entry| settings.keeps(entry.identity())) {
-            // The server's spelling of a key with dots is ambiguous; the owner's entry is not.
+    fn shared(&self, settings: &Settings) -> BTreeMap<FieldPath, Shared<'_>> {
+        let mut shared = BTreeMap::new();
+        let is_kept =
+            |entry: &Entry<'_>| entry.subresource() != "status" && settings.keeps(entry.identity());
+        for entry in self.ownership.entries().filter(is_kept) {
             for path in leaves(entry) {
-                let Some(chart) = path.value_in(&self.body) else { continue };
-                let Some(live) = path.value_in(&self.live) else { continue };
-                let conflicts = match reported {
-                    Some(reported) => reported.iter().any(|one| one.field == path.api_spelling()),
-                    None => entry.subresource() != "status" && self.is_whole(&path),
+                let (Some(chart), Some(live)) =
+                    (path.value_in(&self.body), path.value_in(&self.live))
+                else {
+                    continue;
                 };
-                if conflicts && chart != live {
-                    let verdict = FieldVerdict {
-                        decision: settings.keep(),
-                        path: path.clone(),
-                        container: None,
-                        chart: chart.clone(),
-                        live: live.clone(),
-                        reason: entry.manager().to_owned(),
-                    };
-                    verdicts.entry(path).or_insert_with(|| self.as_rendered(verdict));
+                let is_helms = || self.owners(&path).iter().any(|owner| settings.is_helm(owner));
+                // Images have a table of their own, which only a named owner overrules.
+                let is_image = self.is_workload_image(&path);
+                let counts = if chart == live {
+                    !is_image && !is_helms()
+                } else {
+                    !is_image || settings.names(entry.identity())
+                };
+                if counts {
+                    shared.entry(path).or_insert(Shared { manager: entry.manager(), chart, live });
                 }
             }
         }
-        let mut verdicts: Vec<_> = verdicts.into_values().collect();
-        // The object changed between the read and the dry run, or the chart omits a key's default.
-        let is_lost = |conflict: &&ReportedConflict| {
-            let paths = self.ownership.entries().flat_map(Entry::paths);
-            let mut rendered = paths.filter(|path| path.value_in(&self.body).is_some());
-            settings.keeps(&conflict.identity())
-                && !rendered.any(|path| path.api_spelling() == conflict.field)
-        };
-        verdicts.extend(reported.into_iter().flatten().filter(is_lost).map(|lost| FieldVerdict {
-            decision: FieldDecision::Fail,
-            path: FieldPath::root(),
-            container: None,
-            chart: Value::Null,
-            live: Value::Null,
-            reason: format!(
-                "{} owns {}, which cannot be found in the manifest; take it out of the chart",
-                lost.manager, lost.field
-            ),
-        }));
+        shared
+    }
+
+    /// Decides about the fields of kept owners that a dry run reported. Without a dry run, each of
+    /// their fields counts that the chart renders differently.
+    pub fn decide<'h>(
+        &self,
+        reported: Option<&[ReportedConflict]>,
+        previous: impl Fn() -> Result<Previous<'h>, NoMemory>,
+        settings: &Settings,
+    ) -> Vec<FieldVerdict> {
+        let mut verdicts = Vec::new();
+        for (path, field) in self.shared(settings) {
+            // The server's spelling of a key with dots is ambiguous; the owner's entry is not.
+            let conflicts = match reported {
+                Some(reported) => reported.iter().any(|one| one.field == path.api_spelling()),
+                None => self.is_whole(&path),
+            };
+            if field.chart != field.live && conflicts {
+                verdicts.push(self.as_rendered(self.field(path, &field, previous(), settings)));
+            } else if field.chart == field.live
+                && settings.apply == Apply::ClientSide
+                && self.is_whole(&path)
+            {
+                // Without a comment, the next upgrade could take the value for a preserved one.
+                let memo = Some(Memo::of(&self.body, &path, field.chart));
+                verdicts.push(FieldVerdict {
+                    memo,
+                    ..field.verdict(FieldDecision::Preserve, path, "")
+                });
+            }
+        }
+        verdicts
+            .extend(reported.into_iter().flatten().filter_map(|one| self.not_found(one, settings)));
         verdicts
     }
 
-    /// Whether a field is one value, and not a map whose entries have owners of their own.
-    pub(super) fn is_whole(&self, path: &FieldPath) -> bool {
-        let mut all = self.ownership.entries().flat_map(Entry::paths);
-        !all.any(|other| other != *path && other.elements().starts_with(path.elements()))
+    fn field(
+        &self,
+        path: FieldPath,
+        field: &Shared<'_>,
+        previous: Result<Previous<'_>, NoMemory>,
+        settings: &Settings,
+    ) -> FieldVerdict {
+        if self.is_workload_image(&path) {
+            return field.verdict(settings.keep(), path, "");
+        }
+        let (kind, name) = kind_and_name(&self.body);
+        let rendered_path = self.rendered_path(&path);
+        let always = settings
+            .keep_fields
+            .iter()
+            .any(|one| one.covers(kind, name, &path) || one.covers(kind, name, &rendered_path));
+        let (chart, live, owners) = (field.chart, field.live, &self.owners(&path));
+        let present = Present { path: &path, chart, live, owners };
+        let is_same = previous.clone().and_then(|it| Ok(it.rendered(present, settings)?.is(chart)));
+        if is_same == Ok(false) && !always {
+            let option = KeepField::new(kind, name, &rendered_path).to_string();
+            let why = format!(
+                " owns it, but the chart changed it; --keep-field {} would keep the live value",
+                quote(&option)
+            );
+            return field.verdict(FieldDecision::Pass, path, &why);
+        }
+        let needed = self.needed(&path, field, previous.ok(), settings);
+        if needed == *chart {
+            return field.verdict(FieldDecision::Pass, path, " owns it, and Helm leaves it alone");
+        }
+        FieldVerdict {
+            live: needed,
+            memo: Some(Memo::of(&self.body, &path, chart).always(always)),
+            no_memory: is_same.err().filter(|_| !always),
+            ..field.verdict(settings.keep(), path, if always { ", --keep-field" } else { "" })
+        }
     }
 
-    /// The key of `stringData` that a field of `data` comes from.
-    pub(super) fn string_key<'p>(&self, path: &'p FieldPath) -> Option<&'p str> {
-        let [Element::Field(map), Element::Field(key)] = path.elements() else { return None };
-        (&**map == "data" && self.string_data.get(&**key).is_some()).then_some(key)
+    /// What the manifest must say for the live value to stay. Client-side apply later deletes whatever
+    /// is stored and then missing, so this is no more than Helm's patch would touch.
+    fn needed(
+        &self,
+        path: &FieldPath,
+        field: &Shared<'_>,
+        previous: Option<Previous<'_>>,
+        settings: &Settings,
+    ) -> Value {
+        if settings.apply != Apply::ClientSide || settings.force {
+            return field.live.clone();
+        }
+        // Helm patches a custom resource with the difference of its two manifests, lists as a whole.
+        let ignores_live = !is_built_in(self.body["apiVersion"].as_str().unwrap_or_default())
+            && !settings.take_ownership;
+        let fields = path.elements().iter().take_while(|one| matches!(one, Element::Field(_)));
+        let patched = FieldPath::new(fields.cloned().collect());
+        let is_unpatched =
+            |it: Previous<'_>| Some(it.stored(&patched)) == patched.value_in(&self.body);
+        if ignores_live && previous.is_some_and(is_unpatched) {
+            return field.chart.clone();
+        }
+        within(field.live, field.chart, previous.map_or(&Value::Null, |it| it.stored(path)))
+    }
+
+    /// The object changed between the read and the dry run, or the chart omits a key's default.
+    fn not_found(&self, conflict: &ReportedConflict, settings: &Settings) -> Option<FieldVerdict> {
+        let paths = self.ownership.entries().flat_map(Entry::paths);
+        let mut rendered = paths.filter(|path| path.value_in(&self.body).is_some());
+        let is_lost = settings.keeps(&conflict.identity())
+            && !rendered.any(|path| path.api_spelling() == conflict.field);
+        let reason = format!(
+            "{} owns {}, which cannot be found in the manifest; take it out of the chart",
+            conflict.manager, conflict.field
+        );
+        let nothing = (Value::Null, Value::Null);
+        is_lost.then(|| FieldVerdict::new(FieldDecision::Fail, FieldPath::root(), nothing, reason))
+    }
+
+    fn is_workload_image(&self, path: &FieldPath) -> bool {
+        self.body["apiVersion"] == "apps/v1"
+            && path.elements().last() == Some(&Element::field("image"))
+            && jobs::images(&self.body).iter().any(|image| image.path == *path)
+    }
+
+    fn rendered_path(&self, path: &FieldPath) -> FieldPath {
+        let under_string_data = |key| FieldPath::of_fields(["stringData", key]);
+        self.string_key(path).map_or_else(|| path.clone(), under_string_data)
     }
 
     fn as_rendered(&self, verdict: FieldVerdict) -> FieldVerdict {
-        let Some(key) = self.string_key(&verdict.path) else { return verdict };
-        let path = FieldPath::of_fields(["stringData", key]);
-        let bytes = ByteString::deserialize(&verdict.live).ok();
-        if let Some(text) = bytes.and_then(|bytes| String::from_utf8(bytes.0).ok()) {
+        let path = self.rendered_path(&verdict.path);
+        if path == verdict.path || !verdict.decision.keeps() {
+            return FieldVerdict { path, ..verdict };
+        }
+        if let Some(text) = verdict.live.as_str().and_then(decoded) {
             return FieldVerdict { path, live: text.into(), ..verdict };
         }
         let reason = format!("the value of {} is not text; render it under data", verdict.reason);
@@ -161,32 +200,18 @@ impl Comparison {
     }
 }
 
-pub(super) fn ownership(object: &Value) -> Result<Ownership, String> {
-    let ownership = Ownership::from_value(&object["metadata"]["managedFields"])
-        .map_err(|error| error.to_string())?;
-    if let Some(entry) = ownership.undecodable().first() {
-        let (manager, problem) = (&entry.manager, &entry.problem);
-        return Err(format!("its managedFields: the entry of {manager:?}: {problem}"));
+impl Shared<'_> {
+    fn verdict(&self, decision: FieldDecision, path: FieldPath, detail: &str) -> FieldVerdict {
+        let values = (self.chart.clone(), self.live.clone());
+        FieldVerdict::new(decision, path, values, format!("{}{detail}", self.manager))
     }
-    Ok(ownership.with_schema(Schema::Metadata))
 }
 
-/// The fields of an entry that have none of its fields below them.
-pub(super) fn leaves(entry: Entry<'_>) -> Vec<FieldPath> {
-    let mut paths = entry.paths();
-    paths.reverse();
-    paths.dedup_by(|parent, child| child.elements().starts_with(parent.elements()));
-    paths.reverse();
-    paths
-}
-
-/// Sets a value, unless something that is no map stands in the way.
-fn set(object: &mut Value, path: &[&str], value: Value) {
-    match path {
-        [] => *object = value,
-        [key, rest @ ..] if object.is_object() || object.is_null() => {
-            set(&mut object[*key], rest, value);
-        }
-        _ => {}
-    }
+/// `live` without the keys of maps that neither manifest has.
+fn within(live: &Value, chart: &Value, stored: &Value) -> Value {
+    let (Value::Object(map), Value::Object(_)) = (live, chart) else { return live.clone() };
+    map.iter()
+        .filter(|(key, _)| chart.get(key).or(stored.get(key)).is_some())
+        .map(|(key, value)| (key.clone(), within(value, &chart[key], &stored[key])))
+        .collect()
 }

@@ -4,6 +4,8 @@ use std::fmt;
 
 use belay_ownership::{Identity, Operation};
 
+use super::owners::{CONTROLLERS, KeepField};
+
 /// A container of the manifest, and what the cluster says about it.
 #[derive(Debug, Clone)]
 pub struct Question<'a> {
@@ -154,6 +156,8 @@ pub struct Settings {
     pub owners: Vec<String>,
     /// `--keep-owner`: field managers that may keep any field.
     pub keep_owners: Vec<String>,
+    /// `--keep-field`: fields that their owners keep even if the chart changes them.
+    pub keep_fields: Vec<KeepField>,
     /// The field manager of the program that runs the post-renderer.
     pub helm: String,
     /// The release that is upgraded, where it is known.
@@ -175,7 +179,8 @@ impl Default for Settings {
             apply: Apply::Unknown,
             force: false,
             owners: vec!["belay-operator".to_owned()],
-            keep_owners: super::owned::DEFAULT_OWNERS.map(str::to_owned).into(),
+            keep_owners: vec![CONTROLLERS.to_owned()],
+            keep_fields: Vec::new(),
             helm: "helm".to_owned(),
             release: None,
             release_namespace: None,

@@ -1,12 +1,17 @@
 //! The replicas of a workload that an autoscaler targets.
 //!
 //! The rule asks for the autoscaler, not for the field's owner: one scale to 0 erases the owner, and
-//! later scales bring none back.
+//! later scales bring none back. The live count wins, unless the chart stops the workload or starts one
+//! that it had stopped itself. An HPA does neither.
 
 use belay_ownership::{FieldPath, Identity};
 use serde_json::Value;
 
-use super::{FieldDecision, FieldVerdict, Settings, Unread};
+use super::{
+    FieldDecision, FieldVerdict, Settings, Unread,
+    history::{NoMemory, Present, Previous},
+    memo::Memo,
+};
 
 /// The kinds of autoscalers: API version, kind and resource. A paused ScaledObject has no HPA.
 pub const AUTOSCALERS: [(&str, &str, &str); 2] = [
@@ -18,6 +23,18 @@ pub const AUTOSCALERS: [(&str, &str, &str); 2] = [
 pub fn path() -> FieldPath {
     FieldPath::of_fields(["spec", "replicas"])
 }
+
+/// The autoscalers that target a workload.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Autoscaler {
+    /// `HorizontalPodAutoscaler web`
+    pub names: String,
+    /// KEDA also scales up from 0, so a chart may render 0 for a workload that runs.
+    pub is_keda: bool,
+}
+
+/// The result of a search for autoscalers.
+pub type Search = Result<Option<Autoscaler>, Unread>;
 
 /// The replicas of a live workload.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -46,6 +63,29 @@ impl Replicas {
         self.chart.is_null() && !settings.force && !self.is_helms(settings) && deployed_has_none()
     }
 
+    /// Whether the decision depends on what the chart rendered last time.
+    fn may_start_or_stop(&self) -> bool {
+        self.chart == 0 || self.live == 0
+    }
+
+    /// Whether the chart changed its number to 0, or from 0 for a workload that is still stopped.
+    fn starts_or_stops(
+        &self,
+        autoscaler: &Autoscaler,
+        previous: Result<Previous<'_>, NoMemory>,
+        settings: &Settings,
+    ) -> Result<bool, NoMemory> {
+        let (path, live) = (&path(), &self.live.into());
+        let field = Present { path, chart: &self.chart, live, owners: &self.owners };
+        let stops = self.chart == 0;
+        match previous?.rendered(field, settings) {
+            Ok(memo) => Ok(memo.is(&0.into()) != stops),
+            // Under an HPA, a workload does not run while its chart says 0.
+            Err(NoMemory::Unmarked(_)) if stops && !autoscaler.is_keda => Ok(true),
+            Err(why) => Err(why),
+        }
+    }
+
     fn is_helms(&self, settings: &Settings) -> bool {
         self.owners.iter().any(|owner| settings.is_helm(owner))
     }
@@ -53,19 +93,19 @@ impl Replicas {
 
 /// Whether an HPA or KEDA wrote the replicas of a workload, and no such autoscaler is left. The chart
 /// decides again then, even if that owner is listed.
-pub fn is_left_over(owners: &[Identity], autoscaler: &Result<Option<String>, Unread>) -> bool {
+pub fn is_left_over(owners: &[Identity], autoscaler: &Search) -> bool {
     let scaled = |owner: &Identity| {
         matches!(owner.manager(), "kube-controller-manager" | "keda-operator" | "keda")
     };
     *autoscaler == Ok(None) && owners.iter().any(scaled)
 }
 
-/// The autoscalers among the objects of a namespace that target a workload of `apps`, in words.
+/// The autoscalers among the objects of a namespace that target a workload of `apps`.
 pub fn autoscaler<'o>(
     objects: impl IntoIterator<Item = &'o Value>,
     kind: &str,
     name: &str,
-) -> Option<String> {
+) -> Option<Autoscaler> {
     fn group(api_version: &str) -> &str {
         api_version.split('/').next().unwrap_or_default()
     }
@@ -78,17 +118,20 @@ pub fn autoscaler<'o>(
             && told("kind").unwrap_or("Deployment") == kind
             && told("name") == Some(name);
         let own_name = object["metadata"]["name"].as_str().unwrap_or("(no name)");
-        is_it.then(|| format!("{} {own_name}", own.1))
+        let is_keda = [object, &object["metadata"]["ownerReferences"][0]]
+            .iter()
+            .any(|it| it["kind"] == "ScaledObject");
+        is_it.then(|| Autoscaler { names: format!("{} {own_name}", own.1), is_keda })
     };
-    objects.into_iter().filter_map(named).reduce(|one, other| format!("{one} and {other}"))
+    objects.into_iter().filter_map(named).reduce(|one, other| Autoscaler {
+        names: format!("{} and {}", one.names, other.names),
+        is_keda: one.is_keda || other.is_keda,
+    })
 }
 
 /// What two searches for an autoscaler say together. One that is found settles it; there is none only
 /// if both say so.
-pub fn either(
-    one: Result<Option<String>, Unread>,
-    other: Result<Option<String>, Unread>,
-) -> Result<Option<String>, Unread> {
+pub fn either(one: Search, other: Search) -> Search {
     match (one, other) {
         (Ok(Some(found)), _) | (_, Ok(Some(found))) => Ok(Some(found)),
         (Err(Unread::Forbidden(one)), Err(Unread::Forbidden(other))) => {
@@ -101,16 +144,30 @@ pub fn either(
 
 /// Decides about replicas that [differ](Replicas::differ). Nothing is to be said where the chart just
 /// changes a number that Helm set.
-pub fn decide(
+pub fn decide<'h>(
+    (kind, name): (&str, &str),
     replicas: &Replicas,
-    autoscaler: &Result<Option<String>, Unread>,
+    autoscaler: &Search,
+    previous: impl FnOnce() -> Result<Previous<'h>, NoMemory>,
     settings: &Settings,
 ) -> Option<FieldVerdict> {
     let live = replicas.live;
+    let chart_decides = match autoscaler {
+        Ok(Some(found)) if replicas.may_start_or_stop() => {
+            replicas.starts_or_stops(found, previous(), settings)
+        }
+        _ => Ok(false),
+    };
     let (decision, reason) = match autoscaler {
+        Ok(Some(found)) if chart_decides == Ok(true) => {
+            let verb = if live == 0 { "starts" } else { "stops" };
+            (FieldDecision::Pass, format!("the chart {verb} it, despite {}", found.names))
+        }
         // A field that Helm owns and stops applying falls back to 1.
-        Ok(Some(who)) if replicas.is_helms(settings) => (FieldDecision::Preserve, who.clone()),
-        Ok(Some(who)) => (settings.keep(), who.clone()),
+        Ok(Some(found)) if replicas.is_helms(settings) => {
+            (FieldDecision::Preserve, found.names.clone())
+        }
+        Ok(Some(found)) => (settings.keep(), found.names.clone()),
         Ok(None) if is_left_over(&replicas.owners, autoscaler) => (
             FieldDecision::Pass,
             format!(
@@ -128,8 +185,11 @@ pub fn decide(
             (FieldDecision::Fail, format!("its autoscalers could not be listed: {why}"))
         }
     };
-    let chart = replicas.chart.clone();
-    Some(FieldVerdict { decision, path: path(), container: None, chart, live: live.into(), reason })
+    Some(FieldVerdict {
+        memo: decision.keeps().then(|| Memo::new(kind, name, &path(), &replicas.chart)),
+        no_memory: chart_decides.err(),
+        ..FieldVerdict::new(decision, path(), (replicas.chart.clone(), live.into()), reason)
+    })
 }
 
 #[cfg(test)]

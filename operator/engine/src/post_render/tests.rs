@@ -393,7 +393,7 @@ fn a_dry_run_uses_helms_field_manager(
     };
     let entries: Vec<_> = appliers.iter().map(entry).collect();
     let live = json!({"metadata": {"managedFields": entries}});
-    let comparison = owned::Comparison::new(&json!({}), live).unwrap();
+    let comparison = Comparison::new(&json!({}), live).unwrap();
     let settings = Settings { helm: parent.to_owned(), ..Settings::default() };
     assert_eq!(comparison.helm_manager(&settings), expected);
 }

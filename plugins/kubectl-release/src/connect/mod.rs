@@ -7,7 +7,9 @@ use std::{
     time::Duration,
 };
 
-use belay_connect::{ConfigError, Environment, Overrides, Proxy, error_chain, kubeconfig};
+use belay_connect::{
+    ConfigError, Environment, Overrides, Proxy, error_chain, helm_record::Driver, kubeconfig,
+};
 use kube::{Client, config::AuthInfo};
 
 use crate::{
@@ -32,6 +34,8 @@ pub struct Cluster {
     pub proxy: Option<String>,
     /// How long each request may take; `None` for as long as it takes.
     pub timeout: Option<Duration>,
+    /// `HELM_DRIVER`, or why its records cannot be read.
+    pub helm_driver: Result<Driver, &'static str>,
 }
 
 impl Cluster {
@@ -79,6 +83,7 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
         server,
         proxy: shown,
         timeout,
+        helm_driver: Driver::of(environment.get("HELM_DRIVER").map(String::as_str)),
     })
 }
 

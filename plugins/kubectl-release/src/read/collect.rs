@@ -210,38 +210,6 @@ impl Cluster {
         Ok(self.records_of_helm(told(RELEASE_NAMESPACE).unwrap_or(namespace), release).await?)
     }
 
-    /// The newest record of a release, then the deployed one if that is another.
-    pub async fn records_of_helm(
-        &self,
-        namespace: &str,
-        release: &str,
-    ) -> Result<Vec<Secret>, Error> {
-        let api = self.namespaced::<Secret>(namespace);
-        let params = ListParams::default().labels(&format!("owner=helm,name={release}"));
-        let listed = self.within("list secrets", api.list_metadata(&params)).await?;
-        let mut records: Vec<_> = listed
-            .iter()
-            .filter_map(|one| Some((one.labels().get("version")?.parse::<u64>().ok()?, one)))
-            .collect();
-        records.sort_by_key(|(version, _)| Reverse(*version));
-        let is_deployed = |(_, one): &&(u64, &kube::core::PartialObjectMeta<Secret>)| {
-            one.labels().get("status").is_some_and(|status| status == "deployed")
-        };
-        let newest = records.first();
-        let newest_version = newest.map(|(version, _)| *version);
-        let deployed = records
-            .iter()
-            .find(is_deployed)
-            .filter(|(version, _)| Some(*version) != newest_version);
-        let mut secrets = Vec::new();
-        for (_, one) in newest.into_iter().chain(deployed) {
-            let name = one.name_any();
-            let attempt = format!("get secrets \"{name}\"");
-            secrets.push(self.within(&attempt, api.get(&name)).await?);
-        }
-        Ok(secrets)
-    }
-
     /// The operator's Deployments of all namespaces.
     pub async fn operators(&self) -> Fact<Vec<Deployment>> {
         self.operator(None, true).await

@@ -5,22 +5,27 @@ use std::{
     sync::Arc,
 };
 
+use belay_connect::helm_record::{Driver, newest_and_deployed};
 use belay_engine::post_render::{
-    Settings, Unread,
+    Comparison, Settings, Unread,
     forecast::Drift,
+    history::History,
     is_secret,
-    owned::Comparison,
-    replicas::{self, AUTOSCALERS},
+    replicas::{self, AUTOSCALERS, Search},
 };
 use belay_ownership::conflict::ReportedConflict;
 use futures::{StreamExt as _, future::join_all, stream};
-use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::{
+    ByteString,
+    api::core::v1::{ConfigMap, Secret},
+};
 use kube::{
     Api, ResourceExt as _,
     api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams},
     core::GroupVersion,
     discovery::{ApiGroup, Scope, pinned_group},
 };
+use serde::Deserialize as _;
 use serde_json::{Value, json};
 use tokio::sync::{Mutex, OnceCell};
 
@@ -38,7 +43,7 @@ pub struct Installed {
     /// The fields that Helm would change, or why that is unknown.
     pub drift: Result<Vec<Drift>, String>,
     /// Its autoscaler; looked for only if it is a workload whose replicas are among those fields.
-    pub autoscaler: Option<Result<Option<String>, Unread>>,
+    pub autoscaler: Option<Search>,
 }
 
 /// The objects of one kind in a namespace.
@@ -54,14 +59,46 @@ impl Cluster {
         &self,
         namespace: Option<&str>,
     ) -> Result<BTreeSet<(String, String)>, Error> {
-        let api: Api<Secret> =
-            namespace.map_or_else(|| Api::all(self.client.clone()), |name| self.namespaced(name));
         let params = ListParams::default().labels("owner=helm,status in (deployed,failed)");
-        let records = self.within("list secrets", api.list_metadata(&params)).await?;
+        let (api, resource) = self.helm_storage(namespace)?;
+        let records = self.within(&format!("list {resource}"), api.list_metadata(&params)).await?;
         Ok(records
             .iter()
             .filter_map(|one| Some((one.namespace()?, one.labels().get("name")?.clone())))
             .collect())
+    }
+
+    /// The newest record of a release, then the deployed one if that is another. A record from a
+    /// ConfigMap is returned as a Secret too.
+    pub async fn records_of_helm(
+        &self,
+        namespace: &str,
+        release: &str,
+    ) -> Result<Vec<Secret>, Error> {
+        let params = ListParams::default().labels(&format!("owner=helm,name={release}"));
+        let (api, resource) = self.helm_storage(Some(namespace))?;
+        let listed = self.within(&format!("list {resource}"), api.list_metadata(&params)).await?;
+        let mut records = Vec::new();
+        for name in newest_and_deployed(listed.iter().map(|one| (one.name_any(), one.labels()))) {
+            let record = self.within(&format!("get {resource} \"{name}\""), api.get(&name)).await?;
+            let release = &record.data["data"]["release"];
+            let release = match self.helm_driver {
+                Ok(Driver::ConfigMap) => release.as_str().map(|text| ByteString(text.into())),
+                _ => ByteString::deserialize(release).ok(),
+            };
+            let data = release.map(|release| [("release".to_owned(), release)].into());
+            records.push(Secret { metadata: record.metadata, data, ..Secret::default() });
+        }
+        Ok(records)
+    }
+
+    fn helm_storage(&self, namespace: Option<&str>) -> Result<(Api<DynamicObject>, &str), Error> {
+        let driver = self.helm_driver.map_err(Error::other)?;
+        let resource = match driver {
+            Driver::Secret => ApiResource::erase::<Secret>(&()),
+            Driver::ConfigMap => ApiResource::erase::<ConfigMap>(&()),
+        };
+        Ok((self.api(&resource, namespace), driver.resource()))
     }
 
     /// Reads the objects of a manifest, in their order. Nothing is written.
@@ -69,7 +106,7 @@ impl Cluster {
         &self,
         objects: &[Value],
         namespace: &str,
-        settings: &Settings,
+        (history, settings): (&History, &Settings),
         autoscalers: &Autoscalers,
     ) -> Vec<Result<Option<Installed>, String>> {
         let version = |object: &Value| object["apiVersion"].as_str().unwrap_or_default().to_owned();
@@ -79,7 +116,13 @@ impl Cluster {
         let reads: Vec<_> = objects
             .iter()
             .map(|object| {
-                self.compare(object, &groups[&version(object)], namespace, settings, autoscalers)
+                self.compare(
+                    object,
+                    &groups[&version(object)],
+                    namespace,
+                    (history, settings),
+                    autoscalers,
+                )
             })
             .collect();
         stream::iter(reads).buffered(AT_ONCE).collect().await
@@ -98,7 +141,7 @@ impl Cluster {
         object: &Value,
         group: &Result<ApiGroup, String>,
         namespace: &str,
-        settings: &Settings,
+        (history, settings): (&History, &Settings),
         autoscalers: &Autoscalers,
     ) -> Result<Option<Installed>, String> {
         let text = |at| object.pointer(at).and_then(Value::as_str).filter(|text| !text.is_empty());
@@ -111,17 +154,22 @@ impl Cluster {
         let scope = (capabilities.scope == Scope::Namespaced).then_some(namespace);
         let live = self.get(&resource, scope, name).await.map_err(|error| error.message.clone())?;
         let Some(live) = live else { return Ok(None) };
-        let comparison = Comparison::new(object, json!(live))?;
+        let mut comparison = Comparison::new(object, json!(live))?;
+        let restored = history.of(object).map(|previous| comparison.restore(previous, settings));
         let mut drift = Ok(Vec::new());
         if comparison.may_drift(settings) {
             let api = self.api(&resource, scope);
-            let runs = dry_runs(&api, name, &comparison.body, &settings.helm);
+            let runs = forecast(&api, name, &mut comparison, settings);
             drift = match self.within("apply it as a dry run", runs).await.map_err(Why::from) {
-                Ok((conflicts, applied)) => comparison.drift(&conflicts, &json!(applied), settings),
+                Ok(drift) => drift,
                 // A refusal may quote what it refuses.
                 Err(_) if is_secret(kind) => Err("its dry run, which needs patch, failed".into()),
                 Err(why) => Err(format!("its dry run failed: {}", why.words())),
             };
+        }
+        if let (Ok(drift), Ok(hidden)) = (&mut drift, restored) {
+            drift.retain(|found| hidden.iter().all(|one| one.path != found.path));
+            drift.extend(hidden);
         }
         let is_scaled = drift.iter().flatten().any(|one| one.path == replicas::path());
         let autoscaler = if is_scaled && resource.group == "apps" {
@@ -153,6 +201,29 @@ impl Cluster {
         }
         lists
     }
+}
+
+/// The drift that dry runs show. Where the API server refuses a value, they run again without it.
+async fn forecast(
+    api: &Api<DynamicObject>,
+    name: &str,
+    comparison: &mut Comparison,
+    settings: &Settings,
+) -> kube::Result<Result<Vec<Drift>, String>> {
+    let mut runs = dry_runs(api, name, &comparison.body, &settings.helm).await;
+    let mut refused = Vec::new();
+    if let Err(kube::Error::Api(status)) = &runs {
+        let causes = status.details.iter().flat_map(|details| &details.causes);
+        refused =
+            comparison.excuse(&causes.map(|one| one.field.as_str()).collect::<Vec<_>>(), settings);
+    }
+    if !refused.is_empty() {
+        runs = dry_runs(api, name, &comparison.body, &settings.helm).await;
+    }
+    let (conflicts, applied) = runs?;
+    Ok(comparison
+        .drift(&conflicts, &json!(applied), settings)
+        .map(|drift| [refused, drift].concat()))
 }
 
 /// The conflicts of an apply, and the object that it gives by force.

@@ -124,7 +124,7 @@ async fn compare(cluster: &Cluster, born: Major, then: Major) -> Result<()> {
     let reset: BTreeSet<_> = reset.map(|at| CHANGES[at].1.to_owned()).collect();
     ensure!(reset == findings.iter().map(path).collect(), "{born:?}, {then:?}: {reset:#?}\n{text}");
 
-    // The fix for the last controller keeps the fields of all three.
+    // The one command keeps the fields of all three controllers.
     let fix = findings.iter().find(|one| path(one) == CHANGES[3].1).context("no memory")?;
     let flags = fix["fix"].as_str().and_then(|fix| fix.split_once(&namespace)).context("no fix")?.1;
     let before = change().await?;

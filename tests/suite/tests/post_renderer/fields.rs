@@ -84,7 +84,7 @@ async fn what_is_kept_depends_on_the_fields_and_on_what_can_be_read() -> Result<
     ] {
         let ended = belay.env("BELAY_FIELDS", fields).input(CHART).run().await?;
         let report = ended.report();
-        assert_eq!(str::from_utf8(ended.passed())?, expected, "{report}");
+        assert_eq!(&without_comments(ended.passed()), expected, "{report}");
         assert!(report.contains(says), "{says} is not in {report}");
         assert!(!report.contains("hunter") && !report.contains("aHVudGVy"), "{report}");
     }
@@ -101,9 +101,7 @@ async fn server(others: Answer) -> Result<FakeServer> {
         "manager": "scaler", "operation": "Update", "subresource": "scale", "apiVersion": "apps/v1",
         "fieldsType": "FieldsV1", "fieldsV1": { "f:spec": { "f:replicas": {} } },
     }]);
-    let kinds = json!({ "resources": [{ "name": "deployments", "kind": "Deployment", "namespaced": true }] });
     FakeServer::start(move |head| match head.split(" HTTP").next().unwrap_or_default() {
-        "GET /apis/apps/v1" => Answer::json("200 OK", &kinds),
         "GET /apis/apps/v1/namespaces/shop/deployments/web" => Answer::json("200 OK", &web),
         _ => others.clone(),
     })
@@ -129,7 +127,28 @@ async fn a_failed_request_never_resets_the_replicas(
     assert_eq!(server.heads().len(), 1, "equal numbers need no list");
     belay(2)?.run().await?.refused(&["its autoscalers could not be listed", why]);
     let ended = belay(2)?.arg("--fields=all").run().await?;
-    assert_eq!(ended.passed(), with_replicas(5).as_bytes());
-    assert!(ended.report().contains("the dry run of Deployment web failed"));
+    assert_eq!(without_comments(ended.passed()), with_replicas(5));
+    for words in ["the dry run of Deployment web failed", "keeps its live value"] {
+        assert!(ended.report().contains(words), "{}", ended.report());
+    }
     Ok(())
+}
+
+#[tokio::test]
+async fn each_object_is_read_once_and_an_empty_history_is_no_error() -> Result<()> {
+    let nothing = json!({ "kind": "PartialObjectMetadataList", "items": null });
+    let server = server(Answer::json("200 OK", &nothing)).await?;
+    let belay = Belay::at(&server.url(), "shop")?.arg("--fields=all").input(with_replicas(2));
+    let ended = belay.run().await?;
+    let comment = r#"{"object":"Deployment/web","path":".spec.replicas","value":2}"#;
+    assert!(str::from_utf8(ended.passed())?.contains(comment));
+    assert!(ended.report().contains("the release web has no record"), "{}", ended.report());
+    let reads = server.heads().into_iter().filter(|head| head.starts_with("GET /apis/apps/"));
+    assert_eq!(reads.count(), 1);
+    Ok(())
+}
+
+fn without_comments(output: &[u8]) -> String {
+    let text = String::from_utf8_lossy(output);
+    text.split_inclusive('\n').filter(|line| !line.starts_with("# belay-chart-value:")).collect()
 }

@@ -9,7 +9,6 @@ use std::{
 use anyhow::{Context as _, Result};
 use belay_post_renderer::program::FAILURE_LINE;
 use rstest::rstest;
-use rustix::fs::{CWD, FileType, Mode};
 use serde_json::{Value, json};
 
 use crate::{
@@ -423,7 +422,7 @@ async fn a_credential_plugin_that_fails_is_told_without_what_it_printed(
     let folder = tempfile::tempdir()?;
     // As long as somebody may still write, its readers wait; they end with this test.
     let fifo = folder.path().join("fifo");
-    rustix::fs::mknodat(CWD, &fifo, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)?;
+    runs::fifo(&fifo)?;
     let _writer = File::options().read(true).write(true).open(&fifo)?;
     let lines = format!("cd {}; {lines}", folder.path().display());
     let plugin = runs::script(folder.path(), &lines)?;

@@ -333,8 +333,7 @@ impl NoPlace {
             Self::FullDevice => "/dev/full".into(),
             Self::PipeWithoutReader => {
                 let path = folder.join("fifo");
-                let mode = rustix::fs::Mode::RUSR | rustix::fs::Mode::WUSR;
-                rustix::fs::mknodat(rustix::fs::CWD, &path, rustix::fs::FileType::Fifo, mode, 0)?;
+                runs::fifo(&path)?;
                 path
             }
             Self::StandardOutput => "/dev/stdout".into(),

@@ -3,6 +3,7 @@
 mod agreement;
 mod charts;
 mod dialect;
+mod differential;
 mod errors;
 mod fake_server;
 mod fields;
@@ -16,7 +17,9 @@ mod matrix;
 mod place;
 mod plugin;
 mod refusals;
+mod release;
 mod runs;
 mod schema;
 mod scripts;
+mod stories;
 mod waits;

@@ -411,3 +411,10 @@ pub(crate) fn plugin(script: &Path) -> Result<PathBuf> {
     fs::write(plugins.join("script/plugin.yaml"), manifest.to_string())?;
     Ok(plugins)
 }
+
+/// Makes a named pipe. macOS has no `mknodat`.
+pub(crate) fn fifo(path: &Path) -> Result<()> {
+    let status = std::process::Command::new("mkfifo").arg(path).status()?;
+    anyhow::ensure!(status.success(), "mkfifo ended with {status}");
+    Ok(())
+}

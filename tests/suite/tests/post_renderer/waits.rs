@@ -9,11 +9,7 @@ use std::{
 use anyhow::Result;
 use belay_testkit::wait;
 use rstest::rstest;
-use rustix::{
-    fs::{CWD, FileType, Mode, mknodat},
-    pipe::fcntl_getpipe_size,
-    process::Signal,
-};
+use rustix::{pipe::fcntl_getpipe_size, process::Signal};
 use serde_json::json;
 
 use crate::{
@@ -99,7 +95,7 @@ async fn an_input_that_stops_half_way_ends_with_the_deadline() -> Result<()> {
 async fn a_kubeconfig_that_nobody_writes_ends_with_the_deadline() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let path = folder.path().join("kubeconfig");
-    mknodat(CWD, &path, FileType::Fifo, Mode::RUSR | Mode::WUSR, 0)?;
+    runs::fifo(&path)?;
     let belay = Belay::with_kubeconfig(&path, "shop")?.args(["--timeout", "1s"]);
     belay.run().await?.refused(&["not done within 1s", "nothing was written"]);
     Ok(())

@@ -1,13 +1,19 @@
-//! The next `helm upgrade` of a release: what it conflicts on or resets, and what resolves that.
+//! The next `helm upgrade` of a release: what it conflicts on or resets, and one command that resolves all.
 
 use std::collections::BTreeSet;
 
 use belay_api::{
     AnnotationPrefix,
     annotations::{OwnAnnotation, TargetAnnotation},
+    shell::quote,
 };
 use belay_engine::post_render::{
-    Apply, Settings, Unread, forecast::Drift, is_secret, jobs, replicas, shown,
+    Apply, Settings,
+    forecast::Drift,
+    history::History,
+    is_secret, jobs,
+    owners::{KeepField, is_controller},
+    replicas, shown,
 };
 use belay_ownership::{FieldPath, Identity};
 use serde_json::{Value, json};
@@ -26,15 +32,35 @@ use crate::{
 pub struct Upgrade<'a> {
     /// How Helm applies, and `belay`'s defaults.
     pub settings: Settings,
+    /// The objects of the newest revision.
+    pub newest: History,
+    /// Those of the deployed revision, if the newest one failed.
+    deployed: History,
     record: &'a Record,
     prefix: &'a AnnotationPrefix,
     told: &'a BTreeSet<String>,
+}
+
+/// What the command does about a field.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Remedy {
+    /// `belay` keeps it with its default options.
+    Kept,
+    /// `--fields all` keeps it.
+    KeptWithAll,
+    /// The chart renders a new value each time, so it needs this `--keep-field`.
+    KeptByName(String),
+    /// The chart has changed it since the deployed revision.
+    Delivered,
+    /// No controller wants the live value.
+    Overwritten,
 }
 
 impl<'a> Upgrade<'a> {
     /// `told` are the UIDs of workloads whose followed images another check tells about.
     pub fn of(
         record: &'a Record,
+        deployed: Option<&Record>,
         prefix: &'a AnnotationPrefix,
         told: &'a BTreeSet<String>,
     ) -> Self {
@@ -42,7 +68,11 @@ impl<'a> Upgrade<'a> {
             ApplyMethod::ServerSide => Apply::ServerSide,
             ApplyMethod::ClientSide | ApplyMethod::Unsaid => Apply::ClientSide,
         };
-        Self { settings: Settings { apply, ..Settings::default() }, record, prefix, told }
+        let [newest, deployed] = [Some(record), deployed].map(|one| {
+            History::new(&record.namespace, one.cloned(), |document| chart::objects(document).0)
+        });
+        let settings = Settings { apply, ..Settings::default() };
+        Self { settings, newest, deployed, record, prefix, told }
     }
 
     /// All findings, from the manifest's objects and what was read of each.
@@ -57,7 +87,7 @@ impl<'a> Upgrade<'a> {
         };
         let mut findings: Vec<_> =
             unreadable.iter().map(|why| unknown("a document of its manifest", why)).collect();
-        let mut is_quiet = true;
+        let (mut remedies, mut image_owners) = (Vec::new(), BTreeSet::new());
         for (object, installed) in objects.iter().zip(installed) {
             let installed = match installed {
                 Ok(Some(installed)) => installed,
@@ -71,19 +101,32 @@ impl<'a> Upgrade<'a> {
             let kept = self.kept(&live);
             let is_told = installed.live.metadata.uid.iter().any(|uid| self.told.contains(uid));
             findings.extend(installed.drift.as_ref().err().map(|why| unknown(&named(object), why)));
+            let owners = live.containers.iter().flat_map(|one| &one.owners).map(Identity::manager);
+            image_owners.extend(owners.filter(|one| is_controller(one)).map(str::to_owned));
             for drift in installed.drift.iter().flatten() {
                 let is_it = |one: &&LiveContainer| {
                     drift.path == FieldPath::image(one.name.list(), &one.name.name)
                 };
-                is_quiet = false;
+                let remedy = if kept.iter().any(is_it) {
+                    Remedy::Kept
+                } else {
+                    self.remedy(object, &live, drift, installed)
+                };
                 if !(is_told && live.followed(&[], self.prefix).iter().any(is_it)) {
-                    let fix = self.fix(drift, kept.iter().any(is_it), installed);
-                    findings.push(self.field(&live, drift).fix(fix));
+                    findings.push(self.field(&live, drift, &remedy));
                 }
+                remedies.push((remedy, drift.conflicts));
             }
             findings.extend(kept.iter().flat_map(|container| self.hooks(&live, container)));
         }
-        if is_quiet && findings.is_empty() {
+        let is_whole = unreadable.is_empty() && installed.iter().all(Result::is_ok);
+        let command = self.command(&remedies, image_owners, is_whole);
+        // The fields come last and together, so that the command is printed once.
+        findings.sort_by_key(|finding| finding.field.is_some());
+        for finding in findings.iter_mut().filter(|finding| finding.field.is_some()) {
+            finding.fix = Some(command.clone());
+        }
+        if remedies.is_empty() && findings.is_empty() {
             let revision = self.record.revision;
             let message = format!(
                 "the manifests of revision {revision} conflict on no field, and reset none; \
@@ -109,13 +152,30 @@ impl<'a> Upgrade<'a> {
         }
     }
 
-    fn field(&self, object: &Live, drift: &Drift) -> Finding {
+    fn field(&self, object: &Live, drift: &Drift, remedy: &Remedy) -> Finding {
         let (Live { kind, name, .. }, Drift { path, chart, live, .. }) = (object, drift);
         let owners: Vec<_> = drift.owners.iter().map(Identity::manager).collect();
-        let (outcome, verb) =
-            if drift.conflicts { ("Conflicts", "conflicts on") } else { ("Resets", "resets") };
+        let (outcome, verb) = match (drift.conflicts, drift.is_refused) {
+            (true, true) => ("Conflicts", "fails on"),
+            (false, true) => ("Fails", "fails on"),
+            (true, false) => ("Conflicts", "conflicts on"),
+            (false, false) => ("Resets", "resets"),
+        };
+        let refusal = match drift.is_refused {
+            true if kind == "PersistentVolumeClaim" => "; the volume has grown and cannot shrink",
+            true => "; the API server refuses the chart's value",
+            false => "",
+        };
+        let advice = match remedy {
+            Remedy::Delivered | Remedy::Overwritten if drift.is_refused => {
+                "; put the live value into the chart first"
+            }
+            Remedy::Delivered => "; the chart has changed it, and the fix delivers that",
+            Remedy::Overwritten => "; the fix overwrites it, unless you put it into the chart",
+            Remedy::Kept | Remedy::KeptWithAll | Remedy::KeptByName(_) => "",
+        };
         let message = format!(
-            "next `helm upgrade` {verb} {kind} {name} {path}: chart {}, live {} ({})",
+            "next `helm upgrade` {verb} {kind} {name} {path}: chart {}, live {} ({}){refusal}{advice}",
             shown(kind, chart),
             shown(kind, live),
             if owners.is_empty() { "no owner".to_owned() } else { owners.join(", ") },
@@ -128,40 +188,66 @@ impl<'a> Upgrade<'a> {
         Finding { field: Some(field), ..self.finding(Check::Fields, Level::Warning, message) }
     }
 
-    fn fix(&self, drift: &Drift, is_kept_image: bool, installed: &Installed) -> String {
-        let Record { namespace, name, .. } = self.record;
-        let helm = format!("helm upgrade {name} CHART -n {namespace}");
-        let belay = format!("{helm} --post-renderer belay");
-        let all = format!("{belay} --post-renderer-args=--fields=all");
-        let mut controller = drift.controller(&self.settings);
-        if drift.path == replicas::path()
-            && let Some(autoscaler) = &installed.autoscaler
-        {
-            match autoscaler {
-                Ok(Some(_)) => return belay,
-                Err(Unread::Forbidden(why) | Unread::Failed(why)) => {
-                    return format!("if an autoscaler targets it (unknown: {why}): {belay}");
+    fn remedy(&self, object: &Value, live: &Live, drift: &Drift, installed: &Installed) -> Remedy {
+        let autoscaler = installed.autoscaler.as_ref().filter(|_| drift.path == replicas::path());
+        let newest = self.newest.of(object);
+        let is_changed = self.deployed.of(object).ok().zip(newest.clone().ok()).is_some_and(
+            |(deployed, newest)| drift.is_changed_since(deployed, newest, &self.settings),
+        );
+        match autoscaler {
+            Some(Ok(Some(_))) if is_changed && drift.chart == 0 => return Remedy::Delivered,
+            Some(Ok(Some(_))) => return Remedy::Kept,
+            Some(search) if replicas::is_left_over(&drift.owners, search) => {
+                return Remedy::Overwritten;
+            }
+            _ => {}
+        }
+        if !drift.owners.iter().any(|owner| self.settings.keeps(owner)) {
+            return Remedy::Overwritten;
+        }
+        let is_random = newest.is_ok_and(|newest| match newest.memos().get(&drift.path) {
+            Some(memo) => memo.is_always_kept(),
+            None => self.record.is_random() && !self.record.can_render(newest.stored(&drift.path)),
+        });
+        if is_random {
+            Remedy::KeptByName(KeepField::new(&live.kind, &live.name, &drift.path).to_string())
+        } else if is_changed {
+            Remedy::Delivered
+        } else {
+            Remedy::KeptWithAll
+        }
+    }
+
+    /// `--force-conflicts` is safe only together with options that keep all that controllers wrote, and
+    /// so only if every object could be read.
+    fn command(
+        &self,
+        remedies: &[(Remedy, bool)],
+        mut image_owners: BTreeSet<String>,
+        is_whole: bool,
+    ) -> String {
+        let mut options = Vec::new();
+        if remedies.iter().any(|(remedy, _)| *remedy != Remedy::Kept) {
+            options.push("--fields=all".to_owned());
+        }
+        image_owners.extend(self.settings.owners.clone());
+        if image_owners.len() > self.settings.owners.len() {
+            options.push(format!("--owner={}", Vec::from_iter(image_owners).join(",")));
+        }
+        let mut force = "";
+        for (remedy, conflicts) in remedies {
+            match remedy {
+                Remedy::KeptByName(field) => options.push(format!("--keep-field={field}")),
+                Remedy::Delivered | Remedy::Overwritten if *conflicts && is_whole => {
+                    force = " --force-conflicts";
                 }
-                Ok(None) if replicas::is_left_over(&drift.owners, autoscaler) => controller = None,
-                Ok(None) => {}
+                _ => {}
             }
         }
-        match controller {
-            _ if is_kept_image => belay,
-            Some((_, true)) => all,
-            Some((owner, false)) => {
-                let listed = self.settings.keep_owners.join(",");
-                // A manager's name is any text, and this line is pasted into a shell.
-                let owner = owner.replace('\'', r"'\''");
-                format!("{all} --post-renderer-args='--keep-owner={listed},{owner}'")
-            }
-            None if drift.conflicts => format!(
-                "put the live value into the chart, or overwrite it: {belay} --force-conflicts"
-            ),
-            None => {
-                format!("to keep the live value, put it into the chart: {helm} --set KEY=VALUE")
-            }
-        }
+        let options = options.iter().map(|one| [" --post-renderer-args=", &quote(one)].concat());
+        let (name, namespace) = (quote(&self.record.name), quote(&self.record.namespace));
+        let options: String = options.collect();
+        format!("helm upgrade {name} CHART -n {namespace} --post-renderer belay{options}{force}")
     }
 
     /// The hooks that run another version than this container. Helm 4 shows its hooks to `belay`.

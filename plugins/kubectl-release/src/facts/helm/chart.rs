@@ -132,7 +132,7 @@ mod tests {
     use rstest::rstest;
     use serde_json::json;
 
-    use super::{super::record::packed, *};
+    use super::*;
 
     fn record(image: &str, tag: &str, template: &str) -> Record {
         let manifest = format!(
@@ -147,7 +147,7 @@ mod tests {
             "values": { "image": { "tag": tag } },
         });
         let raw = json!({ "name": "web", "version": 1, "chart": chart, "manifest": manifest });
-        Record::of(&packed(&raw)).unwrap()
+        serde_json::from_value(raw).unwrap()
     }
 
     const APP: Container<'_> =

@@ -11,7 +11,7 @@ use super::{
     RELEASE_NAME,
     chart::{ChartImage, Container, annotation},
     predict::{Major, Outcome, Question, Renderer, predict},
-    record::Record,
+    record::{self, Record},
 };
 use crate::{
     facts::live::{Live, LiveContainer},
@@ -63,7 +63,7 @@ impl Source {
         let Some(newest) = secrets.first() else {
             return unread(format!("the release {name} has no record"));
         };
-        match Record::of(newest) {
+        match record::read(newest) {
             Ok(record) => Self::Release(Box::new(record)),
             Err(why) => unread(format!("the newest record of the release {name}: {why}")),
         }

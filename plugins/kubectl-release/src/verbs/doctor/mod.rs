@@ -129,7 +129,8 @@ fn print(findings: &[Finding], wide: bool, session: &mut Session<'_>) -> Result<
     };
     let objects = findings.iter().filter(is_shown).map(|one| width(&one.object)).max();
     let objects = objects.unwrap_or_default();
-    for finding in findings.iter().filter(is_shown) {
+    let mut shown = findings.iter().filter(is_shown).peekable();
+    while let Some(finding) = shown.next() {
         let mut line = Line::new().plain(" ").icon(finding.level.icon(), "");
         line = line.dim(format!(" {} ", finding.check.id()));
         if !finding.object.is_empty() {
@@ -137,12 +138,16 @@ fn print(findings: &[Finding], wide: bool, session: &mut Session<'_>) -> Result<
             line = line.with(Paint::Bold, finding.object.clone()).plain(format!("{pad}  "));
         }
         line = line.plain(finding.message.clone());
-        let Some(fix) = &finding.fix else {
+        // All fields of a release share one command.
+        let follows = |next: &&Finding| next.field.is_some() && next.fix == finding.fix;
+        let Some(fix) = finding.fix.as_ref().filter(|_| !shown.peek().is_some_and(follows)) else {
             session.out.line(line)?;
             continue;
         };
         let fix = format!("fix: {fix}");
-        if width(&line.bare(session.out.style)) + width(&fix) + 4 <= WIDEST {
+        if finding.field.is_none()
+            && width(&line.bare(session.out.style)) + width(&fix) + 4 <= WIDEST
+        {
             session.out.line(line.plain("    ").plain(fix))?;
         } else {
             session.out.line(line)?;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use belay_api::AnnotationPrefix;
+use belay_api::{AnnotationPrefix, shell::quote};
 use futures::{StreamExt as _, stream};
 
 use super::fleet::Fleet;
@@ -12,7 +12,7 @@ use crate::{
     error::Class,
     facts::{
         doctor::{Check, Finding, Guards, Level, Upgrade},
-        helm::{Record, chart},
+        helm::{chart, record},
     },
     read::helm_release::Autoscalers,
 };
@@ -61,16 +61,18 @@ pub(super) async fn of_release(
     autoscalers: &Autoscalers,
 ) -> Result<Vec<Finding>, Error> {
     let secrets = cluster.records_of_helm(namespace, name).await?;
-    let record = secrets.first().map(Record::of).transpose().map_err(|why| {
-        Error::other(format!("read the newest record of the Helm release {name}: {why}"))
-    })?;
-    let record = record.filter(|record| record.status != "uninstalled").ok_or_else(|| {
-        let message = format!("Helm release \"{name}\" not found in namespace {namespace}");
-        Error::new(Class::NotFound, message).hint(format!("helm list -n {namespace}"))
-    })?;
-    let (objects, unreadable) = chart::objects(&record.manifest);
-    let upgrade = Upgrade::of(&record, prefix, told);
-    let installed = cluster.installed(&objects, namespace, &upgrade.settings, autoscalers).await;
+    let records = secrets.iter().map(record::read).collect::<Result<Vec<_>, _>>();
+    let records = records
+        .map_err(|why| Error::other(format!("read a record of the Helm release {name}: {why}")))?;
+    let newest =
+        records.first().filter(|record| record.status != "uninstalled").ok_or_else(|| {
+            let message = format!("Helm release \"{name}\" not found in namespace {namespace}");
+            Error::new(Class::NotFound, message).hint(format!("helm list -n {}", quote(namespace)))
+        })?;
+    let (objects, unreadable) = chart::objects(&newest.manifest);
+    let upgrade = Upgrade::of(newest, records.get(1), prefix, told);
+    let known = (&upgrade.newest, &upgrade.settings);
+    let installed = cluster.installed(&objects, namespace, known, autoscalers).await;
     let mut findings = upgrade.findings(&objects, &installed, &unreadable);
     for object in installed.iter().flatten().flatten() {
         guards.amend(&mut findings, &object.live, prefix);

@@ -1,0 +1,172 @@
+//! The comment in which `belay` keeps the chart's value of a field that it edits.
+//!
+//! Helm stores comments in its release record, keeps them through a rollback, and never sends them to
+//! the cluster. **The line is a stored format:** every later version must read it.
+
+use std::fmt::Write as _;
+
+use belay_ownership::{FieldPath, Query, Segment};
+use data_encoding::HEXLOWER;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use sha2::{Digest as _, Sha256};
+
+use super::{field::kind_and_name, is_secret};
+
+/// Starts the line in every version of the format.
+pub(super) const MARK: &str = "# belay-chart-value:";
+
+const VERSION: &str = "v1";
+
+/// A value with more bytes of JSON is stored as a digest.
+const MAX_VALUE: usize = 120;
+
+/// What the chart rendered for one field.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Memo {
+    /// `KIND/NAME`, because a List holds several objects in one document.
+    object: String,
+    path: String,
+    #[serde(flatten)]
+    chart: Stored,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    always: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Stored {
+    /// Null where the chart renders nothing.
+    Value(Value),
+    Sha256(String),
+}
+
+impl Memo {
+    /// Remembers `chart` as the value of a field.
+    pub fn new(kind: &str, name: &str, path: &FieldPath, chart: &Value) -> Self {
+        let (object, path) = (format!("{kind}/{name}"), path.to_string());
+        let chart = if is_secret(kind) || chart.to_string().len() > MAX_VALUE {
+            Stored::Sha256(digest(&object, &path, chart))
+        } else {
+            Stored::Value(chart.clone())
+        };
+        Self { object, path, chart, always: false }
+    }
+
+    pub(super) fn of(object: &Value, path: &FieldPath, chart: &Value) -> Self {
+        let (kind, name) = kind_and_name(object);
+        Self::new(kind, name, path, chart)
+    }
+
+    /// Whether `--keep-field` named the field.
+    pub fn is_always_kept(&self) -> bool {
+        self.always
+    }
+
+    pub(super) fn always(self, always: bool) -> Self {
+        Self { always, ..self }
+    }
+
+    /// Whether the chart rendered this value.
+    pub fn is(&self, value: &Value) -> bool {
+        match &self.chart {
+            Stored::Value(stored) => stored == value,
+            Stored::Sha256(stored) => *stored == digest(&self.object, &self.path, value),
+        }
+    }
+
+    /// The value, or else its digest.
+    pub(super) fn value(&self) -> Result<&Value, &str> {
+        match &self.chart {
+            Stored::Value(value) => Ok(value),
+            Stored::Sha256(digest) => Err(digest),
+        }
+    }
+
+    /// The field, if the memo is about this object.
+    pub(super) fn path_in(&self, kind: &str, name: &str) -> Option<FieldPath> {
+        let query: Query = self.path.parse().ok()?;
+        let elements = query.segments().iter().map(|segment| match segment {
+            Segment::One(element) => Some(element.clone()),
+            Segment::All => None,
+        });
+        let elements = elements.collect::<Option<_>>()?;
+        (self.object == format!("{kind}/{name}")).then(|| FieldPath::new(elements))
+    }
+
+    /// The line, without its end. It is ASCII, because YAML readers differ about other line breaks.
+    pub fn comment(&self) -> String {
+        let mut json = String::new();
+        for unit in json!(self).to_string().encode_utf16() {
+            let _ = match u8::try_from(unit) {
+                Ok(byte @ b' '..=b'~') => json.write_char(byte.into()),
+                _ => write!(json, "\\u{unit:04x}"),
+            };
+        }
+        format!("{MARK} {VERSION} {} {json}", checksum(&json))
+    }
+
+    /// Reads what follows [`MARK`]. `None`: somebody edited it, or a newer version wrote it.
+    pub(super) fn parse(rest: &str) -> Option<Self> {
+        let (sum, json) = rest.trim().strip_prefix(VERSION)?.strip_prefix(' ')?.split_once(' ')?;
+        serde_json::from_str(json).ok().filter(|_| sum == checksum(json))
+    }
+}
+
+/// The object and path are hashed too, so that equal passwords have different digests.
+fn digest(object: &str, path: &str, value: &Value) -> String {
+    let mut all = json!([object, path, value]);
+    all.sort_all_objects();
+    HEXLOWER.encode(&Sha256::digest(all.to_string()))
+}
+
+fn checksum(json: &str) -> String {
+    HEXLOWER.encode(&Sha256::digest(json)[..4])
+}
+
+#[cfg(test)]
+mod tests {
+    use belay_ownership::Element;
+    use rstest::rstest;
+
+    use super::*;
+
+    fn read(line: &str) -> Option<Memo> {
+        Memo::parse(line.strip_prefix(MARK)?)
+    }
+
+    /// The sums were computed with `sha256sum`.
+    #[rstest]
+    #[case("Deployment", json!(2), r#"v1 8bd14a13 {"object":"Deployment/web","path":".spec.size","value":2}"#)]
+    #[case("Secret", json!({ "b": 1, "a": "" }), r#"v1 18e5dcdd {"object":"Secret/web","path":".spec.size","sha256":"07ce6409806b58498612935d3f83189b1ed596feb2892d94fdd3ea5a11f9306f"}"#)]
+    fn the_stored_format_is_fixed(#[case] kind: &str, #[case] value: Value, #[case] line: &str) {
+        let memo = Memo::new(kind, "web", &FieldPath::of_fields(["spec", "size"]), &value);
+        assert_eq!(memo.comment(), format!("# belay-chart-value: {line}"));
+        assert!(Memo::parse(line).unwrap().is(&value));
+    }
+
+    #[rstest]
+    fn a_comment_is_one_short_line_that_knows_its_value_again(
+        #[values("ConfigMap", "Secret")] kind: &str,
+        #[values(Value::Null, json!("hunter2\n---\r\u{2028}é😀"), json!(["x".repeat(5000)]))]
+        value: Value,
+    ) {
+        let path = FieldPath::of_fields(["a.b'\n"]).join(Element::item("port", 80));
+        let line = Memo::new(kind, "web", &path, &value).comment();
+        assert!(line.len() < 250 && line.bytes().all(|byte| matches!(byte, b' '..=b'~')), "{line}");
+        assert!(kind != "Secret" || !line.contains("hunter2"), "{line}");
+        let memo = read(&line).unwrap();
+        assert!(memo.is(&value) && !memo.is(&json!("other")));
+        assert_eq!((memo.path_in(kind, "web"), memo.path_in(kind, "api")), (Some(path), None));
+    }
+
+    #[rstest]
+    #[case::edited(":2}", ":3}")]
+    #[case::cut_short(":2}", ":2")]
+    #[case::newer(" v1 ", " v2 ")]
+    #[case::much_newer(" v1 ", " v10 ")]
+    fn a_changed_comment_is_not_trusted(#[case] from: &str, #[case] to: &str) {
+        let line = Memo::new("A", "b", &FieldPath::of_fields(["c"]), &json!(2)).comment();
+        assert_eq!(read(&line.replace(from, to)), None);
+    }
+}

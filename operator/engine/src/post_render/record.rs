@@ -1,0 +1,257 @@
+//! A revision of a Helm release, as its record has it.
+
+use k8s_openapi::ByteString;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::Apply;
+
+/// How a template names the helper of the library chart.
+const BELAY_IMAGE: &str = "\"belay-image.image\"";
+
+/// How Helm applied a revision.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ApplyMethod {
+    /// On the client side.
+    ClientSide,
+    /// On the server side.
+    ServerSide,
+    /// The record does not say: Helm 3 wrote it, or wrote over it. Helm 4 takes that for client-side.
+    Unsaid,
+}
+
+/// One revision of a Helm release. Its manifest and values may be secret, and must not be printed.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(from = "Raw")]
+pub struct Record {
+    /// The release.
+    pub name: String,
+    /// The namespace it is installed in.
+    pub namespace: String,
+    /// The revision, from 1.
+    pub revision: u64,
+    /// Helm's word: `deployed`, `superseded`, `failed`, `pending-upgrade`, …
+    pub status: String,
+    /// How it was applied.
+    pub method: ApplyMethod,
+    /// How Helm 4 applies the next revision, unless it is told otherwise.
+    pub apply: Apply,
+    /// The chart's name.
+    pub chart: String,
+    /// The chart's version.
+    pub version: String,
+    /// The manifest that was applied, after any post-renderer.
+    pub manifest: String,
+    /// The manifests of its hooks, but for those whose template asks `belay-image` for the image.
+    pub hooks: Vec<String>,
+    /// All text that the chart makes its manifests of: templates, values, versions.
+    sources: Vec<String>,
+}
+
+impl Record {
+    /// Whether one of the chart's templates or values, or its version, has this text as a whole word.
+    pub fn mentions(&self, word: &str) -> bool {
+        self.sources.iter().any(|source| has_word(source, word))
+    }
+
+    /// Whether a template of the chart reads the containers of a live workload. A record holds no
+    /// templates of dependencies, so `belay-image` shows only by its use.
+    pub fn looks_up(&self) -> bool {
+        self.sources.iter().any(|source| {
+            let mut arguments = source.split("lookup").skip(1).map(str::trim_start);
+            let reads_containers = [".containers", ".initContainers", "ontainers\""]
+                .iter()
+                .any(|path| source.contains(path));
+            source.contains(BELAY_IMAGE)
+                || reads_containers && arguments.any(|rest| rest.starts_with("\"apps/v1\""))
+        })
+    }
+
+    /// `web-2.4.0`, as `helm list` names a chart.
+    pub fn chart_name(&self) -> String {
+        format!("{}-{}", self.chart, self.version)
+    }
+
+    /// Whether every text and number of a value stands in the chart, so that it may come from there.
+    /// A value that a template computes, or that a dependency holds, is not found.
+    pub fn can_render(&self, value: &Value) -> bool {
+        let mut words = Vec::new();
+        scalars(value, &mut words);
+        let is_known = |word: &str| word.is_empty() || self.mentions(word);
+        words.iter().all(|word| is_known(word) || decoded(word).is_some_and(|text| is_known(&text)))
+    }
+
+    /// Whether a template calls a function that gives another value in each run.
+    pub fn is_random(&self) -> bool {
+        const FUNCTIONS: &str = "genCA genCAWithKey genPrivateKey genSelfSignedCert genSignedCert \
+            randAlpha randAlphaNum randAscii randBytes randNumeric uuidv4 htpasswd bcrypt";
+        FUNCTIONS.split(' ').any(|function| self.mentions(function))
+    }
+}
+
+/// The text that base64 holds.
+pub(super) fn decoded(base64: &str) -> Option<String> {
+    String::from_utf8(ByteString::deserialize(Value::from(base64)).ok()?.0).ok()
+}
+
+#[derive(Deserialize)]
+struct Raw {
+    name: String,
+    #[serde(default)]
+    namespace: String,
+    #[serde(default)]
+    version: u64,
+    #[serde(default)]
+    info: Info,
+    #[serde(default)]
+    chart: Chart,
+    #[serde(default)]
+    config: Value,
+    manifest: Option<String>,
+    apply_method: Option<String>,
+    hooks: Option<Vec<Hook>>,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+struct Hook {
+    /// The chart, a slash, and the name of the template.
+    path: String,
+    manifest: String,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+struct Info {
+    status: String,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+struct Chart {
+    metadata: Option<Metadata>,
+    templates: Option<Vec<Template>>,
+    values: Value,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default, rename_all = "camelCase")]
+struct Metadata {
+    name: String,
+    version: String,
+    app_version: String,
+}
+
+#[derive(Deserialize, Default)]
+#[serde(default)]
+struct Template {
+    name: String,
+    data: Option<ByteString>,
+}
+
+impl From<Raw> for Record {
+    fn from(raw: Raw) -> Self {
+        let metadata = raw.chart.metadata.unwrap_or_default();
+        let mut sources = vec![metadata.app_version, metadata.version.clone()];
+        let mut hooks = raw.hooks.unwrap_or_default();
+        for template in raw.chart.templates.unwrap_or_default() {
+            let bytes = template.data.unwrap_or_default().0;
+            let source = String::from_utf8_lossy(&bytes).into_owned();
+            if source.contains(BELAY_IMAGE) {
+                hooks.retain(|hook| hook.path != format!("{}/{}", metadata.name, template.name));
+            }
+            sources.push(source);
+        }
+        scalars(&raw.chart.values, &mut sources);
+        scalars(&raw.config, &mut sources);
+        Self {
+            name: raw.name,
+            namespace: raw.namespace,
+            revision: raw.version,
+            status: raw.info.status,
+            method: match raw.apply_method.as_deref() {
+                Some("ssa") => ApplyMethod::ServerSide,
+                Some("csa") => ApplyMethod::ClientSide,
+                _ => ApplyMethod::Unsaid,
+            },
+            apply: match raw.apply_method.as_deref() {
+                Some("ssa") => Apply::ServerSide,
+                None | Some("" | "csa") => Apply::ClientSide,
+                Some(_) => Apply::Unknown,
+            },
+            chart: metadata.name,
+            version: metadata.version,
+            manifest: raw.manifest.unwrap_or_default(),
+            hooks: hooks.into_iter().map(|hook| hook.manifest).collect(),
+            sources,
+        }
+    }
+}
+
+/// All texts and numbers in a value. Its depth is that of serde_json's reader, which is bounded.
+fn scalars(value: &Value, into: &mut Vec<String>) {
+    match value {
+        Value::String(text) => into.push(text.clone()),
+        Value::Number(number) => into.push(number.to_string()),
+        Value::Array(items) => items.iter().for_each(|item| scalars(item, into)),
+        Value::Object(fields) => fields.values().for_each(|field| scalars(field, into)),
+        Value::Null | Value::Bool(_) => {}
+    }
+}
+
+/// Whether `text` has `word` with nothing of a version's characters beside it.
+fn has_word(text: &str, word: &str) -> bool {
+    let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '+');
+    !word.is_empty()
+        && text.match_indices(word).any(|(at, _)| {
+            let before = text[..at].chars().next_back();
+            let after = text[at + word.len()..].chars().next();
+            !before.is_some_and(is_part) && !after.is_some_and(is_part)
+        })
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+    use serde_json::json;
+
+    use super::*;
+
+    fn record(method: &Value) -> Value {
+        json!({
+            "name": "web", "namespace": "shop", "version": 7, "info": { "status": "deployed" },
+            "chart": {
+                "metadata": { "name": "web", "version": "2.4.0", "appVersion": "1.9.2" },
+                "templates": [{ "name": "t", "data": ByteString(b"image: {{ .x }}:3.1.4\n".to_vec()) }],
+                "values": { "image": { "tag": "1.0.0" }, "number": 12 },
+            },
+            "config": { "image": { "tag": "1.1.0" }, "password": "hunter2" },
+            "manifest": "---\nkind: Deployment\n", "apply_method": method,
+        })
+    }
+
+    #[rstest]
+    #[case(json!("ssa"), (ApplyMethod::ServerSide, Apply::ServerSide))]
+    #[case(json!("csa"), (ApplyMethod::ClientSide, Apply::ClientSide))]
+    #[case(json!(null), (ApplyMethod::Unsaid, Apply::ClientSide))]
+    #[case(json!("later"), (ApplyMethod::Unsaid, Apply::Unknown))]
+    fn a_record_is_read(#[case] method: Value, #[case] expected: (ApplyMethod, Apply)) {
+        let read = Record::deserialize(record(&method)).unwrap();
+        assert_eq!((read.revision, (read.method, read.apply)), (7, expected));
+        assert_eq!((read.status.as_str(), read.chart_name().as_str()), ("deployed", "web-2.4.0"));
+    }
+
+    #[rstest]
+    #[case("1.0.0", true)]
+    #[case("1.1.0", true)]
+    #[case("1.9.2", true)]
+    #[case("3.1.4", true)]
+    #[case("12", true)]
+    #[case("1.1", false)]
+    #[case("1.0.0-rc.1", false)]
+    #[case("9.9.9", false)]
+    #[case("", false)]
+    fn the_chart_mentions_whole_words(#[case] word: &str, #[case] expected: bool) {
+        assert_eq!(Record::deserialize(record(&json!("ssa"))).unwrap().mentions(word), expected);
+    }
+}

@@ -1,0 +1,57 @@
+//! Adds comment lines to documents.
+
+use crate::{
+    splice::{Change, replace, text},
+    split::{Document, split},
+};
+
+/// Writes each line into the document of that index, below the comments that it starts with. Helm 4
+/// keeps comments there, and helm-diff still finds Helm's `# Source:` line first.
+pub fn add_comments(input: &[u8], lines: &[(usize, String)]) -> Vec<u8> {
+    let documents = split(input);
+    let change = |(index, line): &(usize, String)| {
+        let at = content_start(input, documents.get(*index)?);
+        let end = text::line_break(input, at);
+        // The content may follow the separator on its line.
+        let follows_separator = input[..at].trim_ascii_end().ends_with(b"---")
+            && !matches!(input[..at].last(), Some(b'\n' | b'\r'));
+        let start = if follows_separator { end } else { "" };
+        Some(Change::new(at..at, format!("{start}{line}{end}")))
+    };
+    replace(input, lines.iter().filter_map(change).collect())
+}
+
+fn content_start(input: &[u8], document: &Document) -> usize {
+    let mut at = document.body;
+    loop {
+        let end = text::line_end(input, at);
+        if end >= document.range.end
+            || !matches!(input[at..end].trim_ascii_start(), [] | [b'#', ..])
+        {
+            return at;
+        }
+        at = text::after_break(input, end);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case::helm_3("---\n# Source: a\n\n  a: 1\n", "---\n# Source: a\n\n# x\n  a: 1\n")]
+    #[case::helm_4("a: 1\n---\nb: 2\n", "# x\na: 1\n---\nb: 2\n")]
+    #[case::crlf("\u{feff}# a\r\na: 1\r\n", "\u{feff}# a\r\n# x\r\na: 1\r\n")]
+    #[case::json("--- {\"a\": 1}", "--- \n# x\n{\"a\": 1}")]
+    #[case::glued("---a: 1\n", "---\n# x\na: 1\n")]
+    fn a_comment_stands_on_its_own_line_above_the_content(
+        #[case] input: &str,
+        #[case] output: &str,
+    ) {
+        let commented = add_comments(input.as_bytes(), &[(0, "# x".to_owned())]);
+        assert_eq!(str::from_utf8(&commented), Ok(output));
+        crate::verify::same_values(input.as_bytes(), &commented).unwrap();
+    }
+}

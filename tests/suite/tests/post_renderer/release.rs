@@ -1,0 +1,86 @@
+//! A Helm release whose chart a test rewrites between upgrades.
+
+use std::fs;
+
+use anyhow::Result;
+use belay_components::Binary;
+use belay_suite::helms::{Major, WEB};
+use belay_testkit::{Cluster, tool::Tool};
+use serde_json::json;
+use tempfile::TempDir;
+use tokio::sync::OnceCell;
+
+use crate::runs::Helm;
+
+/// The `apiVersion` of `Pool`, a custom resource without a schema.
+pub(crate) const POOLS: &str = "fields.example/v1";
+
+/// How Helm applies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Mode {
+    Helm3,
+    ClientSide,
+    ServerSide,
+}
+
+pub(crate) struct Release {
+    pub(crate) cluster: &'static Cluster,
+    pub(crate) helm: Helm,
+    pub(crate) namespace: String,
+    pub(crate) mode: Mode,
+    pub(crate) driver: &'static str,
+    pub(crate) chart: TempDir,
+}
+
+impl Release {
+    /// An empty namespace and an empty chart.
+    pub(crate) async fn new(mode: Mode) -> Result<Self> {
+        static CRD: OnceCell<()> = OnceCell::const_new();
+        let cluster = Cluster::shared().await?;
+        CRD.get_or_try_init(|| define_pools(cluster)).await?;
+        let chart = tempfile::tempdir()?;
+        fs::create_dir(chart.path().join("templates"))?;
+        fs::write(chart.path().join("Chart.yaml"), "{apiVersion: v2, name: shop, version: 0.1.0}")?;
+        let helm = Helm::new(if mode == Mode::Helm3 { Major::Three } else { Major::Four }).await?;
+        let namespace = cluster.namespace("fields").await?;
+        Ok(Self { cluster, helm, namespace, mode, driver: "secret", chart })
+    }
+
+    pub(crate) fn write_chart(&self, template: &str) -> Result<()> {
+        Ok(fs::write(self.chart.path().join("templates/all.yaml"), template)?)
+    }
+
+    /// `helm VERB web`.
+    pub(crate) async fn helm(&self, verb: &[&str]) -> Result<Tool> {
+        let tool = self.helm.tool().await?.env("HELM_DRIVER", self.driver);
+        Ok(tool.args(verb).args([WEB, "-n", &self.namespace]))
+    }
+
+    /// Installs or upgrades the chart.
+    pub(crate) async fn upgrade(&self, flags: &str) -> Result<Tool> {
+        let side = (self.mode == Mode::ClientSide).then_some("--server-side=false");
+        // Downloading the schemas takes most of an upgrade's time.
+        let tool = self.helm(&["upgrade", "--install", "--disable-openapi-validation"]).await?;
+        Ok(tool.arg(self.chart.path()).args(side).args(flags.split_whitespace()))
+    }
+
+    pub(crate) async fn kubectl(&self, words: &str) -> Result<String> {
+        let tool = self.cluster.tool(Binary::Kubectl)?.args(["-n", &self.namespace]);
+        Ok(tool.args(words.replace("NAMESPACE", &self.namespace).split(' ')).ok().await?)
+    }
+}
+
+async fn define_pools(cluster: &Cluster) -> Result<()> {
+    let schema = json!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
+    let crd = json!({
+        "metadata": { "name": "pools.fields.example" },
+        "spec": {
+            "group": "fields.example", "scope": "Namespaced",
+            "names": { "kind": "Pool", "plural": "pools" },
+            "versions": [{
+                "name": "v1", "served": true, "storage": true, "schema": { "openAPIV3Schema": schema },
+            }],
+        },
+    });
+    Ok(cluster.apply_crds(&[serde_json::from_value(crd)?]).await?)
+}

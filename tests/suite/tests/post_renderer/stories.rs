@@ -1,0 +1,289 @@
+//! The chart, controllers and people change the same fields, under the real Helms.
+
+use std::fs;
+
+use anyhow::{Context as _, Result, ensure};
+use belay_suite::programs::beside_test;
+use rstest::rstest;
+use tokio::process::Command;
+
+use crate::{
+    release::{Mode, Release},
+    runs,
+};
+use Step::{Conflicts, Doctor, Driver, Earlier, Kubectl, Plain, Says, Upgrade, Without};
+
+const DEFAULT: &str = "--post-renderer belay";
+const ALL: &str = "--post-renderer belay --post-renderer-args=--fields=all";
+
+/// A template in which `VALUE` changes, and the `kubectl get` that shows the live fields.
+type Chart = (&'static str, &'static str);
+
+#[derive(Debug, Clone, Copy)]
+enum Step {
+    /// Installs or upgrades with this value and these flags; then the live fields.
+    Upgrade(&'static str, &'static str, &'static str),
+    /// The same, but server-side apply conflicts first and needs `--force-conflicts`.
+    Conflicts(&'static str, &'static str, &'static str),
+    /// An upgrade without `belay`, which may fail.
+    Plain(&'static str),
+    /// An upgrade with `belay` whose comments this `sed` script changes.
+    Earlier(&'static str, &'static str),
+    Kubectl(&'static str),
+    /// The last report has these words.
+    Says(&'static str),
+    /// Helm has not stored these words.
+    Without(&'static str),
+    /// `doctor` says these words, and its one command leads to these live fields.
+    Doctor(&'static str, &'static str),
+    Driver(&'static str),
+}
+
+/// It is paused, so its replicas make no pods.
+const WORKLOAD: &str = "apiVersion: apps/v1
+kind: Deployment
+metadata: {name: till}
+spec:
+  VALUE
+  paused: true
+  selector: {matchLabels: {app: till}}
+  template:
+    metadata: {labels: {app: till}}
+    spec: {containers: [{name: app, image: 'till:3', env: [{name: LEVEL, value: info}]}]}
+";
+const REPLICAS: Chart = (WORKLOAD, "deployment/till {.spec.replicas}");
+const IMAGE: Chart = (WORKLOAD, "deployment/till {..image}");
+const AUTOSCALE: Step = Kubectl("autoscale deployment/till --max=20");
+const SCALE_TO_5: Step = Kubectl(
+    r#"patch deployment/till --subresource=scale --field-manager=kube-controller-manager --type=merge -p {"spec":{"replicas":5}}"#,
+);
+
+const POOL: Chart = (
+    "{apiVersion: fields.example/v1, kind: Pool, metadata: {name: db}, spec: {sets: [{size: VALUE, disk: 1024Mi}]}}",
+    "pool/db {..size}/{..disk}",
+);
+const RESPELL: Step = Kubectl(
+    r#"patch pool/db --field-manager=pool-operator --type=merge -p {"spec":{"sets":[{"size":1,"disk":"1Gi"}]}}"#,
+);
+
+const WEBHOOK: Chart = (
+    "apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingWebhookConfiguration
+metadata: {name: {{ .Release.Namespace }} }
+webhooks:
+- name: check.fields.example
+  admissionReviewVersions: [v1]
+  sideEffects: None
+  timeoutSeconds: 7
+  clientConfig: {service: {name: check, namespace: none}}
+  namespaceSelector:
+    matchExpressions:
+    - {key: zone, operator: In, values: [VALUE]}
+",
+    "validatingwebhookconfiguration/NAMESPACE {..timeoutSeconds}/{..key}/{..values}",
+);
+const ADD_TERM: Step = Kubectl(
+    r#"patch validatingwebhookconfiguration/NAMESPACE --field-manager=platform --type=json -p [{"op":"add","path":"/webhooks/0/namespaceSelector/matchExpressions/-","value":{"key":"system","operator":"DoesNotExist"}}]"#,
+);
+
+const SECRET: Chart = (
+    "apiVersion: v1
+kind: Secret
+metadata: {name: keys}
+stringData:
+  tls.key: VALUE
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: keys}, data: {level: info}}
+",
+    "secret/keys,configmap/keys {.items[0].data.tls\\.key}/{.items[1].data.level}",
+);
+const FILL: Step =
+    Kubectl(r#"patch secret/keys --field-manager=issuer -p {"data":{"tls.key":"a2V5"}}"#);
+
+const SERVICE: Chart = (
+    "{apiVersion: v1, kind: Service, metadata: {name: till}, spec: {clusterIP: None, selector: {app: VALUE}}}",
+    "service/till {.spec.selector.app}/{.spec.selector.hash}",
+);
+
+#[rstest]
+#[case::the_chart_starts_what_it_stopped(REPLICAS, &[
+    Upgrade("replicas: 0", DEFAULT, "0"), AUTOSCALE, Upgrade("", DEFAULT, "1"),
+    Conflicts("replicas: 0", DEFAULT, "0"), Upgrade("replicas: 3", DEFAULT, "3"), Says("the chart starts it"),
+])]
+#[case::an_autoscaler_wins_but_for_zero(REPLICAS, &[
+    Upgrade("replicas: 2", DEFAULT, "2"), AUTOSCALE, SCALE_TO_5, Upgrade("replicas: 3", DEFAULT, "5"),
+    Conflicts("replicas: 0", DEFAULT, "0"), Says("the chart stops it"),
+])]
+#[case::a_chart_without_a_number_stops_it(REPLICAS, &[
+    Upgrade("", DEFAULT, "1"), AUTOSCALE, SCALE_TO_5, Plain("minReadySeconds: never"),
+    Upgrade("", DEFAULT, "5"), Without("replicas"), Conflicts("replicas: 0", DEFAULT, "0"),
+])]
+#[case::a_person_is_no_autoscaler(REPLICAS, &[
+    Upgrade("replicas: 2", ALL, "2"),
+    Kubectl(r#"patch deployment/till --subresource=scale --field-manager=node-fetch --type=merge -p {"spec":{"replicas":7}}"#),
+    Conflicts("replicas: 2", ALL, "2"),
+])]
+#[case::a_parked_workload(REPLICAS, &[
+    Upgrade("replicas: 4", ALL, "4"),
+    Kubectl(r#"patch deployment/till --field-manager=rollouts -p {"spec":{"replicas":0}}"#),
+    Upgrade("replicas: 4", ALL, "0"), Upgrade("replicas: 4", ALL, "0"), Conflicts("replicas: 6", ALL, "6"),
+])]
+#[case::records_in_config_maps(REPLICAS, &[
+    Driver("configmap"), Upgrade("replicas: 2", "", "2"), AUTOSCALE, SCALE_TO_5,
+    Doctor(".spec.replicas: chart 2, live 5", "5"), Doctor(".spec.replicas: chart 2, live 5", "5"),
+    Conflicts("replicas: 0", DEFAULT, "0"),
+])]
+#[case::an_image_needs_a_named_owner(IMAGE, &[
+    Upgrade("", ALL, "till:3"), Kubectl("set image deployment/till app=till:4 --field-manager=updater"),
+    Doctor("--owner=belay-operator,updater", "till:4"), Without("belay-chart-value"), Conflicts("", ALL, "till:3"),
+])]
+#[case::a_list_that_an_operator_respelled(POOL, &[
+    Upgrade("1", "", "1/1024Mi"), RESPELL, Upgrade("1", ALL, "1/1Gi"), Upgrade("1", ALL, "1/1Gi"),
+    Conflicts("3", ALL, "3/1024Mi"),
+])]
+#[case::the_advice_after_a_deliberate_change(POOL, &[
+    Upgrade("1", "", "1/1024Mi"), RESPELL, Plain("9"), Doctor("", "9/1024Mi"),
+])]
+#[case::a_selector_that_the_platform_extends(WEBHOOK, &[
+    Upgrade("a", "", r#"7/zone/["a"]"#), ADD_TERM, Upgrade("a", ALL, r#"7/zone system/["a"]"#),
+    Conflicts("a, b", ALL, r#"7/zone/["a","b"]"#),
+])]
+#[case::one_command_for_two_owners(WEBHOOK, &[
+    Upgrade("a", "", r#"7/zone/["a"]"#), ADD_TERM,
+    Kubectl(r#"patch validatingwebhookconfiguration/NAMESPACE --field-manager=checker -p {"webhooks":[{"name":"check.fields.example","timeoutSeconds":9}]}"#),
+    Doctor("(checker)", r#"9/zone system/["a"]"#),
+])]
+#[case::a_filled_secret_beside_an_edit(SECRET, &[
+    Upgrade("hunter1", "", "aHVudGVyMQ==/info"), FILL, Upgrade("hunter1", ALL, "a2V5/info"), Without("hunter1"),
+    Kubectl(r#"patch configmap/keys -p {"data":{"level":"debug"}}"#),
+    Doctor("Secret keys .data['tls.key']", "a2V5/info"), Conflicts("new", ALL, "bmV3/info"),
+])]
+#[case::a_random_value(SECRET, &[
+    Plain("{{ randAlpha 9 }}"), FILL, Doctor("--keep-field=Secret/keys:.data", "a2V5/info"),
+    Says("(issuer, --keep-field)"), Doctor("--keep-field=Secret/keys:.data", "a2V5/info"),
+])]
+#[case::only_the_listed_owners(SECRET, &[
+    Upgrade("x", "", "eA==/info"), FILL,
+    Conflicts("x", "--post-renderer belay --post-renderer-args=--fields=all --post-renderer-args=--keep-owner=other", "eA==/info"),
+])]
+#[case::a_revision_of_an_earlier_belay(SECRET, &[
+    Upgrade("x", "", "eA==/info"), FILL, Earlier("x", "/belay-chart-value/d"),
+    Upgrade("x", ALL, "a2V5/info"), Says("an earlier belay may have edited revision 2"), Conflicts("z", ALL, "eg==/info"),
+])]
+#[case::a_comment_of_a_newer_belay(SECRET, &[
+    Upgrade("x", "", "eA==/info"), FILL, Earlier("x", "s/value: v1/value: v2/"),
+    Upgrade("z", ALL, "a2V5/info"), Says("a newer belay wrote it"),
+])]
+#[case::an_aggregated_role((
+    "apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: {{ .Release.Namespace }} }
+aggregationRule: {clusterRoleSelectors: [{matchLabels: {part-of: {{ .Release.Namespace }} }}]}
+rules: []",
+    "clusterrole/NAMESPACE {..resources}/{.metadata.managedFields[?(@.manager=='helm')].fieldsV1.f:rules}",
+), &[
+    Plain(""), Kubectl("create clusterrole NAMESPACE-part --verb=get --resource=pods"),
+    Kubectl("label clusterrole/NAMESPACE-part part-of=NAMESPACE"),
+    Kubectl("wait clusterrole/NAMESPACE --for=jsonpath={.rules[0].resources[0]}=pods --timeout=60s"),
+    Upgrade("", ALL, r#"["pods"]/"#), Says("(clusterrole-aggregation-controller)"),
+])]
+#[case::a_grown_volume((
+    "{apiVersion: storage.k8s.io/v1, kind: StorageClass, metadata: {name: {{ .Release.Namespace }} }, provisioner: none.example/a, allowVolumeExpansion: true}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: data}
+spec: {accessModes: [ReadWriteOnce], storageClassName: {{ .Release.Namespace }}, volumeName: none, resources: {requests: {storage: 3Gi}}}",
+    "pvc/data {.spec.resources.requests.storage}",
+), &[
+    Upgrade("", "", "3Gi"),
+    Kubectl(r#"patch pvc/data --subresource=status --type=merge -p {"status":{"phase":"Bound","capacity":{"storage":"8Gi"}}}"#),
+    Kubectl(r#"patch pvc/data --field-manager=grower --type=merge -p {"spec":{"resources":{"requests":{"storage":"8Gi"}}}}"#),
+    Doctor("fails on PersistentVolumeClaim data .spec.resources.requests.storage: chart 3Gi, live 8Gi (grower); the volume has grown", "8Gi"),
+    Doctor("fails on PersistentVolumeClaim", "8Gi"),
+])]
+#[case::a_key_that_helm_leaves_alone(SERVICE, &[
+    Upgrade("till", "", "till/"),
+    Kubectl(r#"patch service/till --field-manager=rollouts -p {"spec":{"selector":{"hash":"c0de"}}}"#),
+    Upgrade("till", ALL, "till/c0de"), Without("c0de"), Plain("till"), Upgrade("till", ALL, "till/c0de"),
+    Kubectl(r#"patch service/till --field-manager=rollouts -p {"spec":{"selector":{"app":"canary"}}}"#),
+    Upgrade("till", ALL, "canary/c0de"), Without("c0de"),
+])]
+#[tokio::test]
+async fn a_story_ends_as_a_careful_person_would_want(
+    #[case] chart: Chart,
+    #[case] steps: &[Step],
+    #[values(Mode::Helm3, Mode::ClientSide, Mode::ServerSide)] mode: Mode,
+) -> Result<()> {
+    let mut release = Release::new(mode).await?;
+    for (index, step) in steps.iter().enumerate() {
+        let played = play(&mut release, chart, *step).await;
+        played.with_context(|| format!("step {}: {step:?}", index + 1))?;
+    }
+    Ok(())
+}
+
+async fn play(release: &mut Release, (template, get): Chart, step: Step) -> Result<()> {
+    if let Upgrade(value, ..) | Conflicts(value, ..) | Plain(value) | Earlier(value, _) = step {
+        release.write_chart(&template.replace("VALUE", value))?;
+    }
+    match step {
+        Upgrade(_, flags, _) => drop(release.upgrade(flags).await?.ok().await?),
+        Conflicts(_, flags, _) => {
+            let ended = release.upgrade(flags).await?.run().await?;
+            if release.mode == Mode::ServerSide && ended.stderr.contains("conflict") {
+                release.upgrade(flags).await?.arg("--force-conflicts").ok().await?;
+            } else {
+                ended.ok()?;
+            }
+        }
+        Plain(_) => drop(release.upgrade("").await?.run().await?),
+        Earlier(_, edit) => {
+            let folder = tempfile::tempdir()?;
+            let script =
+                runs::script(folder.path(), &format!("belay --fields=all | sed '{edit}'"))?;
+            let upgrade = release.upgrade("--post-renderer").await?;
+            let upgrade = match release.mode {
+                Mode::Helm3 => upgrade.arg(script),
+                _ => upgrade.arg("script").env("HELM_PLUGINS", runs::plugin(&script)?),
+            };
+            upgrade.ok().await?;
+        }
+        Kubectl(words) => drop(release.kubectl(words).await?),
+        Says(words) => ensure!(release.helm.report().contains(words), "{}", release.helm.report()),
+        Without(words) => {
+            let manifest = release.helm(&["get", "manifest"]).await?.ok().await?;
+            ensure!(!manifest.contains(words), "{manifest}");
+        }
+        Doctor(words, _) => follow_doctor(release, words).await?,
+        Driver(driver) => release.driver = driver,
+    }
+    if let Upgrade(.., expected) | Conflicts(.., expected) | Doctor(_, expected) = step {
+        let (objects, fields) = get.split_once(' ').context("no fields")?;
+        let get = format!("get {} -o jsonpath={fields}", objects.replace(',', " "));
+        let live = release.kubectl(&get).await?;
+        ensure!(live == expected, "the live value is {live}");
+    }
+    Ok(())
+}
+
+/// Pastes `doctor`'s command into a shell. Without any `words`, there need not be one.
+async fn follow_doctor(release: &Release, words: &str) -> Result<()> {
+    let output = Command::new(beside_test("kubectl-release")?)
+        .args(["doctor", "--release", "web", "-n", &release.namespace])
+        .env("KUBECONFIG", release.cluster.admin_kubeconfig())
+        .env("HELM_DRIVER", release.driver)
+        .output()
+        .await?;
+    let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+    let commands: Vec<_> = text.lines().filter_map(|line| line.split_once("fix: helm ")).collect();
+    ensure!(output.status.success() && text.contains(words), "{text}");
+    ensure!(commands.len() == 1 || commands.is_empty() && words.is_empty(), "{text}");
+    let Some((_, command)) = commands.first() else { return Ok(()) };
+    let chart = fs::canonicalize(&release.chart)?.display().to_string();
+    let script = format!(r"printf '%s\0' {}", command.replace("CHART", &chart));
+    let words = String::from_utf8(Command::new("sh").args(["-c", &script]).output().await?.stdout)?;
+    let helm = release.helm.tool().await?.env("HELM_DRIVER", release.driver);
+    helm.args(words.split_terminator('\0')).ok().await.with_context(|| text)?;
+    Ok(())
+}
