@@ -174,15 +174,15 @@ pub const FIGURES: [Figure; 35] = [
         at_most: 1.05,
         measure: Measure::Ratio(post_renderer::helm4_upgrade_ratio),
     },
-    // The same with `--fields all`, and ten objects in each of which a controller owns a field.
+    // The same with `--fields all`, on a chart of 60 objects. A controller owns a field in ten of them.
     Figure {
         name: "post-renderer/helm3-all-fields-ratio",
-        at_most: 1.3,
+        at_most: 1.15,
         measure: Measure::Ratio(post_renderer::helm3_all_fields_ratio),
     },
     Figure {
         name: "post-renderer/helm4-all-fields-ratio",
-        at_most: 1.3,
+        at_most: 1.15,
         measure: Measure::Ratio(post_renderer::helm4_all_fields_ratio),
     },
     // What people use today. kustomize is measured on a tenth of the large stream: its time grows

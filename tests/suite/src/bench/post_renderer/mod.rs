@@ -187,7 +187,7 @@ pub fn helm4_upgrade_ratio() -> Result<Ratio> {
     upgrade::ratio(Binary::Helm4, 0)
 }
 
-/// `helm upgrade` of Helm 3 with `--fields all` and ten foreign fields, against `cat`.
+/// `helm upgrade` of Helm 3 with `--fields all` on 60 objects, against `cat`.
 ///
 /// # Errors
 /// When the API server or an upgrade fails, or an upgrade takes a field from its owner.
@@ -195,7 +195,7 @@ pub fn helm3_all_fields_ratio() -> Result<Ratio> {
     upgrade::ratio(Binary::Helm3, 10)
 }
 
-/// `helm upgrade` of Helm 4 with `--fields all` and ten foreign fields, against `cat`.
+/// `helm upgrade` of Helm 4 with `--fields all` on 60 objects, against `cat`.
 ///
 /// # Errors
 /// When the API server or an upgrade fails, or an upgrade takes a field from its owner.

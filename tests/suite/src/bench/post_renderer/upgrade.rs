@@ -16,6 +16,9 @@ use crate::bench::{meter::Job, stats::Ratio};
 /// An upgrade takes half a second and varies by a tenth of that: enough for an interval of some per cent.
 const PAIRS: usize = 80;
 
+/// The size of the chart with `--fields all`.
+const OBJECTS: usize = 60;
+
 /// The number of the target in the chart.
 const TARGET: usize = 1;
 
@@ -80,7 +83,8 @@ impl<'a> Release<'a> {
             .replace("replicas: 2", "replicas: {{ .Values.replicas }}");
         desk.file("chart/templates/injected.yaml", &injected(foreign, "{{ .Values.ca }}"))?;
         desk.file("chart/templates/deployment.yaml", &template)?;
-        let others = stream::stream(Size { documents: 4, bytes: 4_000 }, 0).bytes;
+        let documents = if foreign > 0 { OBJECTS - foreign - 1 } else { 4 };
+        let others = stream::stream(Size { documents, bytes: documents * 1_000 }, 0).bytes;
         desk.file("chart/templates/others.yaml", &others)?;
         for name in ["belay", "cat"] {
             // A bare name is looked up on PATH, where Helm 3 finds it too.
