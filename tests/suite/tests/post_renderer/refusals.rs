@@ -238,7 +238,7 @@ async fn wrong_usage_is_exit_code_2_and_reported_like_any_failure(
 #[rstest]
 #[tokio::test]
 async fn a_record_that_may_not_be_read_is_no_error_but_told(
-    #[values("secrets", "configmap")] storage: &str,
+    #[values("secrets", "sql")] storage: &str,
 ) -> Result<()> {
     let server = FakeServer::start(|head| {
         if head.contains("/secrets") {
