@@ -21,14 +21,18 @@ spec:
       protocol: TCP
     {{- end }}
   egress:
-  # The API server, GitHub and registries.
+  # The API server, GitHub, Argo CD and registries.
   - ports:
     {{- $ports := .Values.networkPolicy.egressPorts }}
-    {{- with (.Values.proxy).url }}
-    {{- $ports = append $ports (regexFind ":[0-9]+/?$" . | trimAll ":/" | default (ternary 443 80 (hasPrefix "https:" .))) }}
+    {{- range compact (list (.Values.proxy).url (.Values.github).url (.Values.argocd).url) }}
+    {{- $ports = append $ports (regexFind ":[0-9]+$" (urlParse .).host | trimPrefix ":" | default (ternary 443 80 (hasPrefix "https:" .))) }}
+    {{- end }}
+    {{- /* A policy sees the port of the pod, to which Argo CD's Service forwards. */}}
+    {{- if (.Values.argocd).url }}
+    {{- $ports = append $ports 8080 }}
     {{- end }}
     {{- /* The Pod Identity agent, and GKE's metadata server. */}}
-    {{- range concat $ports (get (dict "aws" (list 80) "google" (list 80 988)) (.Values.registry.identity | default "") | default list) }}
+    {{- range concat $ports (get (dict "aws" (list 80) "google" (list 80 988)) (.Values.registry.identity | default "") | default list) | toStrings | uniq }}
     - port: {{ . }}
       protocol: TCP
     {{- end }}

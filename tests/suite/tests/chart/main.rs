@@ -6,6 +6,7 @@ mod around;
 mod bed;
 mod company;
 mod crds;
+mod egress;
 mod failover;
 mod guard;
 mod hosted;
