@@ -4,7 +4,7 @@ use std::{path::PathBuf, time::Duration};
 
 use belay_connect::error_chain;
 use belay_engine::driver::{
-    Answer, State,
+    Answer, Request, State,
     argocd::{Action, Deployment},
 };
 use http::{Method, header::CONTENT_TYPE};
@@ -28,32 +28,56 @@ pub struct ArgoCd {
 }
 
 impl ArgoCd {
-    /// Starts the sync unless Argo CD has it, and says how it goes.
-    pub async fn deploy(&self, deployment: &Deployment, was_started: bool) -> Answer {
-        let answer = self.converge(deployment, was_started).await.unwrap_or_else(|answer| answer);
+    /// Takes the next step of a request, and says how it goes.
+    pub async fn deploy(&self, deployment: &Deployment, request: &Request) -> Answer {
+        let answer = self.step(deployment, request).await.unwrap_or_else(|answer| answer);
         let page = format!("{}/{}", deployment.namespace, deployment.application);
         let url = format!("{}/applications/{}", self.url, page.trim_start_matches('/'));
         Answer { url: answer.id.is_some().then_some(url), ..answer }
     }
 
-    /// At most a read, a patch and a sync. Each is answered with the Application.
-    async fn converge(&self, deployment: &Deployment, was_started: bool) -> Result<Answer, Answer> {
+    /// Reads the Application, and makes at most one write.
+    async fn step(&self, deployment: &Deployment, request: &Request) -> Result<Answer, Answer> {
         let path = format!("/api/v1/applications/{}", deployment.application);
-        let read = format!("{path}?appNamespace={}", deployment.namespace);
-        let mut action = deployment.next(&self.call(Method::GET, &read, None).await?, was_started);
-        if let Action::Patch(patch) = &action {
-            action = deployment.next(&self.call(Method::PATCH, &path, Some(patch)).await?, false);
-        }
-        if let Action::Sync(sync) = &action {
-            action = deployment
-                .next(&self.call(Method::POST, &format!("{path}/sync"), Some(sync)).await?, true);
-        }
-        match action {
+        let query = format!("?appNamespace={}", deployment.namespace);
+        let application = self.application(Method::GET, &format!("{path}{query}"), None).await;
+        let application = application.map_err(|answer| request.read_failed(answer))?;
+        match deployment.next(&application, request) {
             Action::Report(answer) => Ok(answer),
-            _ => Err(Answer::new(
-                State::Refused,
-                format!("Argo CD did not keep the revision of {}", deployment.application),
-            )),
+            Action::Patch(patch, done) => {
+                // If the windows cannot be read, the sync itself tells of them.
+                if !request.withdraw
+                    && let Ok((200, windows)) =
+                        self.call(Method::GET, &format!("{path}/syncwindows{query}"), None).await
+                    && let Some(wait) = deployment.wait_for_window(&windows)
+                {
+                    return Ok(wait);
+                }
+                self.application(Method::PATCH, &path, Some(&patch)).await.map(|_| done)
+            }
+            Action::Sync(sync, done) => self
+                .application(Method::POST, &format!("{path}/sync"), Some(&sync))
+                .await
+                .map(|_| done),
+        }
+    }
+
+    /// A call that is answered with the Application; `null` if a read does not show it.
+    async fn application(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Value, Answer> {
+        let attempt = format!("{method} {path} on Argo CD");
+        match self.call(method, path, body).await.map_err(|why| pending(&attempt, &why))? {
+            (200, value) if value["spec"].is_object() => Ok(value),
+            (200, _) => Err(pending(&attempt, "the answer is no Application")),
+            (status, value) if body.is_some() => {
+                Err(Deployment::write_failed(&attempt, status, &value))
+            }
+            (403 | 404, _) => Ok(Value::Null),
+            (status, value) => Err(Answer::of_status(&attempt, status, &value)),
         }
     }
 
@@ -62,33 +86,22 @@ impl ArgoCd {
         method: Method,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<Value, Answer> {
-        let attempt = format!("{method} {path} on Argo CD");
-        let pending =
-            |why: &str| Answer::new(State::Pending, format!("{attempt}: {why}; Belay tries again"));
+    ) -> Result<(u16, Value), String> {
         let token = credential_file::read(&self.token_file).await;
-        let token =
-            token.map_err(|error| pending(&format!("read --argocd-token-file: {error}")))?;
+        let token = token.map_err(|error| format!("read --argocd-token-file: {error}"))?;
         let mut request = self.http.request(method, format!("{}{path}", self.url)).timeout(TIMEOUT);
         if let Some(body) = body {
             request = request.header(CONTENT_TYPE, "application/json").body(body.to_string());
         }
         let answer = request.bearer_auth(token).send().await;
-        let answer = http::Response::from(
-            answer.map_err(|error| pending(&error_chain(&error.without_url())))?,
-        );
+        let answer =
+            http::Response::from(answer.map_err(|error| error_chain(&error.without_url()))?);
         let status = answer.status().as_u16();
         let bytes = body::read(answer.into_body(), MAX_BYTES).await.unwrap_or_default();
-        let value: Value = serde_json::from_slice(&bytes).unwrap_or_default();
-        match (status, value["message"].as_str()) {
-            (200, _) if value["spec"].is_object() => Ok(value),
-            (200, _) => Err(pending("the answer is no Application")),
-            (403 | 404, _) if body.is_none() => Ok(Value::Null),
-            // With automatic sync, the patch itself starts one.
-            (400, Some(why)) if why.contains("another operation is already in progress") => {
-                Err(pending(why))
-            }
-            _ => Err(Answer::of_status(&attempt, status, &value)),
-        }
+        Ok((status, serde_json::from_slice(&bytes).unwrap_or_default()))
     }
+}
+
+fn pending(attempt: &str, why: &str) -> Answer {
+    Answer::new(State::Pending, format!("{attempt}: {why}; Belay tries again"))
 }

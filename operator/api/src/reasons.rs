@@ -51,7 +51,7 @@ named_values! {
         Superseded = "Superseded",
         /// Unknown: no analysis applies to it, and there is no other health check.
         AnalysisMissing = "AnalysisMissing" => ["label an AnalysisTemplate for it"],
-        /// Unknown: an analysis ended in an error, was inconclusive or was terminated.
+        /// Unknown: an analysis was skipped, ended in an error, was inconclusive, or was terminated or deleted.
         AnalysisError = "AnalysisError" => ["kubectl get analysisruns"],
         /// Unknown: an analysis has not ended.
         AnalysisInProgress = "AnalysisInProgress",
@@ -102,7 +102,7 @@ named_values! {
         RolloutFailed = "RolloutFailed" => [ROLLBACK, STATUS],
         /// Unknown: no analysis labelled `rollback` selects it.
         AnalysisMissing = "AnalysisMissing",
-        /// Unknown: an analysis ended in an error, was inconclusive or was terminated.
+        /// Unknown: an analysis was skipped, ended in an error, was inconclusive, or was terminated or deleted.
         AnalysisError = "AnalysisError" => ["kubectl get analysisruns"],
         /// Unknown: an analysis has not ended.
         AnalysisInProgress = "AnalysisInProgress",
@@ -303,9 +303,19 @@ named_values! {
         DisabledByController = "DisabledByController",
         /// False: two policies have this target, so neither acts.
         DuplicatePolicy = "DuplicatePolicy" => ["delete one of the two policies"],
-        /// False: neither an analysis nor anybody else writes the condition it watches.
-        [reserved] NothingToWatch = "NothingToWatch"
+        /// False: no analysis writes the condition it watches. It still fires if somebody else does.
+        NothingToWatch = "NothingToWatch"
             => ["label an AnalysisTemplate for the target's Releases"],
+    }
+}
+
+named_values! {
+    "reason of Automated";
+    /// Further reasons of a policy's `Automated` and `RollbackBlocked`.
+    pub enum PolicyProblem {
+        /// Its Rollback would be rejected: the driver, an option or consent is missing. `Automated` is False, and
+        /// `RollbackBlocked` is True while its trigger is met. It fires once that is corrected.
+        CannotRollBack = "CannotRollBack" => ["correct what the message names"],
     }
 }
 

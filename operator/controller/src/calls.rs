@@ -11,11 +11,15 @@ use belay_engine::{
     driver::{Answer, Request},
 };
 
-use crate::stores::TargetId;
+use crate::{reconcile::Uncounted, stores::TargetId};
 
 /// By target. One at rest has no entry.
 #[derive(Default)]
-pub(crate) struct Calls(Mutex<HashMap<TargetId, OfTarget>>);
+pub(crate) struct Calls {
+    targets: Mutex<HashMap<TargetId, OfTarget>>,
+    /// Status writes that are not counted in the metrics yet.
+    pub(crate) uncounted: Uncounted,
+}
 
 #[derive(Default, PartialEq)]
 pub(crate) struct OfTarget {
@@ -23,15 +27,19 @@ pub(crate) struct OfTarget {
     pub(crate) templates: Option<Vec<TemplateQuery>>,
     /// Why analysis could not be started, and when to try again.
     pub(crate) unavailable: Option<(String, Timestamp)>,
+    /// Whether that is because Argo Rollouts is not installed.
+    pub(crate) is_not_installed: bool,
     /// Whether a driver is being called.
     pub(crate) is_deploying: bool,
     /// What it said last.
     pub(crate) deployment: Option<(Request, Answer, Timestamp)>,
+    /// What it said last to a policy's probe.
+    pub(crate) probe: Option<(Request, Answer, Timestamp)>,
 }
 
 impl Calls {
     pub(crate) fn of<T>(&self, target: &TargetId, work: impl FnOnce(&mut OfTarget) -> T) -> T {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.targets.lock().unwrap_or_else(PoisonError::into_inner);
         let mut own = all.remove(target).unwrap_or_default();
         let result = work(&mut own);
         if own != OfTarget::default() {

@@ -35,6 +35,16 @@ impl Namespaces {
         {
             return limit;
         }
+        self.read_release_limit(client, prefix, namespace).await
+    }
+
+    /// The same as the API server has it now.
+    pub(crate) async fn read_release_limit(
+        &self,
+        client: &Client,
+        prefix: &AnnotationPrefix,
+        namespace: &str,
+    ) -> ReleaseLimit {
         let api: Api<Namespace> = Api::all(client.clone());
         let limit = match api.get_metadata_opt(namespace).await {
             Ok(found) => {

@@ -1,6 +1,6 @@
 //! Argo Rollouts' analysis controller and Argo CD, unmodified, as host processes.
 
-use std::process::Command;
+use std::{env, os::unix::fs::symlink, process::Command};
 
 use belay_components::{Binary, Component};
 use k8s_openapi::api::core::v1::Secret;
@@ -93,6 +93,7 @@ pub struct ArgoCd {
     pub url: String,
     /// The administrator's token.
     pub token: String,
+    repo_port: u16,
     _processes: Vec<Process>,
 }
 
@@ -113,22 +114,19 @@ impl ArgoCd {
         cache
             .args(["--bind", "127.0.0.1", "--save", "", "--port", &redis.to_string()])
             .current_dir(folder);
+        // The repository server renders charts with the `helm` that it finds.
+        let helm = cluster.components().binary(Binary::Helm3)?;
+        symlink(helm, folder.join("helm")).map_err(|source| TestbedError::Start {
+            name: "argocd-repo-server".to_owned(),
+            program: "helm".into(),
+            source,
+        })?;
         let spawn = |name: &str, args: String| {
-            let mut command = Command::new(cluster.components().binary(Binary::ArgoCd)?);
-            command
-                .args(
-                    format!("{args} --redis=127.0.0.1:{redis} --metrics-port={}", free_port()?)
-                        .split(' '),
-                )
-                .envs([
-                    ("ARGOCD_BINARY_NAME", name),
-                    ("ARGOCD_FAKE_IN_CLUSTER", "true"),
-                    ("ARGOCD_GPG_ENABLED", "false"),
-                ])
-                .envs([("TMPDIR", folder), ("ARGOCD_PLUGINSOCKFILEPATH", folder), ("HOME", folder)])
-                .env("ARGOCD_ASK_PASS_SOCK", folder.join("ask"))
-                .env("KUBECONFIG", cluster.admin_kubeconfig());
-            cluster.run().spawn(name, command)
+            spawn(
+                cluster,
+                name,
+                &format!("{args} --redis=127.0.0.1:{redis} --metrics-port={}", free_port()?),
+            )
         };
         let (common, loopback) = (
             format!("--namespace={namespace} --repo-server=127.0.0.1:{repo}"),
@@ -148,8 +146,42 @@ impl ArgoCd {
         .await?;
         // The server has written the settings that the controller starts from.
         processes.push(spawn("argocd-application-controller", common)?);
-        Ok(Self { url, token, _processes: processes })
+        Ok(Self { url, token, repo_port: repo, _processes: processes })
     }
+
+    /// Starts the ApplicationSet controller too. Dropping it stops it.
+    ///
+    /// # Errors
+    /// It cannot be started.
+    pub fn application_sets(
+        &self,
+        cluster: &Cluster,
+        namespace: &str,
+    ) -> Result<Process, TestbedError> {
+        let mut args =
+            format!("--namespace={namespace} --argocd-repo-server=127.0.0.1:{}", self.repo_port);
+        for listener in ["metrics", "probe", "webhook"] {
+            args = format!("{args} --{listener}-addr=127.0.0.1:{}", free_port()?);
+        }
+        spawn(cluster, "argocd-applicationset-controller", &args)
+    }
+}
+
+fn spawn(cluster: &Cluster, name: &str, args: &str) -> Result<Process, TestbedError> {
+    let folder = cluster.run().folder();
+    let mut command = Command::new(cluster.components().binary(Binary::ArgoCd)?);
+    command
+        .args(args.split(' '))
+        .envs([
+            ("ARGOCD_BINARY_NAME", name),
+            ("ARGOCD_FAKE_IN_CLUSTER", "true"),
+            ("ARGOCD_GPG_ENABLED", "false"),
+        ])
+        .envs([("TMPDIR", folder), ("ARGOCD_PLUGINSOCKFILEPATH", folder), ("HOME", folder)])
+        .env("PATH", format!("{}:{}", folder.display(), env::var("PATH").unwrap_or_default()))
+        .env("ARGOCD_ASK_PASS_SOCK", folder.join("ask"))
+        .env("KUBECONFIG", cluster.admin_kubeconfig());
+    cluster.run().spawn(name, command)
 }
 
 async fn log_in(

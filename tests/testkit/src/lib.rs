@@ -22,6 +22,7 @@ pub mod operator;
 pub mod process;
 pub mod proxy;
 pub mod registry;
+pub mod relay;
 pub mod standing;
 pub mod tool;
 pub mod wait;

@@ -87,15 +87,24 @@ impl Resource for AnalysisRun {
     }
 }
 
+/// Why the templates are not known.
+#[derive(Debug)]
+pub struct TemplatesUnknown {
+    /// The cause, for people.
+    pub why: String,
+    /// Whether the cluster lacks their kinds, so that no template can apply.
+    pub is_not_installed: bool,
+}
+
 /// Lists templates. The API server evaluates the selectors.
 ///
 /// # Errors
-/// Why a list is not known, for people.
+/// A list could not be read.
 pub async fn analysis_templates(
     client: &Client,
     namespace: &str,
     queries: Vec<TemplateQuery>,
-) -> Result<Templates, String> {
+) -> Result<Templates, TemplatesUnknown> {
     #[derive(Deserialize)]
     struct List {
         items: Vec<Value>,
@@ -120,9 +129,18 @@ pub async fn analysis_templates(
             Err(error) => match error.status().map(|status| status.code) {
                 Some(400) => templates.bad_selector = Some(error_chain(&error)),
                 Some(404) => {
-                    return Err(format!("the cluster has no {kind}s: install Argo Rollouts"));
+                    let why = format!("the cluster has no {kind}s: install Argo Rollouts");
+                    return Err(TemplatesUnknown {
+                        why,
+                        is_not_installed: templates.found.is_empty(),
+                    });
                 }
-                _ => return Err(error_chain(&error)),
+                _ => {
+                    return Err(TemplatesUnknown {
+                        why: error_chain(&error),
+                        is_not_installed: false,
+                    });
+                }
             },
         }
     }

@@ -1,76 +1,148 @@
 //! The Rollback driver `github`.
 
 use belay_connect::error_chain;
-use belay_engine::driver::{Answer, State, github::Deployment};
+use belay_engine::{
+    annotations::RepoSlug,
+    driver::{Answer, Request, State, github::Deployment},
+};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::{Client, Forge};
 
+/// Why a call has no result.
+enum Failure {
+    /// The repository has another name.
+    Moved,
+    Other(Box<Answer>),
+}
+
+impl From<Answer> for Failure {
+    fn from(answer: Answer) -> Self {
+        Self::Other(Box::new(answer))
+    }
+}
+
 impl Forge {
-    /// Creates the deployment unless GitHub has it, and says how it goes. `id` is its id, if known.
-    pub async fn deploy(&self, deployment: &Deployment, id: Option<&str>) -> Answer {
-        let path = format!("/repos/{}/deployments", deployment.repo);
-        let Ok(client) =
-            self.client_of(deployment.repo.split('/').next().unwrap_or_default()).await
+    /// Takes the next step of a request, and says how it goes. `may_deploy` is asked about the new name
+    /// of a repository that was renamed.
+    pub async fn deploy(
+        &self,
+        deployment: &Deployment,
+        request: &Request,
+        may_deploy: impl Fn(&str) -> bool,
+    ) -> Answer {
+        let old = &deployment.repo;
+        let unfollowed = || retry(&format!("{old} was renamed, and its new name cannot be read"));
+        if let Some(answer) = self.deploy_to(deployment, request, None).await {
+            return answer;
+        }
+        let Some(repo) = self.new_name(old).await else { return unfollowed() };
+        let refusal = (!request.withdraw && !may_deploy(&repo)).then(|| {
+            let why = format!("{old} is now {repo}; add that name to the chart's allowDeployments");
+            Answer::new(State::Refused, why)
+        });
+        let renamed = Deployment { repo, ..deployment.clone() };
+        self.deploy_to(&renamed, request, refusal).await.unwrap_or_else(unfollowed)
+    }
+
+    /// `None` if the repository has another name. With a `refusal`, no deployment is created.
+    async fn deploy_to(
+        &self,
+        deployment: &Deployment,
+        request: &Request,
+        refusal: Option<Answer>,
+    ) -> Option<Answer> {
+        let repo = &deployment.repo;
+        let Ok(client) = self.client_of(owner(repo)).await else {
+            return Some(retry(&format!(
+                "no installation of the operator's GitHub App is known for {repo}"
+            )));
+        };
+        match client.deploy(deployment, request, refusal).await {
+            Ok(answer) => Some(answer),
+            Err(Failure::Other(answer)) => Some(*answer),
+            Err(Failure::Moved) => None,
+        }
+    }
+
+    async fn new_name(&self, repo: &str) -> Option<String> {
+        let client = self.client_of(owner(repo)).await.ok()?;
+        let Ok(super::Answer::Moved(Some(id))) =
+            client.get::<Value>(&format!("/repos/{repo}")).await
         else {
-            return Answer::new(
-                State::Pending,
-                format!(
-                    "no installation of the operator's GitHub App is known for {}; Belay tries again",
-                    deployment.repo
-                ),
-            );
+            return None;
         };
-        let answer = async {
-            let id = match id.and_then(|id| id.parse().ok()) {
-                Some(id) => id,
-                None => client.find_or_create(&path, deployment).await?,
-            };
-            let statuses: Vec<_> =
-                client.call(&format!("{path}/{id}/statuses?per_page=100"), None).await?;
-            Ok(deployment.answer(id, &statuses))
-        };
-        answer.await.unwrap_or_else(|answer| answer)
+        let found: Value = client.call(&format!("/repositories/{id}"), None).await.ok()?;
+        Some(found["full_name"].as_str()?.parse::<RepoSlug>().ok()?.to_string())
     }
 }
 
 impl Client {
-    /// The list comes first, because the answer to an earlier POST may have been lost.
-    async fn find_or_create(&self, path: &str, deployment: &Deployment) -> Result<u64, Answer> {
-        let reference = utf8_percent_encode(
-            deployment.body["ref"].as_str().unwrap_or_default(),
-            NON_ALPHANUMERIC,
-        );
-        let listed: Vec<_> =
-            self.call(&format!("{path}?ref={reference}&per_page=100"), None).await?;
-        let own = match listed.into_iter().find(|one| deployment.is(one)) {
-            Some(own) => own,
-            None => self.call(path, Some(&deployment.body)).await?,
+    async fn deploy(
+        &self,
+        deployment: &Deployment,
+        request: &Request,
+        refusal: Option<Answer>,
+    ) -> Result<Answer, Failure> {
+        let path = format!("/repos/{}/deployments", deployment.repo);
+        let read = async |path: String| {
+            self.call::<Vec<Value>>(&path, None).await.map_err(|failure| match failure {
+                Failure::Other(answer) => request.read_failed(*answer).into(),
+                Failure::Moved => Failure::Moved,
+            })
         };
-        own["id"].as_u64().ok_or_else(|| unreadable(path))
+        let id = if let Some(id) = request.id.as_ref().and_then(|id| id.parse().ok()) {
+            id
+        } else {
+            // The list comes first, because the answer to an earlier POST may have been lost.
+            let reference = deployment.body["ref"].as_str().unwrap_or_default();
+            let reference = utf8_percent_encode(reference, NON_ALPHANUMERIC).to_string();
+            let listed = read(format!("{path}?ref={reference}&per_page=100")).await?;
+            let own = match listed.into_iter().find(|one| deployment.is(one)) {
+                Some(own) => own,
+                None => match refusal.or_else(|| deployment.instead_of_creating(request)) {
+                    Some(answer) => return Ok(answer),
+                    None => self.call(&path, Some(&deployment.body)).await?,
+                },
+            };
+            own["id"].as_u64().ok_or_else(|| unreadable(&path))?
+        };
+        match read(format!("{path}/{id}/statuses?per_page=100")).await {
+            Ok(statuses) => Ok(deployment.answer(id, &statuses)),
+            // The list may lag behind, so the id must not be lost.
+            Err(Failure::Other(answer)) => Ok(Answer { id: Some(id.to_string()), ..*answer }),
+            Err(Failure::Moved) => Err(Failure::Moved),
+        }
     }
 
     async fn call<T: DeserializeOwned>(
         &self,
         path: &str,
         body: Option<&Value>,
-    ) -> Result<T, Answer> {
+    ) -> Result<T, Failure> {
         let method = if body.is_some() { "POST" } else { "GET" };
         match self.send(path, body).await {
             Ok((200..300, value)) => T::deserialize(value).map_err(|_| unreadable(path)),
+            Ok((300..400, _)) => Err(Failure::Moved),
             Ok((status, value)) => {
-                Err(Answer::of_status(&format!("{method} {path} on GitHub"), status, &value))
+                let attempt = format!("{method} {path} on GitHub");
+                Err(Answer::of_status(&attempt, status, &value).into())
             }
-            Err(error) => Err(Answer::new(State::Pending, error_chain(&error))),
+            Err(error) => Err(retry(&error_chain(&error)).into()),
         }
     }
 }
 
-fn unreadable(path: &str) -> Answer {
-    Answer::new(
-        State::Pending,
-        format!("GitHub's answer to {path} cannot be read; Belay tries again"),
-    )
+fn owner(repo: &str) -> &str {
+    repo.split('/').next().unwrap_or_default()
+}
+
+fn retry(why: &str) -> Answer {
+    Answer::new(State::Pending, format!("{why}; Belay tries again"))
+}
+
+fn unreadable(path: &str) -> Failure {
+    retry(&format!("GitHub's answer to {path} cannot be read")).into()
 }

@@ -6,7 +6,7 @@ use belay_adapters::cluster::{Class, Done, Place, ScaledObject, WriteError};
 use belay_api::events::EventReason;
 use belay_connect::error_chain;
 use belay_engine::{
-    observed::{PauseRefused, Refusal, Refused},
+    observed::{PauseRefused, Refusal, Refused, ReleaseLimit},
     plan::{Intent, Notice, PauseIntent, Precondition, RecordKind, Step, refuse_saved_status},
 };
 
@@ -59,6 +59,7 @@ impl Operator {
             self.refused(key, intent, Refusal::Denied { message });
             return Outcome::Refused;
         }
+        self.before_write(key, step);
         let done = self.writer.act(place, step).await;
         if pause_of(step).is_some() {
             // What was read before it, or meanwhile, says nothing any more.
@@ -88,11 +89,11 @@ impl Operator {
         self.memory.of(key, crate::memory::OfWorkload::succeeded);
         match done {
             Done::Release(release) => {
-                self.count_release(&release);
+                self.count_release(key, &release);
                 self.stores.put(*release);
             }
             Done::Rollback(rollback) => {
-                self.count_rollback(&rollback);
+                self.count_rollback(key, &rollback);
                 self.stores.put(*rollback);
             }
             Done::Policy(policy) => self.stores.put(*policy),
@@ -144,6 +145,27 @@ impl Operator {
         }
         self.queue.enqueue(key);
         Outcome::Written
+    }
+
+    /// Reads the release limit again before a deletion, because `used` may be minutes old. If it has
+    /// changed, the next pass decides anew.
+    pub(super) async fn limit_has_changed(
+        &self,
+        key: &Key,
+        step: &Step,
+        used: &ReleaseLimit,
+    ) -> bool {
+        if !matches!(step, Step::DeleteRelease { .. }) {
+            return false;
+        }
+        let prefix = &self.settings.prefix;
+        let has_changed =
+            self.namespaces.read_release_limit(&self.client, prefix, key.namespace()).await
+                != *used;
+        if has_changed {
+            self.queue.enqueue(key);
+        }
+        has_changed
     }
 
     /// The step that follows if this one, which the API server found invalid, restored a saved status.

@@ -16,11 +16,13 @@ impl Operator {
     pub(super) fn automation(&self, target: &TargetId, templates: Option<Templates>) -> Automation {
         let (policies, runs) = self.stores.automation(target);
         let analysis = self.analysis.as_ref().map(|config| {
-            let unavailable = self.calls.of(target, |calls| {
+            let (unavailable, is_not_installed) = self.calls.of(target, |calls| {
                 calls.unavailable.take_if(|(_, again)| *again <= self.clock.now());
-                calls.unavailable.clone()
+                calls.is_not_installed &= calls.unavailable.is_some();
+                (calls.unavailable.clone(), calls.is_not_installed)
             });
-            AnalysisFacts { runs, instance_id: config.instance_id.clone(), unavailable, templates }
+            let instance_id = config.instance_id.clone();
+            AnalysisFacts { runs, instance_id, unavailable, is_not_installed, templates }
         });
         Automation { policies, analysis }
     }
@@ -39,7 +41,13 @@ impl Operator {
     pub(super) async fn read_templates(&self, target: &TargetId) -> Option<Templates> {
         let queries = self.calls.of(target, |calls| calls.templates.take())?;
         let templates = analysis_templates(&self.client, &target.0, queries).await;
-        templates.map_err(|why| self.analysis_unavailable(target, why)).ok()
+        let unknown = match templates {
+            Ok(templates) => return Some(templates),
+            Err(unknown) => unknown,
+        };
+        self.analysis_unavailable(target, unknown.why);
+        self.calls.of(target, |calls| calls.is_not_installed = unknown.is_not_installed);
+        None
     }
 
     pub(super) fn analysis_unavailable(&self, target: &TargetId, why: String) {

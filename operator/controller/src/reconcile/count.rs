@@ -1,15 +1,24 @@
 //! Counts what ended, once: by the difference that a write made.
 
-use std::time::Duration;
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
 
 use belay_api::{
     NamedValue as _, Release, Rollback,
+    annotations::BackupAnnotation,
     gates::Verdict,
     reasons::{Note, ProgressingReason, SucceededReason},
     rollback::RollbackStatus,
     target::TargetStatus,
 };
-use belay_engine::{observed::ClaimFacts, plan::Notice};
+use belay_engine::{
+    observed::ClaimFacts,
+    plan::{Notice, Step},
+};
+use kube::ResourceExt as _;
 
 use crate::{
     key::Key,
@@ -18,34 +27,96 @@ use crate::{
     stores::CachedTarget,
 };
 
+/// Objects as they were before a write of their status. The stores cannot tell afterwards, because the
+/// watch may bring the result before the answer does, or instead of it.
+#[derive(Default)]
+pub(crate) struct Uncounted(Mutex<HashMap<Key, Before>>);
+
+/// By name.
+#[derive(Default, Clone)]
+struct Before {
+    releases: HashMap<String, Arc<Release>>,
+    rollbacks: HashMap<String, Arc<Rollback>>,
+}
+
+impl Uncounted {
+    fn of<T>(&self, key: &Key, work: impl FnOnce(&mut Before) -> T) -> T {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut own = all.remove(key).unwrap_or_default();
+        let result = work(&mut own);
+        if !own.releases.is_empty() || !own.rollbacks.is_empty() {
+            all.insert(key.clone(), own);
+        }
+        result
+    }
+}
+
 impl Operator {
-    /// Counts a Release that this write judged.
-    pub(crate) fn count_release(&self, written: &Release) {
-        let namespace = written.metadata.namespace.as_deref().unwrap_or_default();
-        let name = written.metadata.name.as_deref().unwrap_or_default();
-        let before = self.stores.release(namespace, name);
+    /// Remembers the object whose status a step writes.
+    pub(crate) fn before_write(&self, key: &Key, step: &Step) {
+        let (uncounted, namespace) = (&self.calls.uncounted, key.namespace());
+        match step {
+            Step::ReleaseStatus { name, .. } => {
+                let Some(release) = self.stores.release(namespace, name) else { return };
+                uncounted.of(key, |before| {
+                    before.releases.entry(name.clone()).or_insert(release);
+                });
+            }
+            Step::RollbackStatus { name, .. } => {
+                let Some(rollback) = self.stores.rollback(namespace, name) else { return };
+                uncounted.of(key, |before| {
+                    before.rollbacks.entry(name.clone()).or_insert(rollback);
+                });
+            }
+            _ => {}
+        }
+    }
+
+    /// Counts writes whose answer was lost, once the watch shows their result.
+    pub(crate) fn count_unanswered(&self, key: &Key) {
+        let uncounted = &self.calls.uncounted;
+        let Before { releases, rollbacks } = uncounted.of(key, |before| before.clone());
+        for (name, before) in releases {
+            match self.stores.release(key.namespace(), &name) {
+                Some(now) if now.status == before.status => {}
+                Some(now) => self.count_release(key, &now),
+                None => drop(uncounted.of(key, |before| before.releases.remove(&name))),
+            }
+        }
+        for (name, before) in rollbacks {
+            match self.stores.rollback(key.namespace(), &name) {
+                Some(now) if now.status == before.status => {}
+                Some(now) => self.count_rollback(key, &now),
+                None => drop(uncounted.of(key, |before| before.rollbacks.remove(&name))),
+            }
+        }
+    }
+
+    /// Counts a Release that a write judged.
+    pub(crate) fn count_release(&self, key: &Key, written: &Release) {
+        let before = self.calls.uncounted.of(key, |all| all.releases.remove(&written.name_any()));
         let judged = |release: &Release| -> Option<(i64, Verdict)> {
             let last = release.status.as_ref()?.activations.last()?;
             Some((last.ordinal, last.verdict.as_ref()?.known()?))
         };
-        let is_restored = before.as_ref().is_some_and(|before| before.status.is_none());
-        if let Some((ordinal, verdict)) = judged(written).filter(|_| !is_restored)
-            && before.as_deref().and_then(judged) != Some((ordinal, verdict))
+        // One that had no status is restored from a backup.
+        if let Some(before) = before.filter(|before| before.status.is_some())
+            && let Some((ordinal, verdict)) = judged(written)
+            && judged(&before) != Some((ordinal, verdict))
         {
             self.metrics.release_ended(verdict);
         }
     }
 
-    /// Counts a Rollback that this write ended.
-    pub(crate) fn count_rollback(&self, written: &Rollback) {
-        let namespace = written.metadata.namespace.as_deref().unwrap_or_default();
-        let name = written.metadata.name.as_deref().unwrap_or_default();
+    /// Counts a Rollback that a write ended.
+    pub(crate) fn count_rollback(&self, key: &Key, written: &Rollback) {
+        let namespace = key.namespace();
         let is_ended =
             |one: &Rollback| one.status.as_ref().is_some_and(RollbackStatus::is_terminal);
-        let before = self.stores.rollback(namespace, name);
-        if !is_ended(written) || before.as_deref().is_some_and(is_ended) {
+        let before = self.calls.uncounted.of(key, |all| all.rollbacks.remove(&written.name_any()));
+        let Some(before) = before.filter(|before| is_ended(written) && !is_ended(before)) else {
             return;
-        }
+        };
         let Some(status) = &written.status else { return };
         let reason = belay_api::conditions::find(&status.conditions, "Succeeded")
             .and_then(|condition| condition.reason.parse::<SucceededReason>().ok());
@@ -53,8 +124,11 @@ impl Operator {
         let took = created
             .zip(status.completion_time.as_ref().map(|time| time.0))
             .and_then(|(start, end)| Duration::try_from(end.duration_since(start)).ok());
-        let is_restored =
-            status.start_time.is_some() && before.is_some_and(|before| before.status.is_none());
+        // A restored end is older than its object. One that could not be restored ends now.
+        let saved = self.settings.prefix.key(BackupAnnotation::SavedStatus);
+        let is_restored = before.status.is_none()
+            && before.annotations().contains_key(&saved)
+            && (status.start_time.is_some() || took.is_none());
         let Some(reason) = reason.filter(|_| !is_restored) else { return };
         self.metrics.rollback_ended(&RollbackEnded {
             status: reason,

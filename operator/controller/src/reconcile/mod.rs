@@ -18,6 +18,7 @@ use belay_adapters::cluster::{LEASE_RETRY, Place};
 use belay_engine::plan::{Demand, plan};
 
 use self::act::Outcome;
+pub(crate) use self::count::Uncounted;
 use crate::{key::Key, operator::Operator, stores::CachedTarget};
 
 /// Workloads that are adopted at a time. The watch of each one's pods takes two connections and about 110 KiB.
@@ -32,6 +33,7 @@ impl Operator {
             return self.queue.enqueue_after(&key, LEASE_RETRY);
         }
         let begun = Instant::now();
+        self.count_unanswered(&key);
         let mut outcome = self.reconcile_workload(&key).await;
         if matches!(outcome, Outcome::Nothing | Outcome::NotFollowed) {
             outcome = self.reconcile_unfollowed(&key).await.unwrap_or(outcome);
@@ -65,6 +67,11 @@ impl Operator {
         self.schedule(key, &seen, &prefetched, &plan);
         let workload = observed.workload.value().and_then(Option::as_ref);
         let place = Place { namespace: key.namespace(), target: target_of(&seen), workload };
+        if let (Some(step), Some(neighbours)) = (&plan.step, observed.neighbours.value())
+            && self.limit_has_changed(key, step, &neighbours.release_limit).await
+        {
+            return Outcome::Nothing;
+        }
         let acted = match &plan.step {
             Some(step) => self.act(key, place, step).await,
             None => Outcome::Nothing,

@@ -33,6 +33,9 @@ impl Operator {
             }
         }
         let step = plan.step.or(plan.idle_step)?;
+        if self.limit_has_changed(key, &step, &facts.release_limit).await {
+            return Some(Outcome::Nothing);
+        }
         let acted = match &step {
             Step::RollbackStatus { status, .. } if status.is_terminal() => {
                 self.act_if_unfollowed(key, &step).await?
@@ -65,18 +68,18 @@ impl Operator {
             .iter()
             .flat_map(|one| &one.config().revisions)
             .filter_map(|one| one.source.as_deref());
-        facts.drivers = Drivers {
-            github: self.allow.deployable(&id.0, sources),
-            argocd: self.argocd.is_some(),
-        };
+        let github = self.allow.deployable(&id.0, sources);
         let all_ended = facts
             .rollbacks
             .iter()
             .all(|one| one.status.as_ref().is_some_and(RollbackStatus::is_terminal));
-        facts.deployment = self.calls.of(id, |calls| {
+        let (deployment, probe) = self.calls.of(id, |calls| {
             calls.deployment.take_if(|_| all_ended);
-            calls.deployment.clone()
+            calls.probe.take_if(|_| facts.automation.policies.is_empty());
+            (calls.deployment.clone(), calls.probe.clone())
         });
+        facts.deployment = deployment;
+        facts.drivers = Drivers { github, argocd: self.argocd.is_some(), probe };
         Some(facts)
     }
 
@@ -87,20 +90,28 @@ impl Operator {
         }
         let (this, key, id) = (Arc::downgrade(self), key.clone(), id.clone());
         let (poller, argocd, lead) = (self.poller.clone(), self.argocd.clone(), self.lead.clone());
+        let allow = self.allow.clone();
         self.spawn(async move {
+            let may_deploy = |repo: &str| {
+                allow.deployable(&id.0, [repo].into_iter()).is_some_and(|repos| !repos.is_empty())
+            };
             let answer = match (&request.deployment, argocd) {
                 (Deployment::Github(one), _) => {
-                    lead.during(poller.forge().deploy(one, request.id.as_deref())).await
+                    lead.during(poller.forge().deploy(one, &request, may_deploy)).await
                 }
                 (Deployment::Argocd(one), Some(argocd)) => {
-                    lead.during(argocd.deploy(one, request.id.is_some())).await
+                    lead.during(argocd.deploy(one, &request)).await
                 }
                 // The plan asks only a driver that is configured.
                 (Deployment::Argocd(_), None) => return,
             };
             let Some(this) = this.upgrade() else { return };
+            let is_probe = request.is_probe();
             let answer = answer.map(|answer| (request, answer, this.clock.now()));
-            this.calls.of(&id, |calls| (calls.is_deploying, calls.deployment) = (false, answer));
+            this.calls.of(&id, |calls| {
+                calls.is_deploying = false;
+                *(if is_probe { &mut calls.probe } else { &mut calls.deployment }) = answer;
+            });
             this.queue.enqueue(&key);
         });
     }

@@ -4,8 +4,10 @@ use belay_api::limits::clip;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Answer, State, Wish, text};
+use super::{Answer, Journal, Request, State, Wish, text};
 use crate::annotations::RepoSlug;
+
+const NO_STATUS: &str = "no workflow has reported a status; GitHub runs only the workflows that the deployed commit has";
 
 /// A deployment to create.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,13 +57,33 @@ impl Deployment {
             .all(|key| listed["payload"][key] == self.body["payload"][key])
     }
 
+    /// What to answer instead of creating the deployment, which GitHub does not list.
+    pub fn instead_of_creating(&self, request: &Request) -> Option<Answer> {
+        let (repo, reference) = (&self.repo, text(&self.body["ref"]));
+        if request.withdraw {
+            return Some(Answer::new(
+                State::Abandoned,
+                format!("{repo} has no open deployment from Belay"),
+            ));
+        }
+        let journal = Journal {
+            rollback: request.rollback.clone(),
+            left_behind: format!(
+                "a workflow of {repo} may still deploy {reference}: cancel it, or record that Release when it is done"
+            ),
+            ..Journal::default()
+        };
+        let ready = Answer::new(State::Pending, format!("{repo} can be rolled back"));
+        request.journal.is_none().then_some(Answer { journal: Some(journal), ..ready })
+    }
+
     /// What the statuses of the deployment `id` say, the newest first. A later deployment makes it
     /// `inactive`, which must not hide that it had succeeded.
     pub fn answer(&self, id: u64, statuses: &[Value]) -> Answer {
         let is_final =
             |one: &&Value| matches!(text(&one["state"]), "success" | "failure" | "error");
         let status = statuses.iter().find(is_final).or(statuses.first()).unwrap_or(&Value::Null);
-        let word = status["state"].as_str().unwrap_or("no workflow has reported a status");
+        let word = status["state"].as_str().unwrap_or(NO_STATUS);
         let state = match word {
             "success" => State::Succeeded,
             "failure" | "error" => State::Failed,
@@ -72,6 +94,7 @@ impl Deployment {
             format!("deployment {id} of {}: {word} {}", self.repo, text(&status["description"]));
         let url =
             status["log_url"].as_str().filter(|url| url.starts_with("https://")).map(str::to_owned);
-        Answer { id: Some(id.to_string()), url, ..Answer::new(state, message.trim_end()) }
+        let finished = text(&status["created_at"]).parse().ok();
+        Answer { id: Some(id.to_string()), url, finished, ..Answer::new(state, message.trim_end()) }
     }
 }

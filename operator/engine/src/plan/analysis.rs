@@ -1,26 +1,32 @@
-//! Starting the AnalysisRuns of an activation, and turning their results into conditions.
+//! Starting the AnalysisRuns of an activation.
+
+mod results;
 
 use belay_api::{
     NamedValue, Release,
-    annotations::{ReleaseAnnotation, TargetAnnotation},
-    conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, ConditionStatus, ReleaseState},
-    events::EventReason,
+    annotations::{ProgressAnnotation, ReleaseAnnotation, TargetAnnotation},
+    conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, ConditionStatus, find},
     limits, names,
-    reasons::{AnalysisStartedReason, HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
+    reasons::{AnalysisStartedReason, HealthyReason},
     release::ReleaseStatus,
 };
+use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use serde_json::{Value, json};
 
+pub use self::results::analysis_failure;
+pub(super) use self::results::failed_by;
 use super::{
-    Flow, Look, Step,
-    fields::{condition, last_activation, open_activation, tag},
+    Flow, Look, RecordKind, Step,
+    fields::{condition, last_activation, name},
     history::History,
-    objects::{put, set, update_release},
-    planner::{Draft, Planner},
+    objects::{set, update_release},
+    planner::{Draft, Planner, precondition},
 };
 use crate::{
-    analysis::{AnalysisFacts, Run, RunResult, Subject, TemplateQuery},
+    analysis::{AnalysisFacts, CheckState, Checks, Subject, TemplateQuery},
     judge::RolloutState,
+    time,
 };
 
 /// Who deploys a target.
@@ -32,19 +38,7 @@ pub(super) enum Deployer {
     Pipeline,
 }
 
-/// Why the analysis behind a condition failed, if it did.
-pub(super) fn failed_by<'r>(release: &'r Release, kind: &str) -> Option<&'r str> {
-    let failed =
-        condition(release, kind).filter(|one| one.reason == HealthyReason::AnalysisFailed.as_str());
-    failed.map(|one| &*one.message)
-}
-
-/// Why an analysis labelled `rollback` or `health` failed on the last activation, if one did.
-pub fn analysis_failure(release: &Release) -> Option<&str> {
-    failed_by(release, "RollbackRequired").or_else(|| failed_by(release, "Healthy"))
-}
-
-fn has_started(release: &Release) -> bool {
+pub(super) fn has_started(release: &Release) -> bool {
     condition(release, ANALYSIS_STARTED).is_some_and(|one| one.status == "True")
 }
 
@@ -58,7 +52,9 @@ impl Planner<'_> {
         if self.state != Some(RolloutState::Healthy) {
             return Flow::Continue(());
         }
-        self.analyse(|history, facts, draft| history.start_analysis(facts, Deployer::Belay, draft))
+        self.analyse(|history, facts, draft| {
+            history.start_analysis(facts, Deployer::Belay, false, draft)
+        })
     }
 
     fn analyse(
@@ -79,27 +75,114 @@ impl History<'_, '_> {
         (self.settings.prefix.key(TargetAnnotation::Target), names::target_label(self.target))
     }
 
+    /// The stored checks of a Release's last activation.
+    fn checks(&self, release: &Release) -> Option<Checks> {
+        let checks: Checks =
+            serde_json::from_str(self.annotation(release, ProgressAnnotation::Checks)?).ok()?;
+        (checks.ordinal == last_activation(release)?.ordinal).then_some(checks)
+    }
+
     /// Creates the next run of the active Release, and after the last one records that all are there.
+    /// While a check has no result, or a policy `lacks_template`, it keeps looking for corrected templates.
     pub(super) fn start_analysis(
         &self,
         facts: &AnalysisFacts,
         deployer: Deployer,
+        lacks_template: bool,
         draft: &mut Draft,
     ) -> Option<Step> {
-        let release = self.active.filter(|active| !has_started(active))?;
-        let open = open_activation(release)?;
-        let record = |reason, message: &str| {
-            let holds = ConditionStatus::from(reason != AnalysisStartedReason::Unavailable);
-            update_release(release, |status| {
-                self.set(status, ANALYSIS_STARTED, (holds, reason), message);
-            })
-        };
-        if let Some((why, again)) =
-            facts.unavailable.as_ref().filter(|(_, again)| *again > self.now)
-        {
-            draft.wake(*again);
-            return record(AnalysisStartedReason::Unavailable, why);
+        let release = self.active?;
+        let has =
+            |kind, reason: &str| condition(release, kind).is_some_and(|one| one.reason == reason);
+        let awaits_correction = lacks_template
+            || has(ANALYSIS_STARTED, AnalysisStartedReason::TemplatesSkipped.as_str())
+            || has(ANALYSIS_PASSED, HealthyReason::AnalysisError.as_str());
+        if has_started(release) && !awaits_correction {
+            return None;
         }
+        if let Some(why) = self.unavailable(facts, draft) {
+            return update_release(release, |status| {
+                let state = (ConditionStatus::False, AnalysisStartedReason::Unavailable);
+                self.set(status, ANALYSIS_STARTED, state, why);
+                if facts.is_not_installed {
+                    self.no_analysis(status);
+                }
+            })
+            .filter(|_| !has_started(release));
+        }
+        let (checks, missing) = self.list_checks(release, facts, deployer, draft)?;
+        if let Some(run) = missing.into_iter().next() {
+            return Some(Step::CreateAnalysisRun(run));
+        }
+        if awaits_correction {
+            draft.wake(self.after_polls(self.now, 4));
+        }
+        let skipped = checks.templates.values().filter_map(|check| match &check.state {
+            CheckState::Skipped(why) => Some(&**why),
+            CheckState::Run(_) => None,
+        });
+        let skipped = skipped.collect::<Vec<_>>().join("; ");
+        let reason = if skipped.is_empty() {
+            AnalysisStartedReason::Started
+        } else {
+            AnalysisStartedReason::TemplatesSkipped
+        };
+        self.store_checks(release, &checks).or_else(|| {
+            update_release(release, |status| {
+                self.set(status, ANALYSIS_STARTED, (ConditionStatus::True, reason), &skipped);
+            })
+        })
+    }
+
+    /// Finds out which templates applied to a Release that was replaced before its analysis began.
+    pub(super) fn close_analysis(&self, facts: &AnalysisFacts, draft: &mut Draft) -> Option<Step> {
+        let release = self.releases.iter().find(|release| {
+            last_activation(release).is_some_and(|last| last.end_time.is_some())
+                && condition(release, "Healthy").is_some_and(is_in_progress)
+                && !has_started(release)
+                && self.checks(release).is_none()
+        })?;
+        if self.unavailable(facts, draft).is_some() {
+            return update_release(release, |status| self.no_analysis(status))
+                .filter(|_| facts.is_not_installed);
+        }
+        let (checks, _) = self.list_checks(release, facts, Deployer::Pipeline, draft)?;
+        self.store_checks(release, &checks)
+    }
+
+    /// Records that no template can apply to a Release that waits for its analysis.
+    pub(super) fn no_analysis(&self, status: &mut ReleaseStatus) {
+        for kind in ["Healthy", "RollbackRequired"] {
+            if find(&status.conditions, kind).is_some_and(is_in_progress) {
+                self.set(
+                    status,
+                    kind,
+                    (ConditionStatus::Unknown, HealthyReason::AnalysisMissing),
+                    "",
+                );
+            }
+        }
+    }
+
+    /// `count` of the drivers' poll intervals after `since`.
+    pub(super) fn after_polls(&self, since: Timestamp, count: i32) -> Timestamp {
+        time::plus(since, time::signed(self.settings.windows.attempt).saturating_mul(count))
+    }
+
+    fn unavailable<'f>(&self, facts: &'f AnalysisFacts, draft: &mut Draft) -> Option<&'f str> {
+        let (why, again) = facts.unavailable.as_ref().filter(|(_, again)| *again > self.now)?;
+        draft.wake(*again);
+        Some(why)
+    }
+
+    /// The checks of a Release and the runs that they lack; `None` until its templates are listed.
+    fn list_checks(
+        &self,
+        release: &Release,
+        facts: &AnalysisFacts,
+        deployer: Deployer,
+        draft: &mut Draft,
+    ) -> Option<(Checks, Vec<Value>)> {
         let mut labels = release.metadata.labels.clone().unwrap_or_default();
         labels.remove(&super::pipeline_label(&self.settings.prefix));
         // Releases of earlier versions lack it.
@@ -107,8 +190,7 @@ impl History<'_, '_> {
         let subject = Subject {
             release,
             labels,
-            ordinal: open.ordinal,
-            start: open.start_time.0,
+            activation: last_activation(release)?,
             prefix: &self.settings.prefix,
             instance_id: facts.instance_id.as_deref(),
         };
@@ -117,18 +199,17 @@ impl History<'_, '_> {
             draft.look.push(Look::Templates(queries));
             return None;
         };
-        let mut skipped: Vec<_> = templates.bad_selector.iter().cloned().collect();
-        for (id, template) in &templates.found {
-            match subject.run(id, template) {
-                Ok(run) if facts.runs.iter().any(|one| run["metadata"]["name"] == one.name) => {}
-                Ok(run) => return Some(Step::CreateAnalysisRun(run)),
-                Err(why) => skipped.push(why),
-            }
-        }
-        if skipped.is_empty() {
-            return record(AnalysisStartedReason::Started, "");
-        }
-        record(AnalysisStartedReason::TemplatesSkipped, &skipped.join("; "))
+        Some(subject.checks(templates, self.checks(release).as_ref(), &facts.runs))
+    }
+
+    fn store_checks(&self, release: &Release, checks: &Checks) -> Option<Step> {
+        (self.checks(release).as_ref() != Some(checks)).then(|| Step::Annotate {
+            kind: RecordKind::Release,
+            name: name(release).to_owned(),
+            from: precondition(&release.metadata),
+            key: ProgressAnnotation::Checks,
+            value: json!(checks).to_string(),
+        })
     }
 
     fn queries(&self, subject: &Subject<'_>) -> Vec<TemplateQuery> {
@@ -152,57 +233,6 @@ impl History<'_, '_> {
             .collect()
     }
 
-    /// Writes what runs have come to, also on Releases that are no longer active.
-    pub(super) fn record_analysis(
-        &self,
-        facts: &AnalysisFacts,
-        deployer: Deployer,
-        draft: &mut Draft,
-    ) -> Option<Step> {
-        self.releases.iter().find_map(|release| {
-            let activation = (release.metadata.uid.as_ref()?, last_activation(release)?.ordinal);
-            let runs: Vec<_> =
-                facts.runs.iter().filter(|run| (&run.release, run.ordinal) == activation).collect();
-            if runs.is_empty() && !has_started(release) {
-                return None;
-            }
-            let sum = |kind, counts: fn(&Run) -> bool| {
-                sum(release, kind, runs.iter().copied().filter(|run| counts(run)))
-            };
-            let overrides =
-                |sum: &Sum| deployer == Deployer::Pipeline || sum.result == Some(RunResult::Failed);
-            let health = sum("Healthy", |run| run.health).filter(overrides);
-            let rollback = sum("RollbackRequired", |run| run.rollback).filter(overrides);
-            update_release(release, |status| {
-                if let Some(all) = sum(ANALYSIS_PASSED, |_| true) {
-                    self.set(status, ANALYSIS_PASSED, all.healthy(), &all.message);
-                }
-                if let Some(sum) = &health {
-                    self.set(status, "Healthy", sum.healthy(), &sum.message);
-                }
-                if let Some(sum) = &rollback {
-                    self.set(status, "RollbackRequired", sum.rollback_required(), &sum.message);
-                }
-                if let Some(failed) =
-                    health.iter().chain(&rollback).find(|sum| sum.result == Some(RunResult::Failed))
-                {
-                    let ready = ReleaseState::from(ReleaseReadyReason::Failed);
-                    put(
-                        &mut status.conditions,
-                        ready,
-                        ConditionStatus::False,
-                        &failed.message,
-                        self.now,
-                    );
-                    draft.record_event(
-                        EventReason::Failed,
-                        format!("{} failed: {}", tag(release), failed.message),
-                    );
-                }
-            })
-        })
-    }
-
     fn set(
         &self,
         on: &mut ReleaseStatus,
@@ -222,60 +252,6 @@ impl History<'_, '_> {
     }
 }
 
-/// What some runs come to together.
-struct Sum {
-    /// `None` without runs.
-    result: Option<RunResult>,
-    message: String,
-}
-
-/// What runs say about the condition `kind`; `None` where it stays as it is.
-fn sum<'r>(release: &Release, kind: &str, runs: impl Iterator<Item = &'r Run>) -> Option<Sum> {
-    use HealthyReason::{AnalysisError, AnalysisFailed, AnalysisInProgress, AnalysisSuccessful};
-    let old = condition(release, kind);
-    let reason = old.and_then(|one| one.reason.parse().ok());
-    let had_runs = matches!(reason, Some(AnalysisInProgress | AnalysisError))
-        && old.is_some_and(|one| !one.message.is_empty());
-    let (result, message) = match runs.max_by_key(|run| run.result) {
-        // A result outlives its runs.
-        _ if matches!(reason, Some(AnalysisFailed | AnalysisSuccessful)) => return None,
-        Some(run) if run.result == RunResult::Failed => (Some(run.result), about(run)),
-        // More runs are to come, or somebody else has judged.
-        _ if !has_started(release) || old.is_some_and(|one| one.status != "Unknown") => {
-            return None;
-        }
-        Some(run) if run.result == RunResult::Successful => (Some(run.result), String::new()),
-        Some(run) => (Some(run.result), about(run)),
-        None if had_runs => (Some(RunResult::Error), "its AnalysisRuns are gone".to_owned()),
-        None => (None, String::new()),
-    };
-    Some(Sum { result, message })
-}
-
-fn about(run: &Run) -> String {
-    format!("AnalysisRun {}: {}", run.name, run.message).trim_end_matches([':', ' ']).to_owned()
-}
-
-impl Sum {
-    fn healthy(&self) -> (ConditionStatus, HealthyReason) {
-        use ConditionStatus::{False, True, Unknown};
-        match self.result {
-            None => (Unknown, HealthyReason::AnalysisMissing),
-            Some(RunResult::Successful) => (True, HealthyReason::AnalysisSuccessful),
-            Some(RunResult::InProgress) => (Unknown, HealthyReason::AnalysisInProgress),
-            Some(RunResult::Error) => (Unknown, HealthyReason::AnalysisError),
-            Some(RunResult::Failed) => (False, HealthyReason::AnalysisFailed),
-        }
-    }
-
-    fn rollback_required(&self) -> (ConditionStatus, RollbackRequiredReason) {
-        use ConditionStatus::{False, True, Unknown};
-        match self.result {
-            None => (Unknown, RollbackRequiredReason::AnalysisMissing),
-            Some(RunResult::Successful) => (False, RollbackRequiredReason::AnalysisSuccessful),
-            Some(RunResult::InProgress) => (Unknown, RollbackRequiredReason::AnalysisInProgress),
-            Some(RunResult::Error) => (Unknown, RollbackRequiredReason::AnalysisError),
-            Some(RunResult::Failed) => (True, RollbackRequiredReason::AnalysisFailed),
-        }
-    }
+fn is_in_progress(condition: &Condition) -> bool {
+    condition.reason == HealthyReason::AnalysisInProgress.as_str()
 }

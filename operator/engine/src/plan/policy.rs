@@ -5,35 +5,60 @@
 
 use belay_api::{
     AutomatedRollbackPolicy as Policy, NamedValue as _, Release, Rollback,
-    conditions::{ConditionStatus, PolicyState, status},
+    conditions::{ConditionStatus, PolicyState, State as _, status},
     limits,
     policy::{PolicyStatus, Trigger},
-    reasons::{AutomatedReason, RollbackBlockedReason},
+    reasons::{AutomatedReason, PolicyProblem, RollbackBlockedReason},
+    rollback::{DEFAULT_TIMEOUT, Driver, Initiator, InitiatorType, RollbackSpec, ToReleaseRef},
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 
 use super::{
     Step,
+    analysis::Deployer,
     fields::{activations, condition, created, name, open_activation, rollback_name, tag},
     history::History,
-    objects::put,
+    objects::set,
     planner::{Planner, precondition},
 };
+use crate::observed::Automation;
 
 /// What a target's policies ask for.
 #[derive(Default)]
 pub(super) struct PolicySteps {
     pub(super) rollback: Option<Step>,
     pub(super) status: Option<Step>,
+    /// Whether a policy watches a condition that no analysis template writes.
+    pub(super) lacks_template: bool,
+}
+
+/// Whether a policy's Rollback would be carried out.
+pub(super) enum Readiness {
+    Ready,
+    /// The driver has been asked, and has not answered yet.
+    Probing,
+    /// The driver's server cannot be reached. A Rollback would wait for it, so the policy still fires.
+    Unreachable(String),
+    /// Its Rollback would be rejected or refused.
+    Unable(String),
 }
 
 impl Planner<'_> {
     pub(super) fn policy_steps(&self) -> PolicySteps {
-        self.history().policy_steps(&self.observed.automation.policies, |active| {
+        let obstacle = |active| {
             if Self::is_written_by_other(active) {
                 return Some("another manager wrote its image");
             }
             self.ways_back(active).is_empty().then_some(NO_WAY_BACK)
-        })
+        };
+        let readiness = |rollback: &Rollback| match rollback.spec.driver {
+            Driver::Native | Driver::Noop => Readiness::Ready,
+            Driver::Github | Driver::Argocd => Readiness::Unable(
+                "Belay follows the target's workload; remove rollbackTemplate.spec.driver"
+                    .to_owned(),
+            ),
+        };
+        self.history().policy_steps(&self.observed.automation, Deployer::Belay, obstacle, readiness)
     }
 }
 
@@ -43,43 +68,68 @@ impl<'a> History<'_, 'a> {
     /// `obstacle` says why the target cannot be rolled back from a Release.
     pub(super) fn policy_steps(
         &self,
-        policies: &[Policy],
+        automation: &Automation,
+        deployer: Deployer,
         obstacle: impl Fn(&'a Release) -> Option<&'static str>,
+        mut readiness: impl FnMut(&Rollback) -> Readiness,
     ) -> PolicySteps {
-        let mut steps = PolicySteps::default();
+        use ConditionStatus::{False, True};
+        let (policies, mut steps) = (&automation.policies, PolicySteps::default());
         for policy in policies {
-            let mut status = policy.status.clone().unwrap_or_default();
-            let disarmed = self.disarmed(policy, policies, &mut status);
-            let mut blocked =
-                (RollbackBlockedReason::NotBlocked, ConditionStatus::False, String::new());
-            if let (None, Some((active, ordinal))) = (&disarmed, self.due(&policy.spec.trigger)) {
-                let is_way_back = self.rollback_to(active).map(|_| "a Rollback went to it");
-                match is_way_back.or_else(|| obstacle(active)) {
-                    None => steps.rollback = Some(self.fire(policy, active, ordinal)),
-                    Some(why) => {
-                        let message = format!(
-                            "{} meets the trigger, but {why}; kubectl release history {}",
-                            tag(active),
-                            self.target
-                        );
-                        blocked = (
-                            RollbackBlockedReason::NoReleaseToGoTo,
-                            ConditionStatus::True,
-                            message,
-                        );
+            let (trigger, mut status) =
+                (&policy.spec.trigger, policy.status.clone().unwrap_or_default());
+            let of = |state: PolicyState, holds, message: &str| {
+                state.condition(holds, message, None, Time(self.now))
+            };
+            let mut automated = of(AutomatedReason::SetByUser.into(), True, "");
+            let mut blocked = of(RollbackBlockedReason::NotBlocked.into(), False, "");
+            if let Some((reason, message)) = self.disarmed(policy, policies, &mut status) {
+                automated = of(reason.into(), False, &message);
+            } else {
+                let (due, kind) = (self.due(trigger), &trigger.condition_type);
+                let unwritten = self.unwritten(kind, automation.analysis.as_ref(), deployer);
+                steps.lacks_template = unwritten.is_some();
+                match (readiness(&self.rollback_of(policy)), unwritten, due) {
+                    (Readiness::Probing, ..) => continue,
+                    (Readiness::Unable(why), ..) => {
+                        let reason = PolicyProblem::CannotRollBack.to_string();
+                        let message = limits::clip(&why, limits::CONDITION_MESSAGE);
+                        automated =
+                            Condition { status: False.to_string(), reason, message, ..automated };
+                        if due.is_some() {
+                            blocked = Condition {
+                                type_: blocked.type_,
+                                status: True.to_string(),
+                                ..automated.clone()
+                            };
+                        }
                     }
+                    (_, Some(why), _) => {
+                        let message = format!("nothing writes {kind}: {why}");
+                        automated = of(AutomatedReason::NothingToWatch.into(), False, &message);
+                    }
+                    (_, _, Some((active, ordinal))) => {
+                        let is_way_back = self.rollback_to(active).map(|_| "a Rollback went to it");
+                        if let Some(why) = is_way_back.or_else(|| obstacle(active)) {
+                            let message = format!(
+                                "{} meets the trigger, but {why}; kubectl release history {}",
+                                tag(active),
+                                self.target
+                            );
+                            blocked =
+                                of(RollbackBlockedReason::NoReleaseToGoTo.into(), True, &message);
+                        } else {
+                            steps.rollback = Some(self.fire(policy, active, ordinal));
+                        }
+                    }
+                    (Readiness::Unreachable(why), ..) => {
+                        automated = of(AutomatedReason::SetByUser.into(), True, &why);
+                    }
+                    (Readiness::Ready, ..) => {}
                 }
             }
-            let is_armed = disarmed.is_none().into();
-            let (reason, message) = disarmed.unwrap_or((AutomatedReason::SetByUser, String::new()));
-            put(&mut status.conditions, PolicyState::from(reason), is_armed, &message, self.now);
-            put(
-                &mut status.conditions,
-                PolicyState::from(blocked.0),
-                blocked.1,
-                &blocked.2,
-                self.now,
-            );
+            set(&mut status.conditions, automated);
+            set(&mut status.conditions, blocked);
             if policy.status.as_ref() != Some(&status) {
                 let (name, from) = (name_of(policy).to_owned(), precondition(&policy.metadata));
                 steps.status = Some(Step::PolicyStatus { name, from, status: Box::new(status) });
@@ -150,17 +200,42 @@ impl<'a> History<'_, 'a> {
         let Trigger { condition_type, condition_status } = &policy.spec.trigger;
         let detail = condition(active, condition_type).map_or("", |one| &one.message);
         let reason = format!("{} has {condition_type}={condition_status}: {detail}", tag(active));
-        let mut rollback = self.new_rollback(active, ordinal, reason.trim_end_matches([':', ' ']));
+        let mut rollback = self.rollback_of(policy);
+        rollback.metadata.name = Some(self.system_rollback_name(active, ordinal));
+        rollback.spec.reason =
+            limits::clip(reason.trim_end_matches([':', ' ']), limits::ROLLBACK_REASON);
+        Step::CreateRollback(Box::new(rollback))
+    }
+
+    /// The Rollback that a policy creates, without its name and reason.
+    fn rollback_of(&self, policy: &Policy) -> Rollback {
         let template = policy.spec.rollback_template.clone().unwrap_or_default();
         let (metadata, spec) =
             (template.metadata.unwrap_or_default(), template.spec.unwrap_or_default());
-        rollback.metadata.labels = Some(metadata.labels);
-        rollback.metadata.annotations = Some(metadata.annotations);
-        rollback.spec.initiated_by.principal = principal(policy);
-        rollback.spec.driver = spec.driver.unwrap_or_default();
-        rollback.spec.deployment_options = spec.deployment_options;
-        rollback.spec.timeout = spec.timeout.unwrap_or(rollback.spec.timeout);
-        Step::CreateRollback(Box::new(rollback))
+        Rollback {
+            metadata: ObjectMeta {
+                namespace: Some(self.namespace.to_owned()),
+                labels: Some(metadata.labels),
+                annotations: Some(metadata.annotations),
+                ..ObjectMeta::default()
+            },
+            spec: RollbackSpec {
+                to_release_ref: ToReleaseRef {
+                    target: self.target.to_string(),
+                    name: String::new(),
+                },
+                reason: String::new(),
+                initiated_by: Initiator {
+                    principal: principal(policy),
+                    type_: InitiatorType::System,
+                },
+                driver: spec.driver.unwrap_or_default(),
+                deployment_options: spec.deployment_options,
+                force: false,
+                timeout: spec.timeout.unwrap_or(DEFAULT_TIMEOUT),
+            },
+            status: None,
+        }
     }
 }
 

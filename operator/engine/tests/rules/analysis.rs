@@ -1,6 +1,9 @@
 //! Analysis: which runs are made, and what their results mean.
 
-use belay_api::{annotations::TargetAnnotation, rollback::InitiatorType};
+use belay_api::{
+    annotations::TargetAnnotation,
+    rollback::{Driver, InitiatorType},
+};
 use belay_engine::{analysis::RunResult, plan::Step};
 use rstest::rstest;
 use serde_json::{Value, from_value, json};
@@ -85,6 +88,10 @@ fn long_names_are_cut_and_stay_apart() {
 #[case::nested(json!({ "templates": [{ "templateName": "x" }] }), "refers to other templates")]
 #[case::endless(json!({ "metrics": [{ "name": "m", "interval": "1m" }] }), "never ends")]
 #[case::count_of_zero(json!({ "metrics": [{ "name": "m", "interval": "1m", "count": 0 }] }), "never ends")]
+#[case::count_from_an_argument(json!({ "args": [{ "name": "n", "value": "0" }], "metrics": [{ "interval": "1m", "count": "{{ args.n }}" }] }), "never ends")]
+#[case::can_never_fail(json!({ "metrics": [{ "interval": "1m", "consecutiveSuccessLimit": 3, "failureLimit": -1 }] }), "never ends")]
+#[case::undeclared(json!({ "metrics": [{ "provider": { "web": { "url": "/{{args.job}}" } } }] }), "uses {{args.job}}")]
+#[case::field_of_a_rollout(json!({ "args": [{ "name": "a", "valueFrom": { "fieldRef": {} } }] }), "has no value")]
 #[case::no_value(json!({ "args": [{ "name": "label_team" }] }), "has no value")]
 fn a_template_that_cannot_run_is_named_and_the_others_run(#[case] spec: Value, #[case] why: &str) {
     let mut case = Case::new();
@@ -189,4 +196,111 @@ fn runs_wait_for_the_verdict_and_for_argo_rollouts() {
     case.work(HOUR);
     assert_eq!(case.says("v1.1.0", "AnalysisStarted").0, "False/Unavailable");
     assert!(matches!(case.work(DAY)[0], Step::CreateAnalysisRun(_)));
+}
+
+#[rstest]
+#[case(json!({ "interval": "1m", "consecutiveSuccessLimit": 3 }))]
+#[case(json!({ "interval": "1m", "consecutiveSuccessLimit": "{{args.n}}", "failureLimit": 2 }))]
+#[case(json!({ "interval": "1m", "count": "{{ args.n }}", "query": "{{args.token}}" }))]
+fn a_metric_that_can_end_gets_a_run(#[case] metric: Value) {
+    let mut case = Case::pipeline(&["a"]);
+    let args = json!([{ "name": "n", "value": "4" }, { "name": "token", "valueFrom": { "secretKeyRef": {} } }]);
+    case.template("health", &json!({ "args": args, "metrics": [metric] }));
+    case.passes();
+    assert_eq!(case.outside.runs[0]["spec"]["metrics"], json!([metric]));
+}
+
+/// The Release that a Rollback without a name goes to.
+fn way_back(case: &mut Case) -> Option<String> {
+    case.ask_back("back", "", InitiatorType::User).driver = Driver::Github;
+    case.passes();
+    case.rollback("back").status.unwrap().to_release_ref.map(|to| to.name)
+}
+
+#[rstest]
+fn a_skipped_template_is_no_pass(#[values(&[][..], &["health"])] others: &[&str]) {
+    let mut case = Case::pipeline(&["a"]);
+    case.template("health-suite", &json!({ "templates": [{}] }));
+    let mut case = with(case, others);
+    end(&mut case, &["Successful"]);
+    assert_eq!(case.says("a", "Healthy").0, "Unknown/AnalysisError");
+    case.deploy("b");
+    assert_eq!(way_back(&mut case), None);
+}
+
+#[rstest]
+fn a_deleted_run_is_no_pass(#[values("Error", "Running")] phase: &str) {
+    let mut case = with(Case::pipeline(&["a"]), &["health", "health-2"]);
+    end(&mut case, &["Successful", phase]);
+    case.analysis().runs.pop();
+    case.work(HOUR);
+    assert_eq!(
+        (&*case.says("a", "Healthy").0, case.outside.runs.len()),
+        ("Unknown/AnalysisError", 2)
+    );
+}
+
+#[rstest]
+#[case::skipped(json!({ "templates": [{}] }))]
+#[case::ended_in_an_error(json!({ "metrics": [{ "name": "misspelt" }] }))]
+fn a_corrected_template_gets_its_run(#[case] faulty: Value) {
+    let mut case = Case::pipeline(&["a"]);
+    case.template("health", &faulty);
+    case.passes();
+    end(&mut case, &["Error"]);
+    assert!(case.plan().wake.is_some(), "templates are not watched");
+    let before = case.outside.runs.len();
+    let mut case = with(case, &["health"]);
+    assert_eq!(case.outside.runs.len(), before + 1);
+    case.analysis()
+        .runs
+        .iter_mut()
+        .filter(|run| run.result == RunResult::InProgress)
+        .for_each(|run| run.result = RunResult::Successful);
+    case.passes();
+    assert_eq!(
+        [case.says("a", "Healthy").0, case.says("a", "AnalysisStarted").0],
+        ["True/AnalysisSuccessful", "True/Started"]
+    );
+    assert_eq!(case.plan().wake, None);
+}
+
+#[rstest]
+#[case::no_template(&[], None, "b")]
+#[case::none_about_health(&["rollback"], None, "b")]
+#[case::one_that_never_ran(&["health"], None, "a")]
+#[case::argo_rollouts_is_missing(&[], Some(true), "b")]
+#[case::templates_cannot_be_read(&[], Some(false), "a")]
+fn a_release_that_was_replaced_before_its_analysis_is_healthy_if_no_template_applies(
+    #[case] templates: &[&str],
+    #[case] is_not_installed: Option<bool>,
+    #[case] to: &str,
+) {
+    let mut case = with(with(Case::pipeline(&["a"]), &[]), templates);
+    if let Some(is_not_installed) = is_not_installed {
+        case.analysis().unavailable = Some(("no".to_owned(), at(case.now + DAY)));
+        case.analysis().is_not_installed = is_not_installed;
+    }
+    for id in ["b", "c"] {
+        case.wait(60);
+        case.record(id, "active", "true");
+    }
+    assert_eq!(way_back(&mut case), Some(name_of(to)));
+    assert!(case.analysis().runs.iter().all(|run| run.release == "c"));
+}
+
+#[test]
+fn stored_checks_are_read() {
+    let mut case = with(Case::pipeline(&["a"]), &[]);
+    case.analysis().unavailable = Some(("no".to_owned(), at(case.now + DAY)));
+    let templates = json!({
+        "AnalysisTemplate/one": { "health": true, "rollback": false, "run": "web-one" },
+        "AnalysisTemplate/two": { "health": false, "rollback": true, "skipped": "why not" },
+    });
+    case.record("a", "checks", &json!({ "ordinal": 1, "templates": templates }).to_string());
+    case.passes();
+    assert_eq!(
+        [case.says("a", "Healthy").1, case.says("a", "RollbackRequired").1],
+        ["AnalysisRun web-one is gone", "why not"]
+    );
 }

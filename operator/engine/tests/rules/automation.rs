@@ -6,7 +6,7 @@ use belay_api::conditions::find;
 use belay_engine::{
     Timestamp,
     analysis::{AnalysisFacts, Run, RunResult, Templates},
-    driver::{Answer, Drivers, Request, State},
+    driver::{Answer, Drivers, Journal, Request, State},
     observed::PipelineFacts,
     plan::{Look, Plan, plan_pipeline},
 };
@@ -20,6 +20,10 @@ pub(crate) struct Outside {
     pub(crate) drivers: Option<Drivers>,
     /// What the driver answers; pending unless set.
     pub(crate) state: Option<State>,
+    /// What it answers before it has changed anything; ready unless set.
+    pub(crate) first_state: Option<State>,
+    pub(crate) finished: Option<Timestamp>,
+    /// The requests that came with a journal.
     pub(crate) requests: Vec<Request>,
     pub(crate) answer: Option<(Request, Answer, Timestamp)>,
     pub(crate) templates: BTreeMap<String, Value>,
@@ -31,7 +35,7 @@ impl Case {
     pub(crate) fn pipeline(deployed: &[&str]) -> Self {
         let mut case = Self::bare("1.0.0");
         case.outside.drivers =
-            Some(Drivers { github: Some(vec!["acme/web".to_owned()]), argocd: true });
+            Some(Drivers { github: Some(vec!["acme/web".to_owned()]), argocd: true, probe: None });
         for id in deployed {
             case.deploy(id);
         }
@@ -117,15 +121,33 @@ impl Case {
                     Some(Templates { queries: queries.clone(), found, bad_selector: None });
             }
             Look::Deployment(request) => {
-                let answer =
-                    Answer::new(self.outside.state.unwrap_or(State::Pending), "so it goes");
-                let answer = Answer {
-                    id: Some(request.attempt.to_string()),
-                    url: Some("https://ci.example".to_owned()),
-                    ..answer
+                let outside = &mut self.outside;
+                let says = |state: Option<State>| {
+                    Answer::new(state.unwrap_or(State::Pending), "so it goes")
                 };
-                self.outside.answer = Some((*request.clone(), answer, at(self.now)));
-                self.outside.requests.push(*request.clone());
+                let answer = if request.journal.is_some() {
+                    outside.requests.push(*request.clone());
+                    let (id, url) = (request.attempt.to_string(), "https://ci.example".to_owned());
+                    Answer {
+                        id: Some(id),
+                        url: Some(url),
+                        finished: outside.finished,
+                        ..says(outside.state)
+                    }
+                } else {
+                    let (rollback, left_behind) =
+                        (request.rollback.clone(), "it may go on".to_owned());
+                    let journal = Journal { rollback, left_behind, ..Journal::default() };
+                    Answer {
+                        journal: outside.first_state.is_none().then_some(journal),
+                        ..says(outside.first_state)
+                    }
+                };
+                let slot = match &mut outside.drivers {
+                    Some(drivers) if request.is_probe() => &mut drivers.probe,
+                    _ => &mut outside.answer,
+                };
+                *slot = Some((*request.clone(), answer, at(self.now)));
             }
             _ => return false,
         }

@@ -1,14 +1,16 @@
 //! Rollbacks by GitHub Deployments and Argo CD.
 
+mod argocd;
+
 use belay_api::rollback::{
     Driver::{self, Argocd, Github},
     InitiatorType::User,
 };
-use belay_engine::driver::{Answer, Deployment, State, argocd::Action, github};
+use belay_engine::driver::{Answer, Deployment, State, github};
 use rstest::rstest;
 use serde_json::{Value, from_value, json};
 
-use crate::case::{Case, DAY, name_of};
+use crate::case::{Case, DAY, at, name_of};
 
 /// A Rollback from `b` to `1234567` that the operator has not seen yet.
 fn asked(driver: Driver, options: Value) -> Case {
@@ -32,10 +34,11 @@ fn on_github(options: Value) -> github::Deployment {
 
 #[rstest]
 #[case::succeeded(State::Succeeded, "DeploymentSucceeded", 1, 1)]
-#[case::three_attempts(State::Failed, "DeploymentFailed", 3, 3)]
-#[case::refused(State::Refused, "DeploymentFailed", 1, 1)]
+#[case::three_attempts(State::Failed, "DeploymentFailed", 3, 4)]
+#[case::refused_twice_and_withdrawn_until_the_timeout(State::Refused, "DeploymentFailed", 1, 121)]
+#[case::abandoned(State::Abandoned, "DeploymentFailed", 1, 2)]
 #[case::superseded(State::Superseded, "DeploymentSuperseded", 1, 1)]
-#[case::polled_every_15_seconds_until_the_timeout(State::Pending, "DeadlineExceeded", 1, 120)]
+#[case::polled_every_15_seconds_until_the_timeout(State::Pending, "DeadlineExceeded", 1, 122)]
 fn a_rollback_ends_as_its_driver_says(
     #[case] state: State,
     #[case] outcome: &str,
@@ -45,7 +48,7 @@ fn a_rollback_ends_as_its_driver_says(
     let mut case = asked(Github, json!({}));
     case.outside.state = Some(state);
     case.work(14);
-    assert_eq!(case.outside.requests.len(), 1);
+    assert_eq!(case.outside.requests.iter().filter(|one| !one.withdraw).count(), 1);
     case.work(DAY);
     let status = case.rollback("back").status.unwrap();
     assert_eq!(
@@ -64,7 +67,7 @@ fn a_rollback_ends_as_its_driver_says(
 
 #[rstest]
 fn a_crash_at_any_point_asks_for_the_same_deployment(#[values(Github, Argocd)] driver: Driver) {
-    for passes in 0..12 {
+    for passes in 0..16 {
         let mut case = asked(driver, json!({}));
         case.outside.state = Some(State::Succeeded);
         (0..passes).for_each(|_| drop(case.pass()));
@@ -78,7 +81,7 @@ fn a_crash_at_any_point_asks_for_the_same_deployment(#[values(Github, Argocd)] d
 
 #[rstest]
 #[case::its_release_is_deleted(|case: &mut Case| drop(case.releases().remove(0)), "DeploymentFailed")]
-#[case::the_pipeline_deploys_another(|case: &mut Case| case.deploy("c"), "DeploymentSuperseded")]
+#[case::the_pipeline_deploys_another(|case: &mut Case| case.deploy("c"), "Pending")]
 #[case::the_workflow_records_it(|case: &mut Case| case.deploy("1234567"), "Pending")]
 #[case::a_second_rollback_waits(|case: &mut Case| case.ask_back("again", "", User).driver = Argocd, "Pending")]
 fn the_world_may_move_meanwhile(#[case] change: fn(&mut Case), #[case] outcome: &str) {
@@ -88,6 +91,59 @@ fn the_world_may_move_meanwhile(#[case] change: fn(&mut Case), #[case] outcome: 
     case.passes();
     assert_eq!(case.outcome("back"), outcome);
     assert!(case.outside.requests.iter().all(|request| request.rollback == "uid-back"));
+}
+
+#[rstest]
+#[case::one_refusal_is_not_believed(State::Refused, 0, "Pending")]
+#[case::two_are(State::Refused, 15, "DeploymentFailed")]
+#[case::a_bad_token(State::Abandoned, 0, "DeploymentFailed")]
+#[case::an_outage(State::Pending, DAY, "DeadlineExceeded")]
+fn before_any_change_a_rollback_may_just_end(
+    #[case] state: State,
+    #[case] seconds: i64,
+    #[case] outcome: &str,
+) {
+    let mut case = asked(Argocd, json!({}));
+    case.outside.first_state = Some(state);
+    case.work(seconds);
+    assert_eq!((&*case.outcome("back"), case.outside.requests.len()), (outcome, 0));
+}
+
+#[rstest]
+#[case::ours_ends_last(State::Succeeded, 1, "DeploymentSucceeded", "1234567")]
+#[case::ours_ended_first(State::Succeeded, -100, "DeploymentSuperseded", "c")]
+#[case::ours_fails(State::Failed, 1, "DeploymentSuperseded", "c")]
+#[case::ours_never_ends(State::Pending, 1, "DeploymentSuperseded", "c")]
+fn when_the_pipeline_deploys_meanwhile_the_last_deployment_is_active(
+    #[case] state: State,
+    #[case] finished: i64,
+    #[case] outcome: &str,
+    #[case] active: &str,
+) {
+    let mut case = asked(Github, json!({}));
+    case.passes();
+    case.deploy("c");
+    (case.outside.state, case.outside.finished) = (Some(state), Some(at(case.now + finished)));
+    case.work(DAY);
+    assert_eq!(
+        (&*case.outcome("back"), &*case.says(active, "Active").0),
+        (outcome, "True/Annotated")
+    );
+    assert!(case.outside.requests.iter().all(|request| request.attempt == 1));
+}
+
+#[rstest]
+#[case::timeout(|_: &mut Case| ())]
+#[case::release_deleted(|case: &mut Case| drop(case.releases().remove(0)))]
+#[case::driver_switched_off(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github = None)]
+#[case::consent_withdrawn(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github = Some(vec![]))]
+fn an_end_without_an_outcome_says_what_is_left_behind(#[case] change: fn(&mut Case)) {
+    let mut case = asked(Github, json!({}));
+    case.passes();
+    change(&mut case);
+    case.work(DAY);
+    let message = case.rollback("back").status.unwrap().message.unwrap();
+    assert!(message.ends_with("it may go on"), "{message}");
 }
 
 #[rstest]
@@ -144,60 +200,4 @@ fn only_errors_that_may_pass_are_waited_out() {
     assert!(
         [429, 500, 502].iter().all(passes) && ![301, 401, 403, 404, 409, 422].iter().any(passes)
     );
-}
-
-fn next(spec: &Value, status: &Value, consent: &str, was_started: bool) -> Action {
-    let Deployment::Argocd(deployment) = deployment(Argocd, json!({})) else { panic!() };
-    let metadata = json!({ "annotations": { "belay.dev/moved-by": consent } });
-    deployment.next(&json!({ "metadata": metadata, "spec": spec, "status": status }), was_started)
-}
-
-#[rstest]
-#[case::first_the_patch("b", "Succeeded", "", false, "Patch")]
-#[case::then_the_sync("1234567", "Succeeded", "", false, "Sync")]
-#[case::after_an_earlier_attempt("1234567", "Failed", "uid-back/0", false, "Sync")]
-#[case::somebody_elses_sync("b", "Running", "", false, "Pending")]
-#[case::ours_runs("1234567", "Running", "uid-back/1", false, "Pending")]
-#[case::ours_is_found_after_a_crash("1234567", "Succeeded", "uid-back/1", false, "Succeeded")]
-#[case::ours_failed("1234567", "Error", "uid-back/1", true, "Failed")]
-#[case::another_revision("c", "Succeeded", "uid-back/1", true, "Superseded")]
-#[case::a_later_operation("1234567", "Succeeded", "", true, "Superseded")]
-fn an_application_says_what_comes_next(
-    #[case] revision: &str,
-    #[case] phase: &str,
-    #[case] mark: &str,
-    #[case] was_started: bool,
-    #[case] expected: &str,
-) {
-    let state = json!({ "phase": phase, "operation": { "info": [{ "name": "belay-rollback", "value": mark }] } });
-    let action = match next(
-        &json!({ "source": { "targetRevision": revision } }),
-        &json!({ "operationState": state }),
-        "shop/web",
-        was_started,
-    ) {
-        Action::Report(answer) => format!("{:?}", answer.state),
-        action => format!("{action:?}"),
-    };
-    assert!(action.starts_with(expected), "{action}");
-}
-
-#[rstest]
-#[case("shop/web", "https://git.example/acme/web.git", true)]
-#[case("shop/web", "git@git.example:acme/web", true)]
-#[case("shop/web", "https://git.example/not-acme/web", false)]
-#[case("bank/web", "https://git.example/acme/web", false)]
-fn only_the_releases_own_source_is_moved_and_only_with_consent(
-    #[case] consent: &str,
-    #[case] url: &str,
-    #[case] is_moved: bool,
-) {
-    let spec = |revision| json!({ "sources": [{ "chart": "base", "targetRevision": "1" }, { "repoURL": url, "targetRevision": revision }] });
-    match next(&spec("b"), &Value::Null, consent, false) {
-        Action::Patch(request) if is_moved => {
-            assert_eq!(request["patch"], json!({ "spec": spec("1234567") }).to_string());
-        }
-        Action::Report(answer) if !is_moved => assert_eq!(answer.state, State::Refused),
-        action => panic!("{action:?}"),
-    }
 }

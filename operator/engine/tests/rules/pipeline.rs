@@ -4,6 +4,7 @@ use belay_api::{
     reasons::Rejection,
     rollback::{Driver, InitiatorType::User},
 };
+use belay_engine::driver::State;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use rstest::rstest;
 
@@ -148,4 +149,42 @@ fn a_rollback_goes_to_the_latest_healthy_release_or_where_it_says(
             .unwrap()),
         to.map(name_of)
     );
+}
+
+#[test]
+fn the_oldest_is_the_one_whose_deployment_ended_first() {
+    let mut case = Case::pipeline(&[]);
+    for (id, end) in [("c", 30), ("b", 20), ("a", 10)] {
+        case.wait(60);
+        case.record(id, "deployment-end-time", &at(end).to_string());
+    }
+    case.deploy("d");
+    case.limit_releases("3");
+    case.passes();
+    assert_eq!(["a", "b", "c"].map(|id| case.has_release(id)), [false, true, true]);
+}
+
+#[rstest]
+#[case::a_new_release("c", "", "b")]
+#[case::an_earlier_one("a", "", "b")]
+#[case::named("c", &name_of("b"), "b")]
+#[case::further_back("c", &name_of("a"), "a")]
+fn after_a_half_failed_deployment_the_last_good_release_can_be_deployed_again(
+    #[case] failed: &str,
+    #[case] named: &str,
+    #[case] to: &str,
+) {
+    let mut case = Case::pipeline(&["a", "b"]);
+    case.record(failed, "deployment-start-time", &at(case.now).to_string());
+    case.outside.state = Some(State::Succeeded);
+    case.wait(60);
+    case.ask_back("back", named, User).driver = Driver::Github;
+    case.passes();
+    assert_eq!(
+        (&*case.outcome("back"), &*case.says(to, "Active").0),
+        ("DeploymentSucceeded", "True/Annotated")
+    );
+    case.ask_back("again", &name_of(to), User).driver = Driver::Github;
+    case.passes();
+    assert_eq!((&*case.outcome("again"), case.outside.requests.len()), ("Rejected", 1));
 }

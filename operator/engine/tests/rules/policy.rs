@@ -3,11 +3,12 @@
 use belay_api::{
     annotations::TargetAnnotation,
     conditions::find,
+    policy::TemplateSpec,
     rollback::{Driver, InitiatorType},
 };
 use belay_engine::driver::State;
 use rstest::rstest;
-use serde_json::{from_value, json};
+use serde_json::{Value, from_value, json};
 
 use crate::case::{Case, DAY, Fate, HOUR, at, image, name_of};
 
@@ -144,7 +145,7 @@ fn a_failed_rollout_is_rolled_back_once_whatever_on_failure_says(
 
 #[test]
 fn it_leaves_a_release_alone_that_a_person_has_tried_to_roll_back() {
-    let mut case = pipeline(State::Refused);
+    let mut case = pipeline(State::Abandoned);
     case.ask_back("by-hand", "", InitiatorType::User).driver = Driver::Github;
     case.judge("b", "Smoke", "False");
     assert_eq!(case.policies("Automated"), [ARMED]);
@@ -183,7 +184,7 @@ fn without_a_way_back_it_says_so_and_fires_when_there_is_one() {
     case.judge("a", "Healthy", "False");
     case.judge("b", "Smoke", "False");
     assert_eq!(case.policies("RollbackBlocked"), ["True/NoReleaseToGoTo"]);
-    assert_eq!(case.plan().wake, None);
+    assert_eq!(case.work(DAY), []);
     case.judge("a", "Healthy", "True");
     assert_eq!(case.policies("RollbackBlocked"), ["False/NotBlocked"]);
     assert_eq!(case.says("a", "Active").0, "True/Annotated");
@@ -191,7 +192,7 @@ fn without_a_way_back_it_says_so_and_fires_when_there_is_one() {
 
 #[test]
 fn a_rollback_that_fails_is_reported_and_not_repeated() {
-    let mut case = pipeline(State::Refused);
+    let mut case = pipeline(State::Abandoned);
     case.judge("b", "Smoke", "False");
     assert_eq!(case.policies("Automated"), [LATCHED]);
     assert!(
@@ -200,4 +201,81 @@ fn a_rollback_that_fails_is_reported_and_not_repeated() {
             .contains("did not succeed: so it goes")
     );
     assert_eq!(case.rollbacks().len(), 1);
+}
+
+impl Case {
+    fn template_spec(&mut self) -> &mut TemplateSpec {
+        let template = self.observed.automation.policies[0].spec.rollback_template.as_mut();
+        template.unwrap().spec.as_mut().unwrap()
+    }
+
+    fn policy_text(&self) -> String {
+        json!(self.observed.automation.policies[0].status).to_string()
+    }
+}
+
+#[rstest]
+#[case::no_driver(|case: &mut Case| case.template_spec().driver = None, "set rollbackTemplate.spec.driver")]
+#[case::driver_off(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github = None, "allowDeployments is not set")]
+#[case::no_consent(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github = Some(vec![]), "lacks shop=acme/web")]
+#[case::bad_option(|case: &mut Case| case.template_spec().driver = Some(Driver::Argocd), "environment is none of")]
+#[case::refused(|case: &mut Case| case.outside.first_state = Some(State::Refused), "so it goes")]
+fn what_would_reject_its_rollback_is_reported_at_once_and_does_not_use_it_up(
+    #[case] spoil: fn(&mut Case),
+    #[case] words: &str,
+) {
+    let mut case = pipeline(State::Succeeded);
+    let drivers = case.outside.drivers.clone();
+    spoil(&mut case);
+    assert_eq!(case.policies("Automated"), ["False/CannotRollBack"]);
+    assert!(case.policy_text().contains(words), "{}", case.policy_text());
+    case.judge("b", "Smoke", "False");
+    assert_eq!(case.policies("RollbackBlocked"), ["True/CannotRollBack"]);
+    case.template_spec().driver = Some(Driver::Github);
+    (case.outside.drivers, case.outside.first_state) = (drivers, None);
+    assert_eq!(case.policies("Automated"), [LATCHED]);
+    assert_eq!(case.says("a", "Active").0, "True/Annotated");
+}
+
+#[test]
+fn a_followed_workload_takes_no_driver() {
+    let mut case = followed();
+    case.template_spec().driver = Some(Driver::Argocd);
+    assert_eq!(case.policies("Automated"), ["False/CannotRollBack"]);
+}
+
+#[test]
+fn a_server_that_is_away_is_reported_and_the_policy_still_fires() {
+    let mut case = pipeline(State::Succeeded);
+    case.outside.first_state = Some(State::Pending);
+    assert_eq!(case.policies("Automated"), [ARMED]);
+    assert!(case.policy_text().contains("so it goes"));
+    case.judge("b", "Smoke", "False");
+    assert_eq!(case.policies("Automated"), [LATCHED]);
+}
+
+#[rstest]
+#[case::analysis_is_off(None, "analysis is off")]
+#[case::another_purpose(Some(("health", json!({}))), "no analysis template applies to b")]
+#[case::skipped(Some(("rollback", json!({ "templates": [{}] }))), "is skipped")]
+fn it_says_that_nothing_writes_its_condition_until_a_template_does(
+    #[case] template: Option<(&str, Value)>,
+    #[case] words: &str,
+) {
+    let mut case = Case::pipeline(&["a", "b"]).with_policy("RollbackRequired", "True");
+    if let Some((name, spec)) = template {
+        case.template(name, &spec);
+    }
+    assert_eq!(case.policies("Automated"), ["False/NothingToWatch"]);
+    assert!(case.policy_text().contains(words), "{}", case.policy_text());
+    case.template("rollback", &json!({}));
+    assert_eq!(case.policies("Automated"), [ARMED]);
+}
+
+#[test]
+fn with_nothing_to_watch_it_still_fires_if_a_test_writes_the_condition() {
+    let mut case = Case::pipeline(&["a", "b"]).with_policy("RollbackRequired", "True");
+    assert_eq!(case.policies("Automated"), ["False/NothingToWatch"]);
+    case.judge("b", "RollbackRequired", "True");
+    assert_eq!(case.policies("Automated"), [LATCHED]);
 }

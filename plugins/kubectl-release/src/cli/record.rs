@@ -27,12 +27,18 @@ pub struct RecordArgs {
     /// Something else that was deployed with it; repeatable
     #[arg(long, value_name = "NAME=ID", value_parser = pair)]
     pub revision: Vec<(String, String)>,
+    /// Where such a revision is from: a repository URL, OWNER/NAME or a chart name; repeatable
+    #[arg(long, value_name = "NAME=SOURCE", value_parser = pair)]
+    pub revision_source: Vec<(String, String)>,
     /// A label of the Release, which analysis templates must have too; repeatable
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     pub label: Vec<(String, String)>,
     /// A label selector of more analysis templates
     #[arg(long, value_name = "LABELS")]
     pub analysis_selector: Option<String>,
+    /// Leave out the cluster-wide analysis templates labelled global=true
+    #[arg(long)]
+    pub no_global_analysis: bool,
     /// Only record that the deployment starts now; the Release does not become active
     #[arg(long)]
     pub starting: bool,

@@ -90,6 +90,9 @@ fn policy(policy: &AutomatedRollbackPolicy) -> Row {
         (Some(one), _) if one.status != "True" => {
             return Row::of(label, Icon::Warn, one, explain::<AutomatedReason>(&one.reason));
         }
+        (Some(one), _) if !one.message.is_empty() => {
+            (Icon::Warn, format!("may not be able to roll back: {}", one.message))
+        }
         (Some(_), _) => (
             Icon::Good,
             format!("rolls back on {}={}", trigger.condition_type, trigger.condition_status),

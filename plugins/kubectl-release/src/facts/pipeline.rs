@@ -17,7 +17,7 @@ use super::{
 use crate::{print::Icon, read::Snapshot};
 
 /// How it stands.
-pub fn rows(snapshot: &Snapshot) -> Vec<Row> {
+pub fn rows(snapshot: &Snapshot, prefix: Option<&AnnotationPrefix>) -> Vec<Row> {
     let active = active(snapshot);
     let (icon, text) = match active {
         Some(active) => (Icon::Good, format!("{} ({})", release_tag(active), name(active))),
@@ -52,10 +52,32 @@ pub fn rows(snapshot: &Snapshot) -> Vec<Row> {
     let rollback = snapshot.rollbacks.values().find(is_recent).map(rollback);
     [release]
         .into_iter()
+        .chain(unfinished(snapshot, prefix))
         .chain(unparsable)
         .chain(automation::rows(snapshot))
         .chain(rollback)
         .collect()
+}
+
+fn unfinished(snapshot: &Snapshot, prefix: Option<&AnnotationPrefix>) -> Option<Row> {
+    let settings = Settings { prefix: snapshot.prefix(prefix), ..Settings::default() };
+    let (target, facts) = (snapshot.name.parse().ok()?, facts(snapshot));
+    let (release, start) = facts.unfinished_deployment(&target, &settings)?;
+    let text = format!(
+        "{} ({}) began at {start:.0} and has not ended; if it failed: kubectl release rollback {target} -n {}",
+        release_tag(release),
+        name(release),
+        snapshot.namespace
+    );
+    Some(Row { label: "Deployment", icon: Icon::Warn, text, explanation: None })
+}
+
+fn facts(snapshot: &Snapshot) -> PipelineFacts {
+    PipelineFacts {
+        releases: snapshot.releases.values().cloned().collect(),
+        rollbacks: snapshot.rollbacks.values().cloned().collect(),
+        ..PipelineFacts::default()
+    }
 }
 
 fn rollback(rollback: &Rollback) -> Row {
@@ -81,10 +103,7 @@ pub fn plan(
 ) -> Result<Plan, NoPlan> {
     let target =
         snapshot.name.parse::<TargetName>().map_err(|error| NoPlan::Unknown(error.to_string()))?;
-    let facts = PipelineFacts {
-        releases: snapshot.releases.values().cloned().collect(),
-        ..PipelineFacts::default()
-    };
+    let facts = facts(snapshot);
     let settings = Settings { prefix, ..Settings::default() };
     let ask = |named: Option<&str>| {
         Ok(foresee_pipeline_rollback(&target, &facts, &settings, named, wish.force))

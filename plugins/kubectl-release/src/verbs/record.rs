@@ -1,10 +1,9 @@
 //! `record`: the Release of what a pipeline deploys. Running it again changes only its annotations.
 
-use std::iter;
-
 use belay_api::{
     Release, ReleaseTarget,
     annotations::{ReleaseAnnotation, TargetAnnotation},
+    conditions::{ANALYSIS_STARTED, ConditionStatus::True, status},
     names::{release_name, target_label},
     release::{ReleaseConfig, Revision},
 };
@@ -22,12 +21,12 @@ use crate::{
     read::{api::kind_of, snapshot::installed},
 };
 
-/// Runs it.
+/// Creates or updates the Release.
 ///
 /// # Errors
-/// Belay follows a workload of this target, or the API server refuses.
+/// Belay follows a workload of this target, an option cannot take effect, or the API server refuses.
 pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let (release, patch) = release(args, session);
+    let (release, patch) = release(args, session)?;
     if args.change.dry_run == DryRun::Client {
         return say(&release, "recorded", &args.change, session);
     }
@@ -56,43 +55,102 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
         }
         created => created,
     };
-    say(&written?, "recorded", &args.change, session)
+    let written = written?;
+    let exit = say(&written, "recorded", &args.change, session)?;
+    let stored: Release = written
+        .try_parse()
+        .map_err(|error| Error::other(format!("read releases.belay.dev \"{name}\": {error}")))?;
+    let chooses_templates =
+        !args.label.is_empty() || args.analysis_selector.is_some() || args.no_global_analysis;
+    let is = |kind| stored.status.as_ref().is_some_and(|it| status(&it.conditions, kind) == True);
+    if chooses_templates && is("Active") && is(ANALYSIS_STARTED) {
+        session.out.note(format!(
+            "note: the analysis of {name} has begun; labels and analysis options apply to its next activation"
+        ))?;
+    }
+    // The deployment is on record either way, so that the active Release is the one that runs.
+    let asked = revisions(args)?;
+    let differs = |asked: &&Revision| {
+        let mut kept = stored.config().revisions.iter().filter(|one| one.name == asked.name);
+        asked.source.is_some()
+            && kept.any(|one| {
+                one.source != asked.source || asked.type_.is_some() && one.type_ != asked.type_
+            })
+    };
+    match asked.iter().find(differs) {
+        None => Ok(exit),
+        Some(revision) => Err(Error::other(format!(
+            "record the source {} of the revision {}: {name} exists with another source or none, which cannot change",
+            revision.source.as_deref().unwrap_or_default(),
+            revision.name
+        ))
+        .hint(format!(
+            "kubectl delete releases.belay.dev {name} -n {}, then record it again",
+            cluster.namespace
+        ))),
+    }
+}
+
+fn revisions(args: &RecordArgs) -> Result<Vec<Revision>, Error> {
+    let mut revisions = vec![Revision {
+        name: "application".to_owned(),
+        id: args.id.clone(),
+        source: args.repo.as_ref().map(ToString::to_string).or_else(|| args.source.clone()),
+        type_: args.repo.as_ref().map(|_| "github".to_owned()),
+        metadata: None,
+    }];
+    for (name, id) in &args.revision {
+        if revisions.iter().any(|one| one.name == *name) {
+            return Err(Error::usage(format!(
+                "--revision {name}: that revision has an id already"
+            )));
+        }
+        revisions.push(Revision { name: name.clone(), id: id.clone(), ..Revision::default() });
+    }
+    for (name, source) in &args.revision_source {
+        let revision = revisions.iter_mut().find(|one| one.name == *name && one.source.is_none());
+        let revision = revision.ok_or_else(|| {
+            Error::usage(format!(
+                "--revision-source {name}: no --revision of that name lacks a source"
+            ))
+        })?;
+        revision.source = Some(source.clone());
+    }
+    Ok(revisions)
 }
 
 /// The Release, and the merge patch for one that exists.
-fn release(args: &RecordArgs, session: &Session<'_>) -> (DynamicObject, Value) {
-    use ReleaseAnnotation::{Active, AnalysisSelector, DeploymentEndTime, DeploymentStartTime};
-    let revision = |name: &str, id: &str| Revision {
-        name: name.to_owned(),
-        id: id.to_owned(),
-        ..Revision::default()
+fn release(args: &RecordArgs, session: &Session<'_>) -> Result<(DynamicObject, Value), Error> {
+    use ReleaseAnnotation::{
+        Active, AnalysisSelector, DeploymentEndTime, DeploymentStartTime, NoGlobalAnalysis,
     };
-    let application = Revision {
-        source: args.repo.as_ref().map(ToString::to_string).or_else(|| args.source.clone()),
-        type_: args.repo.as_ref().map(|_| "github".to_owned()),
-        ..revision("application", &args.id)
-    };
-    let revisions = iter::once(application)
-        .chain(args.revision.iter().map(|(name, id)| revision(name, id)))
-        .collect();
+    let revisions = revisions(args)?;
     let config =
         ReleaseConfig { target_name: args.name.to_string(), revisions, workload_ref: None };
     let name = release_name(&args.name, &config.signature());
     let mut release =
         DynamicObject::new(&name, &kind_of::<Release>()).data(json!({ "config": config }));
     let prefix = session.global.annotation_prefix.clone().unwrap_or_default();
-    release.labels_mut().extend(args.label.iter().cloned());
     release.labels_mut().insert(prefix.key(TargetAnnotation::Target), target_label(&args.name));
     release.labels_mut().insert(pipeline_label(&prefix), "true".to_owned());
+    for (key, value) in &args.label {
+        let label = release.labels_mut().entry(key.clone()).or_insert_with(|| value.clone());
+        if label != value {
+            return Err(Error::usage(format!(
+                "--label {key}={value}: that label is already {label}"
+            )));
+        }
+    }
     let time = if args.starting { DeploymentStartTime } else { DeploymentEndTime };
     let annotations = [
         (time, Some(format!("{:.0}", session.out.now()))),
         (Active, (!args.starting).then(|| "true".to_owned())),
         (AnalysisSelector, args.analysis_selector.clone()),
+        (NoGlobalAnalysis, args.no_global_analysis.then(|| "true".to_owned())),
     ];
     release
         .annotations_mut()
         .extend(annotations.into_iter().filter_map(|(key, value)| Some((prefix.key(key), value?))));
     let patch = json!({ "metadata": release.metadata });
-    (release, patch)
+    Ok((release, patch))
 }

@@ -30,7 +30,10 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
     let snapshot = cluster.snapshot(&cluster.namespace, &args.name, parts).await;
     let (mut chain, rows) = if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref())
     {
-        (Chain { title: rows::title(&snapshot), ..Chain::default() }, pipeline::rows(&snapshot))
+        (
+            Chain { title: rows::title(&snapshot), ..Chain::default() },
+            pipeline::rows(&snapshot, session.global.annotation_prefix.as_ref()),
+        )
     } else {
         snapshot.required_target()?;
         (of(&snapshot, session), automation::rows(&snapshot))

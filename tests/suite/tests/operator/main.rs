@@ -8,6 +8,7 @@ mod clocks;
 mod columns;
 mod containers;
 mod debug;
+mod drivers;
 mod failing;
 mod github;
 mod hold;

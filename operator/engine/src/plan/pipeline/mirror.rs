@@ -26,13 +26,16 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Pipeline, by_age};
 use crate::plan::{
-    Step, analysis_failure,
+    Step,
+    analysis::has_started,
+    analysis_failure,
     fields::{created, is_same, last_activation, name, open_activation, tag},
     objects::{put, update_release},
     planner::{Draft, precondition},
     record::activate,
     whole_second,
 };
+use crate::stored;
 
 pub(super) fn mark_active(release: &Release, active: bool) -> Step {
     Step::MarkActive {
@@ -51,7 +54,7 @@ impl Pipeline<'_, '_> {
         let next =
             all().filter(|one| claims(one) && open_activation(one).is_none()).min_by_key(|one| {
                 let created = created(&one.metadata);
-                (self.time(one, DeploymentEndTime).ok().flatten().or(created), created, name(one))
+                (self.ended(one).or(created), created, name(one))
             });
         let stays = |one: &Release| claims(one) && next.is_none() && self.history.is_active(one);
         if let Some(old) = all().find(|one| open_activation(one).is_some() && !stays(one)) {
@@ -78,7 +81,16 @@ impl Pipeline<'_, '_> {
         has(DeploymentStartTime) && !has(DeploymentEndTime)
     }
 
-    fn time(&self, release: &Release, key: ReleaseAnnotation) -> Result<Option<Timestamp>, String> {
+    /// When its deployment last ended, as the pipeline says.
+    pub(super) fn ended(&self, release: &Release) -> Option<Timestamp> {
+        self.time(release, DeploymentEndTime).ok().flatten()
+    }
+
+    pub(super) fn time(
+        &self,
+        release: &Release,
+        key: ReleaseAnnotation,
+    ) -> Result<Option<Timestamp>, String> {
         let Some(text) = self.history.annotation(release, key) else { return Ok(None) };
         let time = text.parse().ok().filter(|time: &Timestamp| time.as_second() >= 5);
         time.map(Some).ok_or_else(|| {
@@ -93,7 +105,8 @@ impl Pipeline<'_, '_> {
             history.annotation(release, PreviousRelease).and_then(|one| history.release(one));
         // Times are whole seconds, so the one that made room says for whom.
         let made_room = |one: &Release| {
-            last_activation(one).map(|last| last.message == Some(replaced_by(release)))
+            last_activation(one)
+                .map(|last| last.message == Some(stored::replaced_by(name(release))))
         };
         let ran = history.releases.iter().copied().filter(|one| last_activation(one).is_some());
         let last = ran.max_by(|one, other| {
@@ -136,7 +149,8 @@ impl Pipeline<'_, '_> {
                 if self.is_good(release) { Verdict::Healthy } else { Verdict::Superseded };
             (ActiveReason::Superseded, ReleaseReadyReason::Superseded, verdict)
         };
-        let (message, has_failed) = (next.map(replaced_by), analysis_failure(release).is_some());
+        let (message, has_failed) =
+            (next.map(|next| stored::replaced_by(name(next))), analysis_failure(release).is_some());
         put(
             &mut status.conditions,
             ReleaseState::from(active),
@@ -165,6 +179,10 @@ impl Pipeline<'_, '_> {
                 now,
             );
         }
+        // Analysis was switched off before it began.
+        if self.facts.automation.analysis.is_none() && !has_started(release) {
+            self.history.no_analysis(status);
+        }
         // Times that are left over from an earlier activation do not count.
         let earlier = status.activations.iter().nth_back(1).and_then(|one| one.end_time.clone());
         let [start, end] = [DeploymentStartTime, DeploymentEndTime].map(|key| {
@@ -191,13 +209,9 @@ impl Pipeline<'_, '_> {
             )),
         };
         let (reason, holds, message) = match start.and(end).and(active) {
-            Ok(()) => (AnnotationsValidReason::Valid, True, format!("{prefix}/* was read")),
+            Ok(()) => (AnnotationsValidReason::Valid, True, stored::annotations_read(prefix)),
             Err(why) => (AnnotationsValidReason::Unparsable, False, why),
         };
         put(&mut status.conditions, ReleaseState::from(reason), holds, &message, now);
     }
-}
-
-fn replaced_by(next: &Release) -> String {
-    format!("replaced by {}", name(next))
 }

@@ -2,14 +2,17 @@
 
 mod drive;
 mod mirror;
+mod probe;
 
 use std::cmp::Ordering;
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Release, TargetName,
-    annotations::ReleaseAnnotation,
+    annotations::ReleaseAnnotation::{self, DeploymentStartTime},
+    conditions::{self, ConditionStatus},
     names::ShortHash,
     reasons::{ActiveReason, HealthyReason, Rejection},
+    rollback::Driver,
 };
 use jiff::Timestamp;
 
@@ -21,7 +24,7 @@ use super::{
     planner::Draft,
     policy::NO_WAY_BACK,
 };
-use crate::{observed::PipelineFacts, settings::Settings};
+use crate::{observed::PipelineFacts, settings::Settings, stored};
 
 /// The label by which the plugin lists Releases from pipelines without reading all others.
 pub fn pipeline_label(prefix: &AnnotationPrefix) -> String {
@@ -31,14 +34,14 @@ pub fn pipeline_label(prefix: &AnnotationPrefix) -> String {
 /// Whether a pipeline records this Release. One that a deleted workload left behind keeps its status,
 /// and so does one of an operator with another prefix.
 pub fn is_from_pipeline(release: &Release, prefix: &AnnotationPrefix) -> bool {
-    use ReleaseAnnotation::{Active, DeploymentEndTime, DeploymentStartTime, PreviousRelease};
+    use ReleaseAnnotation::{Active, DeploymentEndTime, PreviousRelease};
     let has = |key| {
         release.metadata.annotations.as_ref().is_some_and(|all| all.contains_key(&prefix.key(key)))
     };
     [Active, DeploymentStartTime, DeploymentEndTime, PreviousRelease].into_iter().any(has)
         || release.status.is_none() && release.config().workload_ref.is_none()
         || condition(release, "AnnotationsValid")
-            .is_some_and(|one| one.message.starts_with(&format!("{prefix}/")))
+            .is_some_and(|one| stored::is_about_prefix(&one.message, prefix))
 }
 
 /// Decides what to do about a target that no followed workload has.
@@ -73,11 +76,27 @@ pub fn foresee_pipeline_rollback(
     force: bool,
 ) -> Foreseen {
     let own = |release| name(release).to_owned();
-    Pipeline::with(target, facts, settings, Timestamp::UNIX_EPOCH, |pipeline| Foreseen {
-        from: pipeline.current().map(own),
-        to: pipeline.resolve(named, force).map(|(_, to)| own(to)),
-        ways: pipeline.ways_back().into_iter().map(own).collect(),
+    Pipeline::with(target, facts, settings, Timestamp::UNIX_EPOCH, |pipeline| {
+        let route = pipeline.resolve(named, force, false);
+        Foreseen {
+            from: route.ok().map(|(from, _)| from).or_else(|| pipeline.current()).map(own),
+            to: route.map(|(_, to)| own(to)),
+            ways: pipeline.destinations().into_iter().map(own).collect(),
+        }
     })
+}
+
+impl PipelineFacts {
+    /// The Release that the pipeline has begun to deploy over the active one and not finished, and since when.
+    pub fn unfinished_deployment<'a>(
+        &'a self,
+        target: &'a TargetName,
+        settings: &'a Settings,
+    ) -> Option<(&'a Release, Timestamp)> {
+        Pipeline::with(target, self, settings, Timestamp::UNIX_EPOCH, |pipeline| {
+            pipeline.unfinished()
+        })
+    }
 }
 
 struct Pipeline<'h, 'a> {
@@ -125,29 +144,80 @@ impl<'a> Pipeline<'_, 'a> {
             return None;
         }
         let analysis = facts.automation.analysis.as_ref();
-        let way_back = self.ways_back().first().map(|one| name(one));
-        let policies = history.policy_steps(&facts.automation.policies, |_| {
-            way_back.is_none().then_some(NO_WAY_BACK)
-        });
         // Only the Releases of a workload have images.
-        history
+        let record = history
             .restore_status(|status| status.images.clear())
             .or_else(|| self.mirror(draft))
             .or_else(|| history.record_analysis(analysis?, Deployer::Pipeline, draft))
-            .or_else(|| self.roll_back(draft))
-            .or(policies.rollback)
+            .or_else(|| history.close_analysis(analysis?, draft));
+        // Where a Rollback goes depends on the templates that have just been asked for.
+        if record.is_some() || !draft.look.is_empty() {
+            return record;
+        }
+        if let Some(step) = self.roll_back(draft) {
+            return Some(step);
+        }
+        let way_back = self.ways_back().first().map(|one| name(one));
+        let policies = history.policy_steps(
+            &facts.automation,
+            Deployer::Pipeline,
+            |_| way_back.is_none().then_some(NO_WAY_BACK),
+            |rollback| self.readiness(rollback, draft),
+        );
+        policies
+            .rollback
             .or(policies.status)
             .or_else(|| {
                 history.active.filter(|active| !self.is_deploying(active))?;
-                history.start_analysis(analysis?, Deployer::Pipeline, draft)
+                history.start_analysis(
+                    analysis?,
+                    Deployer::Pipeline,
+                    policies.lacks_template,
+                    draft,
+                )
             })
             .or_else(|| {
                 // The newest may be about to become active.
                 let newest = history.releases.iter().max_by_key(|one| created(&one.metadata))?;
-                let is_needed =
-                    |one: &Release| [way_back, Some(name(newest))].contains(&Some(name(one)));
-                history.cull(&facts.release_limit, is_needed, by_age)
+                let needed =
+                    [way_back, Some(name(newest)), self.unfinished().map(|(one, _)| name(one))];
+                let age = |one: &Release| {
+                    let created = created(&one.metadata);
+                    (self.ended(one).or(created), created)
+                };
+                history.cull(
+                    &facts.release_limit,
+                    |one| needed.contains(&Some(name(one))),
+                    |one, other| age(one).cmp(&age(other)).then_with(|| by_age(one, other)),
+                )
             })
+    }
+
+    /// The Release whose deployment began after the active one's ended, and has not ended; and when it began.
+    fn unfinished(&self) -> Option<(&'a Release, Timestamp)> {
+        let (history, active) = (&self.history, self.history.active?);
+        let status = active.status.as_ref()?;
+        let ended = status.progress.as_ref().and_then(|one| one.succeeded_time.as_ref());
+        let since = ended.unwrap_or(&last_activation(active)?.start_time).0;
+        let rolled_back = history
+            .rollbacks
+            .iter()
+            .filter(|one| one.spec.driver != Driver::Noop)
+            .filter_map(|one| one.status.as_ref())
+            .filter(|one| conditions::status(&one.conditions, "Succeeded") == ConditionStatus::True)
+            .filter_map(|one| Some(one.completion_time.as_ref()?.0))
+            .max();
+        let others = history.releases.iter().copied().filter(|one| !history.is_active(one));
+        others
+            .filter_map(|one| Some((one, self.time(one, DeploymentStartTime).ok()??)))
+            .filter(|(one, start)| {
+                let ran_until = last_activation(one).and_then(|last| last.end_time.as_ref());
+                *start >= since
+                    && [self.ended(one), ran_until.map(|end| end.0), rolled_back]
+                        .iter()
+                        .all(|end| *end < Some(*start))
+            })
+            .max_by_key(|(_, start)| *start)
     }
 
     /// The Release that is active, or was last.
@@ -181,19 +251,28 @@ impl<'a> Pipeline<'_, 'a> {
         is_healthy && condition(release, "RollbackRequired").is_none_or(|one| one.status != "True")
     }
 
+    /// Where a person's Rollback can go. After a half-finished deployment that is the active Release first.
+    fn destinations(&self) -> Vec<&'a Release> {
+        let active = self.unfinished().and(self.history.active).filter(|one| self.is_good(one));
+        active.into_iter().chain(self.ways_back()).collect()
+    }
+
     /// From where to where a Rollback goes.
     fn resolve(
         &self,
         named: Option<&str>,
         force: bool,
+        is_automatic: bool,
     ) -> Result<(&'a Release, &'a Release), Rejection> {
-        let from = self.current().ok_or(Rejection::NoReleaseToGoTo)?;
+        let current = self.current().ok_or(Rejection::NoReleaseToGoTo)?;
+        let route = |to: &'a Release| match self.unfinished() {
+            Some((unfinished, _)) if self.history.is_active(to) => (unfinished, to),
+            _ => (current, to),
+        };
         let Some(named) = named else {
-            return self
-                .ways_back()
-                .first()
-                .map(|to| (from, *to))
-                .ok_or(Rejection::NoReleaseToGoTo);
+            // A policy fires because the active Release is bad.
+            let ways = if is_automatic { self.ways_back() } else { self.destinations() };
+            return ways.first().map(|to| route(to)).ok_or(Rejection::NoReleaseToGoTo);
         };
         let is_of_another = |(target, _): (&str, _)| {
             target.parse().is_ok_and(|target| {
@@ -205,10 +284,12 @@ impl<'a> Pipeline<'_, 'a> {
                 Err(Rejection::OtherTarget)
             }
             None => Err(Rejection::ReleaseNotFound),
-            Some(to) if self.history.is_active(to) => Err(Rejection::AlreadyActive),
+            Some(to) if self.history.is_active(to) && self.unfinished().is_none() => {
+                Err(Rejection::AlreadyActive)
+            }
             Some(to) if !force && !self.is_good(to) => Err(Rejection::NotHealthy),
             Some(to) if !force && was_rolled_back(to) => Err(Rejection::Blocked),
-            Some(to) => Ok((from, to)),
+            Some(to) => Ok(route(to)),
         }
     }
 }

@@ -19,7 +19,7 @@ pub(super) fn one(
     snapshot: &Snapshot,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let rows = pipeline::rows(snapshot);
+    let rows = pipeline::rows(snapshot, session.global.annotation_prefix.as_ref());
     if let Some(format) = args.output.for_programs() {
         let active = automation::active(snapshot)
             .ok_or_else(|| Error::other(format!("no Release of {} is active", snapshot.name)))?;

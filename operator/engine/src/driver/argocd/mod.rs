@@ -1,0 +1,378 @@
+//! Argo CD: point an Application at the Release's revisions, and sync it.
+
+mod sources;
+mod syncs;
+
+use belay_api::{annotations::ApplicationAnnotation, limits::clip, names::is_dns1123_subdomain};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use self::{
+    sources::{Revision, Targets, assign, has, sources},
+    syncs::{Syncs, history_id},
+};
+use super::{Answer, Journal, Request, State, Wish, list, text};
+
+const OPTIONS: [&str; 3] = ["argocd_app_name", "argocd_app_namespace", "target_revision_name"];
+/// The name of the entry in an operation's `info` that marks it as Belay's.
+const MARK: &str = "belay-rollback";
+
+/// A sync to start.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Deployment {
+    /// The Application's name.
+    pub application: String,
+    /// Its namespace; empty for Argo CD's own.
+    pub namespace: String,
+    revisions: Vec<Revision>,
+    /// The id of the only revision, or of the one that `target_revision_name` names.
+    chosen: Option<String>,
+    /// The annotation by which the Application's owner consents.
+    consent: (String, String),
+}
+
+/// The Application before an attempt. Part of the stored [`Journal`].
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Baseline {
+    attempt: i32,
+    /// The `targetRevision` of each source that Belay changes, before the first attempt.
+    revisions: Targets,
+    /// Whether the sources have had the Release's revisions. They are never written a second time.
+    was_set: bool,
+    /// When the last operation started.
+    last_sync: String,
+    /// The id of the last entry in its history.
+    last_history: Option<i64>,
+}
+
+/// What an Application needs next. A write comes with the answer that holds if it succeeds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Action {
+    /// Nothing.
+    Report(Answer),
+    /// This request to `PATCH`.
+    Patch(Value, Answer),
+    /// This request to `POST …/sync`.
+    Sync(Value, Answer),
+}
+
+impl Deployment {
+    pub(super) fn of(wish: &Wish<'_>) -> Result<Self, String> {
+        let (spec, [name, namespace, revision]) = (&wish.rollback.spec, OPTIONS);
+        if let Some(unknown) =
+            spec.deployment_options.keys().find(|key| !OPTIONS.contains(&key.as_str()))
+        {
+            return Err(format!("{unknown} is none of {}", OPTIONS.join(", ")));
+        }
+        let object_name = |option| match wish.option(option)? {
+            Some(name) if !is_dns1123_subdomain(name) => {
+                Err(format!("{option} is not a valid name"))
+            }
+            name => Ok(name),
+        };
+        let chosen = match wish.option(revision)? {
+            Some(_) => Some(wish.revision(revision, None)?),
+            None => wish.revision(revision, None).ok(),
+        };
+        let running = wish.from.map(|from| &*from.config().revisions).unwrap_or_default();
+        let revisions = wish.to.config().revisions.iter().map(|one| Revision {
+            name: one.name.clone(),
+            id: one.id.clone(),
+            source: one.source.clone(),
+            // An image is named by the manifests, and goes back with them.
+            is_required: one.type_.as_deref() != Some("container_image")
+                && !running.iter().any(|other| (&other.name, &other.id) == (&one.name, &one.id)),
+        });
+        let target = &spec.to_release_ref.target;
+        Ok(Self {
+            application: object_name(name)?.unwrap_or(target).to_owned(),
+            namespace: object_name(namespace)?.unwrap_or_default().to_owned(),
+            revisions: revisions.collect(),
+            chosen: chosen.map(|one| one.id.clone()),
+            consent: (
+                wish.prefix.key(ApplicationAnnotation::MovedBy),
+                format!("{}/{target}", wish.namespace),
+            ),
+        })
+    }
+
+    /// What follows from the Application as it is; `null` for one that Argo CD does not show.
+    pub fn next(&self, application: &Value, request: &Request) -> Action {
+        let targets = match self.targets(application) {
+            Ok(targets) => targets,
+            Err(why) => {
+                return Action::Report(request.read_failed(self.answer(State::Refused, &why)));
+            }
+        };
+        let Some((journal, baseline)) = request
+            .journal
+            .as_ref()
+            .and_then(|journal| Some((journal, journal.application.as_ref()?)))
+            .filter(|(_, baseline)| request.withdraw || baseline.attempt == request.attempt)
+        else {
+            return Action::Report(self.begin(application, &targets, request));
+        };
+        let mark = format!("{}/{}", request.rollback, request.attempt);
+        let id = format!("{}/{mark}", self.application);
+        let mark = json!({ "name": MARK, "value": mark });
+        let syncs = Syncs { application, targets: &targets, baseline, mark: &mark };
+        let attempt = Attempt { deployment: self, request, journal, syncs };
+        let has_begun = attempt.has_begun();
+        match attempt.next() {
+            Action::Report(answer) if has_begun => {
+                Action::Report(Answer { id: Some(id), ..answer })
+            }
+            Action::Sync(body, answer) => Action::Sync(body, Answer { id: Some(id), ..answer }),
+            action => action,
+        }
+    }
+
+    /// The answer while a sync window forbids syncs, from `GET …/syncwindows`.
+    pub fn wait_for_window(&self, windows: &Value) -> Option<Answer> {
+        let why =
+            "a sync window forbids syncs; Belay waits for it, or set manualSync on that window";
+        (windows["canSync"] == false).then(|| self.answer(State::Pending, why))
+    }
+
+    /// What a refused write means. Argo CD answers 400 while a Git host is away, and 403 in a sync window
+    /// or when its own read of Kubernetes fails. Only a revision that does not exist is hopeless.
+    pub fn write_failed(attempt: &str, status: u16, body: &Value) -> Answer {
+        let (answer, detail) = (Answer::of_status(attempt, status, body), text(&body["message"]));
+        match status {
+            400 if detail.contains("unable to resolve") => answer,
+            403 if detail.contains("sync window") => {
+                Answer::new(State::Pending, format!("{attempt}: {detail:.500}; Belay waits for it"))
+            }
+            _ => answer.retried(),
+        }
+    }
+
+    fn answer(&self, state: State, what: &str) -> Answer {
+        Answer::new(state, format!("Application {}: {what}", self.application))
+    }
+
+    fn targets(&self, application: &Value) -> Result<Targets, String> {
+        let (key, value) = &self.consent;
+        if application["metadata"]["annotations"][key] != *value {
+            // The same words for all three, so that a tenant learns nothing about others' Applications.
+            return Err(format!(
+                "it does not exist, the operator's token cannot read it, or it lacks the annotation {key}: {value}"
+            ));
+        }
+        assign(&application["spec"], &self.revisions, self.chosen.as_deref())
+    }
+
+    /// Proposes the journal of an attempt.
+    fn begin(&self, application: &Value, targets: &Targets, request: &Request) -> Answer {
+        let (journal, status) =
+            (request.journal.clone().unwrap_or_default(), &application["status"]);
+        let first = journal.application.clone().unwrap_or_else(|| {
+            let mut revisions = current(application, targets);
+            revisions.retain(|at, id| targets.get(at) != Some(id));
+            Baseline { was_set: revisions.is_empty(), revisions, ..Baseline::default() }
+        });
+        let baseline = Baseline {
+            attempt: request.attempt,
+            last_sync: text(&status["operationState"]["startedAt"]).to_owned(),
+            last_history: list(&status["history"]).last().map(history_id),
+            ..first
+        };
+        let journal = Journal { rollback: request.rollback.clone(), ..journal };
+        self.store(journal, baseline, targets, "it can be rolled back")
+    }
+
+    fn store(&self, journal: Journal, baseline: Baseline, targets: &Targets, what: &str) -> Answer {
+        let left_behind = format!(
+            "Application {} {} targetRevision {}{}, which its next sync deploys",
+            self.application,
+            if baseline.was_set { "keeps" } else { "may have" },
+            shown(targets),
+            if baseline.revisions.is_empty() {
+                String::new()
+            } else {
+                format!(" instead of {}", shown(&baseline.revisions))
+            },
+        );
+        let journal = Journal { left_behind, application: Some(baseline), ..journal };
+        Answer { journal: Some(journal), ..self.answer(State::Pending, what) }
+    }
+
+    /// A JSON patch that sets these revisions, unless consent or the sources have changed since the read.
+    fn patch(&self, application: &Value, revisions: &Targets) -> Value {
+        let (spec, (key, value)) = (&application["spec"], &self.consent);
+        let test = |path, value: &Value| json!({ "op": "test", "path": path, "value": value });
+        let mut patch =
+            vec![test(format!("/metadata/annotations/{}", key.replace('/', "~1")), &json!(value))];
+        for (at, source) in sources(spec).iter().enumerate() {
+            let Some(id) = revisions.get(&at) else { continue };
+            let path = match list(&spec["sources"]) {
+                [] => "/spec/source".to_owned(),
+                _ => format!("/spec/sources/{at}"),
+            };
+            for field in ["repoURL", "chart", "targetRevision"] {
+                patch.extend(source.get(field).map(|value| test(format!("{path}/{field}"), value)));
+            }
+            let op = if source.get("targetRevision").is_some() { "replace" } else { "add" };
+            patch.push(json!({ "op": op, "path": format!("{path}/targetRevision"), "value": id }));
+        }
+        json!({ "appNamespace": self.namespace, "patchType": "json", "patch": json!(patch).to_string() })
+    }
+}
+
+/// An attempt that has its journal, and the Application as it was just read.
+struct Attempt<'a> {
+    deployment: &'a Deployment,
+    request: &'a Request,
+    journal: &'a Journal,
+    syncs: Syncs<'a>,
+}
+
+impl Attempt<'_> {
+    fn has_begun(&self) -> bool {
+        self.request.id.is_some() || self.syncs.has_begun()
+    }
+
+    fn report(&self, state: State, what: &str) -> Action {
+        Action::Report(self.deployment.answer(state, what))
+    }
+
+    /// `spec.syncPolicy.automated`, if it is switched on.
+    fn automated(&self) -> Option<&Value> {
+        let automated = &self.syncs.application["spec"]["syncPolicy"]["automated"];
+        (automated.is_object() && automated["enabled"] != false).then_some(automated)
+    }
+
+    fn next(&self) -> Action {
+        let Self { deployment, request, syncs, .. } = self;
+        let Syncs { application, targets, baseline, .. } = *syncs;
+        let is_set = has(&application["spec"], targets);
+        let mut original = targets.clone();
+        original.extend(baseline.revisions.clone());
+        let is_original = has(&application["spec"], &original);
+        // A sync of the Release shows that a patch took effect, even if its answer was lost.
+        let is_overwritten = !is_set && (baseline.was_set || !is_original || self.has_begun());
+        let now = shown(&current(application, targets));
+        // Without automatic sync, what was synced keeps running whatever the spec says.
+        if is_set || is_overwritten && self.automated().is_none() {
+            if syncs.has_succeeded() {
+                let what = if is_set {
+                    "it is synced".to_owned()
+                } else {
+                    format!(
+                        "it is synced, but somebody set targetRevision to {now} for the next sync"
+                    )
+                };
+                let answer = deployment.answer(State::Succeeded, &what);
+                return Action::Report(Answer { finished: syncs.finished(), ..answer });
+            }
+            if syncs.is_busy() && self.has_begun() {
+                return self.wait_for("it is being synced");
+            }
+        }
+        if request.withdraw {
+            return self.withdraw(is_set, &now);
+        }
+        if is_overwritten {
+            let owners = list(&application["metadata"]["ownerReferences"]);
+            let who = owners.iter().find(|one| one["kind"] == "ApplicationSet").map_or_else(
+                || "somebody".to_owned(),
+                |set| format!("its ApplicationSet {}", text(&set["name"])),
+            );
+            let what = format!("{who} set its revision to {now}; roll back there");
+            return self.report(State::Superseded, &what);
+        }
+        if self.has_begun() {
+            return if syncs.is_last_of_attempt() {
+                self.report(State::Failed, syncs.message())
+            } else {
+                self.report(State::Superseded, "somebody else has synced something else since")
+            };
+        }
+        let was_set = || {
+            let baseline = Baseline { was_set: true, ..baseline.clone() };
+            deployment.store(self.journal.clone(), baseline, targets, "targetRevision is set")
+        };
+        match (is_set, baseline.was_set) {
+            (true, false) => Action::Report(was_set()),
+            _ if syncs.is_busy() => self.wait_for("Belay waits for somebody else's sync to end"),
+            (false, _) => Action::Patch(deployment.patch(application, targets), was_set()),
+            (true, true) => self.sync(),
+        }
+    }
+
+    fn wait_for(&self, what: &str) -> Action {
+        let Deployment { application, namespace, .. } = self.deployment;
+        let name = format!("{namespace}/{application}");
+        let detail = match self.syncs.message() {
+            "" => String::new(),
+            message => format!(" ({})", clip(message, 300)),
+        };
+        let command = format!("argocd app terminate-op {}", name.trim_start_matches('/'));
+        self.report(
+            State::Pending,
+            &format!("{what}{detail}; if that sync hangs, end it: {command}"),
+        )
+    }
+
+    fn sync(&self) -> Action {
+        let automated = self.automated();
+        if automated.is_some() && self.syncs.is_comparison_stale() {
+            // The comparison usually starts the sync, and it tells what would be pruned.
+            return self.report(State::Pending, "Argo CD has not looked at the revision yet");
+        }
+        let prune = automated.is_some_and(|automated| automated["prune"] == true);
+        let status = &self.syncs.application["status"];
+        let resources = list(&status["resources"]);
+        // Argo CD applies `allowEmpty` only to its own syncs.
+        if prune
+            && automated.is_some_and(|automated| automated["allowEmpty"] != true)
+            && !resources.is_empty()
+            && resources.iter().all(|one| one["requiresPruning"] == true)
+        {
+            let state = if status["sync"]["status"] == "OutOfSync" {
+                State::Refused
+            } else {
+                State::Pending
+            };
+            return self
+                .report(state, "Argo CD finds no resources in that revision, and would prune all");
+        }
+        let namespace = &self.deployment.namespace;
+        Action::Sync(
+            json!({ "appNamespace": namespace, "prune": prune, "infos": [self.syncs.mark] }),
+            self.deployment.answer(State::Pending, "it is being synced"),
+        )
+    }
+
+    /// Takes back Belay's own change, and nobody else's.
+    fn withdraw(&self, is_set: bool, now: &str) -> Action {
+        let Syncs { application, targets, baseline, .. } = self.syncs;
+        let mut original = baseline.revisions.clone();
+        original.retain(|at, _| targets.contains_key(at));
+        if !is_set || original.is_empty() {
+            return self.report(State::Abandoned, &format!("Belay leaves targetRevision at {now}"));
+        }
+        let mut what = format!("Belay set targetRevision back to {}", shown(&original));
+        if self.has_begun() && self.automated().is_none() {
+            what.push_str("; what the failed sync applied stays until you sync it");
+        }
+        let patch = self.deployment.patch(application, &original);
+        Action::Patch(patch, self.deployment.answer(State::Abandoned, &what))
+    }
+}
+
+/// The revisions that the sources in `targets` have now.
+fn current(application: &Value, targets: &Targets) -> Targets {
+    let all = sources(&application["spec"]).iter().enumerate();
+    all.filter(|(at, _)| targets.contains_key(at))
+        .map(|(at, source)| (at, text(&source["targetRevision"]).to_owned()))
+        .collect()
+}
+
+fn shown(revisions: &Targets) -> String {
+    let mut all: Vec<_> =
+        revisions.values().map(|id| if id.is_empty() { "HEAD" } else { id }).collect();
+    all.dedup();
+    all.join(" and ")
+}

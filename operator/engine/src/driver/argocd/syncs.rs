@@ -1,0 +1,125 @@
+//! What an Application's status says about syncs of the Release. Who started them does not matter.
+
+use jiff::Timestamp;
+use serde_json::Value;
+
+use super::{
+    Baseline,
+    sources::{Targets, has, sources},
+};
+use crate::driver::{list, text};
+
+/// The syncs of an Application since a baseline.
+pub(super) struct Syncs<'a> {
+    pub(super) application: &'a Value,
+    pub(super) targets: &'a Targets,
+    pub(super) baseline: &'a Baseline,
+    /// The entry in `info` of this attempt's own sync.
+    pub(super) mark: &'a Value,
+}
+
+impl<'a> Syncs<'a> {
+    fn status(&self) -> &'a Value {
+        &self.application["status"]
+    }
+
+    fn state(&self) -> &'a Value {
+        &self.status()["operationState"]
+    }
+
+    /// The operation that is requested, or else the last one.
+    fn operation(&self) -> &'a Value {
+        let requested = &self.application["operation"];
+        if requested.is_null() { &self.state()["operation"] } else { requested }
+    }
+
+    pub(super) fn message(&self) -> &'a str {
+        text(&self.state()["message"])
+    }
+
+    pub(super) fn is_busy(&self) -> bool {
+        !self.application["operation"].is_null()
+            || matches!(text(&self.state()["phase"]), "Running" | "Terminating")
+    }
+
+    /// Whether Argo CD has not yet compared the cluster with the Release's revisions.
+    pub(super) fn is_comparison_stale(&self) -> bool {
+        let compared = &self.status()["sync"]["comparedTo"];
+        !compared.is_null() && !has(compared, self.targets)
+    }
+
+    /// `argocd app sync --revision` syncs another commit under the same `targetRevision`.
+    fn is_of_release(&self, sync: &Value) -> bool {
+        let wanted = &self.status()["sync"];
+        let differs = |key| {
+            let (synced, wanted) = (&sync[key], &wanted[key]);
+            !synced.is_null() && !wanted.is_null() && synced != wanted
+        };
+        has(sync, self.targets)
+            && (self.is_comparison_stale() || !differs("revision") && !differs("revisions"))
+    }
+
+    fn is_marked(&self) -> bool {
+        list(&self.operation()["info"]).contains(self.mark)
+    }
+
+    /// Whether the last operation deploys the Release. Self-healing names only the resources that
+    /// differ, and follows a whole sync; a person's partial sync does not count.
+    fn last_deploys_release(&self) -> bool {
+        let (operation, result) = (self.operation(), &self.state()["syncResult"]);
+        let asked = &operation["sync"];
+        let sync = if sources(result).is_empty() { asked } else { result };
+        if self.is_marked() {
+            return sources(sync).is_empty() || has(sync, self.targets);
+        }
+        asked["dryRun"] != true
+            && (list(&asked["resources"]).is_empty()
+                || operation["initiatedBy"]["automated"] == true)
+            && self.is_of_release(sync)
+    }
+
+    /// Whether the last operation deploys the Release, and belongs to this attempt.
+    pub(super) fn is_last_of_attempt(&self) -> bool {
+        let is_new = self.is_marked()
+            || !self.application["operation"].is_null()
+            || text(&self.state()["startedAt"]) != self.baseline.last_sync;
+        is_new && self.last_deploys_release()
+    }
+
+    /// The whole syncs that succeeded since the baseline, the oldest first.
+    fn history(&self) -> impl Iterator<Item = &'a Value> {
+        let since = self.baseline.last_history;
+        list(&self.status()["history"]).iter().filter(move |one| Some(history_id(one)) > since)
+    }
+
+    /// Whether any sync of the Release began in this attempt.
+    pub(super) fn has_begun(&self) -> bool {
+        self.is_marked()
+            || self.is_last_of_attempt()
+            || self.history().any(|one| self.is_of_release(one))
+    }
+
+    /// Whether the Release is what Argo CD deployed last.
+    pub(super) fn has_succeeded(&self) -> bool {
+        if self.is_busy() && !self.last_deploys_release() {
+            return false;
+        }
+        let is_in_sync = self.status()["sync"]["status"] == "Synced" && !self.is_comparison_stale();
+        let last_succeeded = !self.is_busy()
+            && self.state()["phase"] == "Succeeded"
+            && (self.is_last_of_attempt() || is_in_sync && self.last_deploys_release());
+        last_succeeded || self.history().last().is_some_and(|one| self.is_of_release(one))
+    }
+
+    /// When the last whole sync ended.
+    pub(super) fn finished(&self) -> Option<Timestamp> {
+        let time =
+            self.history().last().map_or(&self.state()["finishedAt"], |one| &one["deployedAt"]);
+        text(time).parse().ok()
+    }
+}
+
+/// Argo CD leaves out the id 0.
+pub(super) fn history_id(entry: &Value) -> i64 {
+    entry["id"].as_i64().unwrap_or_default()
+}
