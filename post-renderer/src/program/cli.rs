@@ -124,6 +124,10 @@ pub struct Cli {
     #[arg(long, env = "BELAY_EXPLAIN", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub explain: bool,
 
+    /// Do not repeat failures and warnings on the terminal when standard error goes elsewhere
+    #[arg(long, env = "BELAY_QUIET", help_heading = RUN, value_parser = BoolishValueParser::new())]
+    pub quiet: bool,
+
     /// What clap knew of the sources.
     #[arg(skip)]
     given: Options,
@@ -168,6 +172,7 @@ pub(super) struct Reporting {
     pub(super) log_file: Option<PathBuf>,
     pub(super) format: Format,
     pub(super) explain: bool,
+    pub(super) quiet: bool,
 }
 
 impl Reporting {
@@ -183,11 +188,16 @@ impl Reporting {
             });
             given.or_else(|| env::var(variable).ok())
         };
+        let is_on = |option: &str, variable: &str| {
+            words.iter().any(|word| word == option)
+                || env::var(variable).is_ok_and(|value| matches!(&*value, "1" | "true"))
+        };
         let format = value("--report", "BELAY_REPORT").map(|word| Format::from_str(&word, false));
         Self {
             log_file: value("--log-file", "BELAY_LOG_FILE").map(Into::into),
             format: format.and_then(Result::ok).unwrap_or(Format::Text),
-            explain: words.iter().any(|word| word == "--explain"),
+            explain: is_on("--explain", "BELAY_EXPLAIN"),
+            quiet: is_on("--quiet", "BELAY_QUIET"),
         }
     }
 }
@@ -234,7 +244,12 @@ impl Cli {
     }
 
     pub(super) fn reporting(&self) -> Reporting {
-        Reporting { log_file: self.log_file.clone(), format: self.report, explain: self.explain }
+        Reporting {
+            log_file: self.log_file.clone(),
+            format: self.report,
+            explain: self.explain,
+            quiet: self.quiet,
+        }
     }
 
     /// What the options say about the place, and which of them say it.

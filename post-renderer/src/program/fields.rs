@@ -60,8 +60,8 @@ impl Decided {
             (&self.line, self.verdict.no_memory.as_ref()?);
         Some(format!(
             "{path} of {kind} {name} keeps its live value, because the chart's earlier one is \
-             unknown: {why}. belay remembers it from now on; if you have just changed it, upgrade \
-             again with --fields image,jobs"
+             unknown: {why}. belay remembers it from now on; if you have just changed it in the chart, \
+             set it once with kubectl too"
         ))
     }
 

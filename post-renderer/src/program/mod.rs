@@ -52,7 +52,7 @@ pub fn main() -> ExitCode {
     let guard = Guard::start(cli.timeout, parent_id, signals, reporter.clone());
     let setting = Setting { cli, environment, parent, reporter };
     let mut report = Report::new();
-    let result = run(&setting, under_helm, &mut report);
+    let result = run(&setting, &mut report);
     guard.stop();
     if let Err(why) = result {
         setting.reporter.fail(report, why);
@@ -81,8 +81,10 @@ fn usage(error: &clap::Error, under_helm: bool) -> Exit {
     if error.print().is_ok() { exit } else { Exit::Failed }
 }
 
-fn run(setting: &Setting, under_helm: bool, report: &mut Report) -> Result<(), String> {
-    if setting.cli.explain && under_helm {
+fn run(setting: &Setting, report: &mut Report) -> Result<(), String> {
+    // A script under Helm 3 may send the report elsewhere.
+    let is_direct = setting.parent.helm().is_some_and(|helm| !helm.behind_script);
+    if setting.cli.explain && (is_direct || setting.environment.plugin_name.is_some()) {
         return Err("--explain writes no manifests, and Helm would take the report for them; run \
                     `helm template … | belay --explain --namespace NAME --kube-context NAME`"
             .to_owned());

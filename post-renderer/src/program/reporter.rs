@@ -25,6 +25,7 @@ pub(super) struct Reporter {
     format: Format,
     /// False only for `--explain` outside Helm, where nobody takes the output for manifests.
     writes_manifests: bool,
+    quiet: bool,
     progress: Arc<Mutex<Report>>,
 }
 
@@ -36,6 +37,7 @@ impl Reporter {
                 .or_else(|| file::default_path(|name| env::var_os(name).map(Into::into))),
             format: options.format,
             writes_manifests: under_helm || !options.explain,
+            quiet: options.quiet,
             progress: Arc::default(),
         }
     }
@@ -64,7 +66,7 @@ impl Reporter {
     pub(super) fn succeed(&self, report: &Report) -> String {
         let text = self.format(report);
         self.save(&text);
-        report.alerts.iter().for_each(|alert| tell_terminal(alert));
+        report.alerts.iter().for_each(|alert| self.tell_terminal(alert));
         text
     }
 
@@ -94,7 +96,7 @@ impl Reporter {
             Some(path) => why + &format!("; report: {}", path.display()),
             None => why + "; no report could be kept",
         };
-        tell_terminal(&error);
+        self.tell_terminal(&error);
         error
     }
 
@@ -108,16 +110,16 @@ impl Reporter {
             Format::Json => report.json(),
         }
     }
-}
 
-/// Helm 4 hides a post-renderer's standard error, and Helm 3 shows it only after a failure.
-fn tell_terminal(line: &str) {
-    if io::stderr().is_terminal() {
-        return;
-    }
-    let device = if cfg!(windows) { "CONOUT$" } else { "/dev/tty" };
-    if let Ok(mut terminal) = fs::OpenOptions::new().write(true).open(device) {
-        let _ = terminal.write_all(format!("belay: {}\n", one_line(line)).as_bytes());
+    /// Helm 4 hides a post-renderer's standard error, and Helm 3 shows it only after a failure.
+    fn tell_terminal(&self, line: &str) {
+        if self.quiet || io::stderr().is_terminal() {
+            return;
+        }
+        let device = if cfg!(windows) { "CONOUT$" } else { "/dev/tty" };
+        if let Ok(mut terminal) = fs::OpenOptions::new().write(true).open(device) {
+            let _ = terminal.write_all(format!("belay: {}\n", one_line(line)).as_bytes());
+        }
     }
 }
 
@@ -133,7 +135,7 @@ mod tests {
         const LOG_FILE: &str = "PANIC_TEST_LOG_FILE";
         if let Some(log_file) = env::var_os(LOG_FILE) {
             let log_file = Some(log_file.into());
-            let options = Reporting { log_file, format: Format::Text, explain: false };
+            let options = Reporting { log_file, format: Format::Text, explain: false, quiet: true };
             Reporter::new(options, false).catch_panics();
             output::write(b"kind: Cut").unwrap();
             panic!("on purpose");

@@ -61,7 +61,10 @@ pub(super) fn block_end(input: &[u8], entry: &Entry) -> Option<usize> {
 }
 
 fn is_flow(input: &[u8], entry: &Entry) -> bool {
-    matches!(input.get(entry.value.start), Some(b'[' | b'{'))
+    // A list whose dashes stand in the key's column starts at its first item, which may be in flow style.
+    let before = &input[text::line_start(input, entry.value.start)..entry.value.start];
+    let is_item = before.iter().all(|byte| matches!(byte, b' ' | b'-')) && before.contains(&b'-');
+    !is_item && matches!(input.get(entry.value.start), Some(b'[' | b'{'))
 }
 
 /// Where a mapping or sequence ends. In block style that is the last line which is indented below its

@@ -33,6 +33,8 @@ fn edited(input: &str, keys: &str, action: &Action) -> Result<String, SpliceErro
 #[case::a_port_as_key("m:\n  80: a\n", "80", Preserve(json!("1")), "m:\n  80: \"1\"\n")]
 #[case::lines("m:\n  a: 'x'\n", "a", Preserve(json!("\n---\n\u{85}")), "m:\n  a: \"\\n---\\n\\u0085\"\n")]
 #[case::a_list("m:\n  a:\n  - x\n\n  - k: |\n     t\n  # c\n  b: 1\n", "a", Preserve(json!([{ "k": 1 }])), "m:\n  a: [{\"k\":1}]\n  # c\n  b: 1\n")]
+#[case::flow_items_stripped("m:\n  a:\n  - {k: 1}\n  - [2]\n---\nz: 1\n", "a", Strip(json!([])), "m:\n  {}\n---\nz: 1\n")]
+#[case::flow_items_preserved("m:\n  a:\n  - {k: 1}\n  b: 1\n", "a", Preserve(json!([2])), "m:\n  a: [2]\n  b: 1\n")]
 #[case::a_flow_list("m:\n  a: [] # c\n", "a", Preserve(json!(["no"])), "m:\n  a: [\"no\"] # c\n")]
 #[case::a_map("m:\n  b: 1\n  a:\n    k: v\nz: 1\n", "a", Strip(json!({})), "m:\n  b: 1\nz: 1\n")]
 #[case::every_entry("m:\n  a: 1\n  b: 2\nz: 1\n", "b a", Strip(json!(5)), "m:\n  {}\nz: 1\n")]

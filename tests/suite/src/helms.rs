@@ -101,7 +101,7 @@ pub async fn plugins(cluster: &Cluster) -> Result<&'static Path> {
 pub async fn helm(cluster: &Cluster, major: Major, state: &Path) -> Result<Tool> {
     let installed = installed(cluster).await?;
     let tool = cluster.tool(major.binary())?.env("XDG_STATE_HOME", state);
-    let tool = tool.env("PATH", &installed.path);
+    let tool = tool.env("PATH", &installed.path).env("BELAY_QUIET", "true");
     Ok(match major {
         Major::Three => tool,
         Major::Four => tool.env("HELM_PLUGINS", &installed.plugins),

@@ -43,6 +43,7 @@ impl Comparison {
             |entry: &Entry<'_>| entry.subresource() != "status" && settings.keeps(entry.identity());
         for entry in self.ownership.entries().filter(is_kept) {
             for path in leaves(entry) {
+                let path = self.null_above(&path).unwrap_or(path);
                 let (Some(chart), Some(live)) =
                     (path.value_in(&self.body), path.value_in(&self.live))
                 else {
@@ -64,6 +65,19 @@ impl Comparison {
         shared
     }
 
+    /// The map above a field, if the chart renders it as null: `data:` and nothing else.
+    fn null_above(&self, path: &FieldPath) -> Option<FieldPath> {
+        let mut value = &self.body;
+        let depth = path.elements().iter().position(|element| {
+            let step = FieldPath::new(vec![element.clone()]).value_in(value);
+            value = step.unwrap_or(&Value::Null);
+            value.is_null()
+        })?;
+        let above = FieldPath::new(path.elements()[..=depth].to_vec());
+        (above.value_in(&self.body)?.is_null() && above.value_in(&self.live)?.is_object())
+            .then_some(above)
+    }
+
     /// Decides about the fields of kept owners that a dry run reported. Without a dry run, each of
     /// their fields counts that the chart renders differently.
     pub fn decide<'h>(
@@ -79,7 +93,11 @@ impl Comparison {
                 Some(reported) => reported.iter().any(|one| one.field == path.api_spelling()),
                 None => self.is_whole(&path),
             };
-            if field.chart != field.live && conflicts {
+            // Server-side apply ignores a null map, but a client-side patch empties it.
+            let empties = field.chart.is_null()
+                && field.live.is_object()
+                && settings.apply == Apply::ClientSide;
+            if field.chart != field.live && (conflicts || empties) {
                 verdicts.push(self.as_rendered(self.field(path, &field, previous(), settings)));
             } else if field.chart == field.live
                 && settings.apply == Apply::ClientSide
@@ -209,7 +227,9 @@ impl Shared<'_> {
 
 /// `live` without the keys of maps that neither manifest has.
 fn within(live: &Value, chart: &Value, stored: &Value) -> Value {
-    let (Value::Object(map), Value::Object(_)) = (live, chart) else { return live.clone() };
+    let (Value::Object(map), Value::Object(_) | Value::Null) = (live, chart) else {
+        return live.clone();
+    };
     map.iter()
         .filter(|(key, _)| chart.get(key).or(stored.get(key)).is_some())
         .map(|(key, value)| (key.clone(), within(value, &chart[key], &stored[key])))

@@ -1,14 +1,15 @@
 //! Random histories on the real API server, each played with plain Helm and with `belay`.
 //!
 //! A history is what happens to one object. Several share a release, and so its upgrades, failures and
-//! rollbacks, because a run of Helm costs the same for one object as for twenty.
+//! rollbacks, because a run of Helm costs little more for many objects than for one.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_suite::random::SplitMix64;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
+use k8s_openapi::api::core::v1::Secret;
 use kube::{
-    Api,
-    api::{ApiResource, DynamicObject, GroupVersionKind, Patch, PatchParams},
+    Api, ResourceExt as _,
+    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams},
 };
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -16,7 +17,7 @@ use serde_json::{Value, json};
 use crate::release::{Mode, POOLS, Release};
 
 /// Histories in a release, by its seed.
-const WIDTHS: [usize; 3] = [1, 4, 20];
+const WIDTHS: [usize; 3] = [1, 4, 45];
 
 /// Runs of Helm after the install.
 const ROUNDS: usize = 5;
@@ -155,9 +156,13 @@ impl Side {
         Ok(conflicts)
     }
 
-    async fn revision(&self) -> Result<String> {
-        let status = self.release.helm(&["status", "-o", "json"]).await?.ok().await?;
-        Ok(status.parse::<Value>()?["version"].to_string())
+    async fn deployed_revision(&self) -> Result<String> {
+        let records: Api<Secret> =
+            Api::namespaced(self.release.cluster.admin()?, &self.release.namespace);
+        let deployed =
+            records.list_metadata(&ListParams::default().labels("status=deployed")).await?;
+        let version = deployed.iter().find_map(|record| record.labels().get("version"));
+        version.cloned().context("no deployed revision")
     }
 
     async fn roll_back(&self, revision: &str) -> Result<()> {
@@ -256,16 +261,19 @@ async fn play(mode: Mode, seed: usize) -> Result<()> {
         }
         ensure!(may_conflict || !conflicts, "round {round}: a conflict that belay should prevent");
         if !fails {
-            deployed.push((tokio::try_join!(plain.revision(), belay.revision())?, chart.clone()));
+            deployed.push((
+                tokio::try_join!(plain.deployed_revision(), belay.deployed_revision())?,
+                chart.clone(),
+            ));
         }
     }
     Ok(())
 }
 
-/// Three seeds are 25 histories.
+/// Three seeds are 50 histories.
 #[rstest]
 #[case::sample(0..3)]
-#[case::five_hundred(3..63)]
+#[case::five_hundred(3..33)]
 #[tokio::test(flavor = "multi_thread")]
 async fn belay_is_never_worse_than_plain_helm(
     #[case] seeds: std::ops::Range<usize>,

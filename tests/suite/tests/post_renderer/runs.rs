@@ -90,6 +90,7 @@ impl Belay {
         let mut command = Command::new(helms::belay()?);
         command
             .env_clear()
+            .env("BELAY_QUIET", "true")
             .env("HOME", home.path())
             .env("XDG_STATE_HOME", home.path().join("state"))
             .current_dir(home.path())

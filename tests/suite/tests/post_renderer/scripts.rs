@@ -79,7 +79,7 @@ async fn a_failure_stops_helm_although_the_script_loses_the_exit_code(
         ("--namespace elsewhere", "--namespace says \"elsewhere\", but helm's command line says"),
         ("--kube-context elsewhere", "does not exist"),
         ("--offline", "--offline is refused"),
-        ("--explain", "--explain writes no manifests"),
+        ("--explain --expect-server https://other", "error: "),
     ] {
         let ended = release.upgrade(&format!("cat | belay {options} | cat; {ADDED}")).await?;
         assert!(!ended.status.success(), "{options}: {}", ended.stdout);
@@ -134,6 +134,7 @@ async fn without_helm_a_missing_workload_may_be_in_another_namespace() -> Result
     "2.0.0",
     "belay: Deployment shop/web: the chart's version 2.0.0 is overridden by the live 1.4.2"
 )]
+#[case::quiet("--quiet", "2.0.0", "end")]
 #[case::nothing_to_say("--mode=auto", "1.0.0", "end")]
 #[tokio::test]
 async fn the_terminal_shows_what_helm_would_hide(

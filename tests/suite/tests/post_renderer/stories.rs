@@ -158,6 +158,10 @@ const SERVICE: Chart = (
     Kubectl(r#"patch configmap/keys -p {"data":{"level":"debug"}}"#),
     Doctor("Secret keys .data['tls.key']", "a2V5/info"), Conflicts("new", ALL, "bmV3/info"),
 ])]
+#[case::a_secret_without_keys((
+    "apiVersion: v1\nkind: Secret\nmetadata: {name: keys}\ndata:\n",
+    "secret/keys {.data.*}",
+), &[Upgrade("", "", ""), FILL, Upgrade("", ALL, "a2V5"), Upgrade("", ALL, "a2V5"), Without("a2V5")])]
 #[case::a_random_value(SECRET, &[
     Plain("{{ randAlpha 9 }}"), FILL, Doctor("--keep-field=Secret/keys:.data", "a2V5/info"),
     Says("(issuer, --keep-field)"), Doctor("--keep-field=Secret/keys:.data", "a2V5/info"),
