@@ -29,7 +29,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use crate::{
-    automation::policy,
+    automation::{analysing, policy},
     pipelines::{deploy, drivers, plugin, shows},
     support::{
         ask_for, ended, kubectl, release, rollback, traced, wait_for_release, wait_for_rollback,
@@ -263,6 +263,16 @@ async fn github_deploys_once_whichever_answer_is_bad() -> Result<()> {
         let id =
             wait_for_rollback(&bed, target, "a deployment", |status| status.deployment_id.clone())
                 .await?;
+        // While another target's 429 holds the client back, a poll makes no call.
+        bed.wait("the first poll", || async {
+            relay
+                .calls(target)
+                .iter()
+                .find(|call| call.path.ends_with("/statuses"))
+                .map(drop)
+                .context("none")
+        })
+        .await?;
         bed.github.report_deployment(&repo, id.parse()?, DeploymentState::Success)?;
         succeeds_at_once(&bed, target).await
     })
@@ -363,6 +373,24 @@ async fn after_a_half_failed_deployment_the_last_good_release_is_deployed_again(
     let text = plugin(&bed, "status web").await;
     assert!(text.contains("v2 (web-") && !text.contains("has not ended"), "{text}");
     operator.stop().await
+}
+
+#[tokio::test]
+async fn a_release_that_came_and_went_while_the_operator_was_down_is_a_way_back() -> Result<()> {
+    let bed = Bed::new("down").await?;
+    let first = Running::start(&bed, analysing())?;
+    shows(&bed, "record web v1", "recorded").await?;
+    wait_for_release(&bed, "web", "v1", ("Healthy", "Unknown", "AnalysisMissing")).await?;
+    first.stop().await?;
+    for id in ["v2", "v3"] {
+        shows(&bed, &format!("record web {id}"), "recorded").await?;
+    }
+    let earlier = "belay.dev/deployment-end-time=2025-01-01T00:00:00Z";
+    kubectl(&bed, &["annotate", "--overwrite", "release", &release_name("web", "v2")?, earlier])
+        .await?;
+    let second = Running::start(&bed, analysing())?;
+    shows(&bed, "rollback web --driver github --dry-run", "v3  →  v2").await?;
+    second.stop().await
 }
 
 #[tokio::test]
