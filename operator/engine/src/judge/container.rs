@@ -54,11 +54,18 @@ impl ContainerFacts {
     }
 
     /// kubectl's word for its problem, and the details. Both stay the same through a round of a
-    /// crash loop.
+    /// crash loop, and between two tries of a pull.
     pub fn summary(&self) -> Option<(&str, String)> {
+        let waiting = self.waiting.as_deref().unwrap_or_default();
+        let message = self.message.as_deref().unwrap_or_default();
         Some(match self.problem()? {
             Problem::Crash => ("CrashLoopBackOff", self.restart_details()),
-            _ => (self.waiting.as_deref()?, self.message.clone().unwrap_or_default()),
+            Problem::ImagePull if matches!(waiting, "ErrImagePull" | "ImagePullBackOff") => {
+                // A back-off repeats the error after a preamble.
+                let error = message.split_once("ErrImagePull: ").map_or(message, |parts| parts.1);
+                ("ImagePullBackOff", error.to_owned())
+            }
+            _ => (waiting, message.to_owned()),
         })
     }
 

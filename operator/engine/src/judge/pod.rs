@@ -46,6 +46,19 @@ impl PodFacts {
             volumes: pod.spec.as_ref().map(volumes).unwrap_or_default(),
         }
     }
+
+    /// Takes exits from an earlier status of the same pod. The kubelet sometimes reports a restart
+    /// with an empty `lastState`, and the exit before it is then the best evidence of the cause.
+    pub fn keep_exits(&mut self, earlier: &Self) {
+        for container in self.containers.iter_mut().filter(|one| one.restarts > 0) {
+            let before = earlier.containers.iter().find(|one| one.name == container.name);
+            if let (None, Some(exit)) = (&container.exit, before.and_then(|one| one.exit.as_ref()))
+            {
+                // Its time is not that of the latest restart.
+                container.exit = Some(Exit { finished: None, ..exit.clone() });
+            }
+        }
+    }
 }
 
 fn find<'c>(conditions: &'c [PodCondition], kind: &str) -> Option<&'c PodCondition> {

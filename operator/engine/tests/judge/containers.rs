@@ -81,6 +81,11 @@ fn restarted(count: i32, second: i64) -> Facts {
     "pod a app CreateContainerConfigError: container has runAsNonRoot")]
 #[case::no_secret(json!({ "state": waits("CreateContainerConfigError", "secret not found") }), 31, true,
     "pod a app CreateContainerConfigError: secret not found")]
+#[case::pull(json!({ "state": waits("ErrImagePull", "not found") }), 31, true,
+    "pod a app ImagePullBackOff: not found")]
+#[case::pull_again(
+    json!({ "state": waits("ImagePullBackOff", "Back-off pulling image \"web:2\": ErrImagePull: not found") }),
+    31, true, "pod a app ImagePullBackOff: not found")]
 #[case::unready(json!({ "state": { "running": {} } }), 601, false,
     "no progress for 10m: pod a app is running but not ready")]
 #[case::unready_after_a_restart(

@@ -129,7 +129,17 @@ pub fn rollouts(recording: &Recording) -> Result<Vec<Rollout>> {
             What::Pod(change) => picture.pods.see(change)?,
         }
         let Some(rollout) = rollouts.last_mut() else { continue };
-        rollout.samples.extend(picture.sample(moment, &rollout.applied, &mut needed));
+        let Some(mut sample) = picture.sample(moment, &rollout.applied, &mut needed) else {
+            continue;
+        };
+        // As the operator's watch does.
+        let earlier = rollout.samples.last().and_then(|last| last.facts.pods.as_deref());
+        for pod in sample.facts.pods.iter_mut().flatten() {
+            if let Some(earlier) = earlier.into_iter().flatten().find(|one| one.name == pod.name) {
+                pod.keep_exits(earlier);
+            }
+        }
+        rollout.samples.push(sample);
     }
     ensure!(rollouts.iter().all(|one| !one.samples.is_empty()), "a rollout without any event");
     Ok(rollouts)

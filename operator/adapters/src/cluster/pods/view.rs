@@ -71,6 +71,9 @@ pub(super) trait Watched: kube::Resource<DynamicType = ()> {
     /// What is kept of this one; `None` if it is of no interest.
     fn seen(&self, deployment_uid: &str) -> Option<Self::Seen>;
 
+    /// Completes what is kept from what was kept of the same object before.
+    fn complete(_seen: &mut Self::Seen, _earlier: &Self::Seen) {}
+
     /// Where they are kept.
     fn kept(known: &mut Known) -> &mut Kept<Self::Seen>;
 }
@@ -84,6 +87,10 @@ impl Watched for Pod {
         let owners = self.metadata.owner_references.as_deref().unwrap_or_default();
         let owner = owners.iter().find(|owner| owner.controller == Some(true))?;
         Some(PodSeen { owner: owner.uid.clone(), facts: PodFacts::of(self, false) })
+    }
+
+    fn complete(seen: &mut PodSeen, earlier: &PodSeen) {
+        seen.facts.keep_exits(&earlier.facts);
     }
 
     fn kept(known: &mut Known) -> &mut Kept<PodSeen> {
@@ -130,8 +137,13 @@ impl View {
     pub(super) fn listed<K: Watched>(&self, objects: &[K]) {
         let seen =
             |object: &K| Some((object.meta().name.clone()?, object.seen(&self.deployment_uid)?));
-        let objects: BTreeMap<_, _> = objects.iter().filter_map(seen).collect();
+        let mut objects: BTreeMap<_, _> = objects.iter().filter_map(seen).collect();
         self.change::<K>(|known| {
+            for (name, earlier) in known.iter().flatten() {
+                if let Some(seen) = objects.get_mut(name) {
+                    K::complete(seen, earlier);
+                }
+            }
             let differs = known.as_ref() != Ok(&objects);
             *known = Ok(objects);
             differs
@@ -141,9 +153,12 @@ impl View {
     /// An object was made or changed.
     pub(super) fn applied<K: Watched>(&self, object: &K) {
         let Some(name) = object.meta().name.clone() else { return };
-        let seen = object.seen(&self.deployment_uid);
+        let mut seen = object.seen(&self.deployment_uid);
         self.change::<K>(|known| {
             let Ok(objects) = known else { return false };
+            if let Some((seen, earlier)) = seen.as_mut().zip(objects.get(&name)) {
+                K::complete(seen, earlier);
+            }
             match seen {
                 None => objects.remove(&name).is_some(),
                 Some(seen) if objects.get(&name) == Some(&seen) => false,
