@@ -63,6 +63,13 @@ spec:
       annotations:
         summary: Belay has given an image up, because another manager puts its own back each time
         description: "`kubectl release why` names the workload and the manager; with Helm, use the post-renderer."
+    - alert: BelayImageReverted
+      expr: max(belay_targets_reverted) > 0
+      for: 5m
+      labels: {severity: warning}
+      annotations:
+        summary: Helm or a person put an older image back, and the newer release is blocked
+        description: "`kubectl release status -A` names the workload. If that was not meant, run `kubectl release resume NAME --allow TAG`, and use the post-renderer with Helm."
     - alert: BelayStalePause
       expr: max(belay_pauses_overdue) > 0
       for: 5m

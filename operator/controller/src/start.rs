@@ -156,6 +156,7 @@ impl Handle {
         let mut sample = Sample {
             leads: operator.lead.holds(),
             targets: u64::try_from(operator.stores.keys().len()).unwrap_or(u64::MAX),
+            reverted: u64::try_from(operator.stores.reverted()).unwrap_or(u64::MAX),
             forge: ForgeSample::of(&operator.poller, operator.clock.now()),
             ..Sample::default()
         };

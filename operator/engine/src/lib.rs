@@ -18,6 +18,7 @@ pub mod pause;
 pub mod placement;
 pub mod plan;
 pub mod post_render;
+pub mod reverted;
 pub mod selection;
 pub mod settings;
 pub mod stored;

@@ -130,6 +130,11 @@ pub(super) const LEADER: Definition =
 pub(super) const TARGETS: Definition = gauge("belay_targets", &[], "Targets that are followed");
 pub(super) const STALLED: Definition =
     gauge("belay_targets_stalled", &["reason"], "Targets that are stalled, by the reason");
+pub(super) const REVERTED: Definition = gauge(
+    "belay_targets_reverted",
+    &[],
+    "Targets that run an older image which Helm or a person put back, while the newer release is blocked",
+);
 pub(super) const FORGE_POLLS: Definition =
     counter("belay_forge_polls_total", &[], "Polls of repositories");
 pub(super) const FORGE_REQUESTS: Definition =
@@ -161,13 +166,14 @@ pub(super) const FORGE_SUCCESS: Definition = gauge(
 );
 
 /// All metrics, in the order of the reference.
-pub const ALL: [&Definition; 24] = [
+pub const ALL: [&Definition; 25] = [
     &RELEASES,
     &ROLLBACKS,
     &ROLLBACK_DURATION,
     &ROLLBACK_RETRIES,
     &TARGETS,
     &STALLED,
+    &REVERTED,
     &TUGS_OF_WAR,
     &PAUSES,
     &PAUSES_OVERDUE,

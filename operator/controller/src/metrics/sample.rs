@@ -26,6 +26,8 @@ pub struct Sample {
     pub targets: u64,
     /// Targets that are stalled. Reasons that are not here have none.
     pub stalled: BTreeMap<StalledReason, u64>,
+    /// Targets on an older image that Helm or a person put back.
+    pub reverted: u64,
     /// Pauses that this operator claims.
     pub pauses: u64,
     /// Claimed pauses that should have ended by now.
@@ -66,11 +68,12 @@ pub(super) struct Collected(pub(super) Arc<OnceLock<Sampler>>);
 impl Collector for Collected {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let Some(Sampler(sample)) = self.0.get() else { return Ok(()) };
-        let Sample { leads, targets, stalled, pauses, pauses_overdue, forge } = sample();
+        let Sample { leads, targets, stalled, reverted, pauses, pauses_overdue, forge } = sample();
         let mut out = Out(&mut encoder);
         out.gauge(&definitions::LEADER, leads.into())?;
         out.gauge(&definitions::TARGETS, targets)?;
         out.stalled(&stalled)?;
+        out.gauge(&definitions::REVERTED, reverted)?;
         out.gauge(&definitions::PAUSES, pauses)?;
         out.gauge(&definitions::PAUSES_OVERDUE, pauses_overdue)?;
         let Totals { readings, requests, not_modified, last_success } = forge.totals;

@@ -29,6 +29,7 @@ fn full() -> Metrics {
         leads: true,
         targets: 7,
         stalled: BTreeMap::from([(StalledReason::TugOfWar, 3)]),
+        reverted: 4,
         pauses: 2,
         pauses_overdue: 1,
         forge: ForgeSample {

@@ -201,6 +201,16 @@ impl Stores {
         stalled.collect()
     }
 
+    /// How many targets run an older image that Helm or a person put back.
+    pub(crate) fn reverted(&self) -> usize {
+        let inner = self.inner();
+        let blocks = inner.targets.all().filter_map(|(_, target)| {
+            let name = target.metadata.name.as_deref()?;
+            belay_engine::reverted::reverted(name, target.status.as_ref()?)
+        });
+        blocks.count()
+    }
+
     /// The platforms of the nodes that pods can run on.
     pub(crate) fn platforms(&self, placement: &Placement) -> BTreeSet<(String, String)> {
         self.inner()

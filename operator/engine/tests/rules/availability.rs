@@ -1,7 +1,7 @@
 //! A workload that loses its availability after the bake.
 
 use belay_api::{annotations::TargetAnnotation, conditions::find};
-use belay_engine::judge::Availability;
+use belay_engine::{judge::Availability, observed::WorkloadFacts};
 use rstest::rstest;
 use serde_json::{from_value, json};
 
@@ -35,6 +35,34 @@ fn baked() -> Case {
 
 fn on_unavailable() -> serde_json::Value {
     json!({ "conditionType": "Available", "conditionStatus": "False" })
+}
+
+/// The condition changed at second 10, and the status was last written at second 20.
+#[rstest]
+#[case::too_few(4, 1, "False", (false, Some(10)))]
+#[case::enough(4, 3, "True", (true, Some(10)))]
+#[case::none_although_the_strategy_allows_it(1, 0, "True", (false, Some(20)))]
+#[case::no_replicas(0, 0, "False", (true, None))]
+fn availability_is_read_from_the_deployment(
+    #[case] wanted: i32,
+    #[case] available: i32,
+    #[case] condition: &str,
+    #[case] expected: (bool, Option<i64>),
+) {
+    let deployment = json!({
+        "metadata": { "managedFields": [
+            { "manager": "kube-controller-manager", "subresource": "status", "time": at(20) },
+            { "manager": "helm", "time": at(30) },
+        ]},
+        "spec": { "replicas": wanted, "strategy": { "rollingUpdate": { "maxUnavailable": 1 } } },
+        "status": {
+            "availableReplicas": available,
+            "conditions": [{ "type": "Available", "status": condition, "lastTransitionTime": at(10) }],
+        },
+    });
+    let facts = WorkloadFacts::of(&from_value(deployment).unwrap(), "belay.dev/release").rollout;
+    let expected = Availability { available: expected.0, since: expected.1.map(at) };
+    assert_eq!(facts.availability, Some(expected));
 }
 
 #[rstest]

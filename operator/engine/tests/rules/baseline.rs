@@ -1,6 +1,7 @@
 //! Going back to what ran before Belay's first update.
 
-use belay_api::reasons::BlockedReason;
+use belay_api::{reasons::BlockedReason, rollback::InitiatorType};
+use belay_engine::reverted::reverted;
 use rstest::rstest;
 
 use crate::case::{Case, DAY, Fate, HOUR, image};
@@ -55,4 +56,23 @@ fn an_undo_of_the_first_update_is_accepted(#[case] after: i64) {
     case.publish("v1.1.1");
     case.work(HOUR);
     assert_eq!(case.live(), image("1.1.1"));
+}
+
+#[rstest]
+#[case::helm(|case: &mut Case| case.write("helm", false, &image("1.0.0")), true)]
+#[case::undo(|case: &mut Case| case.undo("v1.0.0"), true)]
+#[case::never_released(|case: &mut Case| case.write("kubectl-set", false, &image("0.7.0")), true)]
+#[case::a_rollback(|case: &mut Case| _ = case.ask_back("back", "", InitiatorType::User), false)]
+fn an_image_that_others_put_back_counts_as_reverted_while_it_runs(
+    #[case] go_back: fn(&mut Case),
+    #[case] expected: bool,
+) {
+    let mut case = Case::moved(600, Some(500));
+    go_back(&mut case);
+    case.work(HOUR);
+    assert!(case.block("v1.1.0").is_some());
+    assert_eq!(reverted("web", case.status()).is_some(), expected);
+    case.write("helm", false, &image("1.2.0"));
+    case.work(HOUR);
+    assert_eq!(reverted("web", case.status()), None);
 }

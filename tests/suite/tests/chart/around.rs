@@ -78,6 +78,7 @@ async fn alerts_ask_for_metrics_that_there_are_and_say_what_to_do() -> Result<()
         names,
         [
             "BelayTugOfWar",
+            "BelayImageReverted",
             "BelayStalePause",
             "BelayApiBudgetLow",
             "BelayNoSuccessfulPoll",
