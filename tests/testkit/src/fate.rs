@@ -1,32 +1,134 @@
 //! What becomes of a pod, decided by words in the names of its images.
+//!
+//! Each fate is a sequence of container statuses. A test compares them with recordings of a real
+//! kubelet.
 
+use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
+use serde_json::{Value, json};
+
+/// A loop stops at this restart, where Belay has seen enough.
+const RESTARTS: u32 = 3;
 
 /// What becomes of a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fate {
     /// Runs and is ready.
     Ready,
-    /// Runs and never becomes ready: the image name contains `never-ready`.
+    /// Its liveness probe restarts it, and it stays ready.
+    NotLive,
+    /// Is ready for a while in each round of a crash loop.
+    CrashLater,
+    /// Runs and never becomes ready.
     NeverReady,
-    /// Crashes again and again (`CrashLoopBackOff`): `crash-loop`.
+    /// Exits with 1 before it is ready, again and again.
     CrashLoop,
-    /// Cannot be pulled (`ImagePullBackOff`): `no-pull`.
+    /// Is killed for its memory before it is ready, again and again.
+    OutOfMemory,
+    /// Its entrypoint is not in the image.
+    NoEntrypoint,
+    /// Its image has no command.
+    NoCommand,
+    /// Its image violates `runAsNonRoot`.
+    RunsAsRoot,
+    /// Cannot be pulled.
     NoPull,
+    /// Waits for a volume for ever.
+    NoVolume,
 }
 
 impl Fate {
     /// Every fate, from the best to the worst.
-    pub const ALL: [Self; 4] = [Self::Ready, Self::NeverReady, Self::CrashLoop, Self::NoPull];
+    pub const ALL: [Self; 11] = [
+        Self::Ready,
+        Self::NotLive,
+        Self::CrashLater,
+        Self::NeverReady,
+        Self::CrashLoop,
+        Self::OutOfMemory,
+        Self::NoEntrypoint,
+        Self::NoCommand,
+        Self::RunsAsRoot,
+        Self::NoPull,
+        Self::NoVolume,
+    ];
 
     /// The word in an image's name that brings it about; any other image is ready.
     pub fn word(self) -> Option<&'static str> {
-        match self {
-            Self::Ready => None,
-            Self::NeverReady => Some("never-ready"),
-            Self::CrashLoop => Some("crash-loop"),
-            Self::NoPull => Some("no-pull"),
-        }
+        Some(match self {
+            Self::Ready => return None,
+            Self::NotLive => "not-live",
+            Self::CrashLater => "crash-later",
+            Self::NeverReady => "never-ready",
+            Self::CrashLoop => "crash-loop",
+            Self::OutOfMemory => "out-of-memory",
+            Self::NoEntrypoint => "no-entrypoint",
+            Self::NoCommand => "no-command",
+            Self::RunsAsRoot => "runs-as-root",
+            Self::NoPull => "no-pull",
+            Self::NoVolume => "no-volume",
+        })
+    }
+
+    /// The statuses that the kubelet reports for the container, in order and dated now. The last one
+    /// stays.
+    pub fn statuses(self, name: &str, image: &str) -> Vec<Value> {
+        let now = Timestamp::now().to_string();
+        let waiting = |reason: &str, message: &str| json!({ "waiting": { "reason": reason, "message": message } });
+        let exited = |code: i32, reason: &str, message: Option<&str>| {
+            json!({ "terminated": {
+                "exitCode": code, "reason": reason, "message": message,
+                "startedAt": now, "finishedAt": now,
+            }})
+        };
+        let running = json!({ "running": { "startedAt": now } });
+        let creating = json!({ "waiting": { "reason": "ContainerCreating" } });
+        let back_off = waiting("CrashLoopBackOff", "back-off 40s restarting failed container");
+        let crash =
+            |exit: Value| (vec![running.clone(), exit.clone(), back_off.clone()], Some(exit));
+        let (round, exit) = match self {
+            Self::Ready | Self::NeverReady => (vec![running.clone()], None),
+            Self::NotLive => (vec![running.clone()], Some(exited(0, "Completed", None))),
+            Self::CrashLoop | Self::CrashLater => crash(exited(1, "Error", None)),
+            Self::OutOfMemory => crash(exited(137, "OOMKilled", None)),
+            Self::NoEntrypoint => {
+                let error = "exec: \"/bin/server\": no such file or directory";
+                let round = vec![waiting("RunContainerError", error), back_off.clone()];
+                (round, Some(exited(128, "StartError", Some(error))))
+            }
+            Self::NoCommand => {
+                (vec![waiting("CreateContainerError", "no command specified")], None)
+            }
+            Self::RunsAsRoot => {
+                let error = "container has runAsNonRoot and image will run as root";
+                (vec![waiting("CreateContainerConfigError", error)], None)
+            }
+            Self::NoPull => {
+                let error = "manifest unknown";
+                let again = format!("Back-off pulling image \"{image}\": ErrImagePull: {error}");
+                (vec![waiting("ErrImagePull", error), waiting("ImagePullBackOff", &again)], None)
+            }
+            Self::NoVolume => (Vec::new(), None),
+        };
+        let status = |restarts: u32, state: &Value| {
+            let (is_running, is_creating) = (*state == running, *state == creating);
+            let is_created = self < Self::NoCommand && !is_creating;
+            // A real kubelet sometimes loses the last state, even that of the decisive restart.
+            let is_lost = self == Self::NotLive && restarts == RESTARTS;
+            let has_last = is_created && !is_lost && (restarts > 0 || state["waiting"].is_object());
+            json!({
+                "name": name, "image": image, "restartCount": restarts,
+                "imageID": if is_created { format!("testbed://{image}") } else { String::new() },
+                "started": is_running, "ready": is_running && self < Self::NeverReady,
+                "state": state,
+                "lastState": exit.clone().filter(|_| has_last).unwrap_or(json!({})),
+            })
+        };
+        // Good pods start in one write, which keeps the tests fast.
+        let first = (self != Self::Ready).then(|| status(0, &creating));
+        let restarts = 0..=if exit.is_some() { RESTARTS } else { 0 };
+        let rounds = restarts.flat_map(|count| round.iter().map(move |state| status(count, state)));
+        first.into_iter().chain(rounds).collect()
     }
 
     /// The fate of a container with this image; where several words match, the worst.

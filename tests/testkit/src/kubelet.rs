@@ -74,8 +74,8 @@ struct Inner {
     pods: BTreeMap<String, Pod>,
     /// What the test said of a pod, by namespace/name.
     told: HashMap<String, Told>,
-    /// What was last written, by uid, so that nothing is written twice; `None`: the deletion.
-    written: HashMap<String, Option<Told>>,
+    /// What was last written, by uid, so that nothing is written twice.
+    written: HashMap<String, Written>,
     /// When a pod's start or stop was first due, by uid and annotation.
     begun: HashMap<(String, &'static str), Instant>,
     /// Failed writes, for the test's error message.
@@ -88,6 +88,20 @@ enum Told {
     Become(Fate),
     Exit(i32),
 }
+
+#[derive(Debug, Clone, Copy)]
+struct Written {
+    /// `None`: the deletion.
+    told: Option<Told>,
+    /// The position in its fate's statuses.
+    step: usize,
+    /// When the next status is due; `None` after the last.
+    next: Option<Instant>,
+}
+
+/// How long a container that is going to be restarted stays ready. Kubernetes' times are whole
+/// seconds, so a shorter run could not be told from the one before.
+const READY_FOR: Duration = Duration::from_secs(2);
 
 impl Kubelet {
     /// Starts a kubelet for the pods of `node`.
@@ -331,7 +345,7 @@ impl Shared {
     }
 
     /// What is to be done now, decided under the lock, done outside of it; and whether that is all.
-    fn due(&self) -> (Vec<(Pod, Option<Told>)>, bool) {
+    fn due(&self) -> (Vec<(Pod, Option<Told>, usize)>, bool) {
         let inner = &mut *self.lock();
         let (mut due, mut is_all) = (Vec::new(), true);
         for (key, pod) in &inner.pods {
@@ -342,7 +356,11 @@ impl Shared {
                 (None, Pace::WhenTold) => continue,
             };
             let uid = pod.metadata.uid.as_deref().unwrap_or_default();
-            if inner.written.get(uid) == Some(&told) {
+            if let Some(written) = inner.written.get(uid).filter(|written| written.told == told) {
+                if written.next.is_some_and(|next| next <= Instant::now()) {
+                    due.push((pod.clone(), told, written.step + 1));
+                }
+                is_all &= written.next.is_none();
                 continue;
             }
             let annotation = if told.is_some() { "testbed/start" } else { "testbed/stop" };
@@ -352,7 +370,7 @@ impl Shared {
             if begun.elapsed() < delay.map_or(Duration::ZERO, SignedDuration::unsigned_abs) {
                 is_all = false;
             } else {
-                due.push((pod.clone(), told));
+                due.push((pod.clone(), told, 0));
             }
         }
         (due, is_all)
@@ -362,7 +380,8 @@ impl Shared {
 /// Writes what is due, and says whether nothing is left for later.
 async fn work(client: &Client, shared: &Shared) -> bool {
     let (due, mut is_idle) = shared.due();
-    for (pod, told) in due {
+    for (pod, told, step) in due {
+        let mut next = None;
         let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
         let api: Api<Pod> = Api::namespaced(client.clone(), &namespace);
         let result = match told {
@@ -373,13 +392,17 @@ async fn work(client: &Client, shared: &Shared) -> bool {
                 api.delete(&name, &now).await.map(drop)
             }
             Some(told) => {
-                let status = Patch::Strategic(json!({ "status": status(&pod, told) }));
+                let (status, lasts) = status(&pod, told, step);
+                next = lasts.map(|lasts| Instant::now() + lasts);
+                let status = Patch::Strategic(json!({ "status": status }));
                 api.patch_status(&name, &PatchParams::default(), &status).await.map(drop)
             }
         };
         match result {
             Ok(()) => {
-                shared.lock().written.insert(pod.uid().unwrap_or_default(), told);
+                let written = Written { told, step, next };
+                shared.lock().written.insert(pod.uid().unwrap_or_default(), written);
+                is_idle &= next.is_none();
             }
             // Gone meanwhile: the watch will say so.
             Err(kube::Error::Api(status)) if status.code == 404 => {}
@@ -392,8 +415,8 @@ async fn work(client: &Client, shared: &Shared) -> bool {
     is_idle
 }
 
-/// The status that a kubelet would report.
-fn status(pod: &Pod, told: Told) -> Value {
+/// The status that a kubelet would report at this step, and how long it lasts if another follows.
+fn status(pod: &Pod, told: Told, step: usize) -> (Value, Option<Duration>) {
     let now = Timestamp::now().to_string();
     let spec = pod.spec.clone().unwrap_or_default();
     let image = |image: &Option<String>| image.clone().unwrap_or_default();
@@ -402,8 +425,9 @@ fn status(pod: &Pod, told: Told) -> Value {
         let reason = if code == 0 { "Completed" } else { "Error" };
         json!({ "terminated": { "exitCode": code, "reason": reason, "startedAt": now, "finishedAt": now } })
     };
-    let running = json!({ "running": { "startedAt": now } });
-    let mut worst = Fate::Ready;
+    // A container that the test changes has been created already.
+    let position = step + usize::from(told != Told::Go);
+    let mut has_more = false;
     let containers: Vec<Value> = spec
         .containers
         .iter()
@@ -414,30 +438,11 @@ fn status(pod: &Pod, told: Told) -> Value {
                 Told::Become(fate) => fate,
                 Told::Exit(_) => Fate::NeverReady,
             };
-            worst = worst.max(fate);
-            let mut entry = json!({
-                "name": container.name, "image": image, "imageID": pulled(&image),
-                "ready": fate == Fate::Ready, "started": fate <= Fate::NeverReady,
-                "restartCount": 0, "state": running,
-            });
-            match (told, fate) {
-                (Told::Exit(code), _) => entry["state"] = done(code),
-                (_, Fate::Ready | Fate::NeverReady) => {}
-                (_, Fate::CrashLoop) => {
-                    entry["restartCount"] = json!(3);
-                    entry["lastState"] = done(1);
-                    entry["state"] = json!({ "running": null, "waiting": {
-                        "reason": "CrashLoopBackOff",
-                        "message": "back-off 40s restarting failed container",
-                    }});
-                }
-                (_, Fate::NoPull) => {
-                    entry["imageID"] = json!("");
-                    entry["state"] = json!({ "running": null, "waiting": {
-                        "reason": "ImagePullBackOff",
-                        "message": format!("Back-off pulling image \"{image}\": manifest unknown"),
-                    }});
-                }
+            let mut statuses = fate.statuses(&container.name, &image);
+            has_more |= position + 1 < statuses.len();
+            let mut entry = statuses.swap_remove(position.min(statuses.len() - 1));
+            if let Told::Exit(code) = told {
+                entry["state"] = done(code);
             }
             entry
         })
@@ -454,17 +459,19 @@ fn status(pod: &Pod, told: Told) -> Value {
             })
         })
         .collect();
-    let phase = match (told, worst) {
-        (Told::Exit(0), _) => "Succeeded",
-        (Told::Exit(_), _) => "Failed",
-        (_, Fate::NoPull) => "Pending",
+    let phase = match told {
+        Told::Exit(0) => "Succeeded",
+        Told::Exit(_) => "Failed",
+        _ if containers.iter().any(|container| container["imageID"] == "") => "Pending",
         _ => "Running",
     };
-    let ready = if worst == Fate::Ready { "True" } else { "False" };
+    let is_ready = containers.iter().all(|container| container["ready"] == true);
+    let ready = if is_ready { "True" } else { "False" };
+    let started = pod.status.as_ref().and_then(|status| status.start_time.as_ref());
     let condition = |kind: &str, status: &str| json!({ "type": kind, "status": status, "lastTransitionTime": now });
-    json!({
+    let status = json!({
         "phase": phase,
-        "startTime": now,
+        "startTime": started.filter(|_| step > 0).map_or(json!(now), |time| json!(time)),
         "conditions": [
             condition("PodScheduled", "True"),
             condition("Initialized", "True"),
@@ -473,7 +480,8 @@ fn status(pod: &Pod, told: Told) -> Value {
         ],
         "initContainerStatuses": init,
         "containerStatuses": containers,
-    })
+    });
+    (status, has_more.then_some(if is_ready { READY_FOR } else { Duration::ZERO }))
 }
 
 #[cfg(test)]
@@ -490,14 +498,14 @@ mod tests {
 
     #[test]
     fn a_job_pod_ends_only_with_an_exit_code() {
-        assert_eq!(status(&pod("app:1"), Told::Go)["phase"], "Running");
-        assert_eq!(status(&pod("app:1"), Told::Exit(0))["phase"], "Succeeded");
-        assert_eq!(status(&pod("app:1"), Told::Exit(7))["phase"], "Failed");
+        assert_eq!(status(&pod("app:1"), Told::Go, 0).0["phase"], "Running");
+        assert_eq!(status(&pod("app:1"), Told::Exit(0), 0).0["phase"], "Succeeded");
+        assert_eq!(status(&pod("app:1"), Told::Exit(7), 0).0["phase"], "Failed");
     }
 
     #[test]
     fn a_pod_that_cannot_pull_stays_pending() {
-        let status = status(&pod("app:no-pull"), Told::Go);
+        let (status, _) = status(&pod("app:no-pull"), Told::Go, 2);
         assert_eq!(status["phase"], "Pending");
         assert_eq!(
             status["containerStatuses"][0]["state"]["waiting"]["reason"],

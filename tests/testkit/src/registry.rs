@@ -22,6 +22,26 @@ pub struct Registry {
     http: reqwest::Client,
 }
 
+/// A layer of an image: an uncompressed tar archive.
+#[derive(Debug)]
+pub struct Layer {
+    digest: String,
+    bytes: Vec<u8>,
+    is_missing: bool,
+}
+
+impl Layer {
+    /// A layer with this content.
+    pub fn of(bytes: Vec<u8>) -> Self {
+        Self { digest: digest(&bytes), bytes, is_missing: false }
+    }
+
+    /// A layer that the manifest names and the registry lacks.
+    pub fn missing() -> Self {
+        Self { is_missing: true, ..Self::of(b"never uploaded".to_vec()) }
+    }
+}
+
 impl Registry {
     /// Starts a registry in a cluster's run.
     ///
@@ -73,33 +93,51 @@ impl Registry {
         &self.host
     }
 
-    /// Puts an image of one empty layer there and returns its digest.
+    /// Puts an image without layers there and returns its digest.
     ///
     /// # Errors
     /// [`TestbedError::Tool`] with the registry's answer.
     pub async fn push(&self, repository: &str, tag: &str) -> Result<String, TestbedError> {
         // The content differs with the tag, so that two tags never share a digest by accident.
+        let config = json!({ "Labels": { "tag": format!("{repository}:{tag}") } });
+        self.push_image(repository, tag, "amd64", &config, &[]).await
+    }
+
+    /// Puts an image for Linux there and returns its digest. `config` has its entrypoint, user and so on.
+    ///
+    /// # Errors
+    /// [`TestbedError::Tool`] with the registry's answer.
+    pub async fn push_image(
+        &self,
+        repository: &str,
+        tag: &str,
+        architecture: &str,
+        config: &Value,
+        layers: &[&Layer],
+    ) -> Result<String, TestbedError> {
+        let diff_ids: Vec<_> = layers.iter().map(|layer| &layer.digest).collect();
         let config = json!({
-            "architecture": "amd64", "os": "linux",
-            "config": { "Labels": { "tag": format!("{repository}:{tag}") } },
-            "rootfs": { "type": "layers", "diff_ids": [] },
+            "architecture": architecture, "os": "linux", "config": config,
+            "rootfs": { "type": "layers", "diff_ids": diff_ids },
         });
-        let config = config.to_string().into_bytes();
-        let (digest, size) = (digest(&config), config.len());
-        let upload = format!("/v2/{repository}/blobs/uploads/?digest={digest}");
-        let octets = "application/octet-stream";
-        self.send(reqwest::Method::POST, &upload, octets, config).await?;
+        let config = Layer::of(config.to_string().into_bytes());
+        for blob in layers.iter().copied().chain([&config]).filter(|blob| !blob.is_missing) {
+            let upload = format!("/v2/{repository}/blobs/uploads/?digest={}", blob.digest);
+            let octets = "application/octet-stream";
+            self.send(reqwest::Method::POST, &upload, octets, blob.bytes.clone()).await?;
+        }
+        let describe = |part: &str, blob: &Layer| {
+            let kind = format!("application/vnd.oci.image.{part}");
+            json!({ "mediaType": kind, "digest": blob.digest, "size": blob.bytes.len() })
+        };
+        let layers: Vec<_> = layers.iter().map(|layer| describe("layer.v1.tar", layer)).collect();
         let kind = "application/vnd.oci.image.manifest.v1+json";
         let manifest: Value = json!({
             "schemaVersion": 2, "mediaType": kind,
-            "config": {
-                "mediaType": "application/vnd.oci.image.config.v1+json",
-                "digest": digest, "size": size,
-            },
-            "layers": [],
+            "config": describe("config.v1+json", &config), "layers": layers,
         });
         let manifest = manifest.to_string().into_bytes();
-        let own = self::digest(&manifest);
+        let own = digest(&manifest);
         let path = format!("/v2/{repository}/manifests/{tag}");
         self.send(reqwest::Method::PUT, &path, kind, manifest).await?;
         Ok(own)

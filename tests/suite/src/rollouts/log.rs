@@ -8,20 +8,21 @@ use std::{
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::StreamExt as _;
 use jiff::Timestamp;
-use k8s_openapi::api::{apps::v1::Deployment, core::v1::Pod};
-use kube::{
-    Api, ResourceExt as _,
-    api::{DynamicObject, WatchEvent, WatchParams},
+use k8s_openapi::api::{
+    apps::v1::{Deployment, ReplicaSet},
+    core::v1::Pod,
 };
+use kube::{
+    Api, Client, ResourceExt as _,
+    api::{ApiResource, DynamicObject, ListParams, WatchEvent, WatchParams},
+};
+use tokio::task::JoinSet;
 
 use super::{
     objects::version,
     stage::WEB,
     trim::{Kind, Raw, Seen},
 };
-
-/// Longer than any scenario; the server ends a watch then, and a recording must not have a gap.
-const WATCH_SECONDS: u32 = 290;
 
 /// Everything that was seen and done.
 #[derive(Debug, Default)]
@@ -120,20 +121,39 @@ impl Log {
     }
 }
 
-/// Watches objects until the watch ends, which is trouble.
-pub async fn watch(api: Api<DynamicObject>, kind: Kind, version: String, log: Arc<Log>) {
-    let why = match follow(&api, kind, &version, &log).await {
-        Ok(()) => "it ended".to_owned(),
-        Err(error) => format!("{error:#}"),
-    };
-    log.lock().trouble.push(format!("the watch of {kind:?}s: {why}"));
+/// Watches the Deployment `web` of an empty namespace, its ReplicaSets and its pods, until the
+/// tasks are dropped.
+///
+/// # Errors
+/// When the namespace cannot be listed, or is not empty.
+pub async fn watch_namespace(client: &Client, namespace: &str) -> Result<(Arc<Log>, JoinSet<()>)> {
+    let (log, mut watches) = (Arc::new(Log::default()), JoinSet::new());
+    for (kind, resource) in [
+        (Kind::Deployment, ApiResource::erase::<Deployment>(&())),
+        (Kind::ReplicaSet, ApiResource::erase::<ReplicaSet>(&())),
+        (Kind::Pod, ApiResource::erase::<Pod>(&())),
+    ] {
+        let api = Api::namespaced_with(client.clone(), namespace, &resource);
+        // The namespace is empty: from here on the watch sees everything.
+        let list = api.list(&ListParams::default()).await.context("list an empty namespace")?;
+        ensure!(list.items.is_empty(), "{namespace} is not empty");
+        let version = list.metadata.resource_version.unwrap_or_default();
+        watches.spawn(watch(api, kind, version, Arc::clone(&log)));
+    }
+    Ok((log, watches))
 }
 
-async fn follow(api: &Api<DynamicObject>, kind: Kind, from: &str, log: &Log) -> Result<()> {
-    let params = WatchParams::default()
-        .labels(&format!("app={WEB}"))
-        .timeout(WATCH_SECONDS)
-        .disable_bookmarks();
+/// Resumes each watch that the server ends, until one fails.
+async fn watch(api: Api<DynamicObject>, kind: Kind, mut version: String, log: Arc<Log>) {
+    loop {
+        if let Err(error) = follow(&api, kind, &mut version, &log).await {
+            return log.lock().trouble.push(format!("the watch of {kind:?}s: {error:#}"));
+        }
+    }
+}
+
+async fn follow(api: &Api<DynamicObject>, kind: Kind, from: &mut String, log: &Log) -> Result<()> {
+    let params = WatchParams::default().labels(&format!("app={WEB}")).disable_bookmarks();
     let mut events = api.watch(&params, from).await.context("begin")?.boxed();
     while let Some(event) = events.next().await {
         let (gone, object) = match event.context("read an event")? {
@@ -143,6 +163,7 @@ async fn follow(api: &Api<DynamicObject>, kind: Kind, from: &str, log: &Log) -> 
             WatchEvent::Error(status) => bail!("the API server says {status:?}"),
         };
         let version = version(object.metadata.resource_version.as_deref())?;
+        *from = version.to_string();
         let name = object.name_any();
         let object = serde_json::to_value(object)?;
         log.note(version, Raw::Object { kind, name, gone, object });

@@ -6,6 +6,7 @@
 //! rollouts by: a recording is worth its place only as long as it shows where those are wrong.
 
 pub mod log;
+pub mod node;
 pub mod objects;
 pub mod recording;
 pub mod replay;

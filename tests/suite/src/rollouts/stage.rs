@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 use belay_components::{Binary, Component};
 use belay_testkit::{
     Cluster,
@@ -18,21 +18,21 @@ use belay_testkit::{
 };
 use jiff::Timestamp;
 use k8s_openapi::api::{
-    apps::v1::{Deployment, ReplicaSet},
+    apps::v1::Deployment,
     core::v1::{Namespace, Pod},
 };
 use kube::{
     Api, Client, Resource, ResourceExt,
-    api::{ApiResource, DeleteParams, ListParams, Patch, PatchParams},
+    api::{DeleteParams, ListParams, Patch, PatchParams},
 };
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::{
-    log::{Log, watch},
+    log::{Log, watch_namespace},
     objects::{describe, has_image, image_of, is_alive, is_observed, is_ready, reason_of, version},
     recording::{Applied, Head, Recording},
-    trim::{Kind, Raw, trim},
+    trim::{Raw, trim},
 };
 
 /// The Deployment's name.
@@ -73,20 +73,7 @@ impl<'c> Stage<'c> {
         let namespace = cluster.namespace(scenario).await?;
         let kubelet = Kubelet::start(cluster, &format!("kubelet-{namespace}"), Pace::AtOnce)?;
         let client = cluster.admin()?;
-        let log = Arc::new(Log::default());
-        let mut watches = JoinSet::new();
-        for (kind, resource) in [
-            (Kind::Deployment, ApiResource::erase::<Deployment>(&())),
-            (Kind::ReplicaSet, ApiResource::erase::<ReplicaSet>(&())),
-            (Kind::Pod, ApiResource::erase::<Pod>(&())),
-        ] {
-            let api = Api::namespaced_with(client.clone(), &namespace, &resource);
-            // The namespace is empty: from here on the watch sees everything.
-            let list = api.list(&ListParams::default()).await.context("list an empty namespace")?;
-            ensure!(list.items.is_empty(), "{namespace} is not empty");
-            let version = list.metadata.resource_version.unwrap_or_default();
-            watches.spawn(watch(api, kind, version, Arc::clone(&log)));
-        }
+        let (log, watches) = watch_namespace(&client, &namespace).await?;
         Ok(Self { cluster, client, namespace, kubelet, log, _watches: watches })
     }
 

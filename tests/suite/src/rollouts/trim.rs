@@ -64,6 +64,9 @@ enum Keep {
 }
 
 const CONTAINERS: Keep = Keep::Fields(&[("name", Keep::All), ("image", Keep::All)]);
+const PROBED: Keep =
+    Keep::Fields(&[("name", Keep::All), ("image", Keep::All), ("livenessProbe", Keep::All)]);
+const VOLUMES: Keep = Keep::Fields(&[("name", Keep::All), ("secret", Keep::All)]);
 const TEMPLATE: Keep = Keep::Fields(&[
     ("metadata", Keep::Fields(&[("annotations", Keep::All)])),
     ("spec", Keep::Fields(&[("initContainers", CONTAINERS), ("containers", CONTAINERS)])),
@@ -120,7 +123,14 @@ const POD: Keep = Keep::Fields(&[
             ("deletionTimestamp", Keep::All),
         ]),
     ),
-    ("spec", Keep::Fields(&[("initContainers", CONTAINERS), ("containers", CONTAINERS)])),
+    (
+        "spec",
+        Keep::Fields(&[
+            ("initContainers", CONTAINERS),
+            ("containers", PROBED),
+            ("volumes", VOLUMES),
+        ]),
+    ),
     (
         "status",
         Keep::Fields(&[

@@ -92,5 +92,7 @@ async fn kubectl_rollout_undo_to_the_first_image_is_respected() -> Result<()> {
     wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+    going_on(&bed, "web").await?;
+    roll(&bed, "v1.1.1").await?;
     operator.stop().await
 }

@@ -18,8 +18,8 @@ use kube::{
 use serde_json::json;
 
 use crate::support::{
-    ask_for, ended, live, polls, release, release_name, roll, rollback, scale, target,
-    wait_for_activation, wait_for_release, wait_for_target, wired,
+    ask_for, ended, following_to, live, polls, release, release_name, roll, rollback, scale,
+    target, wait_for_activation, wait_for_release, wait_for_target, wired,
 };
 
 /// Shopify/krane#325: success was reported after 1.9 s, from the numbers of the rollout before.
@@ -116,6 +116,20 @@ async fn a_release_whose_pods_crash_while_it_bakes_is_taken_back() -> Result<()>
     wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
     wait_for_release(&bed, "web", "v1.0.0", ("Healthy", "True", "Baked")).await?;
     wait_for_release(&bed, "web", "v1.1.0", ("Blocked", "True", "RolloutFailed")).await?;
+    operator.stop().await
+}
+
+#[tokio::test]
+async fn a_release_that_its_liveness_probe_crashes_fails_although_it_stays_ready() -> Result<()> {
+    let bed = Bed::new("liveness").await?;
+    let operator = following_to(&bed, wired(|_| {}), &[]).await?;
+    bed.annotate("web", "bake", json!("10m")).await?;
+    bed.release("v1.1.0+not-live").await?;
+    let failed = ("Healthy", "False", "BakeFailed");
+    let release = wait_for_release(&bed, "web", "v1.1.0+not-live", failed).await?;
+    let cause = release.status.and_then(|mut status| status.activations.pop()?.message);
+    let cause = cause.context("no cause")?;
+    assert!(cause.ends_with("keeps restarting: exit code 0 (Completed), 3 restarts"), "{cause}");
     operator.stop().await
 }
 

@@ -192,7 +192,7 @@ async fn a_log_has_one_line_for_each_change() -> Result<()> {
     let last = text.lines().last().unwrap_or_default();
     let expected = "2026-11-30T02:13:31Z shop/web Failed  manifest unknown on 1 pod; pod ";
     ensure!(last.starts_with(expected), "{text}");
-    ensure!(last.contains("app ImagePullBackOff: Back-off pulling image"), "{text}");
+    ensure!(last.contains("app ImagePullBackOff: manifest unknown"), "{text}");
     Ok(())
 }
 

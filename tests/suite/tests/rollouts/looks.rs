@@ -31,7 +31,7 @@ pub(crate) enum Patience {
 impl Patience {
     pub(crate) const ALL: [Self; 2] = [Self::OfKubernetes, Self::Long];
 
-    fn terms(self, rollout: &Rollout) -> Terms {
+    pub(crate) fn terms(self, rollout: &Rollout) -> Terms {
         let (deadline, fast) = self.seconds();
         Terms {
             applied: rollout.applied.time,
@@ -197,7 +197,10 @@ impl Look {
 /// All judgements of a rollout, up to its verdict. A rollout that nothing follows goes on after its
 /// last event, as it is.
 pub(crate) fn looks(rollout: &Rollout, patience: Patience, view: View) -> Vec<Look> {
-    let terms = patience.terms(rollout);
+    looks_with(rollout, patience.terms(rollout), view)
+}
+
+pub(crate) fn looks_with(rollout: &Rollout, terms: Terms, view: View) -> Vec<Look> {
     let mut looker = Looker { terms, progress: Progress::default(), wake: None, looks: Vec::new() };
     let mut before = None;
     for seen in view.of(rollout) {

@@ -5,6 +5,7 @@
 
 mod expected;
 mod looks;
+mod node;
 
 use std::{collections::BTreeSet, sync::LazyLock};
 

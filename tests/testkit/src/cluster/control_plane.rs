@@ -5,7 +5,7 @@ use std::{fs, path::Path, process::Command, time::Duration};
 use belay_components::{Binary, Components};
 
 use super::{
-    Options,
+    KUBERNETES_SERVICE, Options,
     identity::{Access, Credential},
     pki::{Authority, service_account_keys},
 };
@@ -208,7 +208,12 @@ impl Starter<'_> {
         let folder = self.run.folder();
         let serving = self.authority.server(
             "kube-apiserver",
-            &["kubernetes", "kubernetes.default", "kubernetes.default.svc"],
+            &[
+                "kubernetes",
+                "kubernetes.default",
+                "kubernetes.default.svc",
+                &KUBERNETES_SERVICE.to_string(),
+            ],
         )?;
         let (crt, key) = serving.write(folder, "apiserver")?;
         let ca = folder.join("ca.crt");
@@ -265,6 +270,9 @@ impl Starter<'_> {
             "--kube-api-burst=1000",
         ]);
         command.args(&self.gates);
+        if options.publishes_root_ca {
+            command.arg("--controllers=root-ca-certificate-publisher-controller");
+        }
         if options.nodes > 0 {
             // Scripted nodes send no heartbeat.
             command.arg("--node-monitor-grace-period=8760h");

@@ -5,8 +5,10 @@ mod control_plane;
 pub mod identity;
 mod nodes;
 pub mod pki;
+pub mod real_node;
 
 use std::{
+    net::Ipv4Addr,
     path::{Path, PathBuf},
     process::Command,
     sync::{
@@ -44,6 +46,9 @@ use pki::Authority;
 /// The field manager of the test bed's own writes.
 pub const FIELD_MANAGER: &str = "belay-testbed";
 
+/// The address of the Service `kubernetes`: the first of the API server's range.
+const KUBERNETES_SERVICE: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
+
 /// What to start beside etcd and kube-apiserver.
 #[derive(Debug, Clone)]
 pub struct Options {
@@ -53,6 +58,8 @@ pub struct Options {
     pub scheduler: bool,
     /// This many scripted nodes, `node-0` and on.
     pub nodes: u32,
+    /// Whether namespaces get the ConfigMap `kube-root-ca.crt`, which every real pod mounts.
+    pub publishes_root_ca: bool,
     /// Ports that must be these and no others.
     pub ports: Ports,
     /// Features of Kubernetes that are switched off, as in a version that does not have them yet. Such
@@ -77,6 +84,7 @@ impl Default for Options {
             controllers: true,
             scheduler: true,
             nodes: 1,
+            publishes_root_ca: false,
             ports: Ports::default(),
             without_features: &[],
             components: None,

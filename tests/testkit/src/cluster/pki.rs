@@ -50,7 +50,7 @@ impl Authority {
         &self.certificate
     }
 
-    /// A serving certificate for loopback and the names a cluster knows its API server by.
+    /// A serving certificate for loopback and these names or addresses.
     ///
     /// # Errors
     /// [`TestbedError::Certificate`].
@@ -59,8 +59,10 @@ impl Authority {
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
         params.subject_alt_names.push(SanType::IpAddress(IpAddr::V4(Ipv4Addr::LOCALHOST)));
         for name in names.iter().chain(&["localhost"]) {
-            let name = (*name).try_into().map_err(failed(subject))?;
-            params.subject_alt_names.push(SanType::DnsName(name));
+            params.subject_alt_names.push(match name.parse() {
+                Ok(address) => SanType::IpAddress(address),
+                Err(_) => SanType::DnsName((*name).try_into().map_err(failed(subject))?),
+            });
         }
         self.sign(params, subject, &[])
     }

@@ -27,6 +27,8 @@ pub(crate) enum Group {
     Pod,
     /// The real Argo Rollouts and Argo CD. Needs Go, git and a package manager for conda-forge.
     Argo,
+    /// The chart's operator and real pods on a real kubelet. Needs root, cgroups v1 and Debian's apt.
+    Node,
     /// The demo, with and without KEDA and Argo Rollouts. Needs Go.
     Demo,
     /// The guide's recipes for helmfile, kustomize and OpenTofu. Needs a package manager for conda-forge.
@@ -90,6 +92,7 @@ const MEMBERS: &[(&str, Group)] = &[
     ("tests/suite:demo", Group::Demo),
     ("tests/suite:plugin krew::", Group::Krew),
     ("tests/suite:guide tools::", Group::Tools),
+    ("tests/suite:node", Group::Node),
     ("tests/suite:packages", Group::Packages),
     ("tests/testkit:github_openapi", Group::Openapi),
     ("operator/adapters:cluster pauses::", Group::Keda),

@@ -1,0 +1,154 @@
+//! The releases that are played on a real node, and what Belay must say of each. The group `node`
+//! plays and records them; the default groups replay the recordings.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
+use belay_api::{
+    Duration,
+    reasons::HealthyReason::{
+        self, BakeFailed, Baked, CrashLoopBackOff, CreateContainerConfigError, DeadlineExceeded,
+        ImagePullFailed,
+    },
+};
+use belay_testkit::fate::Fate;
+
+/// One release on the real node.
+#[derive(Debug, Clone, Copy)]
+pub struct Scenario {
+    /// Names its namespace, repository and recording.
+    pub name: &'static str,
+    /// What happens.
+    pub about: &'static str,
+    /// The scripted kubelet's version of it.
+    pub fate: Fate,
+    /// The reason of the Release's `Healthy`.
+    pub verdict: HealthyReason,
+    /// Parts of the stored cause.
+    pub cause: &'static [&'static str],
+    /// Whether the block ends by itself.
+    pub is_temporary: bool,
+}
+
+const fn scenario(
+    name: &'static str,
+    about: &'static str,
+    fate: Fate,
+    verdict: HealthyReason,
+    cause: &'static [&'static str],
+) -> Scenario {
+    Scenario { name, about, fate, verdict, cause, is_temporary: false }
+}
+
+/// All of them.
+pub const SCENARIOS: [Scenario; 12] = [
+    scenario("good", "It runs.", Fate::Ready, Baked, &[]),
+    scenario("evicted", "Its pod is evicted during the bake.", Fate::Ready, Baked, &[]),
+    scenario(
+        "crash",
+        "It exits at once, with a termination message.",
+        Fate::CrashLoop,
+        CrashLoopBackOff,
+        &["exit code 1 (Error)", "3 restarts", "no such table"],
+    ),
+    scenario(
+        "crash-later",
+        "It is Ready for 20 seconds in each round, then exits.",
+        Fate::CrashLater,
+        BakeFailed,
+        &["exit code 1 (Error)", "3 restarts"],
+    ),
+    scenario(
+        "out-of-memory",
+        "It exceeds its memory limit.",
+        Fate::OutOfMemory,
+        CrashLoopBackOff,
+        &["exit code 137 (OOMKilled)", "3 restarts"],
+    ),
+    scenario(
+        "liveness",
+        "Its liveness probe fails. It has no readiness probe, so the pod stays Ready.",
+        Fate::NotLive,
+        BakeFailed,
+        &["exit code 0 (Completed)", "liveness probe", "3 restarts"],
+    ),
+    scenario(
+        "readiness",
+        "Its readiness probe fails.",
+        Fate::NeverReady,
+        DeadlineExceeded,
+        &["running but not ready"],
+    ),
+    Scenario {
+        is_temporary: true,
+        ..scenario(
+            "pull-error",
+            "The registry has its manifest, but lacks a layer.",
+            Fate::NoPull,
+            ImagePullFailed,
+            &["not found"],
+        )
+    },
+    scenario(
+        "no-entrypoint",
+        "Its entrypoint is not in the image.",
+        Fate::NoEntrypoint,
+        CrashLoopBackOff,
+        &["exit code 128 (StartError)", "no such file or directory"],
+    ),
+    scenario(
+        "no-command",
+        "Its image has no command.",
+        Fate::NoCommand,
+        CreateContainerConfigError,
+        &["CreateContainerError", "no command specified"],
+    ),
+    scenario(
+        "runs-as-root",
+        "Its image runs as root, and the pod has runAsNonRoot.",
+        Fate::RunsAsRoot,
+        CreateContainerConfigError,
+        &["runAsNonRoot"],
+    ),
+    Scenario {
+        is_temporary: true,
+        ..scenario(
+            "no-volume",
+            "The Secret of a volume was deleted.",
+            Fate::NoVolume,
+            DeadlineExceeded,
+            &["never started", "tls (Secret certificate)"],
+        )
+    },
+];
+
+impl Scenario {
+    /// Whether it is rolled out with `Recreate`, so that no old pod keeps the workload available.
+    pub fn recreates(&self) -> bool {
+        !matches!(self.fate, Fate::Ready | Fate::NoVolume | Fate::NeverReady | Fate::NotLive)
+    }
+
+    /// Its `deadline`: short where only that ends the rollout, but enough for a busy node to start a pod.
+    pub fn deadline(&self) -> Duration {
+        Duration::from_secs(if self.verdict == DeadlineExceeded { 100 } else { 600 })
+    }
+
+    /// Compares a verdict with the expected one.
+    ///
+    /// # Errors
+    /// When it differs.
+    pub fn check(&self, reason: &str, cause: &str, is_temporary: bool) -> Result<()> {
+        ensure!(
+            reason == self.verdict.to_string()
+                && self.cause.iter().all(|part| cause.contains(part))
+                && is_temporary == self.is_temporary,
+            "found {reason} ({cause}), temporary: {is_temporary}; expected {self:?}"
+        );
+        Ok(())
+    }
+}
+
+/// The folder of the committed recordings.
+pub fn folder() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("recordings/node")
+}

@@ -1,0 +1,220 @@
+//! One application on the real node: a Deployment `web` in a namespace of its own.
+
+use std::{sync::Arc, time::Duration};
+
+use anyhow::{Context as _, Result, anyhow};
+use belay_api::{Release, ReleaseTarget, conditions::find};
+use belay_components::{Binary, Component};
+use belay_suite::{
+    programs::beside_test,
+    rollouts::{
+        log::{Log, watch_namespace},
+        node::{Scenario, folder},
+        recording::{Applied, Head},
+        trim::{Kind, Raw, Seen, trim},
+    },
+};
+use belay_testkit::{
+    cluster::real_node::{REGISTRY, RealNode},
+    fate::Fate,
+    github::NewRelease,
+    objects::Workload,
+    wait,
+};
+use jiff::Timestamp;
+use k8s_openapi::{
+    api::core::v1::{Pod, Secret},
+    apimachinery::pkg::apis::meta::v1::Condition,
+};
+use kube::{Api, Client, api::ListParams};
+use serde_json::{Value, json};
+use tokio::task::JoinSet;
+
+use crate::images::Images;
+
+/// The Secret that the pod mounts.
+pub(crate) const SECRET: &str = "certificate";
+/// The release that is judged. v1.0.0 runs before it.
+const TAG: &str = "v1.1.0";
+/// A busy node needs minutes for three restarts and their back-offs.
+const PATIENCE: Duration = Duration::from_mins(10);
+
+pub(crate) fn repository(name: &str) -> String {
+    format!("acme/{name}")
+}
+
+/// A probe that passes while the image sets `variable` to `true`.
+pub(crate) fn probe(variable: &str) -> Value {
+    json!({
+        "exec": { "command": ["/bin/sh", "-c", format!("${variable}")] },
+        "periodSeconds": 5, "timeoutSeconds": 30, "failureThreshold": 2,
+    })
+}
+
+pub(crate) struct App<'n> {
+    node: &'n RealNode,
+    client: Client,
+    namespace: String,
+    repository: String,
+    log: Arc<Log>,
+    _watches: JoinSet<()>,
+}
+
+impl<'n> App<'n> {
+    /// Installs v1.0.0, with `change` made to the Deployment's spec, and waits until it is healthy.
+    pub(crate) async fn install(
+        node: &'n RealNode,
+        images: &Images<'_>,
+        name: &str,
+        change: impl FnOnce(&mut Value),
+    ) -> Result<Self> {
+        let (client, namespace) = (node.cluster.admin()?, node.cluster.namespace(name).await?);
+        let (log, watches) = watch_namespace(&client, &namespace).await?;
+        let repository = repository(name);
+        let app = Self { node, client, namespace, repository, log, _watches: watches };
+        app.publish(images, "v1.0.0", Fate::Ready).await?;
+        let container = json!({
+            "name": "app", "image": format!("{REGISTRY}/{}:1.0.0", app.repository),
+            "resources": { "limits": { "memory": "32Mi" } },
+            "volumeMounts": [{ "name": "tls", "mountPath": "/tls" }],
+        });
+        let mut deployment = Workload::deployment("web")
+            .annotation("belay.dev/repo", &app.repository)
+            .annotation("belay.dev/bake", "5s")
+            .pod_spec("containers", json!([container]))
+            .pod_spec("securityContext", json!({ "runAsNonRoot": true }))
+            .pod_spec("volumes", json!([{ "name": "tls", "secret": { "secretName": SECRET } }]))
+            .json()
+            .clone();
+        change(&mut deployment["spec"]);
+        app.kubectl(&["create", "secret", "generic", SECRET], "").await?;
+        app.kubectl(&["apply", "--filename=-"], &deployment.to_string()).await?;
+        app.ready("Ready").await?;
+        Ok(app)
+    }
+
+    /// Publishes the release that is judged, with the default bake.
+    pub(crate) async fn release(
+        &self,
+        images: &Images<'_>,
+        fate: Fate,
+        deadline: belay_api::Duration,
+    ) -> Result<()> {
+        let deadline = format!("belay.dev/deadline={deadline}");
+        self.kubectl(&["annotate", "deployment/web", "belay.dev/bake-", &deadline], "").await?;
+        self.publish(images, TAG, fate).await
+    }
+
+    async fn publish(&self, images: &Images<'_>, tag: &str, fate: Fate) -> Result<()> {
+        images.application(&self.repository, tag.trim_start_matches('v'), fate).await?;
+        self.node.github.publish(&self.repository, NewRelease::new(tag))?;
+        Ok(())
+    }
+
+    pub(crate) fn pods(&self) -> Api<Pod> {
+        Api::namespaced(self.client.clone(), &self.namespace)
+    }
+
+    pub(crate) fn secrets(&self) -> Api<Secret> {
+        Api::namespaced(self.client.clone(), &self.namespace)
+    }
+
+    /// Waits for a condition of the judged Release.
+    pub(crate) async fn condition(
+        &self,
+        kind: &str,
+        holds: impl Fn(&Condition) -> bool,
+    ) -> Result<Condition> {
+        let releases: Api<Release> = Api::namespaced(self.client.clone(), &self.namespace);
+        let look = || async {
+            let all = releases.list(&ListParams::default()).await?;
+            let release = all.into_iter().find(|one| one.config().revisions[0].id == TAG);
+            let conditions = release.and_then(|one| one.status).unwrap_or_default().conditions;
+            let found = find(&conditions, kind).filter(|one| holds(one));
+            found.cloned().ok_or_else(|| anyhow!("{conditions:?}"))
+        };
+        Ok(wait::until(&format!("{kind} of {TAG}"), PATIENCE, look).await?)
+    }
+
+    /// Waits until v1.0.0 is healthy again.
+    pub(crate) async fn rolled_back(&self) -> Result<()> {
+        self.kubectl(&["annotate", "deployment/web", "belay.dev/bake=5s"], "").await?;
+        self.ready("RolledBack").await
+    }
+
+    async fn ready(&self, reason: &str) -> Result<()> {
+        let targets: Api<ReleaseTarget> = Api::namespaced(self.client.clone(), &self.namespace);
+        let look = || async {
+            let conditions = targets.get("web").await?.status.unwrap_or_default().conditions;
+            let is_so = find(&conditions, "Ready").is_some_and(|one| one.reason == reason);
+            is_so.then_some(()).ok_or_else(|| anyhow!("{conditions:?}"))
+        };
+        Ok(wait::until(&format!("the target to be {reason}"), PATIENCE, look).await?)
+    }
+
+    /// The exit code and output of `kubectl release VERB web`.
+    pub(crate) async fn plugin(&self, verb: &str) -> Result<(Option<i32>, String)> {
+        let output = tokio::process::Command::new(beside_test("kubectl-release")?)
+            .arg(verb)
+            .args(["web", "--namespace", &self.namespace])
+            .env("KUBECONFIG", self.node.cluster.admin_kubeconfig())
+            .output()
+            .await?;
+        Ok((output.status.code(), String::from_utf8([output.stdout, output.stderr].concat())?))
+    }
+
+    /// Waits until the target's `Ready` has `reason`, and checks what the plugin makes of it.
+    pub(crate) async fn plugin_until(&self, verb: &str, code: i32, text: &str) -> Result<()> {
+        self.ready(if code == 0 { "Ready" } else { "Failed" }).await?;
+        let (found, shown) = self.plugin(verb).await?;
+        anyhow::ensure!(found == Some(code) && shown.contains(text), "{verb}: {found:?}\n{shown}");
+        Ok(())
+    }
+
+    async fn kubectl(&self, words: &[&str], input: &str) -> Result<String> {
+        let kubectl = self.node.cluster.tool(Binary::Kubectl)?.args(words);
+        Ok(kubectl.args(["--namespace", &self.namespace]).input(input).ok().await?)
+    }
+
+    /// Writes what was seen from the install until the rollback began.
+    pub(crate) fn record(&self, scenario: &Scenario) -> Result<()> {
+        self.log.without_gap()?;
+        let mut all = self.log.seen();
+        all.sort_by_key(|one| one.version);
+        let (mut seen, mut images) = (Vec::new(), Vec::new());
+        for one in all {
+            if let Raw::Object { kind: Kind::Deployment, object, .. } = &one.what {
+                let applied = applied(object, one.at).context("a Deployment without an image")?;
+                if images.last() != Some(&applied.image) {
+                    if images.contains(&applied.image) {
+                        break;
+                    }
+                    images.push(applied.image.clone());
+                    seen.push(Seen { what: Raw::Applied(applied), ..one });
+                }
+            }
+            seen.push(one);
+        }
+        let head = Head {
+            scenario: scenario.name.to_owned(),
+            about: scenario.about.to_owned(),
+            kubernetes: self.node.cluster.components().version(Component::Kubernetes)?,
+        };
+        trim(head, &self.namespace, seen)?.write(&folder())
+    }
+}
+
+/// The write of a Deployment's image, by the operator's field manager if it has one.
+fn applied(deployment: &Value, seen: Timestamp) -> Option<Applied> {
+    let managers = deployment["metadata"]["managedFields"].as_array()?;
+    let entry =
+        managers.iter().find(|one| one["manager"] == "belay-operator").or(managers.first())?;
+    Some(Applied {
+        by: entry["manager"].as_str()?.to_owned(),
+        image: deployment["spec"]["template"]["spec"]["containers"][0]["image"]
+            .as_str()?
+            .to_owned(),
+        generation: deployment["metadata"]["generation"].as_i64()?,
+        time: entry["time"].as_str().and_then(|time| time.parse().ok()).unwrap_or(seen),
+    })
+}

@@ -1,0 +1,105 @@
+//! Images for the real node, made of this machine's programs and their libraries.
+
+use std::{
+    collections::BTreeSet,
+    fs,
+    path::{Path, PathBuf},
+    process::Command,
+};
+
+use anyhow::{Context as _, Result, ensure};
+use belay_suite::programs::beside_test;
+use belay_testkit::{
+    cluster::real_node::{PAUSE, REGISTRY, RealNode},
+    fate::Fate,
+    registry::Layer,
+};
+use serde_json::{Value, json};
+
+/// Runs until SIGTERM, or until the file `/flags/crash` exists.
+const SERVE: &str =
+    "trap 'exit 0' TERM; while [ ! -e /flags/crash ]; do sleep 2 & wait; done; exit 1";
+
+pub(crate) struct Images<'n> {
+    node: &'n RealNode,
+    /// `sh` and `sleep`. An image's configuration says what they do.
+    shell: Layer,
+}
+
+impl<'n> Images<'n> {
+    pub(crate) async fn new(node: &'n RealNode) -> Result<Self> {
+        let images = Self { node, shell: layer(&["/bin/sh".into(), "/bin/sleep".into()], &[])? };
+        let config = json!({ "Entrypoint": ["/bin/sleep", "infinity"] });
+        images.push(PAUSE.0, PAUSE.1, &config, &images.shell).await?;
+        Ok(images)
+    }
+
+    /// Pushes the operator that was built beside this test, and returns the chart's `image` values.
+    pub(crate) async fn operator(&self) -> Result<Value> {
+        let config =
+            json!({ "User": "65532", "Entrypoint": ["/bin/belay-operator"], "Cmd": ["run"] });
+        // It does not start without any certificate authority.
+        let roots =
+            ("etc/ssl/certs/ca-certificates.crt", self.node.cluster.authority().certificate());
+        let layer = layer(&[beside_test("belay-operator")?], &[roots])?;
+        self.push("belay", "test", &config, &layer).await?;
+        Ok(json!({ "repository": format!("{REGISTRY}/belay"), "tag": "test" }))
+    }
+
+    /// Pushes an application that meets `fate`. The pod's probes read `LIVE` and `READY`.
+    pub(crate) async fn application(&self, repository: &str, tag: &str, fate: Fate) -> Result<()> {
+        let script = match fate {
+            Fate::CrashLoop => r"printf 'no such\ttable\n\033[2J' > /dev/termination-log; exit 1",
+            Fate::CrashLater => "sleep 20; exit 1",
+            Fate::OutOfMemory => "text=x; while :; do text=$text$text; done",
+            _ => SERVE,
+        };
+        let is_ready = matches!(fate, Fate::Ready | Fate::NoVolume);
+        let mut config = json!({
+            "User": if fate == Fate::RunsAsRoot { "0" } else { "1000" },
+            "Env": ["PATH=/bin", format!("READY={is_ready}"), format!("LIVE={}", fate != Fate::NotLive)],
+            "Entrypoint": ["/bin/sh", "-c", script],
+        });
+        match fate {
+            Fate::NoEntrypoint => config["Entrypoint"] = json!(["/bin/server"]),
+            Fate::NoCommand => config["Entrypoint"] = Value::Null,
+            Fate::NoPull => return self.push(repository, tag, &config, &Layer::missing()).await,
+            _ => {}
+        }
+        self.push(repository, tag, &config, &self.shell).await
+    }
+
+    async fn push(&self, repository: &str, tag: &str, config: &Value, layer: &Layer) -> Result<()> {
+        let arch = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
+        self.node.registry.push_image(repository, tag, arch, config, &[layer]).await?;
+        Ok(())
+    }
+}
+
+/// A layer with these programs in `/bin`, and these text files.
+fn layer(programs: &[PathBuf], files: &[(&str, &str)]) -> Result<Layer> {
+    let mut archive = tar::Builder::new(Vec::new());
+    let read = |path: &Path| fs::read(path).with_context(|| format!("read {}", path.display()));
+    let mut add = |to: &Path, bytes: &[u8]| {
+        let mut header = tar::Header::new_gnu();
+        header.set_mode(0o755);
+        header.set_size(bytes.len().try_into()?);
+        anyhow::Ok(archive.append_data(&mut header, to, bytes)?)
+    };
+    for (path, text) in files {
+        add(Path::new(path), text.as_bytes())?;
+    }
+    let mut libraries = BTreeSet::new();
+    for program in programs {
+        add(&Path::new("bin").join(program.file_name().context("no file name")?), &read(program)?)?;
+        let ldd = Command::new("ldd").arg(program).output().context("run ldd")?;
+        ensure!(ldd.status.success(), "ldd {}: {}", program.display(), ldd.status);
+        let listed = String::from_utf8(ldd.stdout)?;
+        let paths = listed.split_whitespace().filter_map(|word| word.strip_prefix('/'));
+        libraries.extend(paths.map(PathBuf::from));
+    }
+    for library in libraries {
+        add(&library, &read(&Path::new("/").join(&library))?)?;
+    }
+    Ok(Layer::of(archive.into_inner()?))
+}

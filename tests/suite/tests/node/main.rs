@@ -1,0 +1,136 @@
+//! The chart's operator as a pod on a real node, judging real pods.
+//!
+//! With `BELAY_RECORD=1` it also writes the recordings that the test executable `rollouts` replays.
+
+mod app;
+mod images;
+
+use std::{fmt::Write as _, fs};
+
+use anyhow::{Context as _, Result, ensure};
+use belay_components::Binary;
+use belay_suite::rollouts::node::{SCENARIOS, Scenario};
+use belay_testkit::{
+    cluster::real_node::{self, GITHUB, REGISTRY, RealNode},
+    fate::Fate,
+    github::Rights,
+    operator::chart,
+};
+use futures::future::join_all;
+use kube::api::{DeleteParams, EvictParams, ListParams};
+use serde_json::json;
+
+use self::{app::App, images::Images};
+
+const AFTER_THE_BAKE: &str = "after-the-bake";
+
+/// One test, because all scenarios share one node and mostly wait for its back-offs.
+#[tokio::test]
+async fn every_release_gets_the_right_verdict_and_cause() -> Result<()> {
+    real_node::isolated("every_release_gets_the_right_verdict_and_cause", async |node| {
+        let images = Images::new(node).await?;
+        install(node, &images).await?;
+        let (results, after_the_bake) = tokio::join!(
+            join_all(SCENARIOS.iter().map(|scenario| play(node, &images, scenario))),
+            crash_after_the_bake(node, &images),
+        );
+        let named = SCENARIOS.iter().map(|scenario| scenario.name).zip(results);
+        let mut failures = String::new();
+        for (name, result) in named.chain([(AFTER_THE_BAKE, after_the_bake)]) {
+            if let Err(error) = result {
+                writeln!(failures, "{name}: {error:#}")?;
+            }
+        }
+        ensure!(failures.is_empty(), "{failures}");
+        Ok(())
+    })
+    .await
+}
+
+async fn install(node: &RealNode, images: &Images<'_>) -> Result<()> {
+    let names = SCENARIOS.iter().map(|scenario| scenario.name).chain([AFTER_THE_BAKE]);
+    let repositories: Vec<_> = names.map(app::repository).collect();
+    for repository in &repositories {
+        node.github.create_repository(repository)?;
+    }
+    let token = node.github.create_token("operator", &Rights::read(&repositories))?;
+    let namespace = node.cluster.namespace("belay").await?;
+    let secret = ["create", "secret", "generic", "github", "--from-file=token=/dev/stdin"];
+    let kubectl = node.cluster.tool(Binary::Kubectl)?;
+    kubectl.args(secret).args(["--namespace", &namespace]).input(token).ok().await?;
+    let values = json!({
+        "image": images.operator().await?,
+        "github": { "url": format!("http://{GITHUB}"), "tokenSecret": { "name": "github" } },
+        "allowHosts": [format!("http://{GITHUB}"), format!("http://{REGISTRY}")],
+        "pollInterval": "3s",
+        "maxConcurrentRollouts": repositories.len(),
+    });
+    let helm = node.cluster.tool(Binary::Helm4)?.args(["install", "belay"]).arg(chart());
+    let helm = helm.args(["--namespace", &namespace, "--values=-", "--wait", "--timeout=4m"]);
+    helm.input(values.to_string()).ok().await?;
+    Ok(())
+}
+
+async fn play(node: &RealNode, images: &Images<'_>, scenario: &Scenario) -> Result<()> {
+    let app = App::install(node, images, scenario.name, |spec| {
+        if scenario.recreates() {
+            spec["strategy"] = json!({ "type": "Recreate" });
+        }
+        let container = &mut spec["template"]["spec"]["containers"][0];
+        match scenario.fate {
+            Fate::NotLive => container["livenessProbe"] = app::probe("LIVE"),
+            Fate::CrashLoop | Fate::OutOfMemory | Fate::NeverReady => {
+                container["readinessProbe"] = app::probe("READY");
+            }
+            _ => {}
+        }
+    })
+    .await?;
+    if scenario.fate == Fate::NoVolume {
+        app.secrets().delete(app::SECRET, &DeleteParams::default()).await?;
+    }
+    app.release(images, scenario.fate, scenario.deadline()).await?;
+    if scenario.name == "evicted" {
+        app.condition("Healthy", |one| one.reason == "Baking").await?;
+        for pod in app.pods().list(&ListParams::default()).await? {
+            let name = pod.metadata.name.context("a pod without a name")?;
+            app.pods().evict(&name, &EvictParams::default()).await?;
+        }
+    }
+    let verdict = app.condition("Healthy", |one| one.status != "Unknown").await?;
+    println!("{}: {} {}", scenario.name, verdict.reason, verdict.message);
+    if std::env::var_os("BELAY_RECORD").is_some() {
+        app.record(scenario)?;
+    }
+    if verdict.status == "True" {
+        app.plugin_until("status", 0, "Ready").await?;
+        return scenario.check(&verdict.reason, &verdict.message, false);
+    }
+    let blocked = app.condition("Blocked", |one| one.status == "True").await?;
+    scenario.check(&verdict.reason, &verdict.message, blocked.reason == "BlockedTemporarily")?;
+    app.rolled_back().await?;
+    for verb in ["status", "why", "history"] {
+        let (_, shown) = app.plugin(verb).await?;
+        let is_shown = scenario.cause.iter().all(|part| shown.contains(part));
+        ensure!(is_shown, "{verb} does not show {:?}:\n{shown}", scenario.cause);
+    }
+    Ok(())
+}
+
+/// The strategy allows its one pod to be unavailable, so the Deployment stays `Available` throughout.
+async fn crash_after_the_bake(node: &RealNode, images: &Images<'_>) -> Result<()> {
+    let flags = node.cluster.run().folder().join("flags");
+    fs::create_dir(&flags)?;
+    let app = App::install(node, images, AFTER_THE_BAKE, |spec| {
+        spec["strategy"] = json!({ "rollingUpdate": { "maxUnavailable": 1 } });
+        let pod = &mut spec["template"]["spec"];
+        pod["volumes"] = json!([{ "name": "flags", "hostPath": { "path": flags } }]);
+        pod["containers"][0]["volumeMounts"] = json!([{ "name": "flags", "mountPath": "/flags" }]);
+    })
+    .await?;
+    fs::write(flags.join("crash"), "")?;
+    app.plugin_until("status", 3, "too few pods").await?;
+    app.plugin_until("doctor", 3, "too few pods").await?;
+    fs::remove_file(flags.join("crash"))?;
+    app.plugin_until("status", 0, "Ready").await
+}
