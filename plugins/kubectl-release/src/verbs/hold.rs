@@ -1,6 +1,6 @@
 //! `hold`: stops forward moves of a target.
 
-use belay_api::annotations::TargetAnnotation;
+use belay_api::{annotations::TargetAnnotation, shell::quote};
 
 use super::change::{Target, say};
 use crate::{Error, Exit, Session, cli::hold::HoldArgs, read::Parts};
@@ -33,7 +33,7 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
         session
             .out
             .note(format!("note: {} runs {runs}; a hold moves nothing by itself", args.name))?;
-        session.out.note(format!("hint: kubectl release rollback {said} --to {value}"))?;
+        session.out.note(format!("hint: kubectl release rollback {said} --to {}", quote(value)))?;
     } else {
         session.out.note(format!("hint: kubectl release resume {said}"))?;
     }

@@ -7,6 +7,7 @@ use belay_api::{
     annotations::{OwnAnnotation, TargetAnnotation},
     gates::Gate,
     reasons::StalledReason,
+    shell::quote,
     target::CandidateStatus,
 };
 use belay_engine::block::Block;
@@ -161,8 +162,9 @@ async fn forget_use(
         )
         .hint("kubectl release doctor")
         .hint(format!(
-            "then again: kubectl release resume {} --allow {tag}",
-            target.subject().said()
+            "then again: kubectl release resume {} --allow {}",
+            target.subject().said(),
+            quote(tag)
         ))),
     }
 }

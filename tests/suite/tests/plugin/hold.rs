@@ -45,6 +45,8 @@ async fn a_hold_at_another_tag_says_how_to_get_there() -> Result<()> {
     ensure!(held.exit == Exit::Done, "{held:?}");
     has(&held.stderr, &["web runs 1.0.0", "kubectl release rollback web -n ", " --to 0.9.0"])?;
     bed.wait_for_condition("web", "Held", "Mismatch").await?;
+    let held = cli(&bed, &["hold", "web", "0.9.0+$(id)"]).run().await;
+    has(&held.stderr, &[" --to '0.9.0+$(id)'"])?;
     operator.stop().await
 }
 

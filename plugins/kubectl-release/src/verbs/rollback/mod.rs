@@ -4,7 +4,9 @@ mod create;
 mod follow;
 mod who;
 
-use belay_api::{NamedValue as _, ReleaseTarget, annotations::TargetAnnotation, rollback::Driver};
+use belay_api::{
+    NamedValue as _, ReleaseTarget, annotations::TargetAnnotation, rollback::Driver, shell::quote,
+};
 use kube::api::ListParams;
 use serde_json::Value;
 
@@ -135,7 +137,7 @@ async fn one(
             error.hint(format!(
                 "the Rollback was created; hold it with: kubectl release hold {} {}",
                 target.subject().said(),
-                plan.to_tag
+                quote(&plan.to_tag)
             ))
         })?;
     }

@@ -7,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use belay_api::shell::quote;
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::ResourceExt as _;
@@ -115,7 +116,7 @@ impl Watched {
         now: Instant,
         clock: Timestamp,
     ) -> Vec<String> {
-        let namespace = instance.split('/').next().unwrap_or_default();
+        let namespace = quote(instance.split('/').next().unwrap_or_default());
         let command = format!("kubectl get pods -n {namespace} -l app.kubernetes.io/name=belay");
         let before = self.silence.take();
         self.due = now + PATIENCE;
