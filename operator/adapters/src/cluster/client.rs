@@ -70,6 +70,7 @@ where
 
 #[cfg(test)]
 mod tests {
+    use belay_testkit::{cluster::pki::Identified, https::JsonServer};
     use jiff::SignedDuration;
     use k8s_openapi::api::core::v1::ConfigMap;
     use kube::api::Api;
@@ -100,6 +101,29 @@ mod tests {
 
         api.get("a").await.unwrap_err();
         assert!(clock.now() >= day("2031-03-02T13:00:00Z"));
+    }
+
+    #[tokio::test]
+    async fn a_self_signed_server_is_reached_under_its_own_name_only() {
+        let key = rcgen::KeyPair::generate().unwrap();
+        let mut params = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        let certificate = params.self_signed(&key).unwrap();
+        let serving = Identified { certificate: certificate.pem(), key: key.serialize_pem() };
+        let server = JsonServer::answering(Some(&serving), "api", |_, _| {
+            Response::builder().body(r#"{"metadata":{}}"#.to_owned())
+        });
+        let server = server.unwrap();
+        for (name, is_trusted) in [(None, true), (Some("other.example"), false)] {
+            let url = format!("https://127.0.0.1:{}", server.port);
+            let mut config = kube::Config::new(url.parse().unwrap());
+            config.root_cert = Some(vec![certificate.der().to_vec()]);
+            config.tls_server_name = name.map(str::to_owned);
+            let api: Api<ConfigMap> =
+                Api::default_namespaced(client(&config, &ServerClock::new()).unwrap());
+            let answer = api.get("a").await;
+            assert_eq!(answer.is_ok(), is_trusted, "{answer:?}");
+        }
     }
 
     #[tokio::test]
