@@ -1,6 +1,9 @@
 //! `cargo xtask cross`: what Linux can check of the release for macOS and Windows.
 
-use std::process::{Command, ExitCode};
+use std::{
+    env, fs,
+    process::{Command, ExitCode},
+};
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
@@ -30,14 +33,26 @@ pub(crate) fn checks(cargo: &Cargo) -> Result<[(&'static str, Command); 2]> {
     check.env("CARGO_TARGET_DIR", components.cache().root().join("cross-target"));
     check.env("RUSTFLAGS", "--deny=warnings").env_remove("CARGO_ENCODED_RUSTFLAGS");
     let library = aws_lc_library(cargo)?;
+    let xtask = env::current_exe().context("find xtask")?;
     for target in TARGETS {
-        // These replace the output of AWS-LC's build script, which needs the platform's C headers.
+        // Nothing is linked, so C and assembly need not be compiled.
+        check.env(format!("CC_{target}"), "true");
+        check.env(format!("AR_{target}"), format!("{} empty-archive", xtask.display()));
+        // These replace the output of AWS-LC's build script, which would probe the C compiler.
         let script = format!("--config=target.{target}.{library}");
         check.arg(format!("{script}.rustc-cfg=['{}']", target.replace('-', "_")));
         check.arg(format!("{script}.include='unused'")).arg(format!("--target={target}"));
     }
     let actionlint = cargo.child(components.binary(Binary::Actionlint)?);
     Ok([("actionlint", actionlint), ("type check for macOS and Windows", check)])
+}
+
+/// Stands in for the archiver. For Windows, the crate `cc` expects the file of `-out:` to exist.
+pub(crate) fn empty_archive(arguments: &[String]) -> Result<ExitCode> {
+    for file in arguments.iter().filter_map(|argument| argument.strip_prefix("-out:")) {
+        fs::write(file, "!<arch>\n").with_context(|| format!("write {file}"))?;
+    }
+    Ok(ExitCode::SUCCESS)
 }
 
 /// The `links` name of aws-lc-sys, which contains its version.

@@ -43,6 +43,12 @@ enum Task {
     Check,
     /// Type-checks the command-line programs for macOS and Windows, and lints the workflows.
     Cross,
+    /// The archiver of `cross`.
+    #[command(hide = true)]
+    EmptyArchive {
+        #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
+        arguments: Vec<String>,
+    },
     /// Runs 20,000 sequences of the operator's model, with the engine optimised.
     Model,
     /// Long runs that do not fit into CI: fresh seeds, many repetitions.
@@ -149,6 +155,7 @@ fn run(Arguments { task, kubernetes }: Arguments) -> Result<ExitCode> {
         Task::Ci => cargo::hand_over(cargo.child(root.join(".ci/run"))),
         Task::Check => check::run(&cargo.shared()?),
         Task::Cross => cross::run(&cargo),
+        Task::EmptyArchive { arguments } => cross::empty_archive(&arguments),
         Task::Model => cargo.shared()?.model(1, 20_000).map(|()| ExitCode::SUCCESS),
         Task::Soak { kills: true, .. } => cargo.kills(),
         Task::Soak { minutes, .. } => soak::run(&cargo, minutes),
