@@ -72,7 +72,13 @@ async fn helm_is_refused_and_the_post_renderer_repairs_the_release(
     install_and_update(&bed, major).await?;
     let running = bed.image("1.1.0");
     for (number, (attempt, says)) in attempts.iter().enumerate() {
-        let refused = helm(&bed, major, attempt).await?;
+        // A replacement fails early if the Deployment's status changes while Helm runs.
+        let refused = bed.wait("Helm to meet no other write", || async {
+            let done = helm(&bed, major, attempt).await?;
+            ensure!(!done.stderr.contains("the object has been modified"), "{done:?}");
+            Ok(done)
+        });
+        let refused = refused.await?;
         ensure!(
             !refused.status.success() && refused.stderr.contains(says),
             "{attempt}: {refused:?}"
