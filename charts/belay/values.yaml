@@ -185,9 +185,12 @@ resources:
     memory: 256Mi
 
 # Security of the pod and of its container, as Kubernetes names the fields: the "restricted" Pod Security Standard.
-# They name no user, because OpenShift assigns one. Elsewhere the image's user, 65532, applies.
+# The ids are null, because OpenShift assigns its own. Elsewhere the image's user, 65532, applies.
 podSecurityContext:
   runAsNonRoot: true
+  runAsUser: null
+  runAsGroup: null
+  fsGroup: null
   seccompProfile:
     type: RuntimeDefault
 securityContext:

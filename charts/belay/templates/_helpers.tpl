@@ -80,6 +80,15 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end -}}
 {{- end -}}
 
+{{/* Without the ids that are null, which only some versions of Helm remove themselves. */}}
+{{- define "belay.podSecurityContext" -}}
+{{- $set := dict -}}
+{{- range $key, $value := .Values.podSecurityContext -}}
+{{- if not (kindIs "invalid" $value) -}}{{- $_ := set $set $key $value -}}{{- end -}}
+{{- end -}}
+{{- toYaml $set -}}
+{{- end -}}
+
 {{/* Nothing if no webhook is received. */}}
 {{- define "belay.webhookPort" -}}
 {{- if (.Values.webhook).secretName -}}{{ .Values.webhook.port | default 8082 }}{{- end -}}

@@ -116,7 +116,7 @@ spec:
       - name: {{ . | quote }}
       {{- end }}
       {{- end }}
-      {{- with .Values.podSecurityContext }}
+      {{- with include "belay.podSecurityContext" . | fromYaml }}
       securityContext:
         {{- toYaml . | nindent 8 }}
       {{- end }}
