@@ -121,16 +121,17 @@ named_values! {
         TagPattern = "tag-pattern",
         /// The image tag of a release: `{version}`, or `{tag}` for the release's tag
         /// as it is. A `+` becomes `_`. `{dashed}` is the version with `-` for `+`, and `{release}` is
-        /// the version up to the `+`.
+        /// the version up to the `+`. `{base}` also drops a build's suffix such as `-r10`. `{commit}`
+        /// is the release's commit, and `{short-commit}` its first seven characters.
         TagTemplate = "tag-template",
         /// A range of semantic versions; the highest release in it is followed. Without it, GitHub's
-        /// latest release.
+        /// latest release, unless that is a backport, too young or of another product.
         Range = "range",
         /// `true`: with `range`, prereleases count too.
         Prereleases = "prereleases",
         /// Minimum time since the release was published.
         MinAge = "min-age",
-        /// `true`: write `tag@sha256:…` instead of the tag alone.
+        /// `true`: write `tag@sha256:…`. `false`: write the tag alone.
         Digest = "digest",
         /// `required`: check that the image exists first. `skip`: don't, if only nodes can pull; needs
         /// `allowImageCheckSkip`.
@@ -186,8 +187,11 @@ impl TargetAnnotation {
             | Self::TakeOver
             | Self::Adopt => Absent,
             Self::TagPattern => Value("v?{version}"),
-            Self::TagTemplate => Value("{version}"),
-            Self::Prereleases | Self::Digest => Value("false"),
+            Self::TagTemplate => {
+                Derived("the form of the running tag, such as `v{version}-alpine`")
+            }
+            Self::Prereleases => Value("false"),
+            Self::Digest => Derived("`true` if the running image has a digest"),
             Self::MinAge => Value("0s"),
             Self::ImageCheck => Value("required"),
             Self::Pause => Derived("`scale-in` where `scaledobject` is set"),

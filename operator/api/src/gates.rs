@@ -14,11 +14,12 @@ named_values! {
         /// The release is a prerelease.
         Prerelease = "Prerelease"
             => ["set `prereleases: \"true\"` with `range` to follow those too"],
-        /// The release's tag does not match `tag-pattern`.
+        /// The release's tag does not match `tag-pattern`, or is of another product or variant than
+        /// the running one.
         Pattern = "Pattern" => ["correct the `tag-pattern` annotation if it should count"],
-        /// `tag-template` does not produce a valid image tag for it.
+        /// `tag-template` does not produce a valid image tag for it, or is needed and not set.
         InvalidTag = "InvalidTag" => ["correct the `tag-template` annotation"],
-        /// The version is outside `range`, or is not a semantic version.
+        /// The version is outside `range`, or the tag has none.
         Range = "Range" => ["widen the `range` annotation if it should count"],
         /// The release is younger than `min-age`.
         Age = "Age",
@@ -46,6 +47,18 @@ named_values! {
         PlatformMissing = "PlatformMissing" => ["push the image for that platform too"],
         /// A Release of this tag exists, and the tag names another image now.
         TagMoved = "TagMoved" => ["publish a new release instead of moving a tag"],
+    }
+}
+
+named_values! {
+    "note about selection";
+    /// Notes on a ReleaseTarget about the choice of its next image. Like a
+    /// [`Note`](crate::reasons::Note), each is a condition that is present only while true.
+    pub enum SelectionNote {
+        /// Belay keeps the form of the running image tag, which the message shows.
+        TagFormDerived = "TagFormDerived",
+        /// A release may be newer than the running one, but Belay is not sure, so it stays.
+        NextReleaseUnclear = "NextReleaseUnclear" => ["do what the message says, if you want that release"],
     }
 }
 

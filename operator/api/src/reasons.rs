@@ -415,9 +415,9 @@ named_values! {
         /// GitHub has no such repository, or the operator has no access to it.
         RepositoryNotFound = "RepositoryNotFound"
             => ["check the `repo` annotation and the operator's GitHub credential"],
-        /// The running image has no version that a release can be compared with.
+        /// The running image's tag does not tell which release or image follows it.
         CannotCompare = "CannotCompare"
-            => ["set the `range` annotation, or roll out a version by hand once"],
+            => ["set the annotation that the message names, or roll out a release by hand once"],
         /// The Release's name belongs to a Release of another repository.
         ReleaseNameTaken = "ReleaseNameTaken"
             => [HISTORY, "give the workload another `target` annotation"],

@@ -5,15 +5,18 @@ use std::fmt::Write as _;
 use crate::{
     annotations::{
         ApplicationAnnotation, BackupAnnotation, DEFAULT_PREFIX, DefaultValue, NamespaceAnnotation,
-        OwnAnnotation, ReleaseAnnotation, RolloutAnnotation, TargetAnnotation,
+        OwnAnnotation, ProgressAnnotation, ReleaseAnnotation, RolloutAnnotation, TargetAnnotation,
     },
     conditions::{
         PolicyCondition, PolicyState, ReleaseCondition, ReleaseState, RollbackCondition,
         RollbackState, State, TargetCondition, TargetState,
     },
     events::EventReason,
-    gates::{ForgeBudget, Gate, Verdict, WaitReason},
-    reasons::{AnalysisStartedReason, AvailableReason, ContainersStartedReason, Note, Rejection},
+    gates::{ForgeBudget, Gate, SelectionNote, Verdict, WaitReason},
+    reasons::{
+        AnalysisStartedReason, AvailableReason, ContainersStartedReason, Note, PolicyProblem,
+        Rejection,
+    },
     values::NamedValue,
 };
 
@@ -38,12 +41,14 @@ pub fn conditions_page() -> String {
     object::<RollbackCondition, RollbackState>(&mut page, "Rollback", "rb");
     values::<Rejection>(&mut page, "Rejections: `status.rejection`");
     object::<PolicyCondition, PolicyState>(&mut page, "AutomatedRollbackPolicy", "arbp");
+    values::<PolicyProblem>(&mut page, "Further reasons of a policy");
     object::<TargetCondition, TargetState>(&mut page, "ReleaseTarget", "rt");
     values::<Note>(&mut page, "Notes");
     page.push_str(
         "\nNotes are warnings that do not stop updates. Each is a condition that is present only \
          while true, with its type as its reason.\n",
     );
+    values::<SelectionNote>(&mut page, "Notes about the next image");
     values::<Gate>(&mut page, "Gates: `status.candidates[].gate`");
     values::<WaitReason>(&mut page, "Causes of waiting: `status.waiting.reason`");
     page.push_str("\nThe meaning is what happens at `status.waiting.until`, if that is set.\n");
@@ -79,6 +84,7 @@ pub fn annotations_page() -> String {
     keys::<NamespaceAnnotation>(&mut page, "On a Namespace");
     keys::<OwnAnnotation>(&mut page, "Written by Belay");
     keys::<BackupAnnotation>(&mut page, "Written by Belay, for backups");
+    keys::<ProgressAnnotation>(&mut page, "Written by Belay, about work in progress");
     page
 }
 

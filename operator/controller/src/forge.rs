@@ -4,7 +4,7 @@ use belay_adapters::forge::{Reading, Unknown, View};
 use belay_engine::{
     Timestamp,
     observed::{Fact, Forge},
-    selection::{ForgeAsk, GithubReleases},
+    selection::{ForgeAsk, GithubRelease, GithubReleases},
 };
 
 /// Who may see what.
@@ -54,6 +54,11 @@ pub(crate) fn fact(
     }
 }
 
+/// The latest release, if the reading has it.
+pub(crate) fn latest(reading: &Reading) -> Option<GithubRelease> {
+    reading.latest.clone()?.ok()?
+}
+
 /// Whether the answer to this is still under way: GitHub was not asked yet, or not for all of it.
 pub(crate) fn is_under_way(view: Option<&View>, ask: &ForgeAsk, access: RepoAccess) -> bool {
     if !access.public && !access.private {
@@ -91,10 +96,21 @@ fn read_of<'r>(
         releases.items.extend(list.items.iter().cloned());
         releases.truncated = list.truncated;
     }
+    if ask.wants.recent {
+        let Some(recent) = &reading.recent else { return Err(&NOT_READ) };
+        releases.items.extend(recent.as_ref()?.iter().cloned());
+    }
     for tag in &ask.wants.tags {
         match reading.tags.get(tag) {
             Some(found) => releases.items.extend(found.as_ref()?.clone()),
             None => return Err(&NOT_READ),
+        }
+    }
+    if ask.wants.commits {
+        let Some(commits) = &reading.commits else { return Err(&NOT_READ) };
+        let commits = commits.as_ref()?;
+        for release in &mut releases.items {
+            release.commit = commits.get(&release.tag).cloned();
         }
     }
     // A leftover draft can have the tag of a published release.

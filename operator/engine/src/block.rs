@@ -7,7 +7,7 @@ use belay_api::reasons::BlockedReason;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::version::{Rank, TagPattern, parse_version};
+use crate::version::{Rank, TagPattern};
 
 /// The longest annotation that is read.
 const MAX_LENGTH: usize = 4096;
@@ -15,7 +15,7 @@ const MAX_LENGTH: usize = 4096;
 /// How often a failure that was not the release's own fault blocks for a while only.
 pub const MAX_TEMPORARY: i32 = 2;
 
-/// Refused versions: every candidate above `to`, up to `from`.
+/// Refused versions: those above `to`, up to `from`, that existed when `from` was left.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Block {
@@ -36,6 +36,9 @@ pub struct Block {
     /// The use that was made of `allow`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allowed: Option<Allowed>,
+    /// When F was left. It is read from F's activation, so older annotations have it too.
+    #[serde(skip)]
+    pub left: Option<Timestamp>,
 }
 
 /// An end of the interval.
@@ -67,10 +70,7 @@ pub struct InvalidBlock(#[source] Option<serde_json::Error>);
 impl Mark {
     /// What it is compared by.
     pub fn rank(&self, pattern: &TagPattern) -> Rank {
-        Rank {
-            version: pattern.version_of(&self.tag).and_then(parse_version),
-            published: self.published,
-        }
+        Rank::of(&self.tag, pattern, self.published)
     }
 }
 
@@ -98,10 +98,13 @@ impl Block {
     }
 
     /// Whether it refuses the release `tag` of this rank. Above F is free; what cannot be compared
-    /// with F is not known to be above it.
+    /// with F is not known to be above it. A hotfix that was published after F was left is free.
     pub fn covers(&self, tag: &str, rank: &Rank, pattern: &TagPattern) -> bool {
         if tag == self.from.tag {
             return true;
+        }
+        if self.left.zip(rank.published).is_some_and(|(left, published)| published > left) {
+            return false;
         }
         match &self.to {
             None => false,
@@ -138,6 +141,7 @@ mod tests {
             count: 1,
             ordinal: 1,
             allowed: None,
+            left: None,
         }
     }
 

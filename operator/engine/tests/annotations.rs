@@ -71,7 +71,7 @@ fn defaults_are_the_documented_ones() {
     assert_eq!(settings.target.as_str(), "web");
     assert_eq!(settings.tag_pattern.to_string(), "v?{version}");
     assert!(!settings.lists_releases);
-    assert_eq!(settings.tag_template.to_string(), "{version}");
+    assert_eq!(settings.tag_template, None);
     assert_eq!(settings.range, None);
     assert_eq!(settings.min_age, Duration::from_secs(0));
     assert_eq!(settings.bake, Duration::from_secs(60));
@@ -79,7 +79,7 @@ fn defaults_are_the_documented_ones() {
     assert_eq!(settings.image_check, ImageCheck::Required);
     assert_eq!(settings.on_failure, OnFailure::Rollback);
     assert_eq!(settings.mode, Mode::Apply);
-    assert!(!settings.prereleases && !settings.digest);
+    assert!(!settings.prereleases && settings.digest.is_none());
     assert_eq!((settings.hold, settings.allow, settings.adopt), (None, None, None));
     assert!(settings.take_over.is_empty());
 }
@@ -111,7 +111,7 @@ fn every_annotation_is_read() {
     assert_eq!(settings.image.unwrap().path(), "acme/web");
     assert_eq!(settings.target, "shop.web".parse::<TargetName>().unwrap());
     assert_eq!(settings.scaled_object.as_deref(), Some("web"));
-    assert!(settings.lists_releases && settings.prereleases && settings.digest);
+    assert!(settings.lists_releases && settings.prereleases && settings.digest == Some(true));
     assert_eq!(settings.range.unwrap().to_string(), "^1.9");
     assert_eq!(settings.min_age, Duration::from_secs(3600));
     assert_eq!(settings.pause, Some(PauseMode::Full));

@@ -52,9 +52,9 @@ fn releases(words: &str) -> GithubReleases {
         .split_whitespace()
         .enumerate()
         .map(|(index, word)| {
-            let (tag, hour) = match word.split_once('@') {
-                Some((tag, hour)) => (tag, hour.parse().unwrap()),
-                None => (word, 500 - i64::try_from(index).unwrap()),
+            let (tag, hour) = match word.rsplit_once('@').map(|(tag, hour)| (tag, hour.parse())) {
+                Some((tag, Ok(hour))) => (tag, hour),
+                _ => (word, 500 - i64::try_from(index).unwrap()),
             };
             GithubRelease {
                 tag: tag.trim_matches(['!', '~']).to_owned(),
@@ -63,6 +63,7 @@ fn releases(words: &str) -> GithubReleases {
                 published: Some(at(hour * HOUR)),
                 author: None,
                 url: None,
+                commit: None,
             }
         })
         .collect();
@@ -164,6 +165,68 @@ fn with_a_range_the_highest_in_it_is_followed(
     assert_eq!(Case::new(&annotations, releases, image_tag).chosen().as_deref(), expected);
 }
 
+const ANY: &[(&str, &str)] = &[("range", "*"), ("prereleases", "true")];
+
+#[rstest]
+#[case::same_version(&[], "v1.6.0", "1.6.0-slim", None)]
+#[case::same_version_in_a_range(ANY, "v1.6.0", "1.6.0-slim", None)]
+#[case::next_version(ANY, "v1.7.0 v1.6.0", "1.6.0-slim", Some("1.7.0-slim"))]
+#[case::its_release_is_gone(&[], "v1.7.0", "v1.6.0-slim", Some("v1.7.0-slim"))]
+#[case::after_a_prerelease(&[], "v1.6.0", "1.6.0-rc.2-slim", Some("1.6.0-slim"))]
+#[case::to_a_prerelease(ANY, "v1.7.0-rc1~ v1.6.0", "1.6.0-slim", Some("1.7.0-rc1-slim"))]
+#[case::marked_as_a_prerelease(&[], "v1.6.0 v1.6.0-wip~", "1.6.0-wip", Some("1.6.0"))]
+#[case::another_is_marked(ANY, "v1.6.0 v1.5.0-wip.1~", "1.6.0-wip.2", Some("1.6.0"))]
+#[case::numbered_prerelease(&[], "v1.6.0 v1.6.0-1~", "1.6.0-1", Some("1.6.0"))]
+#[case::with_a_shell(&[], "v1.7.0 v1.6.0", "1.6.0-dev", Some("1.7.0-dev"))]
+#[case::base_image_is_no_release(ANY, "v13 v12", "1.6.0-debian-12", Some("13-debian-12"))]
+#[case::variant_releases(&[], "v1.8.0 v1.7.0-gpu v1.6.0-gpu", "1.6.0-gpu", Some("1.7.0-gpu"))]
+#[case::not_to_a_variant(ANY, "v1.7.0-gpu v1.6.0", "1.6.0", None)]
+#[case::not_to_another_base(&[], "1.7.0-pg17 1.6.0-pg16", "1.6.0-pg16", None)]
+#[case::a_floating_variant(ANY, "v1.7.0", "latest-alpine", None)]
+#[case::a_chart_of_that_version(&[], "chart-2.0.0 v1.7.0 chart-1.6.0", "1.6.0", Some("1.7.0"))]
+#[case::written(&[("tag-template", "{version}")], "v1.7.0", "1.6.0-slim", Some("1.7.0"))]
+#[case::written_with_a_prefix(
+    &[("tag-template", "{version}-x")], "web-1.7.0 web-1.6.0", "web-1.6.0-x", Some("web-1.7.0-x")
+)]
+#[case::written_without_it(
+    &[("tag-template", "v{version}")], "web@1.7.0 web@1.6.0", "v1.6.0", Some("v1.7.0")
+)]
+#[case::builds_rise(&[], "1.6.0-r10 1.6.0-r9", "1.6.0-r9", Some("1.6.0-r10"))]
+#[case::its_build_is_gone(&[], "1.6.0-r10", "1.6.0-r9", Some("1.6.0-r10"))]
+#[case::builds_do_not_fall(ANY, "1.6.0-r10 1.6.0-r9", "1.6.0-r10", None)]
+#[case::the_last_of_one_version(ANY, "v1.6.0 v1.6.0-1", "1.5.0", Some("1.6.0"))]
+#[case::backport_is_latest(&[], "v1.5.4 v1.7.0 v1.6.0", "1.6.0", Some("1.7.0"))]
+#[case::too_young(
+    &[("min-age", "48h")],
+    "v1.6.4@999 v2.0.0@900 v1.6.3@975 v1.6.2@951 v1.6.1@927", "1.6.0", Some("1.6.2")
+)]
+fn the_next_image_is_a_higher_one_of_the_same_kind(
+    #[case] annotations: &[(&str, &str)],
+    #[case] releases: &str,
+    #[case] image_tag: &str,
+    #[case] expected: Option<&str>,
+) {
+    let selection = Case::new(annotations, releases, image_tag).select();
+    assert_eq!(selection.chosen().map(|one| one.image_tag.as_str()), expected, "{selection:#?}");
+}
+
+#[rstest]
+#[case::sorts_above(ANY, "1.6.0-r9@20 1.6.0-r10@10", "1.6.0-r9", "published earlier")]
+#[case::sorts_below(&[], "1.6.0-0a1b2c3@20 1.6.0-f1e2d3c@10", "1.6.0-f1e2d3c", "published later")]
+#[case::commits_of_digits(&[], "9876543@10 1234567@20", "1234567", "published earlier")]
+#[case::unknown_suffix(&[], "v1.7.0-acme.1 v1.6.0", "1.6.0", "belay.dev/tag-pattern")]
+#[case::numbering_restarted(&[], "v1.5.4@30 v1.6.0@20 v20.1@10", "1.6.0", "belay.dev/range")]
+fn in_doubt_it_stays_and_says_so(
+    #[case] annotations: &[(&str, &str)],
+    #[case] releases: &str,
+    #[case] image_tag: &str,
+    #[case] words: &str,
+) {
+    let selection = Case::new(annotations, releases, image_tag).select();
+    assert_eq!(selection.choice, None);
+    assert!(selection.unclear.as_ref().is_some_and(|text| text.contains(words)), "{selection:#?}");
+}
+
 #[test]
 fn prereleases_count_where_they_are_asked_for() {
     let annotations = [("range", "^1"), ("prereleases", "true")];
@@ -236,6 +299,7 @@ fn block(from: &str, to: Option<&str>, until: Option<i64>) -> Block {
         count: 1,
         ordinal: 1,
         allowed: None,
+        left: None,
     }
 }
 
@@ -314,6 +378,11 @@ fn without_a_range_a_missing_image_is_waited_for() {
 
 #[rstest]
 #[case::unknown_tag("v1.1.0", "main", true)]
+#[case::variant_alone("v1.1.0", "alpine", true)]
+#[case::other_number("v1.1.0", "pr-1", true)]
+#[case::commit("v1.1.0 v1.0.0", "1.0.0-0a1b2c3", true)]
+#[case::no_release_of_it("app@1.1.0", "1.0.0", true)]
+#[case::two_products("cli@1.1.0 cli@1.0.0 app@1.0.0", "1.0.0", true)]
 #[case::dates("2026.01.02", "2025.12.31", false)]
 #[case::of_a_listed_release("v1.1.0@20 main@10", "main", false)]
 #[case::versions("v1.1.0", "1.0.0", false)]
@@ -323,14 +392,14 @@ fn what_cannot_be_compared_is_for_a_person(
     #[case] expected: bool,
 ) {
     let selection = Case::new(&[], releases, image_tag).select();
-    assert_eq!(selection.cannot_compare.is_some(), expected);
+    assert_eq!(selection.question.is_some(), expected);
     assert_eq!(selection.choice.is_none(), expected);
 }
 
 #[rstest]
 #[case::the_release_wins(Some("v1.9.0"), Some("whatever"), None)]
 #[case::by_template(None, Some("v1.9.0"), None)]
-#[case::lower(Some("v1.7.0"), Some("1.9.0"), Some("v1.8.0"))]
+#[case::lower(Some("v1.7.0"), Some("1.7.0"), Some("v1.8.0"))]
 fn the_running_version_is_that_of_the_release(
     #[case] release_tag: Option<&str>,
     #[case] image_tag: Option<&str>,

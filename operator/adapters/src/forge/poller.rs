@@ -143,6 +143,7 @@ impl Poller {
 
     /// Polls a repository now, if anybody follows it. Hints that come too soon share one later poll.
     pub fn hint(&self, repo: &RepoSlug) {
+        self.forge.expire(repo);
         let now = self.forge.client().now();
         if let Some(entry) = self.state().repositories.get_mut(repo)
             && entry.hinted.is_none_or(|due| due <= now)

@@ -50,8 +50,21 @@ impl<'de> Deserialize<'de> for ReleaseBody {
             published: wire.published_at,
             author: wire.author.map(clip),
             url,
+            commit: None,
         }))
     }
+}
+
+/// An item of `/repos/…/tags`. It names the commit, also for an annotated tag.
+#[derive(Debug, Deserialize)]
+pub(crate) struct TagBody {
+    pub(crate) name: String,
+    pub(crate) commit: Object<CommitBody>,
+}
+
+#[derive(Debug, Deserialize)]
+pub(crate) struct CommitBody {
+    pub(crate) sha: String,
 }
 
 /// Which repository answers to a name.
@@ -121,6 +134,10 @@ pub struct Reading {
     pub latest: Option<Result<Option<GithubRelease>, Unknown>>,
     /// The listed pages; only if they were wanted.
     pub list: Option<Result<GithubReleases, Unknown>>,
+    /// The first page; only if it was wanted.
+    pub recent: Option<Result<Vec<GithubRelease>, Unknown>>,
+    /// The commits of the releases in this reading, by tag; only if they were wanted.
+    pub commits: Option<Result<BTreeMap<String, String>, Unknown>>,
     /// Each tag that was wanted, with its release or `None`.
     pub tags: BTreeMap<String, Result<Option<GithubRelease>, Unknown>>,
     /// Requests that were answered, and how many of these with 304.
@@ -144,6 +161,8 @@ impl Reading {
             identity: Err(why.clone()),
             latest: wants.latest.then(|| Err(why.clone())),
             list: wants.list.then(|| Err(why.clone())),
+            recent: wants.recent.then(|| Err(why.clone())),
+            commits: wants.commits.then(|| Err(why.clone())),
             tags: wants.tags.iter().map(|tag| (tag.clone(), Err(why.clone()))).collect(),
             requests: Requests::default(),
         }
@@ -154,12 +173,16 @@ impl Reading {
         let latest = self.latest.iter().filter_map(|it| it.as_ref().err());
         let list = self.list.iter().filter_map(|it| it.as_ref().err());
         let tags = self.tags.values().filter_map(|it| it.as_ref().err());
-        self.identity.as_ref().err().into_iter().chain(latest).chain(list).chain(tags).next()
+        let recent = self.recent.iter().filter_map(|it| it.as_ref().err());
+        let commits = self.commits.iter().filter_map(|it| it.as_ref().err());
+        let parts = latest.chain(list).chain(recent).chain(tags).chain(commits);
+        self.identity.as_ref().err().into_iter().chain(parts).next()
     }
 
     /// Whether it says the same, at another time.
     pub fn says_the_same(&self, other: &Self) -> bool {
-        let Self { at: _, identity, latest, list, tags, requests: _ } = self;
+        let Self { at: _, identity, latest, list, recent, commits, tags, requests: _ } = self;
         (identity, latest, list, tags) == (&other.identity, &other.latest, &other.list, &other.tags)
+            && (recent, commits) == (&other.recent, &other.commits)
     }
 }

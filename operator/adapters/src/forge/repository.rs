@@ -19,7 +19,7 @@ use super::{
     Answer, AppKey, Budget, Client, Credential, ForgeError, Identity, Quota, Reading, ReleaseBody,
     RepoSlug, Unknown, Wants,
     installations::Installations,
-    reading::{RepositoryBody, Requests},
+    reading::{RepositoryBody, Requests, TagBody},
 };
 use crate::{clock::between, object::Object};
 
@@ -57,6 +57,17 @@ struct Place {
     is_hidden: bool,
     has_no_releases: bool,
     missing_tags: BTreeSet<String>,
+    recent: Option<Arc<Recent>>,
+}
+
+/// The first page of releases, as it was read last.
+#[derive(Debug)]
+struct Recent {
+    items: Vec<GithubRelease>,
+    /// The latest release at that time.
+    latest: Option<Part<GithubRelease>>,
+    /// When GitHub sent the page again although no release had changed.
+    repeated: Option<Timestamp>,
 }
 
 impl Place {
@@ -148,6 +159,13 @@ impl Forge {
         self.places().remove(repo);
     }
 
+    /// Makes the next reading list the recent releases, if it wants them.
+    pub(super) fn expire(&self, repo: &RepoSlug) {
+        if let Some(place) = self.places().get_mut(repo) {
+            place.recent = None;
+        }
+    }
+
     fn places(&self) -> MutexGuard<'_, HashMap<RepoSlug, Place>> {
         self.places.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -179,7 +197,13 @@ impl Attempt<'_> {
             None => format!("/repos/{repo}"),
         };
         let latest = if wants.latest { Some(self.latest(&base, place).await?) } else { None };
-        let list = if wants.list { Some(self.list(&base, place).await?) } else { None };
+        let list = if wants.list { Some(self.list(&base, place, PAGES).await?) } else { None };
+        let recent = if wants.recent {
+            Some(self.recent(&base, place, latest.as_ref()).await?)
+        } else {
+            place.recent = None;
+            None
+        };
         let is_unchanged = place.is_verified(at);
         place.missing_tags.retain(|tag| is_unchanged && wants.tags.contains(tag));
         let mut tags = BTreeMap::new();
@@ -195,6 +219,15 @@ impl Attempt<'_> {
             }
             tags.insert(tag.clone(), part);
         }
+        let commits = if wants.commits {
+            let single = latest.iter().chain(tags.values()).flatten().flatten();
+            let listed = list.iter().flatten().flatten().flat_map(|listing| &listing.items);
+            let all = single.chain(listed).chain(recent.iter().flatten().flatten().flatten());
+            let wanted = all.filter(|one| !one.draft).map(|one| one.tag.clone()).collect();
+            Some(self.commits(&base, place, wanted).await?)
+        } else {
+            None
+        };
         let identity = self.identity(repo, place, at).await?;
         place.is_hidden = identity == Err(Unknown::Hidden);
         let settle = |part: Part<GithubRelease>| match (part, &identity) {
@@ -203,18 +236,12 @@ impl Attempt<'_> {
             (Ok(None), Err(why)) => Err(why.clone()),
             (part, _) => part,
         };
-        let list = list.map(|part| match (part, &identity) {
-            (_, Err(Unknown::Hidden)) => Err(Unknown::Hidden),
-            (Ok(Some(listing)), _) => Ok(listing),
-            (Err(why), _) => Err(why),
-            (Ok(None), Err(why)) => Err(why.clone()),
-            // A repository that can be read has a list, be it empty.
-            (Ok(None), Ok(_)) => Err(no_permission()),
-        });
         Ok(Reading {
             at,
             latest: latest.map(&settle),
-            list,
+            list: list.map(|part| listed(part, &identity)),
+            recent: recent.map(|part| listed(part, &identity)),
+            commits: commits.map(|part| listed(part, &identity)),
             tags: tags.into_iter().map(|(tag, part)| (tag, settle(part))).collect(),
             identity,
             requests: Requests::default(),
@@ -255,7 +282,67 @@ impl Attempt<'_> {
         Ok(part.map(|page| page.map(|page| page.value.0.clone())))
     }
 
-    async fn list(&mut self, base: &str, place: &mut Place) -> Result<Part<GithubReleases>, Again> {
+    /// The first page of releases. Its entity tag changes with every download of an asset, so polling
+    /// it can cost a request each time. Such a page is read once an hour, and when the latest changes.
+    async fn recent(
+        &mut self,
+        base: &str,
+        place: &mut Place,
+        latest: Option<&Part<GithubRelease>>,
+    ) -> Result<Part<Vec<GithubRelease>>, Again> {
+        let now = self.client.now();
+        let before = place.recent.clone().filter(|before| before.latest.as_ref() == latest);
+        if let Some(before) = &before
+            && before.repeated.is_some_and(|at| between(at, now) < RECHECK)
+        {
+            return Ok(Ok(Some(before.items.clone())));
+        }
+        let not_modified = self.requests.not_modified;
+        let part = self.list(base, place, 1).await?.map(|found| found.map(|page| page.items));
+        if let Ok(Some(items)) = &part {
+            let is_repeated = self.requests.not_modified == not_modified
+                && before.is_some_and(|before| before.items == *items);
+            let (items, latest) = (items.clone(), latest.cloned());
+            let repeated = is_repeated.then_some(now);
+            place.recent = Some(Arc::new(Recent { items, latest, repeated }));
+        }
+        Ok(part)
+    }
+
+    /// The commits of the `wanted` tags. A release names only the branch that its tag was made from.
+    async fn commits(
+        &mut self,
+        base: &str,
+        place: &mut Place,
+        wanted: BTreeSet<String>,
+    ) -> Result<Part<BTreeMap<String, String>>, Again> {
+        let mut commits = BTreeMap::new();
+        for number in 1..=PAGES {
+            let path = format!("{base}/tags?per_page=100&page={number}");
+            let page = match place.take(self.get::<Vec<Object<TagBody>>>(&path).await.into())? {
+                Ok(Some(page)) => page,
+                other => return Ok(other.map(|_| None)),
+            };
+            for Object(TagBody { name, commit: Object(commit) }) in page.value.iter() {
+                let is_hash = matches!(commit.sha.len(), 40 | 64)
+                    && commit.sha.bytes().all(|byte| byte.is_ascii_hexdigit());
+                if is_hash && wanted.contains(name) {
+                    commits.insert(name.clone(), commit.sha.clone());
+                }
+            }
+            if !page.more || commits.len() == wanted.len() {
+                break;
+            }
+        }
+        Ok(Ok(Some(commits)))
+    }
+
+    async fn list(
+        &mut self,
+        base: &str,
+        place: &mut Place,
+        pages: u32,
+    ) -> Result<Part<GithubReleases>, Again> {
         // A smaller size is remembered only if it helps: in an outage every size fails. It is tried again
         // later, because short pages show fewer releases.
         let now = self.client.now();
@@ -264,7 +351,7 @@ impl Attempt<'_> {
         'size: loop {
             let per_page = PER_PAGE.get(size).copied().unwrap_or(10);
             let mut listing = GithubReleases::default();
-            for number in 1..=PAGES {
+            for number in 1..=pages {
                 let path = format!("{base}/releases?per_page={per_page}&page={number}");
                 let answer = self.get::<Vec<ReleaseBody>>(&path).await;
                 let too_large = matches!(answer, Err(ForgeError::TooLarge { .. }))
@@ -329,6 +416,7 @@ impl Attempt<'_> {
         let before = place.identity.replace(identity.clone());
         if before.is_some_and(|before| before.id != identity.id) {
             // The content may be the former repository's.
+            place.recent = None;
             return Err(Again);
         }
         place.verified = Some(now);
@@ -357,6 +445,17 @@ impl Attempt<'_> {
         let unchanged = matches!(answer, Ok(Answer::Found { fresh: false, .. }));
         self.requests.not_modified += u32::from(unchanged);
         answer
+    }
+}
+
+/// A repository that can be read has its lists, even if they are empty.
+fn listed<T>(part: Part<T>, identity: &Result<Identity, Unknown>) -> Result<T, Unknown> {
+    match (part, identity) {
+        (_, Err(Unknown::Hidden)) => Err(Unknown::Hidden),
+        (Ok(Some(listing)), _) => Ok(listing),
+        (Err(why), _) => Err(why),
+        (Ok(None), Err(why)) => Err(why.clone()),
+        (Ok(None), Ok(_)) => Err(no_permission()),
     }
 }
 

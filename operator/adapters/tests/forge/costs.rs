@@ -6,7 +6,7 @@ use belay_adapters::{
     Clock,
     forge::{Client, Forge, Reading, Settings, Wants},
 };
-use belay_testkit::github::{GitHub, Matching, NewRelease, Reply, Rights, Times};
+use belay_testkit::github::{GitHub, MakeLatest, Matching, NewRelease, Reply, Rights, Times};
 use rstest::rstest;
 
 use crate::support::{REPO, TokenFile, github, settings, slug};
@@ -31,7 +31,7 @@ impl Polled {
 
     async fn a_minute_later(&self, repo: &str, running: &str) -> Reading {
         self.github.advance(Duration::from_mins(1));
-        let wants = Wants { latest: true, list: false, tags: [running.to_owned()].into() };
+        let wants = Wants { latest: true, tags: [running.to_owned()].into(), ..Wants::default() };
         self.forge.read(&slug(repo), &wants).await
     }
 
@@ -65,6 +65,33 @@ async fn a_repository_at_rest_costs_at_most_two_requests_an_hour(
     assert!(counted <= 4, "{counted}");
     polled.github.publish(repo, NewRelease::new("v2.0.0")).unwrap();
     assert_eq!(polled.latest(repo).await, "v2.0.0");
+}
+
+#[tokio::test]
+async fn recent_releases_and_commits_cost_little_at_rest_although_assets_are_downloaded() {
+    let polled = Polled::new();
+    let wants = Wants { latest: true, recent: true, commits: true, ..Wants::default() };
+    let newest = async || {
+        polled.github.advance(Duration::from_mins(1));
+        let reading = polled.forge.read(&slug(REPO), &wants).await;
+        let newest = reading.recent.unwrap().unwrap().remove(0).tag;
+        assert_eq!(reading.commits.unwrap().unwrap()[&newest].len(), 40);
+        newest
+    };
+    newest().await;
+    newest().await;
+    let mark = polled.github.mark();
+    for _ in 0..120 {
+        assert_eq!(newest().await, "v1.1.0");
+    }
+    let counted = polled.github.log().since(mark).count(|request| request.counted);
+    assert!(counted <= 4, "{counted}");
+    polled.github.publish(REPO, NewRelease::new("v1.0.1")).unwrap();
+    assert_eq!(newest().await, "v1.0.1");
+    newest().await;
+    polled.github.publish(REPO, NewRelease::new("v1.2.0").make_latest(MakeLatest::False)).unwrap();
+    polled.github.advance(Duration::from_hours(1));
+    assert_eq!(newest().await, "v1.2.0");
 }
 
 #[tokio::test]

@@ -7,7 +7,8 @@ use rstest::rstest;
 use crate::support::{REPO, forge, github, slug};
 
 fn latest_and(tags: &[&str]) -> Wants {
-    Wants { latest: true, list: false, tags: tags.iter().map(|it| (*it).to_owned()).collect() }
+    let tags = tags.iter().map(|it| (*it).to_owned()).collect();
+    Wants { latest: true, tags, ..Wants::default() }
 }
 
 fn listed() -> Wants {

@@ -2,10 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{
-    AnnotationPrefix, NamedValue as _,
-    annotations::{DefaultValue, TargetAnnotation},
-};
+use belay_api::{AnnotationPrefix, NamedValue as _, annotations::TargetAnnotation};
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, error::Error};
 
 /// What the options say, by annotation. They are read as on a workload, later.
@@ -35,9 +32,9 @@ fn option(annotation: TargetAnnotation) -> Arg {
     let help = annotation.describe().trim_end_matches('.');
     let arg =
         Arg::new(name).long(name).help(help).help_heading("Annotations").action(ArgAction::Set);
-    match annotation.default_value() {
+    match annotation {
         // `--prereleases` alone stands for `true`; what follows it is not its value.
-        DefaultValue::Value("false") => arg
+        TargetAnnotation::Prereleases | TargetAnnotation::Digest => arg
             .value_name("true|false")
             .num_args(0..=1)
             .require_equals(true)

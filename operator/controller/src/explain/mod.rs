@@ -26,10 +26,10 @@ pub use self::print::Explanation;
 use crate::{
     cli,
     config::ForgeConfig,
-    forge::{RepoAccess, fact},
+    forge::{RepoAccess, fact, latest},
 };
 
-/// Asks GitHub once and judges what it has.
+/// Asks GitHub and judges what it has.
 ///
 /// # Errors
 /// Why nothing can be said.
@@ -43,14 +43,22 @@ pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanati
         }
         Reading::NotFollowed => bail!("read the annotations: the repository is missing"),
     };
-    let ask = ForgeAsk::of(&workload, [], &settings)
-        .context("read the annotations: they name no repository")?;
+    let ask_after = |answered: Option<&Answered>| {
+        ForgeAsk::of(&workload, [], &settings, |_| answered.and_then(latest), clock.now())
+            .context("read the annotations: they name no repository")
+    };
+    let first = ask_after(None)?;
     let hosts = belay_adapters::registry::HostPolicy::default();
     let client = ForgeConfig::of(&arguments.github, belay_api::Duration::default(), &hosts)
         .and_then(|config| config.client(clock.clone()))
         .context("prepare to ask GitHub")?;
     let is_anonymous = client.is_anonymous();
-    let answered = forge::Forge::new(client).read(&ask.repo, &ask.wants).await;
+    let github = forge::Forge::new(client);
+    let mut answered = github.read(&first.repo, &first.wants).await;
+    let ask = ask_after(Some(&answered))?;
+    if ask != first {
+        answered = github.read(&ask.repo, &ask.wants).await;
+    }
     let releases = releases(&answered, &ask, is_anonymous)?;
     let now = clock.now();
     let judged = judge(&wanted, releases, arguments.running.as_deref(), now);
@@ -127,11 +135,8 @@ const NOTHING: &str = "";
 fn older_than_all(releases: &mut GithubReleases) -> Running<'static> {
     releases.items.push(GithubRelease {
         tag: NOTHING.to_owned(),
-        draft: false,
-        prerelease: false,
         published: Some(Timestamp::MIN),
-        author: None,
-        url: None,
+        ..GithubRelease::default()
     });
     Running { release_tag: Some(NOTHING), image_tag: None }
 }

@@ -198,7 +198,9 @@ impl Operator {
     /// What this target must know of GitHub; `None` where it follows nothing.
     pub(crate) fn ask(&self, seen: &CachedTarget) -> Option<ForgeAsk> {
         let workload = seen.workload.as_ref()?;
-        ForgeAsk::of(&workload.facts, seen.releases.iter().map(|one| &**one), &self.settings)
+        let releases = seen.releases.iter().map(|one| &**one);
+        let latest = |repo: &_| forge::latest(&self.poller.view(repo)?.reading);
+        ForgeAsk::of(&workload.facts, releases, &self.settings, latest, self.clock.now())
     }
 
     pub(crate) fn access(&self, key: &Key, ask: &ForgeAsk) -> RepoAccess {

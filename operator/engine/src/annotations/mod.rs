@@ -47,16 +47,16 @@ pub struct TargetSettings {
     pub tag_pattern: TagPattern,
     /// Whether `tag-pattern` was written, so that releases are listed.
     pub lists_releases: bool,
-    /// Which image tag belongs to a release.
-    pub tag_template: TagTemplate,
+    /// Which image tag belongs to a release; absent to keep the form of the running tag.
+    pub tag_template: Option<TagTemplate>,
     /// Which versions are followed; absent for GitHub's latest release.
     pub range: Option<Range>,
     /// Whether prereleases count.
     pub prereleases: bool,
     /// How long a release must have been published.
     pub min_age: Duration,
-    /// Whether the digest is written behind the tag.
-    pub digest: bool,
+    /// Whether the digest is written behind the tag; absent to do as the running image does.
+    pub digest: Option<bool>,
     /// Whether the registry is asked.
     pub image_check: ImageCheck,
     /// How the ScaledObject is paused; absent if that was not written.

@@ -203,14 +203,13 @@ impl<'a> Reader<'a> {
         let tag_pattern = self
             .parsed::<TagPattern>(Key::TagPattern, |error| error.problem().to_owned())
             .unwrap_or_default();
-        let tag_template = self
-            .parsed::<TagTemplate>(Key::TagTemplate, |error| error.problem().to_owned())
-            .unwrap_or_default();
+        let tag_template =
+            self.parsed::<TagTemplate>(Key::TagTemplate, |error| error.problem().to_owned());
         let range = self.parsed::<Range>(Key::Range, |error| error.problem().to_owned());
         let prereleases = self.bool(Key::Prereleases);
         let min_age = self.duration(Key::MinAge);
-        let digest = self.bool(Key::Digest);
-        let image_check = self.image_check(support, digest);
+        let digest = self.value(Key::Digest).map(|_| self.bool(Key::Digest));
+        let image_check = self.image_check(support, digest == Some(true));
         let pause = self.word(Key::Pause);
         let deadline = self.deadline(subject.progress_deadline);
         let bake = self.duration(Key::Bake);

@@ -52,6 +52,7 @@ impl<'a> Planner<'a> {
             count: count.max(1),
             ordinal,
             allowed: old.and_then(|old| old.allowed).or_else(|| self.used_up(from, ordinal)),
+            left: None,
         };
         write_block(from, &block)
     }
@@ -147,9 +148,7 @@ impl<'a> Planner<'a> {
     /// Whether `allow` names this Release: by release tag or by image tag.
     pub(super) fn is_called(&self, release: &Release, allow: &str) -> bool {
         let tag = tag(release);
-        let version = self.wants.tag_pattern.version_of(tag);
-        let image = version.and_then(|one| self.wants.tag_template.render(tag, one));
-        tag == allow || image.as_deref() == Some(allow)
+        tag == allow || self.image_tag(&self.tag_form(), tag).as_deref() == Some(allow)
     }
 
     /// Notes, before the candidate is moved to, that its activation uses `allow` up.

@@ -8,11 +8,12 @@ use belay_api::{
     gates::{Gate, WaitReason},
     reasons::{HeldReason, Note, ReleaseReadyReason, StalledReason},
     release::{ContainerImage, ReleaseStatus},
+    shell::quote,
 };
 
 use super::{
     Flow,
-    fields::{images, is_same, last_activation, name, tag},
+    fields::{images, is_same, last_activation, name},
     objects::{Origin, put, write_release},
     pause::Move,
     planner::Planner,
@@ -23,7 +24,7 @@ use crate::{
     image::{ImageRef, Repository},
     judge::RolloutState,
     observed::Forge,
-    selection::{Candidate, Context, GithubReleases, Running, Selection, select},
+    selection::{Candidate, Context, GithubReleases, Question, Selection, select},
     text,
 };
 
@@ -36,7 +37,8 @@ impl Planner<'_> {
             let tag = hold.as_str();
             let message = format!(
                 "held at {tag}, which does not run; to go there: kubectl release rollback \
-                 {target} --to {tag}"
+                 {target} --to {}",
+                quote(tag)
             );
             (HeldReason::Mismatch, message)
         } else {
@@ -133,15 +135,11 @@ impl Planner<'_> {
     fn select(&self, releases: &GithubReleases) -> Selection {
         let blocks = self.blocks();
         let missing = self.missing();
-        let live = self.live_image().parse::<ImageRef>().ok();
-        let running = Running {
-            release_tag: self.active.map(tag),
-            image_tag: live.as_ref().and_then(ImageRef::tag),
-        };
+        let image = self.asked_image();
         let context = Context {
             releases,
             prefix: &self.settings.prefix,
-            running,
+            running: self.running(image.as_ref()),
             blocks: &blocks,
             allowed: self.allowed(),
             missing: &missing,
@@ -160,15 +158,19 @@ impl Planner<'_> {
             }
         }
         self.draft.candidates = selection.candidates;
+        self.draft.unclear = selection.unclear;
     }
 
     fn consider(&mut self, selection: Selection) -> Flow {
         let choice = selection.choice;
         let overdue = selection.overdue.clone();
-        let cannot_compare = selection.cannot_compare;
+        let question = selection.question.clone();
         self.show(selection);
-        if let Some(index) = cannot_compare.filter(|_| choice.is_none() && !self.frozen) {
-            let message = self.settle_comparison(index);
+        if let Some(question) = question.filter(|_| !self.frozen) {
+            let message = match question {
+                Question::Order(candidate) => self.settle_comparison(&candidate),
+                Question::Form(message) => message,
+            };
             self.draft.stalled.get_or_insert((StalledReason::CannotCompare, message));
         }
         for image_tag in overdue {
@@ -196,31 +198,28 @@ impl Planner<'_> {
         self.prepare(index, &candidate, &repository)
     }
 
-    fn settle_comparison(&self, index: usize) -> String {
-        let candidate = self.draft.candidates.get(index);
-        let tag = candidate.map(|one| one.tag.clone()).unwrap_or_default();
-        let namespace = &self.observed.namespace;
-        let name = &self.workload.name;
-        let live = self.live_image();
-        if let Some(version) = candidate.and_then(|one| one.rank.version.as_ref()) {
+    fn settle_comparison(&self, candidate: &Candidate) -> String {
+        let (tag, live) = (&candidate.tag, self.live_image());
+        let workload = format!("-n {} deployment/{}", self.observed.namespace, self.workload.name);
+        let version = candidate.rank.version.as_ref().filter(|one| one.product().is_empty());
+        let way_out = if let Some(version) = version {
+            let key = self.settings.prefix.key(TargetAnnotation::Range);
             format!(
-                "{tag} cannot be compared with {live}; to follow versions: kubectl annotate -n \
-             {namespace} deployment/{name} {}='>={version}'",
-                self.settings.prefix.key(TargetAnnotation::Range)
+                "to follow versions: kubectl annotate {workload} {key}='>={}'",
+                version.semantic()
             )
+        } else if let (Some(container), Ok(image), false) = (
+            self.wants.containers.first(),
+            live.parse::<ImageRef>(),
+            candidate.image_tag.is_empty(),
+        ) {
+            let image = image.repository().with_tag(&candidate.image_tag);
+            let assignment = format!("{}={image}", container.name);
+            format!("to start from it: kubectl set image {workload} {}", quote(&assignment))
         } else {
-            let image_tag = candidate.map(|one| one.image_tag.clone()).unwrap_or_default();
-            let container =
-                self.wants.containers.first().map(|one| one.name.clone()).unwrap_or_default();
-            let repository = live
-                .parse::<ImageRef>()
-                .map(|image| image.repository().to_string())
-                .unwrap_or_default();
-            format!(
-                "{tag} cannot be compared with {live}; to start from it: kubectl set image -n \
-                 {namespace} deployment/{name} {container}={repository}:{image_tag}"
-            )
-        }
+            "set the image of a release yourself once".to_owned()
+        };
+        format!("{tag} cannot be compared with {live}; {way_out}")
     }
 
     pub(super) fn gate(&mut self, index: usize, gate: Gate, message: impl Into<String>) -> Flow {
@@ -275,7 +274,8 @@ impl Planner<'_> {
             let key = self.settings.prefix.key(TargetAnnotation::Allow);
             let way_out = format!(
                 "{message}; to try {tag} anyway: kubectl release resume {target} --allow \
-                 {tag} (it writes {key}: {tag})"
+                 {} (it writes {key}: {tag})",
+                quote(tag)
             );
             self.draft.stalled.get_or_insert((StalledReason::BreakerOpen, way_out));
             return Some((Gate::Blocked, message));
@@ -328,10 +328,14 @@ impl Planner<'_> {
         } else {
             None
         };
-        let asked = match (&digest, self.wants.digest) {
+        let asked = match (&digest, self.pins_digest()) {
             (Some(digest), true) => format!("{image}@{digest}"),
             (None, true) => {
-                let message = "the registry gives no digest, and digest is set";
+                let key = self.settings.prefix.key(TargetAnnotation::Digest);
+                let message = format!(
+                    "the image is to be pinned, but the registry was not asked or gives no digest; \
+                     to do without, set {key} to \"false\""
+                );
                 return self.gate(index, Gate::RegistryUnavailable, message);
             }
             _ => image,
@@ -354,7 +358,12 @@ impl Planner<'_> {
             self.draft.stalled = Some((StalledReason::ReleaseNameTaken, message));
             return Flow::Continue(());
         }
-        let recorded = images(release).first().and_then(|one| one.digest.as_ref());
+        // The same release may have run as another variant, which has another digest.
+        let is_same_tag = |one: &&ContainerImage| {
+            one.asked.parse::<ImageRef>().is_ok_and(|old| old.tag() == Some(&candidate.image_tag))
+        };
+        let recorded =
+            images(release).first().filter(is_same_tag).and_then(|one| one.digest.as_ref());
         if let (Some(recorded), Some(digest)) = (recorded, &digest)
             && recorded != digest
         {

@@ -31,6 +31,7 @@ mod registry;
 mod resolve;
 mod rollback;
 mod rollback_status;
+mod running;
 mod status;
 mod verdict;
 

@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 
 use super::{
     Demand, Flow, Look, Notice, Precondition, Slot, Step,
-    fields::{has_ended, is_same, last_activation, name, tag},
+    fields::{activations, created, has_ended, is_same, last_activation, name, tag},
     history::History,
 };
 use crate::{
@@ -24,7 +24,7 @@ use crate::{
     selection::{Candidate, GithubRelease},
     settings::Settings,
     time,
-    version::{Rank, parse_version},
+    version::Rank,
 };
 
 /// Who holds a field that nobody owns.
@@ -70,6 +70,8 @@ pub(super) struct Draft {
     pub(super) notes: BTreeMap<&'static str, (Note, String)>,
     pub(super) unknown: Option<String>,
     pub(super) candidates: Vec<Candidate>,
+    /// Why Belay stays although a release may be newer.
+    pub(super) unclear: Option<String>,
     pub(super) waiting: Option<(WaitReason, Option<Timestamp>)>,
     pub(super) wanted: Option<(String, Option<String>)>,
     pub(super) revert: Option<(String, String)>,
@@ -186,7 +188,7 @@ impl<'a> Planner<'a> {
 
     pub(super) fn github_release(&self, tag: &str) -> Option<&'a GithubRelease> {
         match self.forge()? {
-            Forge::Found { releases, .. } => releases.items.iter().find(|one| one.tag == tag),
+            Forge::Found { releases, .. } => releases.get(tag),
             Forge::NotFound | Forge::NotAllowed | Forge::Throttled { .. } => None,
         }
     }
@@ -266,11 +268,8 @@ impl<'a> Planner<'a> {
     }
 
     pub(super) fn rank_of_tag(&self, tag: &str) -> Rank {
-        let pattern = &self.wants.tag_pattern;
-        Rank {
-            version: pattern.version_of(tag).and_then(parse_version),
-            published: self.github_release(tag).and_then(|one| one.published),
-        }
+        let published = self.github_release(tag).and_then(|one| one.published);
+        Rank::of(tag, &self.wants.tag_pattern, published)
     }
 
     pub(super) fn mark(&self, tag: &str) -> Mark {
@@ -295,8 +294,11 @@ impl<'a> Planner<'a> {
             count: 1,
             ordinal: last_activation(release).map_or(0, |last| last.ordinal),
             allowed: None,
+            left: None,
         };
-        Some(Block::parse(text).unwrap_or_else(|_| unreadable()))
+        let block = Block::parse(text).unwrap_or_else(|_| unreadable());
+        let ended = activations(release).iter().find(|one| one.ordinal == block.ordinal);
+        Some(Block { left: ended.and_then(|one| Some(one.end_time.as_ref()?.0)), ..block })
     }
 
     pub(super) fn blocks(&self) -> Vec<Block> {
@@ -306,8 +308,16 @@ impl<'a> Planner<'a> {
     /// Whether Belay refuses to go to a Release.
     pub(super) fn is_blocked(&self, release: &Release) -> bool {
         let rank = self.rank(release);
+        // GitHub is not asked about old releases, so a hotfix is recognised by its Release's age.
+        let is_hotfix = |block: &Block| {
+            rank.published.is_none()
+                && block.from.tag != tag(release)
+                && block.left.is_some_and(|left| created(&release.metadata) > Some(left))
+        };
         self.blocks().iter().any(|block| {
-            block.counts_at(self.now) && block.covers(tag(release), &rank, &self.wants.tag_pattern)
+            block.counts_at(self.now)
+                && block.covers(tag(release), &rank, &self.wants.tag_pattern)
+                && !is_hotfix(block)
         })
     }
 

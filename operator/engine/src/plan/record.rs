@@ -206,7 +206,7 @@ impl<'a> Planner<'a> {
         }
         let reason =
             if self.is_restored(release) { ActiveReason::Restored } else { ActiveReason::Applied };
-        (reason, format!("GitHub {}", tag(release)))
+        (reason, crate::stored::github_initiator(tag(release)))
     }
 
     /// Keeps the strings that the API server has stored.

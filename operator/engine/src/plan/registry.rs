@@ -17,6 +17,7 @@ use crate::{
     observed::{Fact, ImageAnswer},
     selection::{Candidate, Missing},
     time,
+    version::{TagTemplate, Version},
 };
 
 const MAX_IMAGE_WAIT: SignedDuration = SignedDuration::from_mins(5);
@@ -35,9 +36,8 @@ impl Planner<'_> {
         let candidates = self.record.map(|record| record.status.candidates.as_slice());
         let repository = self.repository().ok();
         let is_there = |tag: &str| {
-            let version = self.wants.tag_pattern.version_of(tag);
-            let image = version
-                .and_then(|version| self.wants.tag_template.render(tag, version))
+            let image = self
+                .image_tag(&self.tag_form(), tag)
                 .zip(repository.as_ref())
                 .map(|(image_tag, repository)| repository.with_tag(&image_tag));
             let answer = image.and_then(|image| self.observed.images.get(&image)?.value());
@@ -128,19 +128,32 @@ impl Planner<'_> {
 
     /// Names the template that may find a missing image.
     fn template_hint(&self, candidate: &Candidate) -> String {
-        let live = self.live_image().parse::<ImageRef>().ok();
-        let is_plain = |tag: &str| tag.starts_with(|one: char| one.is_ascii_digit());
-        let runs_plain = live.as_ref().and_then(ImageRef::tag).is_some_and(is_plain);
-        let (spelling, template) =
-            if candidate.tag.contains('+') && candidate.image_tag.contains('_') {
-                ("has '-' for '+' or ends before it", "{dashed} or {release}")
-            } else if is_plain(&candidate.image_tag) && !runs_plain {
-                ("begins with 'v'", "v{version}")
-            } else {
-                return String::new();
-            };
         let key = self.settings.prefix.key(TargetAnnotation::TagTemplate);
-        format!("; if the image's tag {spelling}, set {key} to {template}")
+        if candidate.tag.contains('+') && candidate.image_tag.contains('_') {
+            return format!(
+                "; if the image's tag has '-' for '+' or ends before it, set {key} to {{dashed}} or \
+                 {{release}}"
+            );
+        }
+        if self.wants.tag_template.is_some() {
+            return String::new();
+        }
+        let has_suffix = candidate.rank.version.as_ref().is_some_and(Version::has_suffix);
+        match self.tag_form().template() {
+            Some(template) if *template != TagTemplate::default() || has_suffix => {
+                format!("; if its tag is not {template}, set {key}")
+            }
+            _ if self
+                .asked_image()
+                .as_ref()
+                .and_then(ImageRef::tag)
+                .and_then(Version::parse)
+                .is_none() =>
+            {
+                format!("; if the image's tag begins with 'v', set {key} to v{{version}}")
+            }
+            _ => String::new(),
+        }
     }
 
     /// Notes if the tag that runs names another image than when Belay rolled it out.

@@ -138,7 +138,8 @@ impl Planner<'_> {
             return about(self.workload, self.settings, Some(old));
         }
         self.notes();
-        let ready = self.ready();
+        let mut conditions = conditions(&self.draft, Some(self.ready()), old, self.now);
+        conditions.extend(self.selection_notes(old));
         TargetStatus {
             instance: Some(self.settings.instance.clone()),
             annotation_prefix: Some(self.settings.prefix.as_str().to_owned()),
@@ -157,7 +158,7 @@ impl Planner<'_> {
                 until: until.map(Time),
             }),
             forge: self.forge_status(old),
-            conditions: conditions(&self.draft, Some(ready), old, self.now),
+            conditions,
         }
     }
 

@@ -30,7 +30,7 @@ pub use self::{
 };
 use crate::{
     image::{ImageRef, is_writable},
-    version::parse_version,
+    version::Version,
 };
 
 /// Whether a field manager is Helm. Programs that embed it sign with their own file name, and before
@@ -277,7 +277,7 @@ fn reference(image: &str) -> Option<ImageRef> {
 
 /// In a tag, `_` stands for the `+` of build metadata.
 fn version_of(tag: &str) -> Option<impl Ord + use<>> {
-    parse_version(tag.split('_').next()?)
+    Version::parse(tag.split('_').next()?)
 }
 
 /// The line that says that the chart's version is overridden.

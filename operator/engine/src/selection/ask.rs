@@ -5,12 +5,16 @@ use std::collections::BTreeSet;
 use belay_api::{Release, annotations::OwnAnnotation, release::Activation};
 use jiff::Timestamp;
 
+use super::{GithubRelease, GithubReleases, Running, RunningVersion, scope::Scope};
 use crate::{
     annotations::{Reading, RepoSlug, TargetSettings},
     image::ImageRef,
     observed::WorkloadFacts,
     settings::Settings,
-    version::possible_tags,
+    version::{
+        TagParts, TagTemplate, Version, possible_tags,
+        suffix::{SEPARATORS, is_commit},
+    },
 };
 
 /// What a target must know of its repository.
@@ -29,6 +33,10 @@ pub struct Wants {
     pub latest: bool,
     /// Whether all pages of releases are needed.
     pub list: bool,
+    /// Whether the first page is needed, because the latest release does not settle what is next.
+    pub recent: bool,
+    /// Whether the commits of the releases are needed.
+    pub commits: bool,
     /// The tags whose releases are needed beside: of what runs or ran last, or of what could have
     /// made the image that runs. A few; empty where pages are listed.
     pub tags: BTreeSet<String>,
@@ -39,43 +47,77 @@ impl Wants {
     pub fn join(&mut self, other: &Self) {
         self.latest |= other.latest;
         self.list |= other.list;
+        self.recent |= other.recent;
+        self.commits |= other.commits;
         self.tags.extend(other.tags.iter().cloned());
     }
 }
 
 impl ForgeAsk {
     /// What a workload needs to know; `None` if it is not followed, or its configuration cannot be
-    /// followed. `releases` are those of its namespace.
+    /// followed. `releases` are those of its namespace. `latest` gives a repository's latest release
+    /// once it was read: more is asked for if that one does not settle what is next.
     pub fn of<'r>(
         workload: &WorkloadFacts,
         releases: impl IntoIterator<Item = &'r Release>,
         settings: &Settings,
+        latest: impl FnOnce(&RepoSlug) -> Option<GithubRelease>,
+        now: Timestamp,
     ) -> Option<Self> {
-        let Reading::Followed { settings: wants, .. } = workload.reading(settings) else {
+        let Reading::Followed { settings: target, .. } = workload.reading(settings) else {
             return None;
         };
-        let list = wants.lists_all();
-        let tags = if list { BTreeSet::new() } else { tags(workload, releases, settings, &wants) };
-        Some(Self { repo: wants.repo, wants: Wants { latest: !list, list, tags } })
+        let commits = target.tag_template.as_ref().is_some_and(TagTemplate::needs_commit);
+        if target.lists_all() {
+            let wants = Wants { list: true, commits, ..Wants::default() };
+            return Some(Self { repo: target.repo, wants });
+        }
+        let live = target.containers.first().and_then(|name| workload.image(name));
+        let live = live.unwrap_or_default();
+        let annotated = workload.annotations.get(&settings.prefix.key(OwnAnnotation::Release));
+        let (tags, release_tag) = recorded_tags(releases, live, annotated, &target);
+        let mut wants = Wants { latest: true, commits, tags, ..Wants::default() };
+        let image = live.parse::<ImageRef>().ok();
+        let image_tag = image.as_ref().and_then(ImageRef::tag);
+        let unexplained = image_tag.filter(|_| release_tag.is_none());
+        wants.tags.extend(unexplained.into_iter().flat_map(|tag| guesses(tag, &target)));
+        if let Some(latest) = latest(&target.repo) {
+            // The running release may have a prefix or a suffix too, which its image tag lacks.
+            let parts = TagParts::of(&latest.tag);
+            let is_plain =
+                parts.is_none_or(|one| one.product().is_empty() && one.suffix.is_empty());
+            if let Some((latest, own)) = parts.zip(unexplained.and_then(TagParts::of))
+                && !latest.product().is_empty()
+            {
+                wants.tags.insert(format!("{}{}", latest.prefix, own.numbers));
+            }
+            let known = GithubReleases { items: vec![latest], ..GithubReleases::default() };
+            let running = RunningVersion::of(Running { release_tag, image_tag }, &known, &target);
+            // A build's suffix has many spellings, which a guess may miss.
+            let has_build = |one: Version| one.has_suffix() && one.is_final();
+            let is_hard = |tag| commits || !is_plain || Version::find(tag).is_some_and(has_build);
+            wants.recent = unexplained.is_some_and(is_hard)
+                || Scope::of(&target, &running, known.items.first(), now) != Scope::Latest;
+        }
+        Some(Self { repo: target.repo, wants })
     }
 }
 
-fn tags<'r>(
-    workload: &WorkloadFacts,
+/// The release tags of what runs or ran last, and that of the `live` image if a Release has it.
+fn recorded_tags<'r>(
     releases: impl IntoIterator<Item = &'r Release>,
-    settings: &Settings,
-    wants: &TargetSettings,
-) -> BTreeSet<String> {
-    let live = wants.containers.first().and_then(|name| workload.image(name)).unwrap_or_default();
-    let annotated = workload.annotations.get(&settings.prefix.key(OwnAnnotation::Release));
+    live: &str,
+    annotated: Option<&String>,
+    target: &TargetSettings,
+) -> (BTreeSet<String>, Option<&'r str>) {
     let mut tags = BTreeSet::new();
-    let mut is_explained = false;
+    let mut live_tag = None;
     let mut last: Option<(Timestamp, &str)> = None;
     for release in releases {
-        if release.config().target_name != wants.target.as_str() {
+        if release.config().target_name != target.target.as_str() {
             continue;
         }
-        let Some(tag) = github_tag(release, &wants.repo) else { continue };
+        let Some(tag) = github_tag(release, &target.repo) else { continue };
         let status = release.status.as_ref();
         let images = status.map(|status| status.images.as_slice()).unwrap_or_default();
         let is_live =
@@ -85,7 +127,9 @@ fn tags<'r>(
         if (is_named && is_live) || activation.is_some_and(|one| one.end_time.is_none()) {
             tags.insert(tag.to_owned());
         }
-        is_explained |= is_live;
+        if is_live && (is_named || live_tag.is_none()) {
+            live_tag = Some(tag);
+        }
         if let Some(ended) = activation.and_then(ended)
             && last.is_none_or(|(newest, _)| newest < ended)
         {
@@ -97,11 +141,24 @@ fn tags<'r>(
     {
         tags.insert(tag.to_owned());
     }
-    let image = live.parse::<ImageRef>().ok().filter(|_| !is_explained);
-    if let Some(tag) = image.as_ref().and_then(ImageRef::tag) {
-        tags.extend(possible_tags(tag, &wants.tag_pattern, &wants.tag_template));
+    (tags, live_tag)
+}
+
+/// Up to four release tags that could have made an image tag.
+fn guesses(image_tag: &str, target: &TargetSettings) -> BTreeSet<String> {
+    let pattern = &target.tag_pattern;
+    let written = target.tag_template.as_ref().filter(|template| !template.needs_commit());
+    if let Some(template) = written {
+        return possible_tags(image_tag, pattern, template);
     }
-    tags
+    let Some(parts) = TagParts::of(image_tag) else {
+        let mut tags = possible_tags(image_tag, pattern, &TagTemplate::default());
+        tags.extend(image_tag.split(SEPARATORS).find(|word| is_commit(word)).map(Into::into));
+        return tags;
+    };
+    // A suffix is either the release's own or a variant.
+    let versions = [parts.numbers, &image_tag[parts.prefix.len()..].replacen('_', "+", 1)];
+    versions.into_iter().flat_map(|version| [version.to_owned(), format!("v{version}")]).collect()
 }
 
 fn ended(activation: &Activation) -> Option<Timestamp> {

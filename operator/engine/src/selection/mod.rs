@@ -1,7 +1,10 @@
 //! Which GitHub release should be the next Release, and what keeps every other one back.
 
 mod ask;
+mod form;
+mod gates;
 mod running;
+mod scope;
 mod select;
 
 use belay_api::gates::{Gate, WaitReason};
@@ -10,13 +13,14 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     ask::{ForgeAsk, Wants},
+    form::TagForm,
     running::{Running, RunningVersion},
     select::{Context, Missing, select},
 };
 use crate::version::Rank;
 
 /// A GitHub release.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GithubRelease {
     /// Its tag.
@@ -36,14 +40,16 @@ pub struct GithubRelease {
     /// Its page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
+    /// The commit of its tag; read only if `tag-template` needs it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
 }
 
 /// What is known of a repository's releases.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct GithubReleases {
-    /// The releases that were read, in any order. Where pages are not listed: GitHub's latest, and
-    /// the one that runs, if it was asked for.
+    /// The releases that were read, in any order; [`Wants`] says which.
     pub items: Vec<GithubRelease>,
     /// The tag of the one that GitHub calls the latest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -51,6 +57,13 @@ pub struct GithubReleases {
     /// Whether there are more than were read.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub truncated: bool,
+}
+
+impl GithubReleases {
+    /// The release of a tag, if it was read.
+    pub fn get(&self, tag: &str) -> Option<&GithubRelease> {
+        self.items.iter().find(|one| one.tag == tag)
+    }
 }
 
 /// A GitHub release that might become the next Release.
@@ -77,10 +90,21 @@ pub struct Selection {
     pub choice: Option<usize>,
     /// The image tags that were given up for now and are worth another look.
     pub overdue: Vec<String>,
-    /// A candidate that cannot be compared with what runs, which only a person can settle.
-    pub cannot_compare: Option<usize>,
+    /// What only a person can settle, if nothing is chosen.
+    pub question: Option<Question>,
+    /// Why Belay stays although a release may be newer, if nothing is chosen.
+    pub unclear: Option<String>,
     /// What keeps a candidate back only for a time, and when the first of them becomes free.
     pub free: Option<(WaitReason, Timestamp)>,
+}
+
+/// What keeps every update back until a person acts.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Question {
+    /// This candidate cannot be compared with what runs.
+    Order(Candidate),
+    /// The running tag does not tell what follows it. The message names the annotation to set.
+    Form(String),
 }
 
 impl Selection {

@@ -1,64 +1,154 @@
-//! Which version runs.
+//! Which release runs, and which other releases can follow it.
 
-use super::GithubReleases;
+use super::{
+    GithubRelease, GithubReleases,
+    form::{Doubt, Located, TagForm, own_version},
+};
 use crate::{
     annotations::TargetSettings,
-    version::{Rank, parse_version},
+    version::{Rank, TagParts, Version, suffix},
 };
 
 /// What is known of the image that runs.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Running<'a> {
-    /// The release tag of the Release that the workload names, while its image is the stored one.
+    /// The release tag of the active Release, unless that was recorded from an image alone.
     pub release_tag: Option<&'a str>,
-    /// The tag of the live image.
+    /// The image's tag, as it was before admission changed it.
     pub image_tag: Option<&'a str>,
 }
 
 /// The version that runs.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunningVersion {
-    /// The tag of the GitHub release it is, where that is known.
+    /// The tag of its release, if that is known.
     pub tag: Option<String>,
     /// What candidates are compared with.
     pub rank: Rank,
+    /// Whether the source marks it as a prerelease.
+    pub(super) is_marked: bool,
+    /// How image tags are made from release tags.
+    pub form: TagForm,
+}
+
+/// Why a release cannot follow the running one, whatever its version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Mismatch {
+    Pattern,
+    /// `cli-v3.0.0` beside `v1.0.0`.
+    Product,
+    /// `stable` beside `v1.0.0`.
+    NoVersion,
+    /// `v1.1.0-gpu` beside `v1.0.0`.
+    Variant,
 }
 
 impl RunningVersion {
-    /// The version of the Release that runs; only without one that of the release whose image tag
-    /// runs, and only without that what can be read from the image tag.
+    /// Takes the version from the active Release, or else from the release that fits the image tag,
+    /// or else from the image tag alone.
     pub fn of(running: Running<'_>, releases: &GithubReleases, settings: &TargetSettings) -> Self {
-        let version_of = |tag: &str| {
-            let version = settings.tag_pattern.version_of(tag)?;
-            parse_version(version)
+        let pattern = &settings.tag_pattern;
+        let image_tag = running.image_tag.unwrap_or_default();
+        let (tag, doubt) = match running.release_tag {
+            Some(tag) => (Some(tag), None),
+            None => match identify(image_tag, releases, settings) {
+                Ok(release) => (release.map(|one| one.tag.as_str()), None),
+                Err(doubt) => (None, Some(doubt)),
+            },
         };
-        if let Some(tag) = running.release_tag {
-            let published = releases.items.iter().find(|one| one.tag == tag);
-            let rank = Rank {
-                version: version_of(tag),
-                published: published.and_then(|one| one.published),
-            };
-            return Self { tag: Some(tag.to_owned()), rank };
-        }
-        let Some(image_tag) = running.image_tag else { return Self::default() };
-        let made_of = releases.items.iter().filter(|release| {
-            settings
-                .tag_pattern
-                .version_of(&release.tag)
-                .and_then(|version| settings.tag_template.render(&release.tag, version))
-                .is_some_and(|made| made == image_tag)
+        let release = tag.and_then(|tag| releases.get(tag));
+        let mut is_marked = release.is_some_and(|one| one.prerelease);
+        let text = tag.and_then(|tag| pattern.version_of(tag)).map(ToOwned::to_owned);
+        let text = text.or_else(|| {
+            let template = settings.tag_template.as_ref();
+            let inner = template.and_then(|template| template.version_in(image_tag, pattern));
+            let own = own_version(inner.as_deref().unwrap_or(image_tag), releases, pattern, true)?;
+            is_marked |= own.is_marked;
+            Some(own.text)
         });
-        let ranked = made_of.map(|one| {
-            let rank = Rank { version: version_of(&one.tag), published: one.published };
-            (one.tag.clone(), rank)
-        });
-        if let Some((tag, rank)) = ranked.max_by(|(_, one), (_, other)| one.order(other)) {
-            return Self { tag: Some(tag), rank };
+        let form = match doubt {
+            Some(doubt) => TagForm::in_doubt(doubt),
+            None => TagForm::of(image_tag, text.as_deref(), settings),
+        };
+        let version = text.as_deref().and_then(Version::find);
+        let rank = Rank { version, published: release.and_then(|one| one.published) };
+        Self { tag: tag.map(ToOwned::to_owned), rank, is_marked, form }
+    }
+
+    pub(super) fn mismatch(
+        &self,
+        release: &GithubRelease,
+        settings: &TargetSettings,
+    ) -> Option<Mismatch> {
+        let Some(text) = settings.tag_pattern.version_of(&release.tag) else {
+            return Some(Mismatch::Pattern);
+        };
+        let running = self.rank.version.as_ref();
+        let has_range = settings.range.is_some();
+        let Some(own) = Version::find(text) else {
+            let are_commits = running.is_some_and(Version::may_be_commit)
+                && text.split(suffix::SEPARATORS).any(suffix::is_commit);
+            return (running.is_some() && !has_range && !are_commits)
+                .then_some(Mismatch::NoVersion);
+        };
+        let product = running.map(Version::product).or(has_range.then_some(""));
+        if product.is_some_and(|product| product != own.product()) {
+            return Some(Mismatch::Product);
         }
-        let version = settings
-            .tag_template
-            .version_in(image_tag, &settings.tag_pattern)
-            .and_then(|version| parse_version(&version));
-        Self { tag: None, rank: Rank { version, published: None } }
+        // An unknown word is that of a prerelease if the source marks the release as one.
+        let variant = |version: &Version, is_marked: bool| {
+            if is_marked && !version.is_prerelease() { String::new() } else { version.variant() }
+        };
+        let is_same = running.map(Version::variant).unwrap_or_default() == own.variant()
+            || running.map(|one| variant(one, self.is_marked)).unwrap_or_default()
+                == variant(&own, release.prerelease);
+        (!is_same).then_some(Mismatch::Variant)
+    }
+}
+
+/// The release that an image tag was made from.
+fn identify<'r>(
+    image_tag: &str,
+    releases: &'r GithubReleases,
+    settings: &TargetSettings,
+) -> Result<Option<&'r GithubRelease>, Doubt> {
+    let pattern = &settings.tag_pattern;
+    // `1.6.0-rc.1` and `1.6.0-r9` are not variants of the release `1.6.0`.
+    let own = own_version(image_tag, releases, pattern, false);
+    let covers_own = |found: &Located<'_>| {
+        own.as_ref().is_none_or(|own| !own.has_suffix || found.after.len() <= own.rest)
+    };
+    let fit = |release: &'r GithubRelease| {
+        let text = pattern.version_of(&release.tag)?;
+        let parts = TagParts::of(text);
+        let (product, bare) =
+            parts.map_or(("", text), |one| (one.product(), &text[one.prefix.len()..]));
+        let is_exact = settings.tag_template.as_ref().is_some_and(|template| {
+            let made = |text| template.render(&release.tag, text, release.commit.as_deref());
+            [text, bare].into_iter().any(|text| made(text).as_deref() == Some(image_tag))
+        });
+        let found = Located::of(image_tag, bare).filter(covers_own);
+        let length = if is_exact { usize::MAX } else { found?.length };
+        let is_named = !product.is_empty() && image_tag.contains(product);
+        let rank = Rank::of(&release.tag, pattern, release.published);
+        Some(((length, is_named, product.is_empty()), product, rank, release))
+    };
+    let fits: Vec<_> = releases.items.iter().filter(|one| !one.draft).filter_map(fit).collect();
+    let best = fits.iter().max_by(|one, other| one.0.cmp(&other.0).then(one.2.order(&other.2)));
+    let Some((score, product, rank, release)) = best else { return Ok(None) };
+    if !matches!(score, (_, false, false)) {
+        return Ok(Some(release));
+    }
+    // The image tag does not confirm the prefix, so the match may be a coincidence.
+    let is_plain_above = |one: &GithubRelease| {
+        let version = Rank::of(&one.tag, pattern, None).version;
+        version.is_some_and(|one| one.product().is_empty() && Some(&one) > rank.version.as_ref())
+    };
+    if releases.items.iter().any(is_plain_above) {
+        return Ok(None);
+    }
+    match fits.iter().find(|other| other.0 == *score && other.1 != *product) {
+        Some(other) => Err(Doubt::Product(release.tag.clone(), other.3.tag.clone())),
+        None => Ok(Some(release)),
     }
 }

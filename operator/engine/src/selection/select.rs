@@ -1,25 +1,17 @@
-//! The gates, in the order in which their reasons are worth knowing, and the choice.
+//! Orders the releases and chooses one.
 
 use std::collections::BTreeMap;
 
-use belay_api::{
-    AnnotationPrefix,
-    annotations::TargetAnnotation,
-    gates::{Gate, WaitReason},
-    limits,
-};
-use jiff::{SignedDuration, Timestamp};
+use belay_api::{AnnotationPrefix, gates::Gate, limits};
+use jiff::Timestamp;
 
-use super::{Candidate, GithubRelease, GithubReleases, Running, RunningVersion, Selection};
-use crate::{
-    annotations::{Hold, TargetSettings},
-    block::Block,
-    text, time,
-    version::{Rank, parse_version, product},
+use super::{
+    Candidate, GithubRelease, GithubReleases, Question, Running, RunningVersion, Selection,
+    gates::{Concern, Gates, Ranked, Refusal},
+    running::Mismatch,
+    scope::Scope,
 };
-
-/// How long an image may be missing before, with a range, the next lower candidate is taken.
-pub(crate) const YIELD_AFTER: SignedDuration = SignedDuration::from_hours(1);
+use crate::{annotations::TargetSettings, block::Block, text, version::Version};
 
 /// What selection depends on, beside the settings.
 #[derive(Debug, Clone, Copy)]
@@ -49,60 +41,108 @@ pub struct Missing {
 
 /// Orders the releases, says of each what keeps it back, and chooses the best of the others.
 pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
-    let running = RunningVersion::of(context.running, context.releases, settings);
-    let mut selection = Selection::default();
-    let mut candidates = considered(settings, context.releases)
-        .map(|release| Ranked::of(release, settings))
-        .collect::<Vec<_>>();
-    candidates.sort_by(|one, other| {
-        other.rank.order(&one.rank).then_with(|| other.release.tag.cmp(&one.release.tag))
+    let releases = context.releases;
+    let running = RunningVersion::of(context.running, releases, settings);
+    let latest = releases.latest.as_deref().and_then(|tag| releases.get(tag));
+    let scope = Scope::of(settings, &running, latest, context.now);
+    let ranked = |release| Ranked::of(release, &running, settings);
+    let mut all =
+        considered(releases.items.iter().map(ranked), latest.map(ranked).as_ref(), scope, &running);
+    all.sort_by(|one, other| {
+        (other.mismatch.is_none().cmp(&one.mismatch.is_none()))
+            .then_with(|| other.rank.order(&one.rank))
+            .then_with(|| other.release.tag.cmp(&one.release.tag))
     });
-    let gates = Gates { settings, context, running: &running };
-    let mut all = Vec::with_capacity(candidates.len());
-    for ranked in candidates {
-        let verdict = gates.judge(&ranked, &mut selection);
-        let (gate, message) = match verdict {
-            Some(gate) => gate,
-            None if selection.choice.is_some() => {
-                (Some(Gate::Outranked), "a better candidate passes every gate".to_owned())
-            }
-            None => {
-                selection.choice = Some(all.len());
-                (None, String::new())
-            }
+    let gates = Gates { settings, context, running: &running, scope };
+    let mut selection = Selection::default();
+    let mut refusals: Vec<_> = all.iter().map(|one| gates.judge(one, &mut selection)).collect();
+    selection.choice = choose(&all, &mut refusals);
+    // Without any release of the running product, "up to date" would be a guess.
+    let fits_no_release = running.tag.is_none()
+        && releases.items.iter().all(|one| running.mismatch(one, settings).is_some());
+    for (one, refusal) in all.iter().zip(refusals) {
+        let concern = refusal.as_ref().and_then(|refusal| refusal.concern);
+        let candidate = candidate(one, refusal);
+        if candidate.gate == Some(Gate::WaitingForImage) {
+            selection.overdue.push(candidate.image_tag.clone());
+        }
+        let sentence = || {
+            let gate = candidate.gate.map(|gate| gate.to_string()).unwrap_or_default();
+            format!("{} {gate}: {}", candidate.tag, candidate.message)
         };
-        if gate == Some(Gate::WaitingForImage) {
-            selection.overdue.push(ranked.image_tag.clone().unwrap_or_default());
+        match concern {
+            _ if selection.choice.is_some() => {}
+            _ if fits_no_release && one.mismatch == Some(Mismatch::Product) => {
+                selection.question.get_or_insert_with(|| Question::Form(sentence()));
+            }
+            Some(Concern::Order) => {
+                selection.question.get_or_insert_with(|| Question::Order(candidate.clone()));
+            }
+            Some(Concern::Form) => {
+                selection.question.get_or_insert_with(|| Question::Form(sentence()));
+            }
+            Some(Concern::MayBeNewer) => {
+                selection.unclear.get_or_insert_with(sentence);
+            }
+            None => {}
         }
-        if message == CANNOT_COMPARE && selection.cannot_compare.is_none() {
-            selection.cannot_compare = Some(all.len());
-        }
-        all.push(Candidate {
-            tag: text::clipped(ranked.release.tag.clone(), limits::TAG),
-            rank: ranked.rank,
-            image_tag: ranked.image_tag.unwrap_or_default(),
-            gate,
-            message: text::clipped(message, limits::ITEM_MESSAGE),
-        });
+        selection.candidates.push(candidate);
     }
-    shorten(&mut all, &mut selection.choice);
-    shorten_index(&all, &mut selection.cannot_compare);
-    selection.candidates = all;
+    shorten(&mut selection.candidates, &mut selection.choice);
     selection
 }
 
-const CANNOT_COMPARE: &str = "it cannot be compared with what runs";
-
-/// The releases that can be candidates at all: without range and pattern GitHub's latest alone.
 fn considered<'a>(
-    settings: &TargetSettings,
-    releases: &'a GithubReleases,
-) -> impl Iterator<Item = &'a GithubRelease> {
-    let lists = settings.lists_all();
-    releases
-        .items
-        .iter()
-        .filter(move |release| lists || releases.latest.as_ref() == Some(&release.tag))
+    all: impl Iterator<Item = Ranked<'a>>,
+    latest: Option<&Ranked<'a>>,
+    scope: Scope,
+    running: &RunningVersion,
+) -> Vec<Ranked<'a>> {
+    let is_latest =
+        |release: &GithubRelease| latest.is_some_and(|one| one.release.tag == release.tag);
+    let is_next = |one: &Ranked<'_>| one.mismatch.is_none() && one.rank.is_above(&running.rank);
+    all.filter(|one| match scope {
+        Scope::All => true,
+        _ if is_latest(one.release) => true,
+        Scope::Latest => false,
+        Scope::UpToLatest => {
+            is_next(one) && latest.is_some_and(|latest| one.rank.is_below(&latest.rank))
+        }
+        Scope::Recent => is_next(one),
+    })
+    .collect()
+}
+
+/// Takes the first free candidate, unless a free one of the same version was published after it.
+fn choose(all: &[Ranked<'_>], refusals: &mut [Option<Refusal>]) -> Option<usize> {
+    let free: Vec<_> = all.iter().enumerate().filter(|(at, _)| refusals[*at].is_none()).collect();
+    let is_overtaken = |one: &Ranked<'_>| {
+        let is_later = |other: &Ranked<'_>| other.rank.published > one.rank.published;
+        // `rc.2` is above `rc.1` in whatever order they were published.
+        !one.rank.version.as_ref().is_some_and(Version::is_prerelease)
+            && free.iter().any(|(_, other)| is_later(other) && one.rank.contradicts(&other.rank))
+    };
+    let (choice, _) = *free.iter().find(|(_, one)| !is_overtaken(one))?;
+    for (index, _) in free.iter().filter(|(index, _)| *index != choice) {
+        let message = if *index < choice {
+            "a lower tag of the same version was published after it"
+        } else {
+            "a better candidate passes every gate"
+        };
+        refusals[*index] = Some(Refusal::new(Gate::Outranked, message));
+    }
+    Some(choice)
+}
+
+fn candidate(one: &Ranked<'_>, refusal: Option<Refusal>) -> Candidate {
+    let (gate, message) = refusal.map(|one| (Some(one.gate), one.message)).unwrap_or_default();
+    Candidate {
+        tag: text::clipped(one.release.tag.clone(), limits::TAG),
+        rank: one.rank.clone(),
+        image_tag: one.image_tag.clone().unwrap_or_default(),
+        gate,
+        message: text::clipped(message, limits::ITEM_MESSAGE),
+    }
 }
 
 /// Keeps as many candidates as a status lists, the chosen one among them.
@@ -114,207 +154,4 @@ fn shorten(all: &mut Vec<Candidate>, choice: &mut Option<usize>) {
         *choice = Some(all.len() - 1);
     }
     all.truncate(limits::CANDIDATES);
-}
-
-fn shorten_index(all: &[Candidate], index: &mut Option<usize>) {
-    *index = index.filter(|index| *index < all.len());
-}
-
-struct Ranked<'a> {
-    release: &'a GithubRelease,
-    /// Whether the tag matches the pattern.
-    matches: bool,
-    rank: Rank,
-    image_tag: Option<String>,
-}
-
-impl<'a> Ranked<'a> {
-    fn of(release: &'a GithubRelease, settings: &TargetSettings) -> Self {
-        let version = settings.tag_pattern.version_of(&release.tag);
-        let image_tag = version.and_then(|text| settings.tag_template.render(&release.tag, text));
-        Self {
-            release,
-            matches: version.is_some(),
-            rank: Rank { version: version.and_then(parse_version), published: release.published },
-            image_tag,
-        }
-    }
-}
-
-struct Gates<'a> {
-    settings: &'a TargetSettings,
-    context: &'a Context<'a>,
-    running: &'a RunningVersion,
-}
-
-impl Gates<'_> {
-    /// What keeps a candidate back; `None` if nothing does.
-    fn judge(&self, one: &Ranked<'_>, out: &mut Selection) -> Option<(Option<Gate>, String)> {
-        let gated = |gate, message: String| Some((Some(gate), message));
-        if one.release.draft {
-            return gated(Gate::Draft, "the release is a draft".to_owned());
-        }
-        if !one.matches {
-            let pattern = &self.settings.tag_pattern;
-            return gated(Gate::Pattern, format!("the tag does not match {pattern}"));
-        }
-        if self.is_other_product(one) {
-            let key = self.context.prefix.key(TargetAnnotation::TagPattern);
-            let message = format!(
-                "the tag does not match that of the product that runs; set {key} to follow only this product's tags"
-            );
-            return gated(Gate::Pattern, message);
-        }
-        if one.image_tag.is_none() || one.release.tag.chars().count() > limits::TAG {
-            let template = &self.settings.tag_template;
-            return gated(Gate::InvalidTag, format!("{template} makes no valid image tag of it"));
-        }
-        if let Some(message) = self.prerelease(one) {
-            return gated(Gate::Prerelease, message);
-        }
-        if let Some(message) = self.out_of_range(one) {
-            return gated(Gate::Range, message);
-        }
-        if let Some(message) = self.lower(one) {
-            return gated(Gate::Lower, message);
-        }
-        if let Some(message) = self.blocked(one, out) {
-            return gated(Gate::Blocked, message);
-        }
-        if let Some(message) = self.young(one, out) {
-            return gated(Gate::Age, message);
-        }
-        if let Some(hold) = &self.settings.hold {
-            let message = match hold {
-                Hold::Here => "a person holds the target".to_owned(),
-                Hold::Tag(tag) => format!("a person holds the target at {tag}"),
-            };
-            return gated(Gate::Hold, message);
-        }
-        self.given_up(one).and_then(|message| gated(Gate::WaitingForImage, message))
-    }
-
-    /// Tags without a version are compared by date, which would make `cli-v3.0.0` follow `v1.0.0`.
-    fn is_other_product(&self, one: &Ranked<'_>) -> bool {
-        let of = |tag| product(self.settings.tag_pattern.version_of(tag)?);
-        let running = match self.running.rank.version {
-            Some(_) => Some(""),
-            None => self.running.tag.as_deref().and_then(of),
-        };
-        self.settings.range.is_none()
-            && running.zip(of(&one.release.tag)).is_some_and(|(running, own)| running != own)
-    }
-
-    fn prerelease(&self, one: &Ranked<'_>) -> Option<String> {
-        if self.settings.prereleases && self.settings.range.is_some() {
-            return None;
-        }
-        let by_version = one.rank.version.as_ref().is_some_and(|version| !version.pre.is_empty());
-        match (one.release.prerelease, by_version) {
-            (true, _) => Some("GitHub marks it as a prerelease".to_owned()),
-            (false, true) => Some("its version is a prerelease".to_owned()),
-            (false, false) => None,
-        }
-    }
-
-    fn out_of_range(&self, one: &Ranked<'_>) -> Option<String> {
-        let range = self.settings.range.as_ref()?;
-        match &one.rank.version {
-            None => Some("its tag is not a semantic version, and range is set".to_owned()),
-            Some(version) if !range.contains(version) => Some(format!("it is not in {range}")),
-            Some(_) => None,
-        }
-    }
-
-    fn lower(&self, one: &Ranked<'_>) -> Option<String> {
-        let running = &self.running.rank;
-        let is_running = self.running.tag.as_ref() == Some(&one.release.tag);
-        if is_running || one.image_tag.as_deref() == self.context.running.image_tag {
-            return Some("it runs".to_owned());
-        }
-        // With a range only versions count, and against a tag that is none any version is a step
-        // forward.
-        let order = match (&self.settings.range, &one.rank.version, &running.version) {
-            (Some(_), _, None) => return None,
-            (Some(_), Some(own), Some(running)) => Some(own.cmp(running)),
-            _ => one.rank.compare(running),
-        };
-        match order {
-            Some(std::cmp::Ordering::Greater) => None,
-            Some(_) => {
-                let what = running.version.as_ref().map(ToString::to_string);
-                let what = what.or_else(|| self.running.tag.clone()).unwrap_or_default();
-                Some(text::clipped(format!("it is not above {what}, which runs"), 300))
-            }
-            None => Some(CANNOT_COMPARE.to_owned()),
-        }
-    }
-
-    fn blocked(&self, one: &Ranked<'_>, out: &mut Selection) -> Option<String> {
-        let now = self.context.now;
-        let pattern = &self.settings.tag_pattern;
-        let is_allowed = self
-            .context
-            .allowed
-            .is_some_and(|tag| tag == one.release.tag || Some(tag) == one.image_tag.as_deref());
-        let covers = |block: &&Block| {
-            block.counts_at(now) && block.covers(&one.release.tag, &one.rank, pattern)
-        };
-        let mut blocks = self.context.blocks.iter().filter(covers).peekable();
-        if is_allowed || blocks.peek().is_none() {
-            return None;
-        }
-        let mut ends = Some(Timestamp::MIN);
-        let mut message = String::new();
-        for block in blocks {
-            // It is free when the last of its blocks has ended.
-            ends = ends.zip(block.until).map(|(one, other)| one.max(other));
-            let from = &block.from.tag;
-            message = match &block.to {
-                Some(to) => format!("{} from {from} to {}", words(block), to.tag),
-                None => format!("{from}: {}", words(block)),
-            };
-        }
-        if let Some(ends) = ends {
-            out.frees(WaitReason::BlockExpires, ends);
-        }
-        Some(message)
-    }
-
-    fn young(&self, one: &Ranked<'_>, out: &mut Selection) -> Option<String> {
-        let min_age = self.settings.min_age;
-        if min_age.as_secs() == 0 {
-            return None;
-        }
-        let Some(published) = one.release.published else {
-            return Some("GitHub gives no time of publication".to_owned());
-        };
-        let old_enough = time::after(published, min_age);
-        if self.context.now >= old_enough {
-            return None;
-        }
-        out.frees(WaitReason::MinAge, old_enough);
-        Some(format!("it is younger than {min_age}"))
-    }
-
-    /// With a range, an image that is missing for long yields to the next lower candidate.
-    fn given_up(&self, one: &Ranked<'_>) -> Option<String> {
-        self.settings.range.as_ref()?;
-        let missing = self.context.missing.get(&one.release.tag)?;
-        let yields = self.context.now >= time::plus(missing.since, YIELD_AFTER);
-        yields.then(|| "the registry has not had its image for 1h".to_owned())
-    }
-}
-
-fn words(block: &Block) -> &'static str {
-    use belay_api::reasons::BlockedReason as Reason;
-    match block.reason {
-        Reason::RolledBack => "rolled back",
-        Reason::RolloutFailed => "its rollout failed",
-        Reason::RolledBackByHelm => "rolled back by Helm",
-        Reason::RolledBackByPerson => "rolled back by hand",
-        Reason::Superseded => "pre-empted by a Rollback",
-        Reason::BlockedTemporarily => "blocked for a while",
-        Reason::Allowed | Reason::Expired | Reason::NotBlocked => "was blocked",
-    }
 }

@@ -2,19 +2,20 @@
 //! which of two is higher.
 
 mod order;
+mod parse;
 mod pattern;
 mod range;
+pub(crate) mod suffix;
 mod template;
 
-pub use semver::Version;
-
-pub(crate) use self::order::product;
 pub use self::{
-    order::{Rank, parse_version},
+    order::Rank,
+    parse::Version,
     pattern::TagPattern,
     range::Range,
     template::{TagTemplate, possible_tags},
 };
+pub(crate) use self::{parse::TagParts, template::Placeholder};
 
 /// Text that is no pattern, template or range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -3,25 +3,44 @@
 use std::cmp::Ordering;
 
 use jiff::Timestamp;
-use semver::Version;
+
+use super::{TagPattern, Version};
 
 /// What a release is ordered by.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rank {
-    /// The version, where it is a semantic one.
+    /// The version, if the tag has one.
     pub version: Option<Version>,
     /// When it was published, where that is known.
     pub published: Option<Timestamp>,
 }
 
 impl Rank {
-    /// How this release stands to `other`: by version, with build metadata as a tie-break, where
-    /// both have one, else by the time of publication; `None` where neither can be compared.
+    /// The rank of a release tag.
+    pub fn of(tag: &str, pattern: &TagPattern, published: Option<Timestamp>) -> Self {
+        Self { version: pattern.version_of(tag).and_then(Version::find), published }
+    }
+
+    /// Both versions, if they are of one product.
+    pub(crate) fn versions<'a>(&'a self, other: &'a Self) -> Option<(&'a Version, &'a Version)> {
+        let both = self.version.as_ref().zip(other.version.as_ref());
+        both.filter(|(own, other)| own.product() == other.product())
+    }
+
+    /// Compares by version, or else by the time of publication; `None` if neither is possible.
     pub fn compare(&self, other: &Self) -> Option<Ordering> {
-        match (&self.version, &other.version) {
-            (Some(own), Some(other)) => Some(own.cmp(other)),
-            _ => Some(self.published?.cmp(&other.published?)),
+        match self.versions(other) {
+            Some((own, other)) => Some(own.cmp(other)),
+            None => Some(self.published?.cmp(&other.published?)),
         }
+    }
+
+    /// Whether two tags of one version sort one way and were published the other way.
+    pub(crate) fn contradicts(&self, other: &Self) -> bool {
+        let times = self.published.zip(other.published);
+        self.versions(other).zip(times).is_some_and(|((own, other), (own_time, other_time))| {
+            own != other && own.is_sibling_of(other) && own.cmp(other) == other_time.cmp(&own_time)
+        })
     }
 
     /// Whether this release is known to be above `other`.
@@ -38,7 +57,7 @@ impl Rank {
     /// it always is.
     pub fn is_back_from(&self, from: &Self) -> bool {
         self.is_below(from)
-            || self.version.is_none() && from.version.is_some()
+            || from.version.is_some() && self.versions(from).is_none()
             || self.compare(from).is_none() && from.published.is_some()
     }
 
@@ -49,88 +68,15 @@ impl Rank {
     }
 }
 
-/// Reads a version: a semantic one, also with a leading `v`, with fewer numbers (`1.2` is `1.2.0`), with
-/// more (`1.2.3.4` is `1.2.3+4`), or a date (`2026.01.02`, `2026-01-02`).
-pub fn parse_version(text: &str) -> Option<Version> {
-    let text = text.strip_prefix(['v', 'V']).unwrap_or(text);
-    if let Ok(version) = Version::parse(text) {
-        return Some(version);
-    }
-    let is_date = text.get(..10).is_some_and(|day| day.parse::<jiff::civil::Date>().is_ok());
-    let text = without_padding(&text.replacen('-', ".", if is_date { 2 } else { 0 }));
-    let (numbers, rest) = text.split_at(text.find(['-', '+']).unwrap_or(text.len()));
-    let whole = match numbers.split('.').collect::<Vec<_>>()[..] {
-        [_] => format!("{numbers}.0.0{rest}"),
-        [_, _] => format!("{numbers}.0{rest}"),
-        [major, minor, patch, more] if more.parse::<u64>().is_ok() => {
-            format!("{major}.{minor}.{patch}{rest}+{more}")
-        }
-        _ => text,
-    };
-    Version::parse(&whole).ok()
-}
-
-/// `2026.09.5` as `2026.9.5`. A single number keeps its zeros: it may be a commit.
-pub(super) fn without_padding(text: &str) -> String {
-    let (numbers, rest) = text.split_at(text.find(['-', '+']).unwrap_or(text.len()));
-    if !numbers.contains('.') {
-        return text.to_owned();
-    }
-    let plain = |part: &str| {
-        part.parse::<u64>().map_or_else(|_| part.to_owned(), |number| number.to_string())
-    };
-    numbers.split('.').map(plain).collect::<Vec<_>>().join(".") + rest
-}
-
-/// The name before the version in a tag: `cli` in `cli-v3.0.0`, nothing in `3.0.0`. `None` without a version.
-pub(crate) fn product(tag: &str) -> Option<&str> {
-    const SEPARATORS: [char; 5] = ['-', '_', '/', '@', '.'];
-    tag.char_indices()
-        .find_map(|(at, _)| {
-            let (name, version) = tag.split_at(at);
-            let is_apart = name.is_empty() || name.ends_with(SEPARATORS) || version.contains('.');
-            (is_apart && parse_version(version).is_some())
-                .then(|| name.trim_end_matches(SEPARATORS))
-        })
-        // In `1.2.3_b4` the version does not begin later.
-        .map(|name| if name.starts_with(|one: char| one.is_ascii_digit()) { "" } else { name })
-}
-
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
     use rstest::rstest;
 
     use super::*;
 
-    #[rstest]
-    #[case("1.2.3", Some("1.2.3"))]
-    #[case("v1.2.3", Some("1.2.3"))]
-    #[case("1.2", Some("1.2.0"))]
-    #[case("1", Some("1.0.0"))]
-    #[case("1.2-rc.1", Some("1.2.0-rc.1"))]
-    #[case("1.2+b1", Some("1.2.0+b1"))]
-    #[case("1.2.3.4", Some("1.2.3+4"))]
-    #[case("2026.01.02", Some("2026.1.2"))]
-    #[case("2026-01-02", Some("2026.1.2"))]
-    #[case("v26.04-rc.1", Some("26.4.0-rc.1"))]
-    #[case("0123456", None)]
-    #[case("latest", None)]
-    #[case("", None)]
-    #[case("v", None)]
-    #[case("-", None)]
-    #[case("1.", None)]
-    #[case("1..2", None)]
-    #[case("18446744073709551615.0.0", Some("18446744073709551615.0.0"))]
-    #[case("18446744073709551616.0.0", None)]
-    #[case("٣.1.0", None)]
-    fn versions_are_semantic(#[case] text: &str, #[case] expected: Option<&str>) {
-        assert_eq!(parse_version(text).map(|version| version.to_string()).as_deref(), expected);
-    }
-
     fn rank(version: &str, published: Option<i64>) -> Rank {
         Rank {
-            version: parse_version(version),
+            version: Version::find(version),
             published: published.map(|second| Timestamp::from_second(second).unwrap()),
         }
     }
@@ -146,7 +92,7 @@ mod tests {
     #[case::undotted_prerelease_numbers(
         rank("2.0.0-rc10", None),
         rank("2.0.0-rc9", None),
-        Some(Ordering::Less)
+        Some(Ordering::Greater)
     )]
     #[case::build_breaks_a_tie(
         rank("1.0.0+b2", None),
@@ -167,6 +113,7 @@ mod tests {
     )]
     #[case::time(rank("b", Some(2)), rank("a", Some(1)), Some(Ordering::Greater))]
     #[case::mixed(rank("1.0.0", Some(1)), rank("a", Some(2)), Some(Ordering::Less))]
+    #[case::products(rank("pr-123", None), rank("1.0.0", None), None)]
     #[case::no_time(rank("1.0.0", Some(1)), rank("a", None), None)]
     #[case::nothing(rank("a", None), rank("a", None), None)]
     fn releases_are_compared(
@@ -176,12 +123,5 @@ mod tests {
     ) {
         assert_eq!(one.compare(&other), expected);
         assert_eq!(other.compare(&one), expected.map(Ordering::reverse));
-    }
-
-    proptest! {
-        #[test]
-        fn no_text_makes_the_reader_panic(text in "\\PC{0,30}") {
-            parse_version(&text);
-        }
     }
 }

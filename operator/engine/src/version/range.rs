@@ -2,9 +2,9 @@
 
 use std::str::FromStr;
 
-use semver::{Comparator, Prerelease, Version, VersionReq};
+use semver::{Comparator, Prerelease, VersionReq};
 
-use super::{InvalidRule, MAX_RULE, order::without_padding, text_rule};
+use super::{InvalidRule, MAX_RULE, Version, text_rule};
 
 const WHAT: &str = "a range of versions";
 const OPERATORS: [char; 5] = ['=', '<', '>', '~', '^'];
@@ -21,24 +21,36 @@ pub struct Range {
 }
 
 impl Range {
-    /// Whether `version` is in the range. A prerelease is taken for the version it comes before
-    /// (`2.0.0-rc.1` is in `^2` and not in `^1.9`), unless a comparator names a prerelease of the
-    /// same version; then it is compared exactly.
+    /// Whether `version` is in the range. Its suffix is ignored (`2.0.0-rc.1` is in `^2` and not in
+    /// `^1.9`), unless a comparator names the same version with a suffix.
     pub fn contains(&self, version: &Version) -> bool {
-        let release = Version { pre: Prerelease::EMPTY, ..version.clone() };
+        let plain = version.semantic();
+        let pre = Prerelease::new(&version.dotted_suffix()).unwrap_or_default();
+        let exact = semver::Version { pre, ..plain.clone() };
         self.alternatives.iter().any(|all| {
-            let is_exact = all.comparators.iter().any(|one| names_prerelease_of(one, version));
-            let is_compared = version.pre.is_empty() || is_exact;
-            all.matches(if is_compared { version } else { &release })
+            let is_exact = all.comparators.iter().any(|one| names_suffix_of(one, &plain));
+            all.matches(if is_exact { &exact } else { &plain })
         })
     }
 }
 
-fn names_prerelease_of(comparator: &Comparator, version: &Version) -> bool {
+fn names_suffix_of(comparator: &Comparator, version: &semver::Version) -> bool {
     !comparator.pre.is_empty()
         && comparator.major == version.major
         && comparator.minor == Some(version.minor)
         && comparator.patch == Some(version.patch)
+}
+
+/// `>=2026.09.5-rc10` as `>=2026.9.5-rc.10`, which semver reads and orders as Belay does.
+fn normalized(comparator: &str) -> String {
+    let (numbers, rest) =
+        comparator.split_at(comparator.find(['-', '+']).unwrap_or(comparator.len()));
+    let plain = |part: &str| {
+        part.parse::<u64>().map_or_else(|_| part.to_owned(), |number| number.to_string())
+    };
+    let version = Version::parse(&format!("0.0{rest}")).filter(|_| rest.starts_with('-'));
+    let rest = version.map_or_else(|| rest.to_owned(), |one| format!("-{}", one.dotted_suffix()));
+    numbers.split('.').map(plain).collect::<Vec<_>>().join(".") + &rest
 }
 
 impl FromStr for Range {
@@ -71,7 +83,7 @@ fn alternative(text: &str) -> Result<VersionReq, String> {
         operator.push_str(word);
         // `>= 1.2` is one comparator.
         if !word.ends_with(OPERATORS) {
-            comparators.push(without_padding(&std::mem::take(&mut operator)));
+            comparators.push(normalized(&std::mem::take(&mut operator)));
         }
     }
     if !operator.is_empty() {
@@ -125,9 +137,13 @@ mod tests {
     #[case(">=2.0.0-rc.2", "2.0.0-rc.1", false)]
     #[case(">=2.0.0-rc.2", "2.0.0-rc.10", true)]
     #[case(">=2.0.0-rc.2", "2.1.0-rc.1", true)]
+    #[case(">=2.0.0-rc9", "2.0.0-rc10", true)]
+    #[case("<1.6.0-r10", "1.6.0-r9", true)]
+    #[case("=1.6.0-r10", "1.6.0-r9", false)]
+    #[case("~1.6", "1.6.2.7-ls3", true)]
     fn a_range_holds_versions(#[case] range: &str, #[case] version: &str, #[case] expected: bool) {
         let range: Range = range.parse().unwrap();
-        assert_eq!(range.contains(&version.parse().unwrap()), expected);
+        assert_eq!(range.contains(&Version::parse(version).unwrap()), expected);
     }
 
     #[rstest]
@@ -165,8 +181,8 @@ mod tests {
         #[test]
         fn nothing_panics(range in "[\\^~<>=|*x0-9., -]{0,20}") {
             if let Ok(range) = range.parse::<Range>() {
-                range.contains(&Version::new(1, 2, 3));
-                range.contains(&"1.2.3-rc.1".parse().unwrap());
+                range.contains(&Version::parse("1.2.3").unwrap());
+                range.contains(&Version::parse("1.2.3-rc.1").unwrap());
             }
         }
     }

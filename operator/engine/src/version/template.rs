@@ -2,15 +2,16 @@
 
 use std::{collections::BTreeSet, str::FromStr};
 
-use super::{InvalidRule, MAX_RULE, TagPattern, text_rule};
+use super::{InvalidRule, MAX_RULE, TagParts, TagPattern, text_rule};
 use crate::image::is_tag;
 
 const WHAT: &str = "a tag template";
 /// The most release tags that one image tag is traced back to.
 const MAX_POSSIBLE: usize = 4;
+/// The length that Git and most build pipelines abbreviate a commit to.
+const SHORT_COMMIT: usize = 7;
 
-/// A template of image tags: `{version}`, `{tag}-alpine`. `{version}` is what the pattern found in
-/// the release's tag, `{tag}` the release's tag as it is; a `+` becomes `_`, which image tags allow.
+/// A template of image tags: `{version}`, `{tag}-alpine`. A `+` becomes `_`, which image tags allow.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagTemplate {
     text: String,
@@ -20,41 +21,95 @@ pub struct TagTemplate {
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Piece {
     Text(String),
+    Placeholder(Placeholder),
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Placeholder {
+    /// What the pattern found in the release's tag.
     Version,
-    /// The version without build metadata.
+    Tag,
+    /// The version up to its `+`.
     Release,
     /// The version with `-` for `+`.
     Dashed,
-    Tag,
+    /// The version without any suffix of a build, such as `-r10` or `-lts`.
+    Base,
+    Commit,
+    ShortCommit,
 }
 
-impl Piece {
-    /// `text` with the `+` that this piece may have replaced.
-    fn with_plus(&self, text: &str) -> String {
-        let parts =
-            if *self == Self::Dashed { text.rsplit_once('-') } else { text.split_once('_') };
+impl Placeholder {
+    const ALL: [Self; 7] = [
+        Self::Version,
+        Self::Tag,
+        Self::Release,
+        Self::Dashed,
+        Self::Base,
+        Self::Commit,
+        Self::ShortCommit,
+    ];
+
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Version => "{version}",
+            Self::Tag => "{tag}",
+            Self::Release => "{release}",
+            Self::Dashed => "{dashed}",
+            Self::Base => "{base}",
+            Self::Commit => "{commit}",
+            Self::ShortCommit => "{short-commit}",
+        }
+    }
+
+    /// Its text in an image tag; `None` if it needs a commit that is not known.
+    pub(crate) fn value(self, tag: &str, version: &str, commit: Option<&str>) -> Option<String> {
+        let release = version.split_once('+').map_or(version, |(release, _)| release);
+        let value = match self {
+            Self::Version => version,
+            Self::Tag => tag,
+            Self::Release => release,
+            Self::Dashed => return Some(version.replace('+', "-")),
+            Self::Base => TagParts::of(release)
+                .filter(|parts| parts.version().is_some_and(|version| version.is_final()))
+                .and_then(|parts| release.strip_suffix(parts.suffix))
+                .unwrap_or(release),
+            Self::Commit => commit?,
+            Self::ShortCommit => commit?.get(..SHORT_COMMIT)?,
+        };
+        Some(value.replace('+', "_"))
+    }
+
+    /// `text` with the `+` that this placeholder may have replaced.
+    fn with_plus(self, text: &str) -> String {
+        let parts = if self == Self::Dashed { text.rsplit_once('-') } else { text.split_once('_') };
         parts.map_or_else(|| text.to_owned(), |(release, build)| format!("{release}+{build}"))
+    }
+
+    fn is_commit(self) -> bool {
+        matches!(self, Self::Commit | Self::ShortCommit)
     }
 }
 
 impl TagTemplate {
-    /// The image tag of a release; `None` if what comes out is no valid image tag.
-    pub fn render(&self, tag: &str, version: &str) -> Option<String> {
-        let (mut out, dashed) = (String::new(), version.replace('+', "-"));
+    /// The image tag of a release; `None` if that is not a valid one, or needs an unknown commit.
+    pub fn render(&self, tag: &str, version: &str, commit: Option<&str>) -> Option<String> {
+        let mut out = String::new();
         for piece in &self.pieces {
-            out.push_str(match piece {
-                Piece::Text(text) => text,
-                Piece::Version => version,
-                Piece::Release => version.split_once('+').map_or(version, |(release, _)| release),
-                Piece::Dashed => &dashed,
-                Piece::Tag => tag,
-            });
+            match piece {
+                Piece::Text(text) => out.push_str(&text.replace('+', "_")),
+                Piece::Placeholder(one) => out.push_str(&one.value(tag, version, commit)?),
+            }
             if out.len() > MAX_RULE {
                 return None;
             }
         }
-        let out = out.replace('+', "_");
         is_tag(&out).then_some(out)
+    }
+
+    /// Whether it has `{commit}` or `{short-commit}`.
+    pub fn needs_commit(&self) -> bool {
+        self.pieces.iter().any(|piece| matches!(piece, Piece::Placeholder(one) if one.is_commit()))
     }
 
     /// The version that `image_tag` was made of, as far as the template can be read backwards:
@@ -63,22 +118,22 @@ impl TagTemplate {
         let (piece, middle) = self.middle(image_tag)?;
         let middle = piece.with_plus(middle);
         let version = match piece {
-            Piece::Tag => pattern.version_of(&middle)?.to_owned(),
+            Placeholder::Tag => pattern.version_of(&middle)?.to_owned(),
             _ => middle,
         };
         (!version.is_empty()).then_some(version)
     }
 
     /// The only thing in braces, and what stands in its place in `image_tag`.
-    fn middle<'t>(&self, image_tag: &'t str) -> Option<(&Piece, &'t str)> {
+    fn middle<'t>(&self, image_tag: &'t str) -> Option<(Placeholder, &'t str)> {
         let mut texts = (String::new(), String::new());
         let mut found = None;
         for piece in &self.pieces {
             match (piece, found) {
                 (Piece::Text(text), None) => texts.0.push_str(text),
                 (Piece::Text(text), Some(_)) => texts.1.push_str(text),
-                (piece, None) => found = Some(piece),
-                (_, Some(_)) => return None,
+                (Piece::Placeholder(one), None) if !one.is_commit() => found = Some(*one),
+                (Piece::Placeholder(_), _) => return None,
             }
         }
         let (before, after) = (texts.0.replace('+', "_"), texts.1.replace('+', "_"));
@@ -98,10 +153,11 @@ pub fn possible_tags(
     let spellings = [middle.to_owned(), piece.with_plus(middle)];
     let made_it = |tag: &String| {
         let version = pattern.version_of(tag);
-        version.and_then(|version| template.render(tag, version)).as_deref() == Some(image_tag)
+        version.and_then(|version| template.render(tag, version, None)).as_deref()
+            == Some(image_tag)
     };
     let tags = spellings.into_iter().flat_map(|text| match piece {
-        Piece::Tag => vec![text],
+        Placeholder::Tag => vec![text],
         _ => pattern.tags_of(&text),
     });
     let mut possible = BTreeSet::new();
@@ -115,7 +171,10 @@ pub fn possible_tags(
 
 impl Default for TagTemplate {
     fn default() -> Self {
-        Self { text: "{version}".to_owned(), pieces: vec![Piece::Version] }
+        Self {
+            text: "{version}".to_owned(),
+            pieces: vec![Piece::Placeholder(Placeholder::Version)],
+        }
     }
 }
 
@@ -130,21 +189,15 @@ impl FromStr for TagTemplate {
         let mut pieces = Vec::new();
         let mut rest = text;
         while !rest.is_empty() {
-            let (piece, tail) = if let Some(tail) = rest.strip_prefix("{version}") {
-                (Piece::Version, tail)
-            } else if let Some(tail) = rest.strip_prefix("{tag}") {
-                (Piece::Tag, tail)
-            } else if let Some(tail) = rest.strip_prefix("{release}") {
-                (Piece::Release, tail)
-            } else if let Some(tail) = rest.strip_prefix("{dashed}") {
-                (Piece::Dashed, tail)
+            let placeholder = Placeholder::ALL.into_iter().find(|one| rest.starts_with(one.name()));
+            let (piece, tail) = if let Some(one) = placeholder {
+                (Piece::Placeholder(one), &rest[one.name().len()..])
             } else {
                 let end = rest.find('{').unwrap_or(rest.len());
                 let (literal, tail) = rest.split_at(end);
                 if literal.is_empty() {
-                    return Err(invalid(
-                        "only {version}, {tag}, {release} and {dashed} can appear in braces",
-                    ));
+                    let names = Placeholder::ALL.map(Placeholder::name).join(", ");
+                    return Err(invalid(&format!("only {names} can appear in braces")));
                 }
                 (Piece::Text(literal.to_owned()), tail)
             };
@@ -153,11 +206,11 @@ impl FromStr for TagTemplate {
         }
         let is_made_of_the_release = pieces.iter().any(|piece| !matches!(piece, Piece::Text(_)));
         if !is_made_of_the_release {
-            return Err(invalid("it must contain {version} or {tag}"));
+            return Err(invalid("it must contain a placeholder such as {version} or {tag}"));
         }
         let template = Self { text: text.to_owned(), pieces };
-        // Of a harmless release comes a valid tag, or the text around it is at fault.
-        if template.render("1", "1").is_none() {
+        // If the simplest release gives no valid tag, the literal text is at fault.
+        if template.render("1", "1", Some(&"0".repeat(40))).is_none() {
             return Err(invalid(
                 "an image tag is at most 128 letters, digits, '_', '.' and '-', and begins with \
                  neither '.' nor '-'",
@@ -187,6 +240,10 @@ mod tests {
     #[case("{version}", "v?", "?", None)]
     #[case("{version}", "-", "-", None)]
     #[case("{version}{version}{version}", "", &"1".repeat(100), None)]
+    #[case("{base}", "v4.0.9.2-ls7", "4.0.9.2-ls7", Some("4.0.9.2"))]
+    #[case("{base}", "v2.0.0-rc.1+b4", "2.0.0-rc.1+b4", Some("2.0.0-rc.1"))]
+    #[case("{version}-{short-commit}", "v1.2.3", "1.2.3", Some("1.2.3-0a1b2c3"))]
+    #[case("sha-{commit}", "v1.2.3", "1.2.3", Some("sha-0a1b2c3d4e"))]
     fn a_template_makes_an_image_tag(
         #[case] template: &str,
         #[case] tag: &str,
@@ -194,7 +251,7 @@ mod tests {
         #[case] expected: Option<&str>,
     ) {
         let template: TagTemplate = template.parse().unwrap();
-        assert_eq!(template.render(tag, version).as_deref(), expected);
+        assert_eq!(template.render(tag, version, Some("0a1b2c3d4e")).as_deref(), expected);
     }
 
     #[rstest]
@@ -225,6 +282,7 @@ mod tests {
     #[case("{version}-alpine", "1.2.3", None)]
     #[case("{tag}", "v1.2.3", Some("1.2.3"))]
     #[case("{version}-{tag}", "1.2.3-v1.2.3", None)]
+    #[case("sha-{short-commit}", "sha-1234567", None)]
     #[case("{version}", "", None)]
     fn a_template_is_read_backwards(
         #[case] template: &str,
@@ -245,7 +303,7 @@ mod tests {
         #[test]
         fn nothing_panics(template in "\\PC{0,6}(\\{version\\}|\\{tag\\})?\\PC{0,6}", tag in "\\PC{0,20}") {
             if let Ok(template) = template.parse::<TagTemplate>() {
-                let rendered = template.render(&tag, &tag);
+                let rendered = template.render(&tag, &tag, Some(&tag));
                 prop_assert!(rendered.is_none_or(|rendered| is_tag(&rendered)));
                 drop(template.version_in(&tag, &TagPattern::default()));
             }

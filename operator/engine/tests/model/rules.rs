@@ -10,13 +10,13 @@ use belay_api::{
 use belay_engine::{
     block::Block,
     plan::{Intent, Plan, Step},
-    version::{Rank, TagPattern, Version, parse_version},
+    version::{Rank, TagPattern, Version},
 };
 
 use crate::world::{Person, REPOSITORY, World, origin};
 
 fn version_of(image: &str) -> Option<Version> {
-    parse_version(origin(image).strip_prefix(REPOSITORY)?.strip_prefix(':')?)
+    Version::parse(origin(image).strip_prefix(REPOSITORY)?.strip_prefix(':')?)
 }
 
 fn last(release: &Release) -> Option<&Activation> {
@@ -33,7 +33,10 @@ fn tag(release: &Release) -> &str {
 
 fn block(release: &Release) -> Option<Block> {
     let annotations = release.metadata.annotations.as_ref()?;
-    annotations.get("belay.dev/blocked").and_then(|text| Block::parse(text).ok())
+    let block = Block::parse(annotations.get("belay.dev/blocked")?).ok()?;
+    let mut activations = release.status.iter().flat_map(|status| &status.activations);
+    let ended = activations.find(|one| one.ordinal == block.ordinal);
+    Some(Block { left: ended.and_then(|one| Some(one.end_time.as_ref()?.0)), ..block })
 }
 
 impl World {
@@ -182,7 +185,7 @@ impl World {
             return Ok(());
         }
         let pattern = TagPattern::default();
-        let version = pattern.version_of(tag).and_then(parse_version);
+        let version = pattern.version_of(tag).and_then(Version::parse);
         if self.is_refused(tag, version.as_ref()) {
             return Err(format!("a blocked Release: {intent:?}"));
         }

@@ -222,6 +222,7 @@ impl World {
             published: Some(at(self.now)),
             author: None,
             url: None,
+            commit: None,
         });
         if has_image {
             self.registry.insert(format!("{REPOSITORY}:{version}"));

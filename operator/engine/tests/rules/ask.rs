@@ -6,12 +6,14 @@ use belay_api::{annotations::TargetAnnotation, gates::Verdict};
 use belay_engine::selection::ForgeAsk;
 use rstest::rstest;
 
-use crate::case::{Case, DAY, HOUR, image, name_of};
+use crate::case::{Case, DAY, HOUR, at, image, name_of};
 
-fn ask(case: &mut Case) -> Option<ForgeAsk> {
+pub(crate) fn ask(case: &mut Case) -> Option<ForgeAsk> {
     let releases = case.releases().clone();
     let workload = case.workload().clone();
-    ForgeAsk::of(&workload, &releases, &case.settings)
+    let github = case.github().clone();
+    let latest = |_: &_| github.get(github.latest.as_ref()?).cloned();
+    ForgeAsk::of(&workload, &releases, &case.settings, latest, at(case.now))
 }
 
 fn tags(case: &mut Case) -> Vec<String> {
@@ -34,6 +36,25 @@ fn pages_are_listed_where_a_range_or_a_pattern_is_written(
     let ask = ask(&mut case).unwrap();
     assert_eq!((ask.repo.as_str(), ask.wants.latest, ask.wants.list), ("acme/web", latest, list));
     assert_eq!(ask.wants.tags.is_empty(), list);
+}
+
+#[rstest]
+#[case::up_to_date("v1.1.0", "48h", false)]
+#[case::higher("v1.2.0", "0s", false)]
+#[case::old_enough("v1.2.0", "30m", false)]
+#[case::too_young("v1.2.0", "48h", true)]
+#[case::backport("v1.0.1", "0s", true)]
+#[case::other_product("chart-4.0.0", "0s", true)]
+fn recent_releases_are_listed_only_if_the_latest_does_not_settle_it(
+    #[case] latest: &str,
+    #[case] min_age: &str,
+    #[case] expected: bool,
+) {
+    let mut case = Case::moved(HOUR, Some(60));
+    case.annotate(TargetAnnotation::MinAge, min_age);
+    case.publish(latest);
+    let wants = ask(&mut case).unwrap().wants;
+    assert_eq!((wants.recent, wants.list, wants.commits), (expected, false, false));
 }
 
 #[test]

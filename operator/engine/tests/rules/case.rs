@@ -243,6 +243,7 @@ impl Case {
             published,
             author: None,
             url: None,
+            commit: None,
         };
         self.github().items.push(release);
         self.github().latest = Some(tag.to_owned());

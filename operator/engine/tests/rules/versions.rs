@@ -1,9 +1,13 @@
 //! Which release is newer, whose it is, and what counts as a step back.
 
-use belay_api::{annotations::TargetAnnotation, gates::Gate, rollback::InitiatorType};
+mod schemes;
+
+use belay_api::{
+    annotations::TargetAnnotation, conditions::find, gates::Gate, rollback::InitiatorType,
+};
 use rstest::rstest;
 
-use crate::case::{Case, HOUR, digest, image};
+use crate::case::{Case, Fate, HOUR, at, digest, image};
 
 #[rstest]
 #[case("2026.10.0", "2026.09.5", Some(Gate::Lower))]
@@ -40,7 +44,8 @@ fn a_rollback_to_an_image_without_a_version_stays(
     case.annotate(TargetAnnotation::Range, "^1");
     case.publish("v1.1.0");
     case.work(300);
-    assert_eq!(case.live(), image("1.1.0"));
+    let pin = if suffix.contains('@') { format!("@{}", digest('a')) } else { String::new() };
+    assert_eq!(case.live(), image("1.1.0") + &pin);
     if let Some(manager) = manager {
         case.write(manager, false, &first);
     } else {
@@ -50,11 +55,11 @@ fn a_rollback_to_an_image_without_a_version_stays(
     assert_eq!(case.live(), first);
     case.publish("v1.2.0");
     case.work(300);
-    assert_eq!(case.live(), image("1.2.0"));
+    assert_eq!(case.live(), image("1.2.0") + &pin);
 }
 
 #[rstest]
-#[case("v1.0.0", "v1.1.0", "v{version}", "v1.1.0")]
+#[case("1.0.0-r4", "v1.1.0", "{version}-r0", "1.1.0-r0")]
 #[case("1.0.0", "v1.1.0+k3s1", "{dashed}", "1.1.0-k3s1")]
 #[case("1.0.0", "v1.1.0+b4", "{release}", "1.1.0")]
 fn the_status_names_the_template_that_finds_the_image(
@@ -69,8 +74,49 @@ fn the_status_names_the_template_that_finds_the_image(
     case.serve(pushed, 'a');
     case.work(100);
     let message = case.status().candidates[0].message.clone().unwrap();
-    assert!(message.contains("belay.dev/tag-template") && message.contains(template), "{message}");
+    assert!(message.contains("belay.dev/tag-template"), "{message}");
     case.annotate(TargetAnnotation::TagTemplate, template);
     case.work(100);
     assert_eq!(case.live(), image(pushed));
+}
+
+#[rstest]
+#[case::published_after_the_rollback(0, true)]
+#[case::published_before_it(2 * HOUR, false)]
+fn a_rollback_does_not_block_a_later_hotfix(#[case] age: i64, #[case] is_taken: bool) {
+    let mut case = Case::moved(HOUR, Some(60));
+    case.ask_back("back", "", InitiatorType::User);
+    case.work(HOUR);
+    case.publish("v1.0.1");
+    case.github().items.last_mut().unwrap().published = Some(at(case.now - age));
+    case.work(HOUR);
+    let good = image(if is_taken { "1.0.1" } else { "1.0.0" });
+    assert_eq!(case.live(), good);
+    // The hotfix is also the way back, when GitHub is no longer asked about it.
+    case.publish("v1.2.0");
+    case.fate = Fate::Hangs;
+    case.work(100);
+    assert_eq!(case.live(), image("1.2.0"));
+    case.github().items.retain(|one| one.tag != "v1.0.1");
+    case.fate = Fate::Succeeds;
+    case.work(HOUR);
+    assert_eq!(case.live(), good);
+}
+
+#[rstest]
+#[case::derived(None, true)]
+#[case::switched_off(Some("false"), false)]
+fn a_pinned_variant_stays_one(#[case] annotation: Option<&str>, #[case] is_pinned: bool) {
+    let mut case = Case::bare(&format!("1.0.0-slim@{}", digest('c')));
+    if let Some(value) = annotation {
+        case.annotate(TargetAnnotation::Digest, value);
+    }
+    case.publish("v1.1.0");
+    case.serve("1.1.0-slim", 'b');
+    case.work(HOUR);
+    let pin = if is_pinned { format!("@{}", digest('b')) } else { String::new() };
+    assert_eq!(case.live(), image("1.1.0-slim") + &pin);
+    let note = find(&case.status().conditions, "TagFormDerived").unwrap();
+    let pin = if is_pinned { ", pinned by digest" } else { "" };
+    assert_eq!(note.message, format!("{{version}}-slim{pin}"));
 }

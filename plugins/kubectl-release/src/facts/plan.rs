@@ -13,7 +13,7 @@ use belay_engine::{
     },
     plan::{Foreseen, foresee_rollback},
     settings::Settings,
-    version::{Rank, TagPattern, parse_version},
+    version::{Rank, TagPattern},
 };
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -369,10 +369,7 @@ fn next(
     }
     let reading = live.annotation(prefix, belay_api::annotations::TargetAnnotation::TagPattern);
     let pattern: TagPattern = reading.and_then(|text| text.parse().ok()).unwrap_or_default();
-    let rank = |tag: &str| Rank {
-        version: pattern.version_of(tag).and_then(parse_version),
-        published: None,
-    };
+    let rank = |tag: &str| Rank::of(tag, &pattern, None);
     if rank(to_tag).is_back_from(&rank(from_tag)) {
         format!(
             "releases above {to_tag} up to {from_tag} are blocked; the next one above {from_tag} \

@@ -21,6 +21,7 @@ async fn a_named_rollback_goes_there_and_blocks_what_lies_between() -> Result<()
     let operator = following_to(&bed, wired(|_| {}), &["v1.1.0", "v1.3.0"]).await?;
     let (to, from) =
         (release_name(&bed, "web", "v1.0.0").await?, release_name(&bed, "web", "v1.3.0").await?);
+    bed.release("v1.2.0").await?;
     ask_for(&bed, rollback("web-back", &to), |_| {}).await?;
     let end = ended(&bed, "web-back", "DeploymentSucceeded").await?;
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
@@ -39,11 +40,11 @@ async fn a_named_rollback_goes_there_and_blocks_what_lies_between() -> Result<()
     let block = target(&bed, "web").await?.blocked;
     let block = block.first().map(|one| (one.from.clone(), one.to.clone()));
     assert_eq!(block, Some(("v1.3.0".to_owned(), Some("v1.0.0".to_owned()))));
-    // Between both, published since: refused. Above: followed.
-    bed.release("v1.2.0").await?;
+    // What the rollback skipped is refused. A later hotfix and higher versions are followed.
     gated(&bed, "web", "v1.2.0", Gate::Blocked).await?;
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+    roll(&bed, "v1.2.1").await?;
     roll(&bed, "v1.4.0").await?;
     operator.stop().await
 }

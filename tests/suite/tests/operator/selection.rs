@@ -54,6 +54,22 @@ async fn a_backport_that_github_calls_latest_is_not_taken() -> Result<()> {
 }
 
 #[tokio::test]
+async fn a_variant_follows_the_prefix_of_its_release_past_a_backport() -> Result<()> {
+    let bed = Bed::new("variant").await?;
+    for tag in ["1.6.0", "1.6.0-slim", "1.7.0", "1.7.0-slim", "1.5.4-slim"] {
+        bed.push(tag).await?;
+    }
+    for tag in ["web@1.6.0", "web@1.7.0", "chart-4.0.0", "web@1.5.4"] {
+        bed.publish(tag)?;
+    }
+    bed.create(&bed.web("1.6.0-slim"), "helm").await?;
+    let operator = bed.operator()?;
+    bed.wait_for_healthy("web", "web@1.7.0").await?;
+    assert_eq!(bed.live("web").await?, bed.image("1.7.0-slim"));
+    operator.stop().await
+}
+
+#[tokio::test]
 async fn a_release_that_is_not_githubs_latest_waits_for_it_to_be() -> Result<()> {
     let bed = Bed::new("notlatest").await?;
     let operator = bed.following(Wiring::default()).await?;

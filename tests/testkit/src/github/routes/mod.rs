@@ -43,6 +43,7 @@ pub(crate) fn answer(call: &mut Call<'_>) -> Result<Answer, Refusal> {
         Route::CreateInstallationToken => apps::create_token(call),
         Route::RepositoryInstallation => apps::of_repository(call),
         Route::Repository => repository(call),
+        Route::Tags => releases::tags(call),
         Route::Releases => releases::list(call),
         Route::LatestRelease => releases::latest(call),
         Route::ReleaseByTag => releases::by_tag(call),

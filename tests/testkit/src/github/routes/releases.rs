@@ -17,6 +17,23 @@ pub(super) fn list(call: &Call<'_>) -> Result<Answer, Refusal> {
     }))
 }
 
+/// `GET …/tags`: those of the published releases.
+pub(super) fn tags(call: &Call<'_>) -> Result<Answer, Refusal> {
+    let repository = call.readable("contents")?;
+    let base = call.by_id(repository);
+    let releases = repository.newest_first(false);
+    Ok(call.page().answer(&releases, &format!("{base}/tags"), call.query, |release| {
+        let sha = repository.commit(&release.tag).unwrap_or_default();
+        serde_json::json!({
+            "name": release.tag,
+            "commit": { "sha": sha, "url": format!("{base}/commits/{sha}") },
+            "zipball_url": format!("{base}/zipball/{sha}"),
+            "tarball_url": format!("{base}/tarball/{sha}"),
+            "node_id": format!("REF_{}", release.id),
+        })
+    }))
+}
+
 /// `GET …/releases/latest`
 pub(super) fn latest(call: &Call<'_>) -> Result<Answer, Refusal> {
     let repository = call.readable("contents")?;

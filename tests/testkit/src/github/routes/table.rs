@@ -29,6 +29,8 @@ pub enum Route {
     ReleaseByTag,
     /// One by its id.
     Release,
+    /// Its tags, with their commits.
+    Tags,
     /// Deployments.
     Deployments,
     /// A new one.
@@ -105,6 +107,7 @@ routes! {
         "releases/releases#get-a-release-by-tag-name";
     Release: GET "/repos/{owner}/{repo}/releases/{release_id}" [200]
         "releases/releases#get-a-release";
+    Tags: GET "/repos/{owner}/{repo}/tags" [200] "repos/repos#list-repository-tags";
     Deployments: GET "/repos/{owner}/{repo}/deployments" [200]
         "deployments/deployments#list-deployments";
     CreateDeployment: POST "/repos/{owner}/{repo}/deployments" [201, 202, 409, 422]

@@ -1,0 +1,218 @@
+//! The form of the running image tag, which later image tags keep: its `v`, its variant.
+
+use super::GithubReleases;
+use crate::{
+    annotations::TargetSettings,
+    version::{
+        Placeholder, TagParts, TagPattern, TagTemplate, Version,
+        suffix::{SEPARATORS, is_alike, is_commit},
+    },
+};
+
+/// Words of tags that stand for some build of the plain image, unlike `alpine` or `gpu`.
+const PLAIN: &[&str] = &[
+    "latest", "stable", "lts", "release", "main", "master", "edge", "nightly", "dev", "develop",
+    "sha", "git", "commit", "pr", "build", "hotfix",
+];
+
+/// How image tags are made from release tags.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TagForm {
+    template: Result<TagTemplate, Doubt>,
+    /// Whether `{version}` leaves out a prefix such as `app@`.
+    strips_prefix: bool,
+}
+
+/// Why the running tag does not tell what the next one is.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Doubt {
+    /// It fits no release, and may name a variant.
+    Unknown,
+    /// It has a commit, which the next tag cannot keep.
+    Commit,
+    /// It fits these two releases of different products.
+    Product(String, String),
+}
+
+impl TagForm {
+    /// `version` is that of the running release, with its prefix.
+    pub(super) fn of(image_tag: &str, version: Option<&str>, settings: &TargetSettings) -> Self {
+        let parts = version.and_then(TagParts::of);
+        if let Some(template) = &settings.tag_template {
+            let prefix = parts.filter(|parts| !parts.product().is_empty()).map(|one| one.prefix);
+            let written = template.version_in(image_tag, &settings.tag_pattern);
+            let written = written.as_deref().unwrap_or(image_tag);
+            let strips_prefix = prefix.is_some_and(|prefix| !written.contains(prefix));
+            return Self { template: Ok(template.clone()), strips_prefix };
+        }
+        if let Some(found) = version.and_then(|text| Located::of(image_tag, without_prefix(text))) {
+            return Self { template: found.template(), strips_prefix: true };
+        }
+        let is_plain = |word: &str| {
+            PLAIN.contains(&word) || is_commit(word) || word.bytes().all(|b| b.is_ascii_digit())
+        };
+        if image_tag.split(SEPARATORS).all(is_plain) {
+            return Self { template: Ok(TagTemplate::default()), strips_prefix: false };
+        }
+        Self::in_doubt(Doubt::Unknown)
+    }
+
+    pub(super) fn in_doubt(doubt: Doubt) -> Self {
+        Self { template: Err(doubt), strips_prefix: false }
+    }
+
+    /// The template that was written or derived; `None` if it is in doubt.
+    pub fn template(&self) -> Option<&TagTemplate> {
+        self.template.as_ref().ok()
+    }
+
+    pub(super) fn doubt(&self) -> Option<&Doubt> {
+        self.template.as_ref().err()
+    }
+
+    /// The image tag of a release.
+    pub fn image_tag(
+        &self,
+        tag: &str,
+        commit: Option<&str>,
+        pattern: &TagPattern,
+    ) -> Option<String> {
+        let version = pattern.version_of(tag)?;
+        let version = if self.strips_prefix { without_prefix(version) } else { version };
+        self.template()?.render(tag, version, commit)
+    }
+}
+
+fn without_prefix(text: &str) -> &str {
+    TagParts::of(text).map_or(text, |parts| &text[parts.prefix.len()..])
+}
+
+/// Where a release's version stands in an image tag.
+pub(super) struct Located<'t> {
+    before: &'t str,
+    placeholder: Placeholder,
+    pub(super) length: usize,
+    pub(super) after: &'t str,
+}
+
+impl<'t> Located<'t> {
+    pub(super) fn of(image_tag: &'t str, version: &str) -> Option<Self> {
+        let spellings = [Placeholder::Version, Placeholder::Dashed, Placeholder::Base];
+        spellings.into_iter().find_map(|placeholder| {
+            let text = placeholder.value(version, version, None).filter(|text| !text.is_empty())?;
+            image_tag.match_indices(&text).find_map(|(at, _)| {
+                let (before, after) = (&image_tag[..at], &image_tag[at + text.len()..]);
+                is_whole(before, &text, after).then_some(Self {
+                    before,
+                    placeholder,
+                    length: text.len(),
+                    after,
+                })
+            })
+        })
+    }
+
+    fn template(&self) -> Result<TagTemplate, Doubt> {
+        let Self { before, placeholder, after, .. } = self;
+        if [before, after].iter().any(|text| text.split(SEPARATORS).any(is_commit)) {
+            return Err(Doubt::Commit);
+        }
+        format!("{before}{}{after}", placeholder.name()).parse().map_err(|_| Doubt::Unknown)
+    }
+}
+
+/// Whether `version` is the version of the whole tag: not a part of `11.6.0`, and not that of the
+/// base image in `1.6.0-debian-12`.
+fn is_whole(before: &str, version: &str, after: &str) -> bool {
+    let is_digit = |one: char| one.is_ascii_digit();
+    let dots = |text: &str| {
+        let is_dot = |three: &&[u8]| matches!(three, [b'0'..=b'9', b'.', b'0'..=b'9']);
+        text.as_bytes().windows(3).filter(is_dot).count()
+    };
+    let starts = if version.starts_with(is_digit) {
+        !before.trim_end_matches('.').ends_with(is_digit)
+    } else {
+        before.is_empty() || before.ends_with(SEPARATORS)
+    };
+    let ends = after.is_empty()
+        || after.starts_with(['-', '_'])
+        || after.strip_prefix('.').is_some_and(|rest| !rest.starts_with(is_digit));
+    let follows_version = dots(before) > 0 || before.trim_start_matches('v').starts_with(is_digit);
+    let is_main = if follows_version {
+        dots(version) >= 2 && dots(before) < 2
+    } else {
+        dots(version) > 0 || dots(after) < 2
+    };
+    starts && ends && is_main
+}
+
+/// The part of an image tag that its release's tag would have.
+pub(super) struct OwnVersion {
+    /// Spelled as the release would spell it.
+    pub(super) text: String,
+    pub(super) has_suffix: bool,
+    /// The length of what follows it in the image tag.
+    pub(super) rest: usize,
+    /// Whether the release that has such a suffix is marked as a prerelease.
+    pub(super) is_marked: bool,
+}
+
+/// Reads the version of an image tag without knowing its release. A suffix belongs to the version if
+/// it reads like a prerelease, or a release has one like it. With `any_suffix` off, only prereleases
+/// and builds count for that.
+pub(super) fn own_version(
+    image_tag: &str,
+    releases: &GithubReleases,
+    pattern: &TagPattern,
+    any_suffix: bool,
+) -> Option<OwnVersion> {
+    let parts = TagParts::of(image_tag)?;
+    let known = releases.items.iter().filter_map(|release| {
+        Some((TagParts::of(pattern.version_of(&release.tag)?)?, release.prerelease))
+    });
+    let known: Vec<_> = known.collect();
+    let is_product = known.iter().any(|(one, _)| one.product() == parts.product());
+    // `pr-123` and `cuda12.1` are not versions of the application.
+    if !(is_product || parts.product().is_empty() || parts.is_apart() && parts.is_dotted()) {
+        return None;
+    }
+    let ends = parts.suffix.match_indices(SEPARATORS).map(|(at, _)| at).chain([parts.suffix.len()]);
+    let heads: Vec<&str> = ends.filter(|end| *end > 0).map(|end| &parts.suffix[..end]).collect();
+    let bare = |suffix| str::trim_start_matches(suffix, SEPARATORS);
+    let like_a_release = known.iter().filter_map(|(one, is_marked)| {
+        let head = heads.iter().find(|head| is_alike(bare(head), bare(one.suffix)))?;
+        let counts =
+            any_suffix || *is_marked || one.version().as_ref().is_some_and(Version::is_final);
+        // The image tag cannot have the release's `+`.
+        let mut text = (*head).to_owned();
+        if let Some(plus) = one.suffix.find('+') {
+            let before = one.suffix[..plus].matches(SEPARATORS).count();
+            let (at, _) = head.match_indices(SEPARATORS).nth(before)?;
+            text.replace_range(at..=at, "+");
+        }
+        counts.then_some((text, *is_marked))
+    });
+    let suffixes = like_a_release.chain(prerelease(parts.numbers, &heads).map(|one| (one, false)));
+    let (suffix, is_marked) = suffixes.max_by_key(|(text, _)| text.len()).unwrap_or_default();
+    let prefix = if is_product && !parts.product().is_empty() { parts.prefix } else { "" };
+    Some(OwnVersion {
+        text: format!("{prefix}{}{suffix}", parts.numbers),
+        has_suffix: !suffix.is_empty(),
+        rest: parts.suffix.len() - suffix.len(),
+        is_marked,
+    })
+}
+
+/// The shortest of `heads` that reads like a prerelease, with the numbers that follow it.
+fn prerelease(numbers: &str, heads: &[&str]) -> Option<String> {
+    let is_prerelease = |head: &str| {
+        Version::parse(&format!("{numbers}{head}")).is_some_and(|one| one.is_prerelease())
+    };
+    let mut heads = heads.iter().skip_while(|head| !is_prerelease(head));
+    let first = heads.next()?;
+    let is_counter = |head: &&&str| {
+        let last = head.rsplit(SEPARATORS).next().unwrap_or_default();
+        is_commit(last) || last.bytes().all(|byte| byte.is_ascii_digit())
+    };
+    Some((*heads.take_while(is_counter).last().unwrap_or(first)).to_owned())
+}

@@ -1,0 +1,337 @@
+//! The gates, in the order in which their reasons are worth knowing.
+
+use std::cmp::Ordering;
+
+use belay_api::{
+    annotations::TargetAnnotation,
+    gates::{Gate, WaitReason},
+    limits,
+    reasons::BlockedReason,
+};
+use jiff::{SignedDuration, Timestamp};
+
+use super::{
+    Context, GithubRelease, RunningVersion, Selection, form::Doubt, running::Mismatch, scope::Scope,
+};
+use crate::{
+    annotations::{Hold, TargetSettings},
+    block::Block,
+    time,
+    version::{Rank, Version, suffix},
+};
+
+/// How long an image may be missing before, with a range, the next lower candidate is taken.
+const YIELD_AFTER: SignedDuration = SignedDuration::from_hours(1);
+
+pub(super) struct Ranked<'a> {
+    pub(super) release: &'a GithubRelease,
+    pub(super) mismatch: Option<Mismatch>,
+    pub(super) rank: Rank,
+    pub(super) image_tag: Option<String>,
+}
+
+impl<'a> Ranked<'a> {
+    pub(super) fn of(
+        release: &'a GithubRelease,
+        running: &RunningVersion,
+        settings: &TargetSettings,
+    ) -> Self {
+        let (pattern, mismatch) = (&settings.tag_pattern, running.mismatch(release, settings));
+        let image_tag = running.form.image_tag(&release.tag, release.commit.as_deref(), pattern);
+        let rank = Rank::of(&release.tag, pattern, release.published);
+        Self { release, mismatch, rank, image_tag: image_tag.filter(|_| mismatch.is_none()) }
+    }
+
+    fn is_prerelease(&self) -> bool {
+        self.release.prerelease || self.rank.version.as_ref().is_some_and(Version::is_prerelease)
+    }
+}
+
+/// Why a candidate is not taken.
+pub(super) struct Refusal {
+    pub(super) gate: Gate,
+    pub(super) message: String,
+    pub(super) concern: Option<Concern>,
+}
+
+/// Why a refusal must not pass for "up to date".
+#[derive(Clone, Copy)]
+pub(super) enum Concern {
+    Order,
+    Form,
+    MayBeNewer,
+}
+
+impl Refusal {
+    pub(super) fn new(gate: Gate, message: impl Into<String>) -> Self {
+        Self { gate, message: message.into(), concern: None }
+    }
+
+    fn with(self, concern: Option<Concern>) -> Self {
+        Self { concern, ..self }
+    }
+}
+
+pub(super) struct Gates<'a> {
+    pub(super) settings: &'a TargetSettings,
+    pub(super) context: &'a Context<'a>,
+    pub(super) running: &'a RunningVersion,
+    pub(super) scope: Scope,
+}
+
+impl Gates<'_> {
+    /// What keeps a candidate back; `None` if nothing does.
+    pub(super) fn judge(&self, one: &Ranked<'_>, out: &mut Selection) -> Option<Refusal> {
+        let gated = |gate, message: Option<String>| Some(Refusal::new(gate, message?));
+        let draft = one.release.draft.then(|| "the release is a draft".to_owned());
+        gated(Gate::Draft, draft)
+            .or_else(|| self.mismatch(one))
+            .or_else(|| gated(Gate::Prerelease, self.prerelease(one)))
+            .or_else(|| gated(Gate::Range, self.out_of_range(one)))
+            .or_else(|| self.lower(one))
+            .or_else(|| self.older_line(one))
+            .or_else(|| self.without_image_tag(one))
+            .or_else(|| gated(Gate::Blocked, self.blocked(one, out)))
+            .or_else(|| gated(Gate::Age, self.young(one, out)))
+            .or_else(|| gated(Gate::Hold, self.held()))
+            .or_else(|| gated(Gate::WaitingForImage, self.given_up(one)))
+    }
+
+    fn key(&self, annotation: TargetAnnotation) -> String {
+        self.context.prefix.key(annotation)
+    }
+
+    /// The running release's tag, or else the image's.
+    fn running_tag(&self) -> String {
+        let tag = self.running.tag.as_deref().or(self.context.running.image_tag);
+        limits::clip(tag.unwrap_or_default(), 128)
+    }
+
+    fn mismatch(&self, one: &Ranked<'_>) -> Option<Refusal> {
+        let mismatch = one.mismatch?;
+        let (running, key) = (self.running_tag(), self.key(TargetAnnotation::TagPattern));
+        let message = match mismatch {
+            Mismatch::Pattern => format!("the tag does not match {}", self.settings.tag_pattern),
+            Mismatch::Product => format!(
+                "the tag has another prefix than {running}, which runs; set {key} to say which tags count"
+            ),
+            Mismatch::NoVersion => format!("the tag has no version, unlike {running}, which runs"),
+            Mismatch::Variant => format!(
+                "its suffix may name another variant than {running}, which runs; to follow such \
+                 tags, set {key}"
+            ),
+        };
+        let is_latest = self.context.releases.latest.as_ref() == Some(&one.release.tag);
+        let is_higher =
+            |(own, running): (&Version, &Version)| own > running && !own.is_sibling_of(running);
+        let has_prefix =
+            |rank: &Rank| rank.version.as_ref().is_some_and(|one| !one.product().is_empty());
+        let may_be_newer = match mismatch {
+            Mismatch::Pattern | Mismatch::NoVersion => false,
+            // The project may have begun or ceased to prefix its tags.
+            Mismatch::Product => {
+                is_latest && !(has_prefix(&one.rank) && has_prefix(&self.running.rank))
+            }
+            Mismatch::Variant => {
+                self.prerelease(one).or_else(|| self.out_of_range(one)).is_none()
+                    && one.rank.versions(&self.running.rank).is_none_or(is_higher)
+            }
+        };
+        Some(Refusal::new(Gate::Pattern, message).with(may_be_newer.then_some(Concern::MayBeNewer)))
+    }
+
+    fn prerelease(&self, one: &Ranked<'_>) -> Option<String> {
+        if !one.is_prerelease() || (self.settings.prereleases && self.settings.range.is_some()) {
+            None
+        } else if one.release.prerelease {
+            Some("GitHub marks it as a prerelease".to_owned())
+        } else {
+            Some("its version is a prerelease".to_owned())
+        }
+    }
+
+    fn out_of_range(&self, one: &Ranked<'_>) -> Option<String> {
+        let range = self.settings.range.as_ref()?;
+        match &one.rank.version {
+            None => Some("its tag has no version, and range is set".to_owned()),
+            Some(version) if !range.contains(version) => Some(format!("it is not in {range}")),
+            Some(_) => None,
+        }
+    }
+
+    fn lower(&self, one: &Ranked<'_>) -> Option<Refusal> {
+        let lower = |message: String| Some(Refusal::new(Gate::Lower, message));
+        let running = &self.running.rank;
+        let is_running = self.running.tag.as_ref() == Some(&one.release.tag)
+            || (one.image_tag.is_some()
+                && one.image_tag.as_deref() == self.context.running.image_tag);
+        if is_running {
+            return lower("it runs".to_owned());
+        }
+        // With a range, any version is a step forward from a tag that has none.
+        if self.settings.range.is_some() && running.version.is_none() {
+            return None;
+        }
+        if one.rank.contradicts(running) {
+            return self.contradiction(one);
+        }
+        match one.rank.compare(running) {
+            Some(Ordering::Greater) => None,
+            Some(_) => lower(format!("it is not above {}, which runs", self.running_tag())),
+            None if self.runs_commit() && self.settings.tag_template.is_none() => {
+                let refusal = Refusal::new(Gate::InvalidTag, self.doubt(&Doubt::Commit));
+                Some(refusal.with(Some(Concern::Form)))
+            }
+            None => lower("it cannot be compared with what runs".to_owned())
+                .map(|refusal| refusal.with(Some(Concern::Order))),
+        }
+    }
+
+    fn runs_commit(&self) -> bool {
+        let image_tag = self.context.running.image_tag.unwrap_or_default();
+        image_tag.split(suffix::SEPARATORS).any(suffix::is_commit)
+    }
+
+    /// The candidate has the running version, and its suffix and its publication disagree.
+    fn contradiction(&self, one: &Ranked<'_>) -> Option<Refusal> {
+        let is_later = one.rank.published > self.running.rank.published;
+        let is_plain = one.rank.version.as_ref().is_some_and(|version| !version.has_suffix());
+        // npm's prerelease `1.6.0-1` reads like a build.
+        if is_later && is_plain && self.running.is_marked && !one.is_prerelease() {
+            return None;
+        }
+        let (sorts, published) = if is_later { ("below", "later") } else { ("above", "earlier") };
+        let message = format!(
+            "it sorts {sorts} {}, which runs, but was published {published}; to run it, set the \
+             image yourself",
+            self.running_tag()
+        );
+        let runs_prerelease = self.running.is_marked
+            || self.running.rank.version.as_ref().is_some_and(Version::is_prerelease);
+        let may_be_newer = runs_prerelease || !one.is_prerelease();
+        Some(Refusal::new(Gate::Lower, message).with(may_be_newer.then_some(Concern::MayBeNewer)))
+    }
+
+    /// A project that restarted its numbering has old releases with high versions. Only `range` says
+    /// that one of those is wanted.
+    fn older_line(&self, one: &Ranked<'_>) -> Option<Refusal> {
+        let running = &self.running.rank;
+        let (own, version) = one.rank.versions(running).filter(|_| self.scope == Scope::Recent)?;
+        let is_older = one.rank.published? < running.published?;
+        (is_older && own.major() != version.major()).then(|| {
+            let message = format!(
+                "it is not the latest release, and is older than {}, which runs; to follow it, set {}",
+                self.running_tag(),
+                self.key(TargetAnnotation::Range)
+            );
+            Refusal::new(Gate::Range, message).with(Some(Concern::MayBeNewer))
+        })
+    }
+
+    fn without_image_tag(&self, one: &Ranked<'_>) -> Option<Refusal> {
+        if one.image_tag.is_some() && one.release.tag.chars().count() <= limits::TAG {
+            return None;
+        }
+        let Some(template) = self.running.form.template() else {
+            let message = self.doubt(self.running.form.doubt()?);
+            return Some(Refusal::new(Gate::InvalidTag, message).with(Some(Concern::Form)));
+        };
+        let message = if template.needs_commit() && one.release.commit.is_none() {
+            format!(
+                "{template} needs its commit, but its tag is not among the repository's first 1,000"
+            )
+        } else {
+            format!("{template} makes no valid image tag of it")
+        };
+        Some(Refusal::new(Gate::InvalidTag, message).with(Some(Concern::MayBeNewer)))
+    }
+
+    fn doubt(&self, doubt: &Doubt) -> String {
+        let image_tag = self.context.running.image_tag.unwrap_or_default();
+        let key = self.key(TargetAnnotation::TagTemplate);
+        match doubt {
+            Doubt::Unknown => format!(
+                "the running tag {image_tag} fits no release and may name a variant; set {key}, \
+                 such as {{version}} or {{version}}-alpine"
+            ),
+            Doubt::Commit => format!(
+                "the running tag {image_tag} has a commit; set {key}, with {{short-commit}} or \
+                 {{commit}} in its place, or {{version}} to go on without"
+            ),
+            Doubt::Product(one, other) => format!(
+                "the running tag {image_tag} fits both {one} and {other}; set {} to choose a prefix",
+                self.key(TargetAnnotation::TagPattern)
+            ),
+        }
+    }
+
+    fn blocked(&self, one: &Ranked<'_>, out: &mut Selection) -> Option<String> {
+        let (tag, pattern) = (&one.release.tag, &self.settings.tag_pattern);
+        let allowed = self.context.allowed;
+        if allowed.is_some_and(|allow| allow == tag || Some(allow) == one.image_tag.as_deref()) {
+            return None;
+        }
+        let covers = |block: &&Block| {
+            block.counts_at(self.context.now) && block.covers(tag, &one.rank, pattern)
+        };
+        let blocks = self.context.blocks.iter().filter(covers);
+        // It is free when the last of its blocks has ended.
+        let block = blocks
+            .max_by_key(|block| (block.until.unwrap_or(Timestamp::MAX), block.from.tag == *tag))?;
+        if let Some(until) = block.until {
+            out.frees(WaitReason::BlockExpires, until);
+        }
+        let story = story(block);
+        Some(if block.from.tag == *tag {
+            story
+        } else {
+            format!("blocked with {} ({story})", block.from.tag)
+        })
+    }
+
+    fn held(&self) -> Option<String> {
+        Some(match self.settings.hold.as_ref()? {
+            Hold::Here => "a person holds the target".to_owned(),
+            Hold::Tag(tag) => format!("a person holds the target at {tag}"),
+        })
+    }
+
+    fn young(&self, one: &Ranked<'_>, out: &mut Selection) -> Option<String> {
+        let min_age = self.settings.min_age;
+        if min_age.as_secs() == 0 {
+            return None;
+        }
+        let Some(published) = one.release.published else {
+            return Some("GitHub gives no time of publication".to_owned());
+        };
+        let old_enough = time::after(published, min_age);
+        if self.context.now >= old_enough {
+            return None;
+        }
+        out.frees(WaitReason::MinAge, old_enough);
+        Some(format!("it is younger than {min_age}"))
+    }
+
+    /// With a range, an image that is missing for long yields to the next lower candidate.
+    fn given_up(&self, one: &Ranked<'_>) -> Option<String> {
+        self.settings.range.as_ref()?;
+        let missing = self.context.missing.get(&one.release.tag)?;
+        let yields = self.context.now >= time::plus(missing.since, YIELD_AFTER);
+        yields.then(|| "the registry has not had its image for 1h".to_owned())
+    }
+}
+
+/// What happened to the release that a block is about.
+fn story(block: &Block) -> String {
+    let to = block.to.as_ref().map(|to| format!(" to {}", to.tag)).unwrap_or_default();
+    let back = if block.to.is_some() { format!("; rolled back{to}") } else { String::new() };
+    match block.reason {
+        BlockedReason::RolledBack => format!("rolled back{to}"),
+        BlockedReason::RolloutFailed => format!("its rollout failed{back}"),
+        BlockedReason::RolledBackByHelm => format!("rolled back{to} by Helm"),
+        BlockedReason::RolledBackByPerson => format!("rolled back{to} by hand"),
+        BlockedReason::Superseded => format!("interrupted by a Rollback{to}"),
+        BlockedReason::BlockedTemporarily => format!("blocked for a while{back}"),
+        _ => "was blocked".to_owned(),
+    }
+}

@@ -1,0 +1,285 @@
+//! Reads the version in a tag.
+
+use std::fmt;
+
+use belay_api::limits;
+
+use super::suffix::{self, SEPARATORS, Stage, Token};
+
+/// What can stand between a product's name and its version.
+const AFTER_PRODUCT: [char; 5] = ['-', '_', '/', '@', '.'];
+/// Letters that make a plain number a build number: `b4600`.
+const BUILD_PREFIXES: [&str; 4] = ["b", "r", "build", "rev"];
+
+/// A version as projects write them, which is often not a semantic one. Numbers are ordered as
+/// numbers wherever they stand. A prerelease is below its version, and a build is above it.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Version {
+    /// Without trailing zeros, so that `1.4` equals `1.4.0`.
+    numbers: Vec<u64>,
+    stage: Stage,
+    suffix: Vec<Token>,
+    /// What follows a `+`.
+    build: Vec<Token>,
+    product: String,
+}
+
+/// A tag in three parts: `app@v`, `2.9.2` and `-rc.1`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct TagParts<'t> {
+    pub(crate) prefix: &'t str,
+    pub(crate) numbers: &'t str,
+    pub(crate) suffix: &'t str,
+}
+
+impl<'t> TagParts<'t> {
+    /// Finds the version in a tag; `None` if it has none.
+    pub(crate) fn of(tag: &'t str) -> Option<Self> {
+        if tag.len() > limits::TAG {
+            return None;
+        }
+        let starts = tag.match_indices(|one: char| one.is_ascii_digit()).map(|(at, _)| at);
+        let mut found = starts
+            .map(|at| Self::at(tag, at))
+            .filter(|parts| parts.can_start_here() && parts.version().is_some());
+        let first = found.next()?;
+        // In `log-2-v1.0.0` the `2` is part of the name.
+        let is_clear = |parts: &Self| parts.is_dotted() || parts.product().is_empty();
+        Some(if is_clear(&first) { first } else { found.find(is_clear).unwrap_or(first) })
+    }
+
+    fn at(tag: &'t str, start: usize) -> Self {
+        let (prefix, rest) = tag.split_at(start);
+        let is_date = rest.get(..10).is_some_and(|day| {
+            day.as_bytes().get(4) == Some(&b'-') && day.parse::<jiff::civil::Date>().is_ok()
+        }) && !rest[10..].starts_with(|one: char| one.is_ascii_digit());
+        let end = rest.find(|one: char| !one.is_ascii_digit() && one != '.').unwrap_or(rest.len());
+        let end = if is_date { 10 } else { rest[..end].trim_end_matches('.').len() };
+        let (numbers, suffix) = rest.split_at(end);
+        Self { prefix, numbers, suffix }
+    }
+
+    fn can_start_here(&self) -> bool {
+        let is_inside =
+            self.prefix.trim_end_matches('.').ends_with(|one: char| one.is_ascii_digit());
+        let word = self.prefix.rsplit(AFTER_PRODUCT).next().unwrap_or_default();
+        let is_build = BUILD_PREFIXES.contains(&word)
+            && !suffix::is_commit(&format!("{word}{}", self.numbers));
+        !is_inside && (self.is_apart() || self.is_dotted() || is_build)
+    }
+
+    /// Whether the version is a word of its own, as in `web-v1.2` and not in `python3.12`.
+    pub(crate) fn is_apart(&self) -> bool {
+        let name = self.prefix.strip_suffix(['v', 'V']).unwrap_or(self.prefix);
+        name.is_empty() || name.ends_with(AFTER_PRODUCT)
+    }
+
+    /// Whether it has more than one number.
+    pub(crate) fn is_dotted(&self) -> bool {
+        self.numbers.contains(['.', '-'])
+    }
+
+    /// The name before the version: `cli` in `cli-v3.0.0`, nothing in `v3.0.0`.
+    pub(crate) fn product(&self) -> &'t str {
+        let name = self.prefix.strip_suffix(['v', 'V']).filter(|_| self.is_apart());
+        name.unwrap_or(self.prefix).trim_end_matches(AFTER_PRODUCT)
+    }
+
+    pub(crate) fn version(&self) -> Option<Version> {
+        let numbers = self.numbers.split(['.', '-']).map(|number| number.parse().ok());
+        let mut numbers: Vec<u64> = numbers.collect::<Option<_>>()?;
+        let is_attached = !self.suffix.is_empty() && !self.suffix.starts_with(SEPARATORS);
+        // `0123456` and `1234abc` are commits.
+        let is_padded = self.numbers.len() > 1 && self.numbers.starts_with('0');
+        if !self.is_dotted() && (is_attached || is_padded) {
+            return None;
+        }
+        while numbers.last() == Some(&0) {
+            numbers.pop();
+        }
+        let (suffix, mut build) = match self.suffix.split_once('+') {
+            Some((suffix, build)) => (suffix, suffix::tokens(build)?),
+            None => (self.suffix, Vec::new()),
+        };
+        let mut suffix = match suffix {
+            "" => Vec::new(),
+            text => suffix::tokens(text.strip_prefix(SEPARATORS).unwrap_or(text))?,
+        };
+        match suffix.as_mut_slice() {
+            // Python's spelling: `2.0b1`.
+            [Token::Word(word), Token::Number(_), ..] if is_attached && word.len() == 1 => {
+                match word.as_str() {
+                    "a" => "alpha".clone_into(word),
+                    "b" => "beta".clone_into(word),
+                    _ => {}
+                }
+            }
+            // A lettered patch: `3.3a`.
+            [Token::Word(word)] if is_attached && word.len() == 1 => build.append(&mut suffix),
+            _ => {}
+        }
+        let (stage, product) = (suffix::stage(&suffix), self.product().to_owned());
+        Some(Version { numbers, stage, suffix, build, product })
+    }
+}
+
+impl Version {
+    /// Reads a version without a product's name: `v1.2.3-rc.1`, `1.2`, `1.2.3.4-r2`, `2026-01-02`.
+    pub fn parse(text: &str) -> Option<Self> {
+        TagParts::at(text.strip_prefix(['v', 'V']).unwrap_or(text), 0).version()
+    }
+
+    /// The version in a tag that may begin with a product's name: `app@2.9.2`, `b4600`.
+    pub fn find(tag: &str) -> Option<Self> {
+        TagParts::of(tag)?.version()
+    }
+
+    /// The name before the version; empty if there is none.
+    pub fn product(&self) -> &str {
+        &self.product
+    }
+
+    /// Whether its suffix reads like a prerelease.
+    pub fn is_prerelease(&self) -> bool {
+        self.stage == Stage::Prerelease
+    }
+
+    /// Whether it has no suffix, or only that of a build.
+    pub(crate) fn is_final(&self) -> bool {
+        self.stage == Stage::Final
+    }
+
+    pub(crate) fn has_suffix(&self) -> bool {
+        !self.suffix.is_empty() || !self.build.is_empty()
+    }
+
+    /// The variant that its suffix names: `alpine` for `1.6.0-rc.1-alpine`; empty for none.
+    pub(crate) fn variant(&self) -> String {
+        join(suffix::variant(&self.suffix))
+    }
+
+    pub(crate) fn major(&self) -> u64 {
+        self.number(0)
+    }
+
+    fn number(&self, index: usize) -> u64 {
+        self.numbers.get(index).copied().unwrap_or_default()
+    }
+
+    /// Whether it is one long number, as a commit hash without letters is.
+    pub(crate) fn may_be_commit(&self) -> bool {
+        matches!(self.numbers[..], [number] if number >= 1_000_000)
+    }
+
+    /// Whether the two differ at most in their suffixes, or may both be commits. The order of such
+    /// tags is only a guess, which the time of publication has to confirm.
+    pub(crate) fn is_sibling_of(&self, other: &Self) -> bool {
+        self.numbers == other.numbers || (self.may_be_commit() && other.may_be_commit())
+    }
+
+    /// Its first three numbers, which are all that a range compares.
+    pub(crate) fn semantic(&self) -> semver::Version {
+        semver::Version::new(self.number(0), self.number(1), self.number(2))
+    }
+
+    /// Its suffix in a spelling that semver orders the same way: `rc.10` for `-rc10`.
+    pub(super) fn dotted_suffix(&self) -> String {
+        join(&self.suffix)
+    }
+}
+
+fn join<'t>(tokens: impl IntoIterator<Item = &'t Token>) -> String {
+    tokens.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(".")
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.semantic().fmt(f)?;
+        self.numbers.iter().skip(3).try_for_each(|number| write!(f, ".{number}"))?;
+        for (separator, tokens) in [('-', &self.suffix), ('+', &self.build)] {
+            if !tokens.is_empty() {
+                write!(f, "{separator}{}", join(tokens))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case("1.2.3", Some("1.2.3"))]
+    #[case("v1.2.3", Some("1.2.3"))]
+    #[case("1.2", Some("1.2.0"))]
+    #[case("1", Some("1.0.0"))]
+    #[case("1.2-rc1", Some("1.2.0-rc.1"))]
+    #[case("1.2b1", Some("1.2.0-beta.1"))]
+    #[case("1.2+b1", Some("1.2.0+b.1"))]
+    #[case("1.2.3.4", Some("1.2.3.4"))]
+    #[case("6.1.0.Final", Some("6.1.0-final"))]
+    #[case("2026.01.02", Some("2026.1.2"))]
+    #[case("2026-01-02", Some("2026.1.2"))]
+    #[case("v26.04-rc.1", Some("26.4.0-rc.1"))]
+    #[case("0123456", None)]
+    #[case("1234abc", None)]
+    #[case("latest", None)]
+    #[case("web-1.0", None)]
+    #[case("", None)]
+    #[case("v", None)]
+    #[case("-", None)]
+    #[case("1.", None)]
+    #[case("1..2", None)]
+    #[case("1.2-", None)]
+    #[case("18446744073709551615.0.0", Some("18446744073709551615.0.0"))]
+    #[case("18446744073709551616.0.0", None)]
+    #[case("٣.1.0", None)]
+    fn versions_are_read(#[case] text: &str, #[case] expected: Option<&str>) {
+        assert_eq!(Version::parse(text).map(|version| version.to_string()).as_deref(), expected);
+    }
+
+    #[rstest]
+    #[case("v1.2.3", Some(("", "1.2.3")))]
+    #[case("app@2.9.2", Some(("app", "2.9.2")))]
+    #[case("version/2026.5.0", Some(("version", "2026.5.0")))]
+    #[case("k8s-chart_3.0", Some(("k8s-chart", "3.0.0")))]
+    #[case("log-2-v1.0.0", Some(("log-2", "1.0.0")))]
+    #[case("2fa-1.4", Some(("2fa", "1.4.0")))]
+    #[case("lang1.22.3", Some(("lang", "1.22.3")))]
+    #[case("sdk/v3", Some(("sdk", "3.0.0")))]
+    #[case("b4600", Some(("b", "4600.0.0")))]
+    #[case("b460012", None)]
+    #[case("sha-12ab34c", None)]
+    #[case("pg16", None)]
+    fn a_product_stands_before_the_version(
+        #[case] tag: &str,
+        #[case] expected: Option<(&str, &str)>,
+    ) {
+        let found = Version::find(tag).map(|one| (one.product().to_owned(), one.to_string()));
+        assert_eq!(found.as_ref().map(|(product, one)| (&**product, &**one)), expected);
+    }
+
+    #[rstest]
+    #[case("1.9.0 1.10.0-alpha 1.10.0-beta.2 1.10.0-rc9 1.10.0-rc10 1.10.0 1.10.0-r9 1.10.0-r10")]
+    #[case("1.0.0 1.0.0+9 1.0.0+10 1.0.0+b9 1.0.0+b10 1.0.1+b1")]
+    #[case("4.0.9-ls9 4.0.9-ls10 4.0.9.1-ls2 4.0.9.2-rc1 4.0.9.2")]
+    #[case("2.0a1 2.0b1 2.0rc1 2.0 2.0a 2.0b")]
+    #[case("1.0-rc1-alpine 1.0-alpine 1.0-alpine-r1")]
+    #[case("2026-04-02T09-59-59Z 2026-04-02T10-00-00Z 2026-04-03T01-00-00Z")]
+    fn versions_rise(#[case] tags: &str) {
+        let versions: Vec<_> = tags.split(' ').map(|tag| Version::parse(tag).unwrap()).collect();
+        assert!(versions.is_sorted_by(|one, next| one < next), "{versions:#?}");
+    }
+
+    proptest! {
+        #[test]
+        fn no_text_makes_the_reader_panic(text in "[0-9v.+@é-]{0,14}\\PC{0,8}") {
+            Version::parse(&text);
+            Version::find(&text);
+        }
+    }
+}
