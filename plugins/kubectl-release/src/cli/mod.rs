@@ -19,7 +19,7 @@ pub mod why;
 use std::time::Duration;
 
 use belay_api::AnnotationPrefix;
-use clap::{CommandFactory as _, Parser, Subcommand};
+use clap::{ArgAction, CommandFactory as _, Parser, Subcommand};
 
 use self::{cluster::ClusterArgs, output::StyleArgs};
 use crate::exit::Exit;
@@ -151,11 +151,23 @@ const HELP: &str = "\
 
 /// The command line under that name, as people read its help. The verbs stand in groups there.
 pub fn for_people(name: &'static str) -> clap::Command {
-    Cli::command()
+    let mut command = Cli::command()
         .bin_name(name)
         .override_usage(format!("{name} VERB [OPTIONS]"))
         .help_template(HELP)
-        .mut_subcommands(|verb| verb.help_template(HELP).hide(true))
+        .mut_subcommands(|verb| verb.help_template(HELP).hide(true));
+    // Verbs inherit the global options only when the command is built.
+    command.build();
+    let footer = format!("{HELP}\n\nFor kubectl's options, such as --context: {name} --help");
+    command.mut_subcommands(|verb| {
+        let is_short = verb.get_after_long_help().is_none() && verb.get_long_about().is_none();
+        verb.help_template(&footer).mut_args(|arg| match arg.get_id().as_str() {
+            "namespace" => arg,
+            "help" if is_short => arg.action(ArgAction::HelpShort).help("Print help"),
+            _ if arg.get_help_heading() == Some(cluster::HEADING) => arg.hide(true),
+            _ => arg,
+        })
+    })
 }
 
 /// A duration of Go: `10s`, `1m30s`, `500ms`; a bare number counts seconds.
@@ -215,6 +227,18 @@ mod tests {
         let at = |text: &str| help.find(text).unwrap();
         assert!(at("Usage: kubectl release VERB") < at("\nRead:"));
         assert!(at("\nExamples:") < at("\nOptions:"));
+    }
+
+    #[test]
+    fn a_verb_accepts_the_options_of_kubectl_and_leaves_them_out_of_its_help() {
+        let parse =
+            |words: &str| for_people("kubectl release").try_get_matches_from(words.split(' '));
+        let help = parse("release status --help").unwrap_err().to_string();
+        assert!(help.lines().count() <= 60, "{help}");
+        assert!(help.contains("--namespace") && !help.contains("--client-key"), "{help}");
+        assert!(parse("release --help").unwrap_err().to_string().contains("--client-key"));
+        let matches = parse("release status --client-key k -n shop").unwrap();
+        assert!(matches.contains_id("client_key") && matches.contains_id("namespace"));
     }
 
     #[rstest]

@@ -2,9 +2,9 @@
 
 use belay_api::{
     Release, Rollback,
-    conditions::{ConditionStatus, ReleaseCondition, find, status},
+    conditions::{CONTAINERS_STARTED, ConditionStatus, ReleaseCondition, find, status},
     gates::Verdict,
-    reasons::{ReleaseReadyReason, RollbackRequiredReason},
+    reasons::{ContainersStartedReason, HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
     release::Activation,
     values::{NamedValue as _, parse},
 };
@@ -107,6 +107,21 @@ pub fn fallen(releases: &[&Release], active: &Release) -> Option<String> {
         .note
         .filter(|_| verdict == Some(Verdict::Failed) || analysis_failure(before).is_some())?;
     Some(format!("{} failed: {note}", entry.tag))
+}
+
+/// What to do about the failure that led back to `active`. Its pods are gone, so commands do not help.
+pub fn remedy(releases: &[&Release], active: &Release) -> Option<&'static str> {
+    let conditions = &before(releases, active)?.status.as_ref()?.conditions;
+    let reason = |kind| Some(&find(conditions, kind).filter(|one| one.status == "False")?.reason);
+    let started =
+        reason(CONTAINERS_STARTED).and_then(|one| parse::<ContainersStartedReason>(one).ok());
+    let steps = match started {
+        Some(reason) => reason.next_steps(),
+        None => {
+            parse::<HealthyReason>(reason(ReleaseCondition::Healthy.as_str())?).ok()?.next_steps()
+        }
+    };
+    steps.iter().copied().find(|step| !step.starts_with("kubectl "))
 }
 
 /// A Release that another one says ran before it, and that is gone: older ones were removed.
@@ -222,12 +237,15 @@ fn note<'r>(
         .filter_map(|rollback| rollback.status.as_ref()?.from_release_ref.as_ref())
         .map(|from| format!("rolled back from {}", from.name))
         .last();
-    from.or_else(|| {
-        let blocked = find(&told.conditions, ReleaseCondition::Blocked.as_str())?;
-        let says = blocked.status == "True" && !blocked.message.trim().is_empty();
-        says.then(|| blocked.message.clone())
-    })
-    .or_else(|| last.message.clone())
+    // A block that is older than the open activation is about an earlier one.
+    let blocked = find(&told.conditions, ReleaseCondition::Blocked.as_str()).filter(|blocked| {
+        blocked.status == "True" && !blocked.message.trim().is_empty() && last.end_time.is_some()
+    });
+    let first = told.activations.first().and_then(|first| first.initiator.as_ref());
+    let first = first.filter(|first| last.initiator.as_ref() != Some(first));
+    from.or_else(|| Some(blocked?.message.clone()))
+        .or_else(|| last.message.clone())
+        .or_else(|| Some(format!("set again; first by {}", first?)))
 }
 
 #[cfg(test)]

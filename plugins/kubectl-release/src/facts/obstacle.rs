@@ -1,39 +1,47 @@
 //! What keeps a newer release from running, although the target's status does not look bad.
 
 use belay_api::{
-    NamedValue as _,
-    annotations::TargetAnnotation,
-    gates::Gate,
-    reasons::{HealthyReason, ProgressingReason},
+    NamedValue as _, Signature, TargetName,
+    conditions::find,
+    gates::{Gate, SelectionNote},
+    names::release_name,
+    reasons::{BlockedReason, HealthyReason, ProgressingReason},
+    shell::quote,
     target::TargetStatus,
 };
+use belay_engine::judge::PodFacts;
+use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
+use kube::ResourceExt as _;
 
 use super::{
     explanation::Explanation,
+    pods::PodLine,
     summary::{Cause, Summary},
 };
+use crate::read::Snapshot;
 
 /// A newer release that needs somebody's attention.
 #[derive(Debug, Clone)]
 pub struct Stuck {
     /// The release, its gate and the reason, in one line.
     pub line: String,
-    /// The gate.
-    pub gate: Gate,
-    tag: String,
+    /// The gate and the release's tag; `None` if Belay is unsure which release is next.
+    gated: Option<(Gate, String)>,
 }
 
 impl Stuck {
     /// The best candidate, if it is stuck. One that only waits for its turn or its age is not.
     pub fn of(status: &TargetStatus) -> Option<Self> {
+        Self::at_gate(status).or_else(|| {
+            let line = selection_note(status, SelectionNote::NextReleaseUnclear)?.to_owned();
+            Some(Self { line, gated: None })
+        })
+    }
+
+    fn at_gate(status: &TargetStatus) -> Option<Self> {
         for candidate in &status.candidates {
-            let (gate, message) = (
-                candidate.gate.as_ref()?.known()?,
-                candidate.message.as_deref().unwrap_or_default(),
-            );
+            let gate = candidate.gate.as_ref()?.known()?;
             match gate {
-                // Another product's release hides this product's, unless a pattern is set.
-                Gate::Pattern if message.contains(TargetAnnotation::TagPattern.as_str()) => {}
                 Gate::Blocked
                 | Gate::FailedElsewhere
                 | Gate::WaitingForImage
@@ -53,17 +61,121 @@ impl Stuck {
                 | Gate::InFlight
                 | Gate::ConcurrencyLimit => return None,
             }
-            let tag = candidate.tag.clone();
-            return Some(Self { line: format!("{tag} {gate}: {message}"), gate, tag });
+            let (tag, message) = (&candidate.tag, candidate.message.as_deref().unwrap_or_default());
+            let line = format!("{tag} {gate}: {message}");
+            return Some(Self { line, gated: Some((gate, tag.clone())) });
         }
         None
     }
 
-    /// What to do about it.
-    pub fn command(&self, name: &str, namespace: Option<&str>) -> Option<String> {
-        let commands = Explanation::of(self.gate).commands(name, namespace);
-        Some(commands.first()?.replace(" TAG", &format!(" {}", self.tag)))
+    /// Whether Belay refuses it on purpose.
+    pub fn is_blocked(&self) -> bool {
+        matches!(self.gated, Some((Gate::Blocked | Gate::FailedElsewhere, _)))
     }
+
+    /// What to do about it, unless its line says so.
+    pub fn command(&self, name: &str, namespace: Option<&str>) -> Option<String> {
+        let (gate, tag) = self.gated.as_ref()?;
+        let commands = Explanation::of(*gate).commands(name, namespace);
+        Some(commands.first()?.replace(" TAG", &format!(" {}", quote(tag))))
+    }
+}
+
+/// The message of a note about the next image.
+pub fn selection_note(status: &TargetStatus, note: SelectionNote) -> Option<&str> {
+    Some(&find(&status.conditions, note.as_str())?.message)
+}
+
+/// Helm or a person has put an older image back, which still runs, and the newer release is blocked.
+#[derive(Debug, Clone)]
+pub struct Reverted {
+    /// Whether it was Helm.
+    pub by_helm: bool,
+    /// Who put what back, and what is blocked.
+    pub line: String,
+}
+
+impl Reverted {
+    /// `target` is the name of the ReleaseTarget.
+    pub fn of(target: &str, status: &TargetStatus) -> Option<Self> {
+        let current = status.current.as_ref()?;
+        let image = current.tag.as_ref().or(current.image.as_ref())?;
+        let name: TargetName = target.parse().ok()?;
+        let is_running = |tag: &String| {
+            let release = release_name(&name, &Signature::of(target, [("application", &**tag)]));
+            // Without a Release, the block has the image's tag or that of its GitHub release.
+            status.active.as_ref().map_or_else(
+                || image.contains(tag.trim_start_matches('v')),
+                |active| *active == release,
+            )
+        };
+        // The highest block comes first, and is the one that led here last.
+        status.blocked.iter().find(|one| one.to.as_ref().is_some_and(is_running)).and_then(|one| {
+            let (by_helm, who) = match one.reason.known()? {
+                BlockedReason::RolledBackByHelm => (true, "Helm"),
+                BlockedReason::RolledBackByPerson => (false, "a person"),
+                _ => return None,
+            };
+            Some(Self { by_helm, line: format!("{who} put {image} back; {} is blocked", one.from) })
+        })
+    }
+}
+
+/// A pod of the newest revision that has a problem.
+#[derive(Debug, Clone)]
+pub struct TroubledPod {
+    /// What it says.
+    pub line: PodLine,
+    /// The container that has the problem.
+    pub container: Option<String>,
+}
+
+impl TroubledPod {
+    /// All of them. Pods of older revisions are on their way out.
+    pub fn all(snapshot: &Snapshot) -> Vec<Self> {
+        let newest = snapshot.replica_sets.items().first();
+        let pods = snapshot.pods.items().iter();
+        let of = |pod: &Pod| {
+            let line = Some(PodLine::of(pod)).filter(PodLine::is_trouble)?;
+            let facts = PodFacts::of(pod, true);
+            let container = facts.containers.iter().find(|one| one.summary().is_some());
+            Some(Self { line, container: container.map(|one| one.name.name.clone()) })
+        };
+        pods.filter(|pod| newest.is_none_or(|newest| is_of(pod, newest))).filter_map(of).collect()
+    }
+
+    /// Whether its image cannot be pulled.
+    pub fn cannot_pull(&self) -> bool {
+        ["ErrImagePull", "ImagePullBackOff", "InvalidImageName"].contains(&self.line.word.as_str())
+    }
+
+    /// What the kubelet's word means, if Belay knows it.
+    pub fn explanation(&self) -> Option<Explanation> {
+        if self.cannot_pull() {
+            return Some(Explanation::of(HealthyReason::ImagePullFailed));
+        }
+        match self.line.word.as_str() {
+            "Unschedulable" => Some(Explanation::of(ProgressingReason::Unschedulable)),
+            "CreateContainerError" => {
+                Some(Explanation::of(HealthyReason::CreateContainerConfigError))
+            }
+            word => super::explanation::explain::<HealthyReason>(word),
+        }
+    }
+
+    /// Puts this pod in the place of `POD`.
+    pub fn fill(&self, command: &str, namespace: Option<&str>) -> String {
+        let container = self.container.as_ref().map(|name| format!(" -c {name}"));
+        let namespace = namespace.map(|name| format!(" -n {name}"));
+        let options = namespace.into_iter().chain(container).collect::<String>();
+        command.replace(" POD ", &format!(" {}{options} ", self.line.name))
+    }
+}
+
+/// Whether the ReplicaSet owns the pod.
+pub fn is_of(pod: &Pod, set: &ReplicaSet) -> bool {
+    let uid = set.uid();
+    pod.owner_references().iter().any(|owner| Some(&owner.uid) == uid.as_ref())
 }
 
 /// What hinders the move that is under way.

@@ -7,6 +7,7 @@ pub mod fact;
 pub mod fleet;
 pub mod helm_release;
 pub mod snapshot;
+pub mod unsupported;
 
 pub use self::{
     fact::{Fact, Why},

@@ -12,9 +12,9 @@ use crate::{
         chain::{Chain, Ground, chain},
         history,
         live::Live,
+        obstacle::TroubledPod,
         pipeline,
         plan::followed,
-        pods::PodLine,
     },
     print::{Icon, Line, Paint, object},
     read::{Parts, Snapshot},
@@ -26,7 +26,13 @@ use crate::{
 /// The target cannot be read.
 pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
-    let parts = Parts { releases: true, pods: true, policies: true, ..Parts::default() };
+    let parts = Parts {
+        releases: true,
+        replica_sets: true,
+        pods: true,
+        policies: true,
+        ..Parts::default()
+    };
     let snapshot = cluster.snapshot(&cluster.namespace, &args.name, parts).await;
     let (mut chain, rows) = if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref())
     {
@@ -35,7 +41,7 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
             pipeline::rows(&snapshot, session.global.annotation_prefix.as_ref()),
         )
     } else {
-        snapshot.required_target()?;
+        cluster.require_target(&snapshot, session.global.annotation_prefix.as_ref()).await?;
         (of(&snapshot, session), automation::rows(&snapshot))
     };
     chain.next.extend(rows::next(&rows, &snapshot, session));
@@ -70,9 +76,7 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
     let is_active = |name: &Option<String>| name.is_some() && *name == status.active;
     let active = releases.iter().find(|one| is_active(&one.value.metadata.name));
     let source = source(live.as_ref(), &prefix);
-    let pods = snapshot.pods.items();
-    let trouble = pods.iter().map(PodLine::of).find(PodLine::is_trouble);
-    let trouble = trouble.map(|pod| pod.sentence());
+    let troubled = TroubledPod::all(snapshot);
     let all: Vec<_> = releases.iter().map(|one| &one.value).collect();
     let fallen = active.and_then(|active| history::fallen(&all, &active.value));
     let is_observed = live.as_ref().is_some_and(|live| live.is_observed(&prefix));
@@ -88,7 +92,7 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
         followed: &containers,
         active: active.map(|one| &one.value),
         source: &source,
-        trouble: trouble.as_deref(),
+        trouble: troubled.first(),
         fallen: fallen.as_deref(),
         end_observing: end_observing.as_deref(),
         now: session.out.now(),

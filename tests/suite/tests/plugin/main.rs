@@ -17,6 +17,7 @@ mod list;
 mod liveness;
 mod mockups;
 mod owners;
+mod present;
 mod proxies;
 mod rollback;
 mod run;

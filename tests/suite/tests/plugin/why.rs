@@ -88,9 +88,15 @@ async fn whatever_keeps_a_release_back_shows_in_status_doctor_and_why() -> Resul
     shown(&bed, "WaitingForImage: the registry does not have", "check that the build").await?;
     has(&cli(&bed, &["status"]).run().await.stderr, &["/web: v1.1.0+crash-loop WaitingForImage"])?;
     bed.push("v1.1.0+crash-loop").await?;
-    shown(&bed, "app CrashLoopBackOff", "kubectl logs").await?;
+    shown(&bed, "app CrashLoopBackOff", "kubectl logs web-").await?;
+    has(&cli(&bed, &["status", "web"]).run().await.stdout, &["kubectl logs web-"])?;
     bed.annotate("web", "deadline", "8s".into()).await?;
     shown(&bed, "Blocked: its rollout failed", "--allow v1.1.0+crash-loop").await?;
+    bed.wait_for_condition("web", "Ready", "RolledBack").await?;
+    let status = cli(&bed, &["status", "web"]).run().await.stdout;
+    has(&status, &["failed; rolled back to v1.0.0", "exit code", "publish a release that"])?;
+    has(&cli(&bed, &["why", "web"]).run().await.stdout, &["exit code"])?;
+    has(&cli(&bed, &["history", "web"]).run().await.stdout, &["exit code"])?;
     bed.github.revoke("test")?;
     shown(&bed, "GitHub refuses the credential", "check the operator's token").await?;
     operator.stop().await

@@ -5,9 +5,10 @@ mod links;
 use belay_api::{
     Open, Release,
     annotations::Mode,
-    conditions::find,
-    gates::{Gate, WaitReason},
+    conditions::{AVAILABLE, find},
+    gates::{Gate, SelectionNote, WaitReason},
     reasons::{HealthyReason, HeldReason, ProgressingReason, StalledReason, TargetReadyReason},
+    shell::quote,
     target::{CandidateStatus, TargetStatus},
 };
 use jiff::Timestamp;
@@ -17,7 +18,7 @@ use super::{
     automation::condition,
     explanation::{Explanation, explain},
     live::{Live, LiveContainer},
-    obstacle::{Stuck, trouble},
+    obstacle::{Stuck, TroubledPod, selection_note, trouble},
     summary::Summary,
 };
 use crate::print::Icon;
@@ -98,8 +99,8 @@ pub struct Ground<'a> {
     pub active: Option<&'a Release>,
     /// The policy in words: `GitHub acme/web, range ^1.9`.
     pub source: &'a str,
-    /// What troubles pods, in words.
-    pub trouble: Option<&'a str>,
+    /// The first pod that has a problem.
+    pub trouble: Option<&'a TroubledPod>,
     /// What failed before the active Release took its place again.
     pub fallen: Option<&'a str>,
     /// The command that ends `observe` mode, if the target is in it.
@@ -132,6 +133,11 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
     let selected = selected(status).map(|one| one.tag.as_str());
     let wanted = selected.or_else(|| status.wanted.as_ref()?.tag.as_deref());
     let broken = first_break(ground, &standing);
+    // The pod is the one source that does not change from one phase of a crash loop to the next.
+    let is_pods = ground.trouble.is_some() && yields_to_pod(broken.as_ref(), &standing);
+    let broken = ground.trouble.filter(|_| is_pods).map(of_pod).or(broken);
+    let pod = ground.trouble;
+    let ground = &Ground { trouble: pod.filter(|_| !is_pods), ..*ground };
     let end_observing = ground.end_observing.filter(|_| broken.is_none());
     let broken = broken.or_else(|| end_observing.map(|_| observing()));
     let links = Step::ALL
@@ -140,7 +146,12 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
             Some(broken) if broken.step == step => Link {
                 step,
                 icon: broken.icon,
-                text: said(&broken.word, &broken.message, broken.explanation),
+                text: said(&broken.word, &broken.message, broken.explanation)
+                    + &if step == Step::Rollout {
+                        pod_suffix(ground, &broken.message)
+                    } else {
+                        String::new()
+                    },
             },
             Some(broken) if step > broken.step => {
                 Link { step, icon: Icon::None, text: not_yet(step, ground) }
@@ -159,8 +170,8 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
             .unwrap_or_default()
             .into_iter()
             .map(|command| match command.strip_suffix(" TAG") {
-                Some(rest) => format!("{rest} {tag}"),
-                None => command,
+                Some(rest) => format!("{rest} {}", quote(tag)),
+                None => pod.map_or_else(|| command.clone(), |pod| pod.fill(&command, namespace)),
             })
             .collect(),
     };
@@ -187,6 +198,32 @@ fn observing() -> Break {
         message: "Belay does not change the workload".to_owned(),
         explanation: None,
     }
+}
+
+/// Whether a pod's problem says more than the operator does, which does not watch the pods of
+/// rollouts that others began.
+fn yields_to_pod(broken: Option<&Break>, standing: &Summary) -> bool {
+    let is_rolling = standing.progressing.as_ref().is_some_and(|cause| {
+        use ProgressingReason::{Baking, FirstSight, Restoring, Rolling, RollingBack};
+        matches!(cause.reason, Some(FirstSight | Rolling | Baking | RollingBack | Restoring))
+    });
+    broken.is_none() || (is_rolling && standing.stalled.is_none())
+}
+
+fn of_pod(pod: &TroubledPod) -> Break {
+    Break {
+        step: if pod.cannot_pull() { Step::Image } else { Step::Rollout },
+        icon: Icon::Bad,
+        word: pod.line.word.clone(),
+        message: format!("pod {} {}", pod.line.name, pod.line.info),
+        explanation: pod.explanation(),
+    }
+}
+
+/// The pod's problem, unless `said` names that pod already.
+fn pod_suffix(ground: &Ground<'_>, said: &str) -> String {
+    let pod = ground.trouble.filter(|pod| !said.contains(&pod.line.name));
+    pod.map(|pod| format!("; {}", pod.line.sentence())).unwrap_or_default()
 }
 
 fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
@@ -225,8 +262,11 @@ fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
     match standing.reason {
         Some(reason @ (TargetReadyReason::Failed | TargetReadyReason::RolledBack)) => {
             let fallen = ground.fallen.filter(|_| reason == TargetReadyReason::RolledBack);
+            let available = ground.active.and_then(|active| condition(active, AVAILABLE));
+            let is_down = reason == TargetReadyReason::Failed
+                && available.is_some_and(|available| available.status == "False");
             return Some(Break {
-                step: Step::Rollout,
+                step: if is_down { Step::Health } else { Step::Rollout },
                 icon: Icon::Bad,
                 word: standing.word.clone(),
                 message: fallen.map_or_else(|| standing.message.clone(), ToOwned::to_owned),
@@ -244,8 +284,16 @@ fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
         }
         _ => {}
     }
-    let candidate =
-        selected(status).or_else(|| Stuck::of(status).and(status.candidates.first()))?;
+    let Some(candidate) = selected(status) else {
+        let note = SelectionNote::NextReleaseUnclear;
+        return Some(Break {
+            step: Step::Policy,
+            icon: Icon::Warn,
+            word: note.to_string(),
+            message: selection_note(status, note)?.to_owned(),
+            explanation: Some(Explanation::of(note)),
+        });
+    };
     let gate = candidate.gate.as_ref()?;
     let step = gate.known().map_or(Some(Step::Release), of_gate)?;
     Some(Break {
@@ -328,9 +376,11 @@ fn good(step: Step, ground: &Ground<'_>, selected: Option<&str>) -> String {
             } else {
                 format!("; {}", ignored.join(", "))
             };
+            let form = selection_note(status, SelectionNote::TagFormDerived);
+            let form = form.map(|form| format!(", image tag {form}")).unwrap_or_default();
             match selected {
-                Some(tag) => format!("selected {tag} ({}{ignored})", ground.source),
-                None => format!("no newer release ({}{ignored})", ground.source),
+                Some(tag) => format!("selected {tag} ({}{form}{ignored})", ground.source),
+                None => format!("no newer release ({}{form}{ignored})", ground.source),
             }
         }
         Step::Release => match status.wanted.as_ref() {
@@ -382,7 +432,7 @@ fn replicas(ground: &Ground<'_>) -> String {
         return "unknown: the workload could not be read".to_owned();
     };
     let numbers = &live.replicas;
-    let trouble = ground.trouble.map(|trouble| format!("; {trouble}")).unwrap_or_default();
+    let trouble = pod_suffix(ground, "");
     let pause = super::pause::sentence(ground.status, ground.now);
     let pause = pause.map(|pause| format!("; {pause}")).unwrap_or_default();
     format!(

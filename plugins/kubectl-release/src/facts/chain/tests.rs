@@ -7,8 +7,10 @@ use belay_api::{
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use rstest::rstest;
+use serde_json::{Value, json};
 
 use super::*;
+use crate::read::{Fact, Snapshot};
 
 fn at(second: i64) -> Timestamp {
     Timestamp::from_second(second).unwrap()
@@ -36,6 +38,10 @@ fn status(conditions: Vec<Condition>, candidates: &[(&str, Option<Gate>)]) -> Ta
 }
 
 fn of(status: &TargetStatus) -> Chain {
+    with_pod(status, None)
+}
+
+fn with_pod(status: &TargetStatus, trouble: Option<&TroubledPod>) -> Chain {
     let ground = Ground {
         namespace: "shop",
         name: "cart",
@@ -44,7 +50,7 @@ fn of(status: &TargetStatus) -> Chain {
         followed: &[],
         active: None,
         source: "GitHub acme/cart, range ^0.5",
-        trouble: None,
+        trouble,
         fallen: None,
         end_observing: None,
         now: at(1020),
@@ -131,4 +137,66 @@ fn words_of_a_newer_operator_are_shown_as_they_are() {
     let chain = of(&status(vec![condition(TargetReadyReason::Stalled, ""), stalled], &[]));
     assert_eq!(broken(&chain), Some((Step::Apply, Icon::Bad)));
     assert!(chain.links.iter().any(|link| link.text == "NewWord: because"));
+}
+
+fn pod(state: &Value, last: &Value, restarts: i32) -> Option<TroubledPod> {
+    let pod = json!({
+        "metadata": {"name": "cart-1"},
+        "status": {"phase": "Running", "containerStatuses": [{
+            "name": "app", "image": "", "imageID": "", "ready": false, "restartCount": restarts,
+            "state": state, "lastState": last,
+        }]},
+    });
+    let pods = Fact::Known(vec![serde_json::from_value(pod).unwrap()]);
+    TroubledPod::all(&Snapshot { pods, ..Snapshot::default() }).pop()
+}
+
+#[rstest]
+fn every_phase_of_a_crash_loop_reads_the_same(
+    #[values("running", "terminated", "waiting")] phase: &str,
+    #[values(ProgressingReason::Rolling, ProgressingReason::Baking)] reason: ProgressingReason,
+) {
+    let exit = json!({"terminated": {"exitCode": 3, "reason": "Error"}});
+    let pod = match phase {
+        "running" => pod(&json!({"running": {}}), &exit, 4),
+        "terminated" => pod(&exit, &json!({}), 4),
+        _ => pod(&json!({"waiting": {"reason": "CrashLoopBackOff"}}), &exit, 4),
+    };
+    let conditions = vec![condition(TargetReadyReason::Progressing, ""), condition(reason, "")];
+    let chain = with_pod(&status(conditions, &[]), pod.as_ref());
+    assert_eq!(broken(&chain), Some((Step::Rollout, Icon::Bad)));
+    let expected = "CrashLoopBackOff: pod cart-1 app: exit code 3 (Error), 4 restarts";
+    assert_eq!(chain.links[4].text, expected);
+    assert_eq!(chain.next[0], "kubectl logs cart-1 -c app --previous");
+}
+
+#[rstest]
+#[case::under_way(None, Step::Image)]
+#[case::past_its_deadline(Some(StalledReason::Broken), Step::Rollout)]
+fn a_rollout_of_helm_shows_the_error_of_its_pod(
+    #[case] stalled: Option<StalledReason>,
+    #[case] step: Step,
+) {
+    let waiting = json!({"waiting": {"reason": "ImagePullBackOff", "message": "manifest unknown"}});
+    let rolling = condition(ProgressingReason::Rolling, belay_engine::stored::FOREIGN_ROLLOUT);
+    let mut conditions = vec![condition(TargetReadyReason::Progressing, ""), rolling];
+    conditions.extend(stalled.map(|reason| condition(reason, "no progress")));
+    let chain = with_pod(&status(conditions, &[]), pod(&waiting, &json!({}), 0).as_ref());
+    assert_eq!(broken(&chain), Some((step, Icon::Bad)));
+    let link = chain.links.iter().find(|link| link.step == step).unwrap();
+    assert!(link.text.contains("manifest unknown"), "{link:?}");
+}
+
+#[rstest]
+#[case(SelectionNote::TagFormDerived, true)]
+#[case(SelectionNote::NextReleaseUnclear, false)]
+fn notes_about_the_next_image_are_at_the_policy(
+    #[case] note: SelectionNote,
+    #[case] is_well: bool,
+) {
+    let ready = condition(TargetReadyReason::Ready, "");
+    let note = Condition { type_: note.to_string(), message: "words".to_owned(), ..ready.clone() };
+    let chain = of(&status(vec![ready, note], &[("v0.4.0", Some(Gate::Lower))]));
+    assert!(chain.links[0].text.contains("words"), "{chain:?}");
+    assert_eq!(chain.title.contains("up to date"), is_well);
 }

@@ -102,7 +102,7 @@ checks! {
     Notes = "RL111",
     /// No pause of a ScaledObject is older than it may be.
     Pause = "RL112",
-    /// No newer release is blocked, or stuck at the registry.
+    /// No newer release is blocked, in doubt, or stuck at the registry.
     Stuck = "RL113",
     /// Every workload that asks to be followed is followed.
     Unfollowed = "RL201",

@@ -172,5 +172,20 @@ fn what_failed_before_the_active_one_is_told_with_its_cause() {
     let active = release("web-1", &status(DAY_3, None, "Healthy"));
     let told = fallen(&[&failed, &active], &active);
     assert_eq!(told.as_deref(), Some("2.0.0 failed: no such image"));
+    assert_eq!(remedy(&[&failed, &active], &active), Some("check the image and the pull secret"));
     assert_eq!(fallen(&[&superseded, &active], &active), None);
+}
+
+#[rstest]
+#[case::active_again(None, "set again; first by GitHub v1.9.2")]
+#[case::left_again(Some(DAY_3), "left for v1.9.1")]
+fn the_note_is_that_of_the_last_activation(#[case] end: Option<&str>, #[case] note: &str) {
+    let mut again = activation(DAY_3, end, Some("Healthy"));
+    again["initiator"] = json!("helm");
+    let status = json!({
+        "activations": [activation(DAY_2, Some(DAY_3), Some("Healthy")), again],
+        "conditions": [condition("Blocked", "True", "RolledBack", "left for v1.9.1")],
+    });
+    let entry = Entry::of(&release("web-1", &status), [].into_iter());
+    assert_eq!(entry.note.as_deref(), Some(note));
 }

@@ -14,7 +14,7 @@ use crate::{
     cli::doctor::DoctorArgs,
     error::Class,
     facts::doctor::{Check, Examined, Finding, Guards, Level, examine},
-    read::{Parts, api::kind_of},
+    read::{Parts, api::kind_of, unsupported::Unsupported},
 };
 
 /// How many targets are read at a time.
@@ -41,8 +41,16 @@ pub(super) async fn findings(
     let own = cluster.namespace.as_str();
     let namespace = cluster.scope(args.all_namespaces);
     let kind = kind_of::<ReleaseTarget>();
+    let prefix = asked.cloned().unwrap_or_default();
     let targets = if let Some(name) = &args.name {
         let found = cluster.get(&kind, Some(own), name).await?;
+        if found.is_none() {
+            let (found, _) = cluster.unsupported(Some(own), Some(name), &prefix).await;
+            if !found.is_empty() {
+                let findings = found.into_iter().map(unsupported).collect();
+                return Ok(Fleet { findings, ..Fleet::default() });
+            }
+        }
         let found = found.ok_or_else(|| {
             let message =
                 format!("releasetargets.belay.dev \"{name}\" not found in namespace {own}");
@@ -78,10 +86,20 @@ pub(super) async fn findings(
         fleet.releases.extend(release);
     }
     if args.name.is_none() && args.selector.is_none() {
-        let prefix = asked.cloned().unwrap_or_default();
         fleet.findings.extend(unfollowed(cluster, namespace, &names, &prefix).await);
+        let (found, errors) = cluster.unsupported(namespace, None, &prefix).await;
+        fleet.findings.extend(found.into_iter().map(unsupported));
+        fleet.findings.extend(errors.first().map(|error| {
+            let message = format!("annotated workloads of other kinds: unknown: {}", error.message);
+            Finding::new(Check::Unfollowed, Level::Warning, "", message)
+        }));
     }
     Ok(fleet)
+}
+
+fn unsupported(workload: Unsupported) -> Finding {
+    let Unsupported { namespace, name, message, fix } = workload;
+    Finding::new(Check::Unfollowed, Level::Error, format!("{namespace}/{name}"), message).fix(fix)
 }
 
 /// Deployments that ask to be followed, and that no ReleaseTarget is about.

@@ -1,15 +1,12 @@
 //! What stands in the way, what to do about it, and what else is worth a look.
 
-use belay_api::{
-    gates::Gate,
-    reasons::{Note, TargetReadyReason},
-};
+use belay_api::reasons::{Note, TargetReadyReason};
 
 use super::view::{Options, Seen, unknown};
 use crate::{
     facts::{
         explanation::{Explanation, explain},
-        obstacle::{Stuck, trouble},
+        obstacle::{Stuck, TroubledPod, trouble},
     },
     print::{Line, Paint},
 };
@@ -64,11 +61,19 @@ impl Seen<'_> {
         // Whoever reads this has run it.
         let own = format!("kubectl release status {target}");
         commands.retain(|command| *command != own);
+        if let Some(pod) = TroubledPod::all(self.snapshot).first() {
+            commands = commands.iter().map(|command| pod.fill(command, namespace)).collect();
+        }
+        let is_rolled_back = standing.reason == Some(TargetReadyReason::RolledBack);
+        if is_rolled_back {
+            let remedy = self.remedy().unwrap_or("publish a release that corrects the cause");
+            commands = vec![remedy.to_owned()];
+        }
         if let Some(stuck) = Stuck::of(&self.status).filter(|_| standing.stalled.is_none()) {
             say("Newer", &stuck.line);
             match stuck.command(name, namespace) {
                 // A block is meant, so lifting it is no fix.
-                Some(allow) if matches!(stuck.gate, Gate::Blocked | Gate::FailedElsewhere) => {
+                Some(allow) if stuck.is_blocked() => {
                     say("To retry", &allow);
                 }
                 fix => commands.extend(fix),
@@ -80,10 +85,14 @@ impl Seen<'_> {
             label = "";
         }
         if standing.is_bad() {
-            let owners = format!("kubectl release owners {target} --path image");
+            let first = if is_rolled_back {
+                format!("kubectl release history {target}")
+            } else {
+                format!("kubectl release owners {target} --path image")
+            };
             let why = format!("kubectl release why {target}");
             let more: Vec<String> =
-                [owners, why].into_iter().filter(|one| !commands.contains(one)).collect();
+                [first, why].into_iter().filter(|one| !commands.contains(one)).collect();
             say("See", &more.join("        "));
         }
         lines

@@ -4,15 +4,16 @@
 use super::view::{Options, Seen, unknown};
 use crate::{
     facts::{
-        helm::{ChartImage, Forecast, Outcome, Record, Source, chart::Container},
-        live::{Live, LiveContainer, tag},
+        helm::{ApplyMethod, ChartImage, Forecast, Outcome, Record, Source, chart::Container},
+        live::{LiveContainer, tag},
     },
     print::{Icon, Line, Paint},
     read::{Fact, Why},
 };
 
-/// `None` where the workload is not part of a release of Helm, or nobody asked.
-pub(super) fn line(seen: &Seen<'_>, options: &Options) -> Option<Line> {
+/// `None` where the workload is not part of a release of Helm, or nobody asked. Unless the target is
+/// at rest, only a revision that Helm did not complete is worth the line.
+pub(super) fn line(seen: &Seen<'_>, is_at_rest: bool, options: &Options) -> Option<Line> {
     let live = seen.live.as_ref()?;
     // A watch reads Helm's records for its last frame alone.
     if matches!(seen.snapshot.helm, Fact::Unknown(Why::NotAsked)) {
@@ -20,6 +21,14 @@ pub(super) fn line(seen: &Seen<'_>, options: &Options) -> Option<Line> {
     }
     let source = Source::of(live, &seen.snapshot.helm);
     let (first, second) = match &source {
+        Source::Release(record)
+            if record.status == "failed" || record.status.starts_with("pending") =>
+        {
+            let Record { name, namespace, revision, status, .. } = &**record;
+            let line = warning(&format!("revision {revision} {status}"));
+            (record.chart_name(), line.plain(format!("  (see helm history {name} -n {namespace})")))
+        }
+        _ if !is_at_rest => return None,
         Source::NotHelm => return None,
         Source::Unread { name, why } => (name.clone(), unknown(why)),
         Source::Release(record) => (
@@ -33,32 +42,42 @@ pub(super) fn line(seen: &Seen<'_>, options: &Options) -> Option<Line> {
 fn prospect(seen: &Seen<'_>, source: &Source, record: &Record) -> Option<Line> {
     let (live, container) = (seen.live.as_ref()?, seen.first_followed()?);
     let forecast = Forecast::of(source, live, container, &seen.prefix)?;
-    let (three, four) = (&forecast.three, &forecast.four);
-    if three.is_good() && four.is_good() {
+    // Only Helm 4 records how it applied a revision.
+    let (helm, plain, rendered) = match record.method {
+        ApplyMethod::Unsaid => ("Helm 3", &forecast.three, &forecast.three_rendered),
+        ApplyMethod::ClientSide | ApplyMethod::ServerSide => {
+            ("Helm 4", &forecast.four, &forecast.four_rendered)
+        }
+    };
+    if seen.reverted().is_some_and(|reverted| reverted.by_helm) {
+        let line = warning(&format!("{helm} put the older image back"));
+        return Some(line.plain("  (unless that was meant, use --post-renderer belay)"));
+    }
+    let chart = ChartImage::of(record, Container::of(live, container));
+    if plain.is_good() {
         let icon = Icon::Good;
         let good = format!("compatible {}", icon.as_str());
-        return Some(Line::new().with(icon.paint(), good).plain(why(record, live, container)));
+        return Some(Line::new().with(icon.paint(), good).plain(why(&chart, container)));
     }
-    if let Outcome::Unknown(why) = three {
-        return Some(unknown(why));
+    if matches!(chart, ChartImage::Hidden | ChartImage::Stripped) && rendered.is_good() {
+        return Some(Line::from(format!("{helm} keeps the image with --post-renderer belay")));
     }
-    let words = |outcome: &Outcome| match outcome {
+    let words = match plain {
+        Outcome::Unknown(why) => return Some(unknown(why)),
         Outcome::Resets(Some(image)) => format!("resets it to {}", tag(image)),
-        _ => outcome.words(&tag(&container.image)),
+        _ => plain.words(&tag(&container.image)),
     };
-    // The two Helms write in two ways, hence do not always do the same.
-    let words = match (words(three), words(four)) {
-        (three, four) if three == four => format!("helm upgrade {three}"),
-        (three, four) => format!("Helm 3 {three}, Helm 4 {four}"),
-    };
-    let warning = Line::new().with(Paint::Warn, format!("{} {words}", Icon::Warn.as_str()));
-    Some(warning.plain("  (use --post-renderer belay)"))
+    Some(warning(&format!("helm upgrade {words}")).plain("  (use --post-renderer belay)"))
+}
+
+fn warning(text: &str) -> Line {
+    Line::new().with(Paint::Warn, format!("{} {text}", Icon::Warn.as_str()))
 }
 
 /// Why the next upgrade leaves the image alone.
-fn why(record: &Record, live: &Live, container: &LiveContainer) -> String {
+fn why(chart: &ChartImage, container: &LiveContainer) -> String {
     let field = format!("{}.image", container.name);
-    match ChartImage::of(record, Container::of(live, container)) {
+    match chart {
         ChartImage::Absent => format!("  (chart does not set {field})"),
         ChartImage::FollowsLive => format!("  (chart looks {field} up)"),
         ChartImage::Sets(_) => format!("  (chart sets {field} to the same)"),

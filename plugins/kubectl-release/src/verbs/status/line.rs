@@ -60,6 +60,8 @@ fn text(seen: &Seen<'_>) -> String {
         };
     } else if !standing.is_ready() {
         text.clone_from(&standing.message);
+    } else if let Some(reverted) = seen.reverted() {
+        text = reverted.line;
     } else if let Some(running) = seen.running() {
         text = format!("{running} runs");
     }

@@ -84,7 +84,7 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
     if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
         return pipelines::one(args, &snapshot, session);
     }
-    snapshot.required_target()?;
+    cluster.require_target(&snapshot, session.global.annotation_prefix.as_ref()).await?;
     let seen = Seen::of(&snapshot, session.global.annotation_prefix.as_ref());
     if let Some(format) = args.output.for_programs() {
         object::print_one(raw_target(&snapshot), format, session.out)?;
@@ -132,6 +132,13 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
         pipelines.print(session.out, true)?;
     }
     notes(&fleet, session)?;
+    if depth == Depth::Workload && labels.is_none() && selector.is_none() {
+        // `doctor` reports the kinds that cannot be listed.
+        let (found, _) = cluster.unsupported(scope, None, &prefix.unwrap_or_default()).await;
+        for one in found {
+            session.out.note(format!("note: {}/{}: {}", one.namespace, one.name, one.message))?;
+        }
+    }
     let is_bad = |member: &Member| !list::standing(&member.target.value).is_ready();
     let is_bad = args.exit_code && fleet.members.iter().any(is_bad);
     Ok(if is_bad { Exit::Bad } else { Exit::Done })

@@ -12,10 +12,11 @@ impl Seen<'_> {
         let mut lines = vec![self.header(options), self.target(options)];
         lines.extend(self.images(options));
         lines.extend(self.pause(options));
-        if !self.standing.is_bad() && self.standing.progressing.is_none() {
+        let is_at_rest = !self.standing.is_bad() && self.standing.progressing.is_none();
+        if is_at_rest {
             lines.extend(self.source(options));
-            lines.extend(helm::line(self, options));
         }
+        lines.extend(helm::line(self, is_at_rest, options));
         lines.extend(self.advice(options));
         lines.extend(self.notes(options));
         let tree = tree::lines(self, options);

@@ -6,7 +6,10 @@ use kube::ResourceExt;
 
 use super::view::{Options, Seen};
 use crate::{
-    facts::pods::PodLine,
+    facts::{
+        obstacle::{TroubledPod, is_of},
+        pods::PodLine,
+    },
     print::{Icon, Line, Table},
     read::collect::revision,
 };
@@ -23,13 +26,7 @@ struct Row {
 
 /// Pods that are in trouble, of those that count for the target's state.
 pub(super) fn trouble(seen: &Seen<'_>) -> Vec<PodLine> {
-    let pods = seen.snapshot.pods.items();
-    let newest = newest(seen);
-    pods.iter()
-        .filter(|pod| newest.is_none_or(|newest| is_of(pod, newest)))
-        .map(PodLine::of)
-        .filter(PodLine::is_trouble)
-        .collect()
+    TroubledPod::all(seen.snapshot).into_iter().map(|pod| pod.line).collect()
 }
 
 /// The table; empty where all is well and nothing moves, unless older revisions were asked for.
@@ -91,10 +88,6 @@ fn kind(kind: &str) -> &'static str {
     }
 }
 
-fn newest<'s>(seen: &Seen<'s>) -> Option<&'s ReplicaSet> {
-    seen.snapshot.replica_sets.value()?.first()
-}
-
 /// The newest revision and those with pods left; with `--all-revisions` all of them.
 fn shown<'s>(seen: &Seen<'s>, options: &Options) -> Vec<&'s ReplicaSet> {
     let all = seen.snapshot.replica_sets.items();
@@ -102,11 +95,6 @@ fn shown<'s>(seen: &Seen<'s>, options: &Options) -> Vec<&'s ReplicaSet> {
         *index == 0 || options.all_revisions || replicas(set).0 > 0
     };
     all.iter().enumerate().filter(is_shown).map(|(_, set)| set).collect()
-}
-
-fn is_of(pod: &Pod, set: &ReplicaSet) -> bool {
-    let uid = set.uid();
-    pod.owner_references().iter().any(|owner| Some(&owner.uid) == uid.as_ref())
 }
 
 /// How many there are, are wanted, and are ready.

@@ -13,10 +13,11 @@ use crate::{
     facts::{
         age, history,
         live::{self, Live, LiveContainer, short_digest},
+        obstacle::Reverted,
         pause,
         summary::Summary,
     },
-    print::{Line, Paint, Style, width},
+    print::{Icon, Line, Paint, Style, width},
     read::{Fact, Snapshot},
 };
 
@@ -119,12 +120,22 @@ impl<'s> Seen<'s> {
 
     pub(super) fn header(&self, options: &Options) -> Line {
         let standing = &self.standing;
-        let icon = standing.icon();
+        let reverted = self.reverted();
+        let icon =
+            if reverted.is_some() && standing.is_ready() { Icon::Warn } else { standing.icon() };
         let word = Line::new().with(icon.paint(), format!("{} {}", standing.word, icon.as_str()));
-        let detail = self.detail(options);
+        let detail = match reverted {
+            Some(reverted) if standing.is_ready() => reverted.line,
+            Some(reverted) => format!("{}  {}", self.detail(options), reverted.line),
+            None => self.detail(options),
+        };
         let first = Line::from(format!("{}/{}", self.snapshot.namespace, self.snapshot.name));
         let second = if detail.is_empty() { word } else { word.plain(format!("  {detail}")) };
         options.line("Release", first, second)
+    }
+
+    pub(super) fn reverted(&self) -> Option<Reverted> {
+        Reverted::of(&self.snapshot.name, &self.status)
     }
 
     fn detail(&self, options: &Options) -> String {
@@ -321,6 +332,10 @@ impl<'s> Seen<'s> {
     /// What failed before the Release that is active now.
     pub(super) fn fallen(&self) -> Option<String> {
         history::fallen(&self.releases(), self.active()?)
+    }
+
+    pub(super) fn remedy(&self) -> Option<&'static str> {
+        history::remedy(&self.releases(), self.active()?)
     }
 
     /// The tag that the container had before what is wanted now.

@@ -1,0 +1,84 @@
+//! `status` and `doctor` do not look well when something is amiss that the operator calls Ready, or
+//! does not see at all.
+
+use anyhow::{Result, ensure};
+use belay_suite::{
+    helms::Major,
+    operator::{Bed, Wiring, support::following_to},
+};
+use belay_testkit::objects::Workload;
+use k8s_openapi::api::apps::v1::StatefulSet;
+use kube::{Api, api::PostParams};
+use kubectl_release::Exit;
+
+use crate::{helms::Scene, run::Cli, shown::has};
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_image_that_helm_put_back_is_in_the_first_line() -> Result<()> {
+    let bed = Bed::new("put-back").await?;
+    let run = async |verb| Cli::new(bed.world.cluster, &bed.namespace, &[verb, "web"]).run().await;
+    let operator = following_to(&bed, Wiring::default(), &["v1.3.0"]).await?;
+    bed.set_image("web", &bed.image("1.0.0"), "helm").await?;
+    bed.wait("the warning", async || {
+        let status = run("status").await.ok()?;
+        let first = status.lines().next().unwrap_or_default();
+        has(first, &["Ready", "Helm put 1.0.0 back; v1.3.0 is blocked"])?;
+        ensure!(!first.contains('✔'), "{status}");
+        Ok(())
+    })
+    .await?;
+    bed.release("v1.4.0").await?;
+    bed.wait_for_healthy("web", "v1.4.0").await?;
+    bed.wait("the warning to go", async || {
+        let status = run("status").await.ok()?;
+        ensure!(!status.contains("Helm put"), "{status}");
+        Ok(())
+    })
+    .await?;
+    operator.stop().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_line_about_helm_is_about_this_release() -> Result<()> {
+    let scene = Scene::new().await?;
+    let line = async || {
+        let status =
+            Cli::new(scene.cluster, &scene.namespace, &["status", "web"]).run().await.ok()?;
+        anyhow::Ok(status.lines().find(|line| line.starts_with("Helm:")).unwrap_or("").to_owned())
+    };
+    scene.helm(Major::Three, "install", "").await?.ok()?;
+    scene.target().await?;
+    scene.roll("1.1.0").await?;
+    has(&line().await?, &["helm upgrade resets it to 1.0.0", "(use --post-renderer belay)"])?;
+    scene.helm(Major::Three, "upgrade", "--post-renderer belay").await?.ok()?;
+    scene.roll("1.2.0").await?;
+    let plain = line().await?;
+    ensure!(plain.ends_with("   Helm 3 keeps the image with --post-renderer belay"), "{plain}");
+    let conflict = scene.helm(Major::Four, "upgrade", "--server-side=true").await?;
+    ensure!(!conflict.status.success(), "{conflict:?}");
+    has(&line().await?, &["revision 3 failed", "helm history web"])
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_annotated_stateful_set_is_said_not_to_be_followed() -> Result<()> {
+    const FINDING: &str = "the StatefulSet db has belay.dev/repo, but is not followed";
+    let scene = Scene::new().await?;
+    let api: Api<StatefulSet> = Api::namespaced(scene.cluster.admin()?, &scene.namespace);
+    for (name, key) in [("db", "belay.dev/repo"), ("cache", "other.example/repo")] {
+        let set = Workload::stateful_set(name).image("app", "db:1").annotation(key, "acme/db");
+        api.create(&PostParams::default(), &serde_json::from_value(set.json().clone())?).await?;
+    }
+    for (words, exit) in [
+        ("status", Exit::Done),
+        ("status db", Exit::Error),
+        ("why db", Exit::Error),
+        ("doctor", Exit::Bad),
+        ("doctor db", Exit::Bad),
+    ] {
+        let words: Vec<_> = words.split(' ').collect();
+        let ran = Cli::new(scene.cluster, &scene.namespace, &words).run().await;
+        let all = format!("{}{}", ran.stdout, ran.stderr);
+        ensure!(ran.exit == exit && all.contains(FINDING) && !all.contains("cache"), "{ran:?}");
+    }
+    Ok(())
+}
