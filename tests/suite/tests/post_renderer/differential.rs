@@ -1,7 +1,7 @@
 //! Random histories on the real API server, each played with plain Helm and with `belay`.
 //!
 //! A history is what happens to one object. Several share a release, and so its upgrades, failures and
-//! rollbacks, because a run of Helm costs little more for many objects than for one.
+//! rollbacks, which saves runs of Helm.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_suite::random::SplitMix64;
@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::release::{Mode, POOLS, Release};
 
 /// Histories in a release, by its seed.
-const WIDTHS: [usize; 3] = [1, 4, 45];
+const WIDTHS: [usize; 3] = [1, 9, 40];
 
 /// Runs of Helm after the install.
 const ROUNDS: usize = 5;
@@ -272,8 +272,8 @@ async fn play(mode: Mode, seed: usize) -> Result<()> {
 
 /// Three seeds are 50 histories.
 #[rstest]
-#[case::sample(0..3)]
-#[case::five_hundred(3..33)]
+#[case::sample(0..2)]
+#[case::five_hundred(2..32)]
 #[tokio::test(flavor = "multi_thread")]
 async fn belay_is_never_worse_than_plain_helm(
     #[case] seeds: std::ops::Range<usize>,

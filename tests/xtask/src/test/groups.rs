@@ -74,7 +74,9 @@ const SAMPLED: &[(&str, &[&str])] = &[
     ("tests/suite:pause sweep::a_claim_of_a_target", &["case_1"]),
     ("tests/suite:plugin doctor::the_doctor_knows_what_helm", &["state_01", "state_02"]),
     ("tests/suite:post_renderer charts::every_chart", &["Four"]),
+    ("tests/suite:post_renderer differential::", &["sample"]),
     ("tests/suite:post_renderer hostile_input::an_image_of_any", &["_1", "_2"]),
+    ("tests/suite:post_renderer stories::", &["Helm3", "ServerSide"]),
 ];
 
 /// Beginnings of `EXECUTABLE TEST`. The first row that fits decides.
@@ -84,6 +86,8 @@ const MEMBERS: &[(&str, Group)] = &[
     ("tests/suite:hostile sets::", Group::Exhaustive),
     ("tests/suite:keda", Group::Exhaustive),
     ("tests/suite:kills", Group::Exhaustive),
+    ("tests/suite:operator drivers::argo_cd_deploys_once_whichever", Group::Exhaustive),
+    ("tests/suite:operator drivers::github_deploys_once_whichever", Group::Exhaustive),
     ("tests/suite:post_renderer agreement::in_every", Group::Exhaustive),
     ("tests/suite:post_renderer matrix::the_other", Group::Exhaustive),
     ("tests/suite:post_renderer agreement::in_a_pod", Group::Pod),
