@@ -22,7 +22,7 @@ fn fail_with(case: &mut Case, reason: &str) {
 
 #[rstest]
 fn a_release_that_heals_within_the_deadline_is_healthy(
-    #[values("ErrImagePull", "CreateContainerConfigError", "CrashLoopBackOff")] reason: &str,
+    #[values("ImagePullBackOff", "CreateContainerConfigError", "CrashLoopBackOff")] reason: &str,
 ) {
     let mut case = Case::new();
     case.publish("v1.1.0");

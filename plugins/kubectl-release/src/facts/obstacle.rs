@@ -1,15 +1,14 @@
 //! What keeps a newer release from running, although the target's status does not look bad.
 
 use belay_api::{
-    NamedValue as _, Signature, TargetName,
+    NamedValue as _,
     conditions::find,
     gates::{Gate, SelectionNote},
-    names::release_name,
     reasons::{BlockedReason, HealthyReason, ProgressingReason},
     shell::quote,
     target::TargetStatus,
 };
-use belay_engine::judge::PodFacts;
+use belay_engine::{judge::PodFacts, reverted::reverted};
 use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
 use kube::ResourceExt as _;
 
@@ -100,24 +99,10 @@ impl Reverted {
     pub fn of(target: &str, status: &TargetStatus) -> Option<Self> {
         let current = status.current.as_ref()?;
         let image = current.tag.as_ref().or(current.image.as_ref())?;
-        let name: TargetName = target.parse().ok()?;
-        let is_running = |tag: &String| {
-            let release = release_name(&name, &Signature::of(target, [("application", &**tag)]));
-            // Without a Release, the block has the image's tag or that of its GitHub release.
-            status.active.as_ref().map_or_else(
-                || image.contains(tag.trim_start_matches('v')),
-                |active| *active == release,
-            )
-        };
-        // The highest block comes first, and is the one that led here last.
-        status.blocked.iter().find(|one| one.to.as_ref().is_some_and(is_running)).and_then(|one| {
-            let (by_helm, who) = match one.reason.known()? {
-                BlockedReason::RolledBackByHelm => (true, "Helm"),
-                BlockedReason::RolledBackByPerson => (false, "a person"),
-                _ => return None,
-            };
-            Some(Self { by_helm, line: format!("{who} put {image} back; {} is blocked", one.from) })
-        })
+        let block = reverted(target, status)?;
+        let by_helm = block.reason.known() == Some(BlockedReason::RolledBackByHelm);
+        let who = if by_helm { "Helm" } else { "a person" };
+        Some(Self { by_helm, line: format!("{who} put {image} back; {} is blocked", block.from) })
     }
 }
 
