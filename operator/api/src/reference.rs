@@ -195,7 +195,7 @@ mod tests {
         for state in TargetState::all().into_iter().filter(|state| !state.is_reserved()) {
             assert!(page.contains(&format!("| `{}` | {}", state.reason(), state.describe())));
         }
-        assert!(!page.contains("`NothingToWatch`"));
+        assert!(!page.contains("`OperatorOwned`"));
         let page = annotations_page();
         for annotation in TargetAnnotation::ALL {
             assert!(page.contains(&format!("| `belay.dev/{annotation}` |")));
