@@ -6,9 +6,7 @@ permissions:
   contents: read
 env:
   URL: ${{ github.server_url }}/${{ github.repository }}
-defaults:
-  run:
-    shell: bash
+defaults: {run: {shell: bash}}
 jobs:
   archives:
     strategy:
