@@ -190,6 +190,7 @@ async fn play(mode: Mode, seed: usize) -> Result<()> {
     let mut writers = vec![Writer::Helm; kinds.len()];
     for round in 1..=ROUNDS {
         let (in_plain, mut before) = (plain.live().await?, belay.live().await?);
+        let newest = chart.clone();
         for index in 0..kinds.len() {
             let exists = before[index].is_some() && in_plain[index].is_some();
             if let Some(&writer) = [Writer::Controller, Writer::Controller, Writer::Person]
@@ -214,8 +215,16 @@ async fn play(mode: Mode, seed: usize) -> Result<()> {
             }
         }
         let (event, last) = (random.below(6), deployed.len() - 1);
-        let (rolls_back, fails, earlier) =
-            (event == 0 && last > 0, event == 1, deployed[last].1.clone());
+        // Helm 3 cannot roll back to an object that exists but is missing from its newest revision.
+        let is_orphan = |index: usize| {
+            let exists = before[index].is_some() || in_plain[index].is_some();
+            mode == Mode::Helm3
+                && exists
+                && newest[index].is_none()
+                && deployed[last - 1].1[index].is_some()
+        };
+        let rolls_back = event == 0 && last > 0 && !(0..kinds.len()).any(is_orphan);
+        let (fails, earlier) = (event == 1, deployed[last].1.clone());
         let mut conflicts = false;
         if rolls_back {
             let (revisions, values) = deployed[last - 1].clone();
