@@ -13,22 +13,22 @@ use serde_json::Value;
 use crate::{body, credential_file};
 
 const TIMEOUT: Duration = Duration::from_mins(1);
-/// Twice what etcd stores of one object.
+/// Twice etcd's size limit for one object.
 const MAX_BYTES: usize = 3 << 20;
 
-/// An Argo CD server.
+/// A client of one Argo CD server.
 #[derive(Debug, Clone)]
 pub struct ArgoCd {
-    /// Its address, without a trailing slash.
+    /// The base URL, without a trailing slash.
     pub url: String,
-    /// The file with a token, read before each request.
+    /// Read before each request, so that the token can be rotated.
     pub token_file: PathBuf,
-    /// A client that follows no redirect and repeats nothing.
+    /// Must not follow redirects or retry requests.
     pub http: reqwest::Client,
 }
 
 impl ArgoCd {
-    /// Takes the next step of a request, and says how it goes.
+    /// Takes the next step of a request and reports its state.
     pub async fn deploy(&self, deployment: &Deployment, request: &Request) -> Answer {
         let answer = self.step(deployment, request).await.unwrap_or_else(|answer| answer);
         let page = format!("{}/{}", deployment.namespace, deployment.application);
@@ -45,7 +45,7 @@ impl ArgoCd {
         match deployment.next(&application, request) {
             Action::Report(answer) => Ok(answer),
             Action::Patch(patch, done) => {
-                // If the windows cannot be read, the sync itself tells of them.
+                // If the sync windows cannot be read, a closed one shows as an error of the sync.
                 if !request.withdraw
                     && let Ok((200, windows)) =
                         self.call(Method::GET, &format!("{path}/syncwindows{query}"), None).await
@@ -62,7 +62,7 @@ impl ArgoCd {
         }
     }
 
-    /// A call that is answered with the Application; `null` if a read does not show it.
+    /// Sends a request that returns the Application. A read that gets 403 or 404 returns `null`.
     async fn application(
         &self,
         method: Method,

@@ -1,4 +1,4 @@
-//! Bodies of answers, read whole but never without a bound.
+//! Reads response bodies up to a size limit.
 
 use bytes::{Bytes, BytesMut};
 use http_body::Body;
@@ -7,7 +7,7 @@ use http_body_util::BodyExt as _;
 /// Why a body was not read.
 #[derive(Debug)]
 pub(crate) enum BodyError<E> {
-    /// It is larger than the bound; the rest was not read.
+    /// The body exceeds the limit. The rest was not read.
     TooLarge,
     /// The connection ended before the body did.
     Broken(E),
@@ -15,7 +15,7 @@ pub(crate) enum BodyError<E> {
 
 /// Reads a body of at most `limit` bytes.
 ///
-/// A length that is announced and too large is refused before anything is read.
+/// If the declared length exceeds the limit, nothing is read.
 pub(crate) async fn read<B>(body: B, limit: usize) -> Result<Bytes, BodyError<B::Error>>
 where
     B: Body<Data = Bytes> + Unpin,

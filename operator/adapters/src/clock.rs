@@ -1,15 +1,15 @@
-//! The time, handed in.
+//! A replaceable clock, and time arithmetic that cannot overflow.
 
 use std::{fmt, sync::Arc, time::Duration};
 
 use jiff::{SignedDuration, Timestamp};
 
-/// What tells the time. Tests hand in one of their own.
+/// The source of the current time. Tests supply their own.
 #[derive(Clone)]
 pub struct Clock(Arc<dyn Fn() -> Timestamp + Send + Sync>);
 
 impl Clock {
-    /// The machine's clock.
+    /// The system clock.
     pub fn machine() -> Self {
         Self::of(Timestamp::now)
     }
@@ -31,13 +31,13 @@ impl fmt::Debug for Clock {
     }
 }
 
-/// `time` and `duration`, at most the end of time.
+/// Adds `duration` to `time`, saturating at `Timestamp::MAX`.
 pub(crate) fn after(time: Timestamp, duration: Duration) -> Timestamp {
     let duration = SignedDuration::try_from(duration).unwrap_or(SignedDuration::MAX);
     time.saturating_add(duration).unwrap_or(Timestamp::MAX)
 }
 
-/// From `start` to `end`; zero if that is not forward.
+/// Returns the time from `start` to `end`, or zero if `end` is earlier.
 pub(crate) fn between(start: Timestamp, end: Timestamp) -> Duration {
     Duration::try_from(end.duration_since(start)).unwrap_or_default()
 }

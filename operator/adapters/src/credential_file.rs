@@ -2,15 +2,16 @@
 
 use std::{io, path::Path};
 
-/// The text of the file, without the byte order mark and the white space that editors put around it.
+/// Reads the file and strips the byte order mark and the surrounding white space that editors add.
 ///
 /// # Errors
-/// It cannot be read, or it is not UTF-8 ([`io::ErrorKind::InvalidData`]). No error quotes it.
+/// The file cannot be read, or is not UTF-8 ([`io::ErrorKind::InvalidData`]). Errors never quote
+/// its content.
 pub async fn read(path: &Path) -> io::Result<String> {
     Ok(trimmed(&tokio::fs::read_to_string(path).await?))
 }
 
-/// [`read`], outside a runtime.
+/// Like [`read`], for use outside an async runtime.
 pub fn read_blocking(path: &Path) -> io::Result<String> {
     Ok(trimmed(&std::fs::read_to_string(path)?))
 }

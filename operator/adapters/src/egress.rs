@@ -1,4 +1,4 @@
-//! The way out of the cluster: what all HTTP clients share, and the proxy.
+//! TLS, proxy and other settings that all outbound HTTP clients share.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -7,10 +7,10 @@ use reqwest::{ClientBuilder, Url};
 use rustls::{ClientConfig, crypto::aws_lc_rs, pki_types::CertificateDer};
 use rustls_platform_verifier::Verifier;
 
-/// What Belay calls itself to GitHub and registries.
+/// Sent to GitHub and to registries.
 pub(crate) const USER_AGENT: &str = concat!("belay/", env!("CARGO_PKG_VERSION"));
 
-/// Why a client cannot be built.
+/// Why an HTTP client could not be built.
 #[derive(Debug, thiserror::Error)]
 pub enum SetupError {
     /// The certificates cannot be used.
@@ -29,7 +29,8 @@ pub struct Proxy {
 }
 
 impl Proxy {
-    /// `direct` is written as Go's `NO_PROXY` is; `login` is a user and a password.
+    /// `direct` lists the hosts that bypass the proxy, in the syntax of Go's `NO_PROXY`. `login` is
+    /// a user name and a password.
     pub fn new(url: &Url, direct: &[String], login: Option<(&str, &str)>) -> Self {
         let (proxy, direct) = (url.clone(), direct.join(","));
         let mut inner = reqwest::Proxy::custom(move |to| {
@@ -49,8 +50,8 @@ impl fmt::Debug for Proxy {
     }
 }
 
-/// A client that follows no redirect and sends nothing twice. `ca` are trusted beside the system's. Without
-/// `proxy`, the variables `HTTPS_PROXY` and `NO_PROXY` apply.
+/// Prepares a client that neither follows redirects nor retries. It trusts `ca` in addition to the
+/// system's roots. Without `proxy`, the variables `HTTPS_PROXY` and `NO_PROXY` apply.
 ///
 /// # Errors
 /// The certificates cannot be used.
@@ -70,7 +71,8 @@ pub fn builder(
     })
 }
 
-/// What reqwest would set up, but a server may also present one of `ca` itself.
+/// Builds reqwest's default TLS setup, except that a server may also present a certificate from
+/// `ca` as its own.
 fn tls(ca: &[CertificateDer<'static>]) -> Result<ClientConfig, rustls::Error> {
     let provider = Arc::new(aws_lc_rs::default_provider());
     let chains = Verifier::new_with_extra_roots(ca.to_vec(), provider.clone())?;

@@ -1,5 +1,5 @@
-//! JSON objects, and nothing else that serde would take for one: a derived struct also reads a list,
-//! whose items are then its fields.
+//! Deserializes a struct only from a JSON object. A derived `Deserialize` also accepts an array,
+//! and takes its items as the fields.
 
 use std::{fmt, marker::PhantomData};
 
@@ -8,7 +8,7 @@ use serde::{
     de::{MapAccess, Visitor, value::MapAccessDeserializer},
 };
 
-/// A value that was written as an object.
+/// A `T` that fails to deserialize from anything but an object.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Object<T>(pub(crate) T);
 

@@ -1,4 +1,4 @@
-//! `Retry-After`, in the forms that servers send.
+//! Parses `Retry-After` in all the formats that servers send.
 
 use std::time::Duration;
 
@@ -7,18 +7,18 @@ use jiff::Timestamp;
 
 use crate::clock::between;
 
-/// The shortest wait: some registries ask for microseconds.
+/// The minimum delay. Some registries ask for microseconds.
 const FLOOR: Duration = Duration::from_secs(1);
-/// The longest wait that is believed. A server that asks for more is asked again after it.
+/// The maximum delay. A server that asks for more is retried after this long.
 pub(crate) const CEILING: Duration = Duration::from_hours(24);
 
-/// How long a server asks to wait: seconds, an HTTP date, or a number with a unit as Go prints it.
+/// Parses the header: seconds, an HTTP date, or a Go duration with a single unit.
 pub(crate) fn of(headers: &HeaderMap, now: Timestamp) -> Option<Duration> {
     let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
     parse(text, now).map(|wait| wait.clamp(FLOOR, CEILING))
 }
 
-/// The same, where a registry says it in the text of its answer, `retry-after: 880.5µs, …`.
+/// Finds a delay that a registry puts in the response body, such as `retry-after: 880.5µs, …`.
 pub(crate) fn in_body(body: &[u8], now: Timestamp) -> Option<Duration> {
     let text = String::from_utf8_lossy(body.get(..4096).unwrap_or(body)).to_ascii_lowercase();
     let (_, rest) = text.split_once("retry-after:")?;
@@ -51,16 +51,16 @@ fn parse(text: &str, now: Timestamp) -> Option<Duration> {
     Some(Duration::try_from_secs_f64(seconds).unwrap_or(CEILING))
 }
 
-/// A whole number, the largest one where it is larger still.
+/// Parses an unsigned integer, saturating on overflow.
 pub(crate) fn whole(text: &str) -> Option<u64> {
     let is_number = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
     is_number.then(|| text.parse().unwrap_or(u64::MAX))
 }
 
-/// Whether this is a date after the last one that can be told, such as the end of the year 9999. It
-/// asks for a long wait, and not for none.
+/// Whether `text` is a date beyond jiff's range, such as the end of the year 9999. Such a date asks
+/// for a long delay, so it must not be ignored as malformed.
 fn is_beyond_all_years(text: &str) -> bool {
-    // The day of the week would not fit the other year.
+    // Drop the weekday, which would be wrong for the substituted year.
     let date = text.split_once(',').map_or(text, |(_, date)| date);
     let mut words: Vec<&str> = date.split_whitespace().collect();
     let year = words.get_mut(2).filter(|year| whole(year).is_some_and(|year| year >= 9999));
@@ -69,7 +69,7 @@ fn is_beyond_all_years(text: &str) -> bool {
     jiff::fmt::rfc2822::parse(&words.join(" ")).is_ok()
 }
 
-/// The `date` of an answer, by which its other times are to be read.
+/// Parses the `Date` header. Other times in the response are relative to it.
 pub(crate) fn date(headers: &HeaderMap) -> Option<Timestamp> {
     let text = headers.get(header::DATE)?.to_str().ok()?;
     jiff::fmt::rfc2822::parse(text).ok().map(|at| at.timestamp())

@@ -40,7 +40,7 @@ struct Status {
 }
 
 impl AnalysisRun {
-    /// The target of the Release that owns it, and what decisions need of it.
+    /// Returns the target of the owning Release, and the facts about the run that the engine needs.
     pub fn facts(&self, prefix: &AnnotationPrefix) -> Option<(&str, Run)> {
         let owner = self.owner_references().iter().find(|owner| owner.kind == "Release")?;
         let is = |label| self.labels().get(label).is_some_and(|value| value == "true");
@@ -87,19 +87,19 @@ impl Resource for AnalysisRun {
     }
 }
 
-/// Why the templates are not known.
+/// The analysis templates could not be listed.
 #[derive(Debug)]
 pub struct TemplatesUnknown {
-    /// The cause, for people.
+    /// A message for users.
     pub why: String,
-    /// Whether the cluster lacks their kinds, so that no template can apply.
+    /// The template CRDs are not installed, so no template can apply.
     pub is_not_installed: bool,
 }
 
-/// Lists templates. The API server evaluates the selectors.
+/// Lists the templates that match `queries`. The API server evaluates the selectors.
 ///
 /// # Errors
-/// A list could not be read.
+/// A list request failed.
 pub async fn analysis_templates(
     client: &Client,
     namespace: &str,

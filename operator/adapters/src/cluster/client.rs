@@ -1,4 +1,4 @@
-//! The client of the API server.
+//! Builds the operator's Kubernetes client.
 
 use std::time::{Duration, Instant};
 
@@ -13,11 +13,11 @@ use crate::retry_after;
 /// What the operator calls itself.
 const USER_AGENT: &str = concat!("belay-operator/", env!("CARGO_PKG_VERSION"));
 
-/// The longest silence within an answer, where the configuration does not say. A watch is at most
-/// 290 s long, and kube gives up on one that says nothing for 295 s.
+/// Used if the configuration sets no read timeout. It must outlast a quiet watch, which the server
+/// ends after 290 s and kube abandons after 295 s.
 const READ_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// The operator's client of the API server. Must be called inside a runtime.
+/// Builds the operator's Kubernetes client. Must be called inside a Tokio runtime.
 ///
 /// # Errors
 /// The credentials or certificates cannot be used.
@@ -25,8 +25,9 @@ pub fn client(config: &kube::Config, clock: &ServerClock) -> kube::Result<kube::
     Ok(over(config, clock, transport(config)?))
 }
 
-/// The operator's connection. It repeats no request, because the reconciler decides when to try
-/// again. It uses no proxy, because the pod's proxy variables are meant for GitHub and registries.
+/// Builds the connection to the API server. It does not retry, because the reconciler decides when
+/// to try again. It uses no proxy, because the pod's proxy variables are meant for GitHub and
+/// registries.
 ///
 /// # Errors
 /// The credentials or certificates cannot be used.
@@ -44,7 +45,7 @@ pub fn transport(config: &kube::Config) -> kube::Result<Transport> {
     belay_connect::transport(&config, options).map_err(kube::Error::Service)
 }
 
-/// A client over `send` that sets `clock` by the date of every answer.
+/// Builds a client on top of `send` that updates `clock` from the `Date` of every response.
 pub fn over<S, B>(config: &kube::Config, clock: &ServerClock, send: S) -> kube::Client
 where
     S: Service<Request<Body>, Response = Response<B>> + Clone + Send + 'static,
@@ -134,7 +135,7 @@ mod tests {
         config.read_timeout = Some(Duration::from_millis(20));
         let client = client(&config, &ServerClock::new()).unwrap();
         let ask = client.apiserver_version();
-        // The connection is taken and kept open.
+        // The server accepts the connection and never responds.
         let (answer, connection) = tokio::join!(ask, listener.accept());
         drop(connection.unwrap());
         let error = format!("{:?}", answer.unwrap_err());

@@ -1,4 +1,4 @@
-//! The API server's time.
+//! Tracks the API server's clock.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -9,37 +9,36 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::clock::{self, Clock};
 
-/// How far an answer's `Date` may lie behind without showing anything: it has whole seconds, cut off,
-/// and was written before the answer travelled.
+/// How far a `Date` header may lag without meaning that the server's clock went back. The header is
+/// truncated to whole seconds, and is written before the response is sent.
 const SLACK: Duration = Duration::from_secs(2);
 
-/// A larger correction is a jump.
+/// A correction larger than this counts as a clock jump.
 const JUMP: SignedDuration = SignedDuration::from_mins(1);
-/// A jump is followed after so long, even if there is always a rollout under way.
+/// A jump is accepted after this long, even if rollouts are in progress the whole time.
 const LONGEST_STEADY: Duration = Duration::from_hours(1);
 
-/// The API server's clock, known from the `Date` of its answers and carried on by the machine's
-/// monotonic one. What is compared with times that the server wrote must be told by its clock, not by
-/// that of this machine.
+/// The API server's time, taken from the `Date` header of its responses and advanced by the local
+/// monotonic clock. Use it, not the system clock, to compare with timestamps that the server wrote.
 ///
-/// Before the first answer it is the machine's. A clone is the same clock.
+/// Until the first response it returns the system time. Clones share their state.
 #[derive(Debug, Clone, Default)]
 pub struct ServerClock(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
     anchor: Option<Anchor>,
-    /// Since when the server has told a time that is not followed.
+    /// When the server first reported a jump that is still being ignored.
     jumped: Option<Instant>,
     steady: Steady,
 }
 
-/// While one exists, the clock does not follow a jump: that would end a deadline or a bake early, or put it
-/// off for long.
+/// A guard that makes the clock ignore jumps. A jump would end a deadline or a bake early, or delay
+/// it for a long time.
 #[derive(Debug, Clone, Default)]
 pub struct Steady(Arc<()>);
 
-/// A moment of both clocks.
+/// The same instant on the local clock and on the server's.
 #[derive(Debug, Clone, Copy)]
 struct Anchor {
     local: Instant,
@@ -51,12 +50,13 @@ impl Anchor {
         clock::after(self.server, local.saturating_duration_since(self.local))
     }
 
-    /// The anchor after an answer. It was asked for at `asked` and is here at `now`, so the server's
-    /// time now lies between `date` and, a second and the way later, the end of that.
+    /// Returns the anchor to use after a response that was requested at `asked` and arrived at
+    /// `now`. The server's time is then between `date` and `date` plus one second plus the round
+    /// trip.
     ///
-    /// Forward it follows at once, for the server has passed `date`. Backward it follows only what
-    /// neither whole seconds nor a slow way explain: time that goes back by a fraction of a second
-    /// with each answer would be worse than one that is a little ahead.
+    /// The clock moves forward at once, because the server has certainly reached `date`. It moves
+    /// back only by more than truncation and latency can explain: a clock that steps back a little
+    /// with every response would be worse than one that is slightly ahead.
     fn noted(last: Option<Self>, date: Timestamp, asked: Instant, now: Instant) -> Self {
         let fresh = Self { local: now, server: date };
         let Some(last) = last else { return fresh };
@@ -73,7 +73,7 @@ impl ServerClock {
         Self::default()
     }
 
-    /// Takes note of the `Date` of an answer that was asked for at `asked`.
+    /// Records the `Date` of a response whose request was sent at `asked`.
     pub fn note(&self, date: Timestamp, asked: Instant) {
         let (mut state, now) = (self.state(), Instant::now());
         let new = Anchor::noted(state.anchor, date, asked, now);
@@ -91,7 +91,7 @@ impl ServerClock {
         (state.anchor, state.jumped) = (Some(new), None);
     }
 
-    /// Keeps the clock from jumping while a rollout is judged.
+    /// Keeps the clock from jumping until the guard is dropped. Hold it while judging a rollout.
     pub fn steady(&self) -> Steady {
         self.state().steady.clone()
     }
@@ -123,7 +123,8 @@ mod tests {
         text.parse().unwrap()
     }
 
-    /// Known at 12:00:00 of the server's clock; 10 s later an answer says this, after so long a way.
+    /// The clock is anchored at 12:00:00. Ten seconds later a response arrives with the given
+    /// `Date` and round-trip time.
     #[rstest]
     #[case::exactly("12:00:10", 0, "12:00:10")]
     #[case::whole_seconds("12:00:09", 0, "12:00:10")]
@@ -155,7 +156,7 @@ mod tests {
         let start = Instant::now();
         let mut anchor = Anchor::noted(None, time("2026-03-01T12:00:00Z"), start, start);
         let mut last = anchor.at(start);
-        // The server's clock is 0.9 s into its second when the first answer comes.
+        // The first response arrives 0.9 s into a second of the server's clock.
         for step in 1..200_u32 {
             let now = start + Duration::from_millis(50) * step;
             let seconds = (900 + 50 * i64::from(step)) / 1000;

@@ -1,33 +1,33 @@
-//! Why a write did not happen, or why that is not known.
+//! The error of a request to the API server, and its retry class.
 
 use std::{fmt::Display, time::Duration};
 
 use jiff::Timestamp;
 use kube::core::Status;
 
-/// What may follow an error: this alone decides whether and when a pass is repeated.
+/// The retry class of an error. It alone decides whether and when a reconcile is retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Class {
-    /// The world has moved since it was observed: observe again.
+    /// The object changed after it was read. Read it again.
     Conflict,
-    /// The API server asks not to be called before then.
+    /// The API server asked for a delay.
     Throttled {
         /// From when on it may be called again.
         until: Timestamp,
     },
-    /// It may go well later, with the same request. Whether it was committed is not known.
+    /// The same request may succeed later. The failed one may or may not have been committed.
     Transient,
-    /// The operator lacks a right.
+    /// The operator lacks a permission.
     Denied,
-    /// The API server does not accept such an object.
+    /// The API server rejects the object.
     Invalid,
-    /// The namespace is gone or going: nothing can be written there any more.
+    /// The namespace is deleted or terminating, so nothing can be written to it.
     Gone,
-    /// Nothing that can be sent follows from the plan, or the answer is none that can be read.
+    /// The request could not be built from the plan, or the response could not be parsed.
     Bug,
 }
 
-/// A write without a good answer. Says what was attempted on which object; why not is its source.
+/// A failed request. The message names the operation and the object, and the source is the cause.
 #[derive(Debug, thiserror::Error)]
 #[error("{attempt}")]
 pub struct WriteError {
@@ -46,7 +46,8 @@ impl WriteError {
         Self::new(attempt, Class::Bug, Cause::Unsendable(why.to_string()))
     }
 
-    /// The same, where more is known than the answer alone says: the world has moved.
+    /// Reclassifies the error, for a caller who knows that the object has changed although the
+    /// response does not show it.
     pub(super) fn into_conflict(self) -> Self {
         Self { class: Class::Conflict, ..self }
     }
@@ -56,7 +57,7 @@ impl WriteError {
         self.class
     }
 
-    /// What kind of error it is, for metrics.
+    /// A low-cardinality label for metrics.
     pub fn category(&self) -> &'static str {
         match (&self.cause, self.class) {
             (Cause::Deadline(_), _) => "deadline",
@@ -72,7 +73,7 @@ impl WriteError {
         }
     }
 
-    /// The API server's answer, if it gave one.
+    /// The API server's response, if there was one.
     pub(super) fn status(&self) -> Option<&Status> {
         match &self.cause {
             Cause::Refused(status) => Some(status),
@@ -93,10 +94,10 @@ pub(super) enum Cause {
     /// The answer was not whole in time.
     #[error("no whole answer within {} s", .0.as_secs())]
     Deadline(Duration),
-    /// The answer is no object of the kind that was written.
+    /// The response is not an object of the expected kind.
     #[error("the answer cannot be read")]
     Unreadable(#[source] serde_json::Error),
-    /// There is nothing that could be sent.
+    /// The request could not be built.
     #[error("{0}")]
     Unsendable(String),
 }

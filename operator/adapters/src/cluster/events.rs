@@ -1,4 +1,4 @@
-//! Events on a workload.
+//! Publishes Kubernetes events.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use kube::{
     runtime::events::{Event, EventType, Recorder, Reporter},
 };
 
-/// The longest text of an event, in bytes; the API server refuses more.
+/// The API server's limit for an event's note, in bytes.
 const MAX_NOTE: usize = 1024;
 /// How long the sending of one may take.
 const PATIENCE: Duration = Duration::from_secs(10);
@@ -22,16 +22,16 @@ pub struct Events {
 }
 
 impl Events {
-    /// Events of this controller; `instance` is the name of its pod.
+    /// `instance` is the name of the controller's pod.
     pub fn new(client: Client, controller: &str, instance: &str) -> Self {
         let reporter =
             Reporter { controller: controller.to_owned(), instance: Some(instance.to_owned()) };
         Self { recorder: Recorder::new(client, reporter) }
     }
 
-    /// Sends notices as events on a workload. The same notice again within six minutes is counted on
-    /// the first. An event that cannot be sent is logged and lost: what it says stands in the status
-    /// of an object too.
+    /// Publishes notices as events on a workload. A notice that repeats within six minutes raises
+    /// the count of the first event. If publishing fails, the event is logged and dropped: the same
+    /// information is in an object's status.
     pub async fn send(&self, namespace: &str, workload: &WorkloadFacts, notices: &[Notice]) {
         let regarding = ObjectReference {
             api_version: Some(workload.api_version.clone()),
@@ -44,7 +44,7 @@ impl Events {
         self.send_about(&regarding, notices).await;
     }
 
-    /// The same on any object.
+    /// Publishes notices as events on any object.
     pub async fn send_about(&self, regarding: &ObjectReference, notices: &[Notice]) {
         for notice in notices {
             let event = event(notice);
@@ -67,8 +67,8 @@ impl Events {
 }
 
 fn event(notice: &Notice) -> Event {
-    // The recorder takes two events for one unless their actions differ, and keeps the first one's
-    // text. What says something else is another event.
+    // The recorder merges events that have the same action, and keeps the first one's note. A hash
+    // of the message in the action keeps different messages apart.
     let said = Signature::of(&notice.message, []);
     Event {
         type_: if notice.is_warning { EventType::Warning } else { EventType::Normal },

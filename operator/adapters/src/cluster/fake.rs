@@ -1,4 +1,4 @@
-//! An API server that gives prepared answers, for tests of what is sent and how answers are read.
+//! A fake API server with scripted responses, for tests of requests and of response handling.
 
 #![expect(clippy::needless_pass_by_value, reason = "json! literals read better without a &")]
 
@@ -13,19 +13,19 @@ use http_body_util::{BodyExt as _, Full};
 use kube::{Client, client::Body};
 use serde_json::{Value, json};
 
-/// What was sent.
+/// A recorded request.
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Asked {
     /// Method and path: `PUT /apis/…`.
     pub(super) line: String,
-    /// The query, its parts sorted.
+    /// The query parameters, sorted.
     pub(super) query: Vec<String>,
     pub(super) content_type: String,
     pub(super) user_agent: String,
     pub(super) body: Value,
 }
 
-/// An answer, or none at all.
+/// A scripted response. `Silence` never responds.
 #[derive(Debug, Clone)]
 pub(super) enum Answer {
     Of(u16, Vec<(&'static str, String)>, String),
@@ -41,7 +41,7 @@ impl Answer {
         Self::Of(status, Vec::new(), body.to_string())
     }
 
-    /// A refusal as the API server words it.
+    /// An error response in the API server's format.
     pub(super) fn refusal(code: u16, reason: &str, message: &str, details: Value) -> Self {
         Self::of(code, &refusal(code, reason, message, details))
     }
@@ -57,7 +57,7 @@ impl Answer {
     }
 }
 
-/// A `Status` that refuses.
+/// A `Status` object for a failed request.
 pub(super) fn refusal(code: u16, reason: &str, message: &str, details: Value) -> Value {
     json!({
         "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
@@ -73,7 +73,7 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Gives these answers in turn, and then none any more.
+    /// Sends these responses in order. Later requests hang.
     pub(super) fn answering(answers: impl IntoIterator<Item = Answer>) -> Self {
         let answers = Arc::new(Mutex::new(answers.into_iter().collect()));
         Self { answers, ..Self::default() }
@@ -83,7 +83,7 @@ impl Server {
         self.asked.lock().unwrap().clone()
     }
 
-    /// The lines of what was asked.
+    /// The method and path of each request so far.
     pub(super) fn lines(&self) -> Vec<String> {
         self.asked().into_iter().map(|asked| asked.line).collect()
     }

@@ -1,17 +1,18 @@
-//! The API server: everything that Belay's operator reads from it, and everything
-//! that it writes.
+//! Everything that the operator reads from the API server or writes to it.
 //!
-//! * [`client()`] makes the one client; [`ServerClock`] tells the server's time.
-//! * [`Writer`] carries out one [`Step`](belay_engine::plan::Step) and writes the ReleaseTarget. Its
-//!   [`WriteError`] says by its [`Class`] what may follow.
-//! * [`Scalers`] reads a ScaledObject and its HPA, [`PauseKeys`] tells whose pause it has.
-//! * [`PodWatch`] watches the pods of one workload while that is needed.
-//! * [`keyring`] reads pull secrets, [`check_crds`] the version of the CRDs.
-//! * [`Election`] elects this operator's leader by a Lease, [`LeaseObserver`] looks at those of others.
-//! * [`Stopper`] stops another operator.
-//! * [`Events`] tells users what was done.
+//! - [`client()`] builds the client, and [`ServerClock`] tracks the server's time.
+//! - [`Writer`] carries out one [`Step`](belay_engine::plan::Step) and writes the ReleaseTarget.
+//!   The [`Class`] of a [`WriteError`] says whether to retry.
+//! - [`Scalers`] reads a ScaledObject and its HPA, and [`PauseKeys`] tells who owns its pause.
+//! - [`PodWatch`] watches the pods of one workload during a rollout.
+//! - [`keyring`] reads pull secrets, and [`check_crds`] checks the version of the CRDs.
+//! - [`Election`] elects this operator's leader, and [`LeaseObserver`] observes the Leases of other
+//!   installations.
+//! - [`Stopper`] stops another operator.
+//! - [`Events`] publishes events.
 //!
-//! Nothing is decided here: only lists and watches are repeated, and no call is left out because of what an object holds.
+//! This module makes no decisions. It retries only lists and watches, and never skips a request
+//! because of an object's content.
 
 mod analysis;
 mod client;

@@ -1,4 +1,5 @@
-//! kube opens a watch again as soon as it ends. Behind a proxy that cuts watches, that would flood the API server.
+//! kube reopens a watch as soon as it ends. Behind a proxy that cuts watches short, that would
+//! flood the API server.
 
 use std::{
     task::{Context, Poll},
@@ -15,7 +16,7 @@ use tower::{BoxError, Service};
 
 const SHORTEST_WATCH: Duration = Duration::from_secs(1);
 
-/// Holds back the end of a watch until it has lasted [`SHORTEST_WATCH`]. Events pass at once.
+/// Delays the end of a watch until it has lasted [`SHORTEST_WATCH`]. Events are not delayed.
 pub(super) struct PaceWatches<S>(pub(super) S);
 
 impl<S, B> Service<Request<Body>> for PaceWatches<S>

@@ -1,4 +1,4 @@
-//! Whether the CRDs in the cluster are those that this operator was built for.
+//! Checks that the cluster's CRDs are recent enough for this operator.
 
 use belay_api::{
     AnnotationPrefix,
@@ -25,7 +25,7 @@ pub enum SchemaProblem {
         /// Its name.
         name: String,
     },
-    /// A CRD is older than this operator, or its version cannot be told.
+    /// A CRD is older than this operator, or has no valid schema version.
     #[error(
         "the CustomResourceDefinition {name} has {}, and this operator needs {SCHEMA_VERSION}: \
          {ADVICE}",
@@ -34,7 +34,7 @@ pub enum SchemaProblem {
     Older {
         /// Its name.
         name: String,
-        /// The version of its schema.
+        /// The schema version in the cluster.
         found: Option<u32>,
     },
     /// It is not known.
@@ -54,7 +54,7 @@ fn version(found: Option<u32>) -> String {
     found.map_or_else(|| "no schema version".to_owned(), |found| format!("schema version {found}"))
 }
 
-/// Checks that all CRDs are there and not older than this operator.
+/// Checks that all CRDs are installed and not older than this operator.
 ///
 /// # Errors
 /// The first [`SchemaProblem`].
@@ -92,7 +92,7 @@ mod tests {
         "example.com".parse().unwrap()
     }
 
-    /// The CRDs as the cluster has them, the last one with this version.
+    /// Responds with all CRDs, and gives the last one the schema version `last`.
     fn answers(last: Option<&str>) -> Vec<Answer> {
         let mut crds = crd::all(&prefix());
         let annotations = crds.last_mut().unwrap().metadata.annotations.as_mut().unwrap();

@@ -1,4 +1,4 @@
-//! Pull secrets of a workload's pods.
+//! Reads the image pull secrets of a workload's pods.
 
 use k8s_openapi::api::core::v1::{LocalObjectReference, PodSpec, Secret, ServiceAccount};
 use kube::Client;
@@ -12,7 +12,7 @@ use crate::{
     registry::{Keyring, PullSecret, UnreadableSecret},
 };
 
-/// Why the credentials of a workload are not known. Nothing of a Secret's content is in it.
+/// Why a workload's pull secrets could not be read. It never includes a Secret's content.
 #[derive(Debug, thiserror::Error)]
 pub enum SecretsError {
     /// A Secret or ServiceAccount could not be read.
@@ -23,7 +23,7 @@ pub enum SecretsError {
         /// What kind of error it was.
         why: &'static str,
     },
-    /// It is no pull secret that a kubelet could read.
+    /// The Secret is not a pull secret that a kubelet could parse.
     #[error("use Secret {namespace}/{}", .source.secret())]
     Content {
         /// Its namespace.
@@ -33,14 +33,15 @@ pub enum SecretsError {
     },
 }
 
-/// The credentials that a kubelet would have for a pod of `namespace` that names these pull secrets
-/// and this ServiceAccount (empty is `default`). Secrets that do not exist are passed over, as there.
+/// Returns the credentials that a kubelet would use for a pod in `namespace` with these pull
+/// secrets and this ServiceAccount (empty means `default`). Like the kubelet, it skips missing
+/// Secrets.
 ///
-/// Nothing is kept: a Secret may be another one the next time.
+/// Nothing is cached, because a Secret can change at any time.
 ///
 /// # Errors
-/// [`SecretsError`] when one of them cannot be read. To try the others alone would ask a registry
-/// with less than the pod has.
+/// [`SecretsError`] if any of them cannot be read. Going on with the rest would query the registry
+/// with fewer credentials than the pod has.
 pub async fn keyring(
     client: &Client,
     namespace: &str,
@@ -72,7 +73,7 @@ async fn get<K: Namespaced>(
     namespace: &str,
     name: &str,
 ) -> Result<Option<K>, SecretsError> {
-    // Without the error itself: what cannot be parsed may be quoted in it.
+    // Leave out the cause: a parse error may quote the Secret.
     sender.get_opt(namespace, name).await.map_err(|error| SecretsError::Unread {
         attempt: error.to_string(),
         why: match error.class() {

@@ -1,7 +1,7 @@
-//! Sends one request and reads its answer.
+//! Sends one request to the API server and parses the response.
 //!
-//! Not by kube's own methods, because an error of theirs has lost the answer's headers, and with them
-//! how long the API server asks to wait.
+//! kube's own methods are not used, because their errors drop the response headers, including
+//! `Retry-After`.
 
 use std::{fmt, time::Duration};
 
@@ -24,14 +24,14 @@ use crate::{
     retry_after,
 };
 
-/// How long one read may take.
+/// The timeout of one read.
 pub(super) const PATIENCE: Duration = Duration::from_secs(10);
-/// The wait before a call that the API server throttled without saying for how long.
+/// The delay after a 429 without `Retry-After`.
 const THROTTLED: Duration = Duration::from_secs(1);
-/// The longest part of an answer without a `Status` that is repeated.
+/// An error body that is not a `Status` is truncated to this length.
 const MAX_MESSAGE: usize = 500;
 
-/// A kind whose objects are in a namespace.
+/// A namespaced kind.
 pub(super) trait Namespaced:
     Resource<DynamicType = (), Scope = Scope> + DeserializeOwned
 {
@@ -39,7 +39,7 @@ pub(super) trait Namespaced:
 
 impl<K: Resource<DynamicType = (), Scope = Scope> + DeserializeOwned> Namespaced for K {}
 
-/// `write the status of Release shop/web-1234567`.
+/// Describes an operation for an error: `write the status of Release shop/web-1234567`.
 pub(super) fn attempt<K: Namespaced>(what: &str, namespace: &str, name: &str) -> String {
     format!("{what} {} {namespace}/{name}", K::kind(&()))
 }
@@ -48,7 +48,7 @@ pub(super) fn path<K: Namespaced>(namespace: &str) -> request::Request {
     request::Request::new(K::url_path(&(), Some(namespace)))
 }
 
-/// Sends requests with a deadline.
+/// Sends requests with a timeout.
 #[derive(Clone)]
 pub(super) struct Sender {
     client: Client,
@@ -67,7 +67,7 @@ impl Sender {
         Self { client, clock, patience }
     }
 
-    /// Sends a request; `attempt` says what is attempted on which object.
+    /// Sends a request. `attempt` names the operation and the object, for errors.
     pub(super) async fn send<T: DeserializeOwned>(
         &self,
         attempt: &str,
@@ -82,7 +82,7 @@ impl Sender {
         })
     }
 
-    /// The same, with `None` for 404.
+    /// Like `send`, but returns `None` for 404.
     pub(super) async fn send_opt<T: DeserializeOwned>(
         &self,
         attempt: &str,
@@ -94,7 +94,7 @@ impl Sender {
         }
     }
 
-    /// Reads an object of a namespace; `None` if there is none.
+    /// Gets a namespaced object, or `None` if it does not exist.
     pub(super) async fn get_opt<K: Namespaced>(
         &self,
         namespace: &str,
@@ -128,7 +128,7 @@ impl Sender {
     }
 }
 
-/// The words of a refusal: a `Status`, or whatever a proxy on the way has to say.
+/// Parses an error body as a `Status`. Any other text, such as a proxy's, becomes the message.
 fn read_status(body: &[u8]) -> Status {
     serde_json::from_slice(body).unwrap_or_else(|_| {
         let text = String::from_utf8_lossy(body);
@@ -136,21 +136,21 @@ fn read_status(body: &[u8]) -> Status {
     })
 }
 
-/// What may follow a refusal. `asked` is for how long the API server asks to wait.
+/// Classifies an error response. `asked` is the delay that the API server asked for.
 fn class_of(status: &Status, asked: Option<Duration>, now: Timestamp) -> Class {
     let until = |wait| Class::Throttled { until: clock::after(now, wait) };
     match (status.code, asked) {
         (429, asked) => until(asked.unwrap_or(THROTTLED)),
         (500.., Some(asked)) => until(asked),
-        // The token is being renewed: it is read again once a minute.
+        // A 401 can mean that the token is being rotated. It is reloaded once a minute.
         (401 | 408 | 500.., _) => Class::Transient,
         _ if namespace_is_gone(status) => Class::Gone,
-        // Where nothing is served under the path, no object is meant: a CRD is missing for now.
+        // A 404 that names no object means that a CRD is missing, which may be temporary.
         (404, _) if status.details.as_ref().is_none_or(|details| details.name.is_empty()) => {
             Class::Transient
         }
         (404 | 409 | 410, _) => Class::Conflict,
-        // An object of that name was made anew.
+        // The object was deleted and recreated under the same name.
         (422, _) if causes(status).iter().any(|cause| cause.field == "metadata.uid") => {
             Class::Conflict
         }
@@ -173,8 +173,8 @@ pub(super) fn causes(status: &Status) -> &[StatusCause] {
     status.details.as_ref().map(|details| details.causes.as_slice()).unwrap_or_default()
 }
 
-/// Has the API server refuse fields that it does not know, instead of dropping them. kube's builder
-/// can say so for patches alone.
+/// Makes the API server reject unknown fields instead of dropping them. kube's request builder
+/// offers this only for patches.
 pub(super) fn strict(
     request: Result<Request<Vec<u8>>, request::Error>,
 ) -> Result<Request<Vec<u8>>, request::Error> {

@@ -1,4 +1,4 @@
-//! Stops another operator: what must run last cannot run beside it.
+//! Stops a running operator, so that the final cleanup does not race with it.
 
 use std::time::Duration;
 
@@ -27,10 +27,7 @@ impl Stopper {
         Self { sender: Sender::new(client, clock, PATIENCE) }
     }
 
-    /// Scales the operator's own Deployment to none; returns how many pods it has.
-    ///
-    /// # Errors
-    /// [`WriteError`].
+    /// Scales the operator's Deployment to zero, and returns how many pods it still has.
     pub async fn scale_to_none(&self, namespace: &str, name: &str) -> Result<u64, WriteError> {
         let attempt = format!("scale Deployment {namespace}/{name} to none");
         let path = Request::new(Deployment::url_path(&(), Some(namespace)));
@@ -40,10 +37,8 @@ impl Stopper {
         Ok(scale.and_then(|scale| scale["status"]["replicas"].as_u64()).unwrap_or(0))
     }
 
-    /// Whether its Lease names a holder: it gives it back as the last thing that it does.
-    ///
-    /// # Errors
-    /// [`WriteError`].
+    /// Whether the operator's Lease has a holder. Releasing it is the last thing that the operator
+    /// does.
     pub async fn is_held(&self, namespace: &str, name: &str) -> Result<bool, WriteError> {
         let lease: Option<Lease> = self.sender.get_opt(namespace, name).await?;
         let holder = lease.and_then(|lease| lease.spec?.holder_identity);

@@ -13,36 +13,37 @@ use kube::{
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-/// Namespaces and names of objects.
+/// A set of `(namespace, name)` pairs.
 pub type Names = HashSet<(String, String)>;
 
-/// What a watch keeps up to date.
+/// A store that a watch keeps up to date.
 pub trait Cache<K> {
-    /// An object was listed, added or changed.
+    /// Stores an object that was listed, added or modified.
     fn put(&mut self, object: K);
     /// An object was deleted.
     fn remove(&mut self, object: &K);
-    /// A list has ended. Objects that it did not name were deleted while nobody watched.
+    /// Called when a list is complete. Objects that are not in `listed` were deleted while no watch
+    /// was running.
     fn retain(&mut self, listed: &Names);
-    /// A request failed. The watch goes on once this has returned.
+    /// Called when a request fails. The watch continues after the future completes.
     fn failed(&mut self, error: Error) -> impl Future<Output = Recovery> + Send;
 }
 
-/// How a watch goes on after an error.
+/// How a watch continues after an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Recovery {
-    /// Where it was, after a back-off.
+    /// Resume from the last resourceVersion, after a back-off.
     Resume,
-    /// With a new list, at once.
+    /// List again at once.
     Relist,
 }
 
-/// Follows all objects that `api` shows, for as long as it is polled.
+/// Keeps `cache` up to date with the objects of `api` until the future is dropped.
 pub async fn watch<K>(api: Api<K>, config: watcher::Config, mut cache: impl Cache<K>)
 where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
 {
-    // kube's own back-off starts over with each list, so it never slows down one that keeps failing.
+    // kube resets its own back-off with each list, so it never slows a list that keeps failing.
     let mut backoff = DefaultBackoff::default();
     loop {
         let mut events = pin!(watcher(api.clone(), config.clone()));
@@ -111,7 +112,8 @@ mod tests {
         retry_after.into_iter().fold(answer, |answer, wait| answer.with("retry-after", wait))
     }
 
-    /// Watches for so many virtual seconds. Returns the requests, and how many objects were listed.
+    /// Watches for `seconds` of virtual time. Returns the requests and the number of listed
+    /// objects.
     async fn watched(answers: Vec<Answer>, seconds: u64) -> (Vec<&'static str>, usize) {
         let server = Server::answering(answers);
         let served = server.clone();

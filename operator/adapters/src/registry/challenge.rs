@@ -1,19 +1,19 @@
-//! `WWW-Authenticate`: what a registry demands.
+//! Parses a registry's `WWW-Authenticate` header.
 
 use http::{HeaderMap, header};
 
-/// What is demanded, as far as Belay can answer it.
+/// The authentication that a registry asks for.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Challenge {
-    /// A token from there.
+    /// A token from the service at `realm`.
     Bearer { realm: String, service: Option<String> },
     /// User and password.
     Basic,
-    /// Nothing that is understood.
+    /// No scheme that Belay supports.
     None,
 }
 
-/// Reads all headers. Where both are offered a token is preferred, as docker does.
+/// Reads all `WWW-Authenticate` headers. Like Docker, it prefers Bearer to Basic.
 pub(crate) fn of(headers: &HeaderMap) -> Challenge {
     let mut basic = false;
     let values = headers.get_all(header::WWW_AUTHENTICATE).iter();

@@ -1,11 +1,11 @@
-//! Credentials of pull secrets.
+//! Registry credentials from pull secrets.
 
 use std::fmt;
 
 use secrecy::{ExposeSecret as _, SecretString};
 use sha2::{Digest as _, Sha256};
 
-/// A user and a password for a registry, with the secret they stand in.
+/// A user name and password for a registry, and the name of the Secret that holds them.
 #[derive(Clone)]
 pub struct PullCredential {
     secret: String,
@@ -14,7 +14,7 @@ pub struct PullCredential {
 }
 
 impl PullCredential {
-    /// A credential; `secret` is the name of the Secret that it comes from.
+    /// `secret` is the name of the Secret that the credential comes from.
     pub fn new(
         secret: impl Into<String>,
         username: impl Into<SecretString>,
@@ -36,7 +36,7 @@ impl PullCredential {
         self.password.expose_secret()
     }
 
-    /// Tells credentials apart without holding them.
+    /// A hash that identifies the credential without containing it.
     pub(crate) fn fingerprint(&self) -> [u8; 32] {
         let mut hash = Sha256::new();
         hash.update(self.username().len().to_le_bytes());

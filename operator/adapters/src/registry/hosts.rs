@@ -1,5 +1,5 @@
-//! Which hosts may be asked: the guard against requests that a tenant makes Belay send into the
-//! cluster.
+//! Decides which hosts Belay may contact, so that a tenant cannot make it send requests into the
+//! cluster's network (SSRF).
 
 use std::{
     fmt,
@@ -11,8 +11,8 @@ use reqwest::Url;
 
 use super::Stage;
 
-/// A host that the operator's configuration names: `HOST[:PORT]`, port 443 unless said otherwise.
-/// With `http://` before it, it may be asked without TLS, by default on port 80.
+/// A host that the operator's configuration allows, as `HOST[:PORT]`. The default port is 443. The
+/// prefix `http://` allows plain HTTP and makes the default port 80.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AllowedHost {
     host: String,
@@ -37,7 +37,7 @@ impl FromStr for AllowedHost {
         if rest.contains(['/', '@', '?', '#', '\\', '*']) {
             return Err(invalid());
         }
-        // The URL parser knows all spellings of a host, and is the one that requests go through.
+        // Requests go through the same URL parser, so every spelling of a host is normalized alike.
         let scheme = if plain { "http" } else { "https" };
         let url: Url = format!("{scheme}://{rest}").parse().map_err(|_| invalid())?;
         let (host, port) = place(&url).ok_or_else(invalid)?;
@@ -45,16 +45,16 @@ impl FromStr for AllowedHost {
     }
 }
 
-/// Why a host is not asked.
+/// Why the policy forbids a request.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// An address of the machine, the link, or a private network.
+    /// The address is not on the public internet.
     #[error("{host} is at an address that is loopback, link-local, private or reserved")]
     Address {
         /// The host.
         host: String,
     },
-    /// The host is named with other ports.
+    /// The host is allowed only on other ports.
     #[error("{host} is allowed, and not on port {port}")]
     Port {
         /// The host.
@@ -62,28 +62,28 @@ pub enum Refusal {
         /// The port.
         port: u16,
     },
-    /// It would be asked without TLS.
+    /// The request would not use TLS.
     #[error("{host} would be asked without TLS")]
     Plain {
         /// The host.
         host: String,
     },
-    /// Only named hosts are asked.
+    /// The policy is closed, and does not list the host.
     #[error("behind the proxy only named hosts are asked, and {host} is not named")]
     Unnamed {
         /// The host.
         host: String,
     },
-    /// The address is none of HTTP, or carries a user.
+    /// The URL is not HTTP or HTTPS, or contains user information.
     #[error("the address is not one that Belay asks")]
     Form,
 }
 
-/// The hosts that are named, and the rule for all others: HTTPS, and public addresses only.
+/// Allows the listed hosts. All others need HTTPS and a public address.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HostPolicy {
     allowed: Vec<AllowedHost>,
-    /// If given, the only other hosts that are asked.
+    /// If set, only these hosts and those in `allowed` may be contacted.
     only: Option<Vec<AllowedHost>>,
 }
 
@@ -93,15 +93,16 @@ impl HostPolicy {
         Self { allowed: allowed.into_iter().collect(), only: None }
     }
 
-    /// Refuses all hosts but the named ones and these. A proxy resolves names itself, so behind one the list
-    /// replaces the check of addresses.
+    /// Forbids all hosts but the allowed ones and `registries`. A proxy resolves names itself, so
+    /// behind a proxy this list replaces the address check.
     #[must_use]
     pub fn closed(self, registries: Vec<AllowedHost>) -> Self {
         Self { only: Some(registries), ..self }
     }
 
-    /// [`HostPolicy::check`], and the list of a closed policy. A token may also come from the domain of a
-    /// listed registry: only such a registry can have named the place.
+    /// Like [`HostPolicy::check`], but also enforces the list of a closed policy. A token may come
+    /// from anywhere in a listed registry's domain, because only that registry can have named the
+    /// realm.
     pub(crate) fn check_at(&self, url: &Url, stage: Stage) -> Result<(), Refusal> {
         self.check(url)?;
         let (Some(only), Some((host, port))) = (&self.only, place(url)) else { return Ok(()) };
@@ -114,11 +115,8 @@ impl HostPolicy {
         if is_listed { Ok(()) } else { Err(Refusal::Unnamed { host }) }
     }
 
-    /// Whether a request to this address may be made. The addresses behind a name are checked when it
-    /// is resolved, by [`HostPolicy::check_address`].
-    ///
-    /// # Errors
-    /// Why not.
+    /// Checks whether a request to this URL is allowed. [`HostPolicy::check_address`] checks a
+    /// name's addresses later, when it is resolved.
     pub fn check(&self, url: &Url) -> Result<(), Refusal> {
         if !url.username().is_empty() || url.password().is_some() {
             return Err(Refusal::Form);
@@ -135,8 +133,8 @@ impl HostPolicy {
             return Ok(());
         }
         if self.names(&host) {
-            // The resolver sees no port; without this the name's private addresses would be open on
-            // every one.
+            // The resolver does not see the port, so without this check every port of the host's
+            // private addresses would be open.
             return Err(Refusal::Port { host, port });
         }
         match address(&host) {
@@ -145,10 +143,7 @@ impl HostPolicy {
         }
     }
 
-    /// Whether an address behind a name may be connected to.
-    ///
-    /// # Errors
-    /// Why not.
+    /// Checks whether Belay may connect to an address that `host` resolved to.
     pub fn check_address(&self, host: &str, address: IpAddr) -> Result<(), Refusal> {
         let host = canonical(host);
         if is_public(address) || self.names(&host) {
@@ -157,14 +152,14 @@ impl HostPolicy {
         Err(Refusal::Address { host })
     }
 
-    /// Whether the very place is named, so that tokens may be fetched there.
+    /// Whether this exact host and port are listed, which permits fetching tokens there.
     pub(crate) fn names_place(&self, url: &Url) -> bool {
         place(url).is_some_and(|(host, port)| {
             self.allowed.iter().any(|it| it.host == host && it.port == port)
         })
     }
 
-    /// The scheme for a registry, `HOST[:PORT]`.
+    /// Returns the URL scheme to use for the registry `HOST[:PORT]`.
     pub(crate) fn scheme(&self, registry: &str) -> &'static str {
         let plain = |url: &Url| {
             let place = place(url);
@@ -186,30 +181,30 @@ impl HostPolicy {
     }
 }
 
-/// Host and port of an address.
+/// Returns the URL's canonical host and its port.
 pub(crate) fn place(url: &Url) -> Option<(String, u16)> {
     let host = url.host_str().filter(|host| !host.is_empty())?;
     Some((canonical(host), url.port_or_known_default()?))
 }
 
-/// Whether two hosts are the same, or in one registrable domain. An address belongs to no domain.
+/// Whether two hosts are equal or share a registrable domain. An IP address has no domain.
 pub(crate) fn same_owner(one: &str, other: &str) -> bool {
     let domain = |host| psl::domain_str(host).filter(|_| address(host).is_none());
     one == other || domain(one).is_some() && domain(one) == domain(other)
 }
 
-/// One spelling for each name.
+/// Lowercases a host name and drops its trailing dot.
 fn canonical(host: &str) -> String {
     host.strip_suffix('.').unwrap_or(host).to_ascii_lowercase()
 }
 
-/// The address that a host is, if it is one.
+/// Parses a host that is an IP address.
 pub(crate) fn address(host: &str) -> Option<IpAddr> {
     let inner = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
     inner.unwrap_or(host).parse().ok()
 }
 
-/// Whether an address is one of the public internet.
+/// Whether an address is on the public internet.
 pub(crate) fn is_public(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(address) => is_public_v4(address),
@@ -220,7 +215,8 @@ pub(crate) fn is_public(address: IpAddr) -> bool {
 fn is_public_v4(address: Ipv4Addr) -> bool {
     let [a, b, c, _] = address.octets();
     let special = match (a, b, c) {
-        // This network, shared between carriers, protocols, benchmarks, relays.
+        // Special-purpose ranges: "this network", IETF protocol assignments, 6to4 relays,
+        // carrier-grade NAT and benchmarking.
         (0, ..) | (192, 0, 0) | (192, 88, 99) => true,
         (100, b, _) => b & 0xc0 == 64,
         (198, b, _) => b & 0xfe == 18,
@@ -241,15 +237,15 @@ fn is_public_v6(address: Ipv6Addr) -> bool {
         is_public_v4(Ipv4Addr::new(a, b, c, d))
     };
     match address.segments() {
-        // Unspecified, loopback, and IPv4 in its two old spellings.
+        // The unspecified address, and IPv4-compatible and IPv4-mapped addresses.
         [0, 0, 0, 0, 0, 0 | 0xffff, high, low] if address != Ipv6Addr::LOCALHOST => {
             embedded(high, low)
         }
-        // NAT64, and 6to4.
+        // NAT64 and 6to4 embed an IPv4 address too.
         [0x64, 0xff9b, 0, 0, 0, 0, high, low] | [0x2002, high, low, ..] => embedded(high, low),
-        // Teredo, and documentation.
+        // Teredo and the documentation range.
         [0x2001, 0 | 0xdb8, ..] => false,
-        // Global unicast is 2000::/3; all else is local, multicast or not assigned.
+        // Global unicast is 2000::/3. Everything else is local, multicast or unassigned.
         [first, ..] => first & 0xe000 == 0x2000,
     }
 }

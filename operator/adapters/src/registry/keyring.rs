@@ -1,8 +1,8 @@
-//! Which credentials a kubelet would try for an image, in its order.
+//! Selects the credentials that a kubelet would try for an image, in the same order.
 //!
-//! The rules are those of `k8s.io/kubernetes/pkg/credentialprovider`, with one exception: there a
-//! key's path is a plain prefix, so that `ghcr.io/org` also serves `ghcr.io/org-evil`. Here it ends at
-//! a slash.
+//! The rules are those of `k8s.io/kubernetes/pkg/credentialprovider`, with one exception. The
+//! kubelet treats a key's path as a plain prefix, so `ghcr.io/org` also matches `ghcr.io/org-evil`.
+//! Here the prefix must end at a slash.
 
 use k8s_openapi::api::core::v1::{LocalObjectReference, PodSpec, ServiceAccount};
 
@@ -11,16 +11,16 @@ use super::{Image, PullCredential, PullSecret};
 /// The credentials of all pull secrets of a pod.
 #[derive(Debug, Default)]
 pub struct Keyring {
-    /// Keys from the most specific, each with its credentials in the order of the secrets.
+    /// Most specific key first. Each key's credentials are in the order of their Secrets.
     index: Vec<(Key, Vec<PullCredential>)>,
 }
 
 impl Keyring {
-    /// A keyring of secrets, in the order of [`Keyring::secrets`].
+    /// `secrets` must be in the order of [`Keyring::secrets`].
     pub fn new(secrets: impl IntoIterator<Item = PullSecret>) -> Self {
         let mut index: Vec<(Key, Vec<PullCredential>)> = Vec::new();
         for (text, credential) in secrets.into_iter().flat_map(|secret| secret.entries) {
-            // What is no key is ignored, as there.
+            // Like the kubelet, ignore invalid keys.
             let Some(key) = Key::parse(&text) else { continue };
             match index.iter_mut().find(|(other, _)| *other == key) {
                 Some((_, credentials)) => credentials.push(credential),
@@ -31,9 +31,9 @@ impl Keyring {
         Self { index }
     }
 
-    /// The names of the Secrets that belong in it, all of the pod's own namespace: those of the pod,
-    /// or, only where it names none, those of its ServiceAccount, which admission would copy into it.
-    /// One that does not exist is passed over, as by a kubelet.
+    /// Returns the names of a pod's pull secrets, which are in the pod's namespace. If the pod
+    /// names none, they are those of its ServiceAccount, which admission would copy into the pod.
+    /// Callers skip missing Secrets, as the kubelet does.
     pub fn secrets(pod: &PodSpec, account: Option<&ServiceAccount>) -> Vec<String> {
         let named = |list: &Option<Vec<LocalObjectReference>>| list.clone().unwrap_or_default();
         let mut list = named(&pod.image_pull_secrets);
@@ -43,7 +43,7 @@ impl Keyring {
         list.into_iter().map(|it| it.name).filter(|name| !name.is_empty()).collect()
     }
 
-    /// The credentials for an image, in the order in which they are tried. None at all is anonymous.
+    /// Returns the credentials to try for an image, in order. An empty list means anonymous access.
     pub fn lookup(&self, image: &Image) -> Vec<PullCredential> {
         let (registry, path) = (image.registry(), format!("/{}", image.repository()));
         let matching = |(key, _): &&(Key, _)| key.matches(registry, &path);
@@ -61,7 +61,7 @@ impl Keyring {
     }
 }
 
-/// `HOST[:PORT][/PATH]`; a label of the host may have `*`.
+/// A key of a pull secret: `HOST[:PORT][/PATH]`. The host's labels may contain `*`.
 #[derive(Debug, PartialEq, Eq)]
 struct Key {
     text: String,
@@ -125,7 +125,7 @@ fn split_port(authority: &str) -> (&str, Option<&str>) {
     }
 }
 
-/// Whether a label fits a pattern in which `*` stands for any text.
+/// Whether a DNS label matches a pattern in which `*` matches any text.
 fn fits(glob: &str, label: &str) -> bool {
     let Some((head, mut rest)) = glob.split_once('*') else { return glob == label };
     let Some(mut label) = label.strip_prefix(head) else { return false };

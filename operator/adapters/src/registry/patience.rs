@@ -1,23 +1,24 @@
-//! Hosts that asked for patience.
+//! Remembers which hosts have throttled Belay, and until when.
 
 use std::collections::HashMap;
 
 use jiff::Timestamp;
 
-/// A host, and who asked it: limits belong to an account, or to the address for those who have none.
+/// A host and a credential's fingerprint. Rate limits apply per account, or per IP address for
+/// anonymous requests.
 type Bucket = (String, Option<[u8; 32]>);
 
-/// Entries that are kept; each is a host that refused within the last day.
+/// The maximum number of entries. Each expires within a day.
 const LIMIT: usize = 10_000;
 
-/// From when on a host may be called again.
+/// When each throttled host may be called again.
 #[derive(Debug, Default)]
 pub(crate) struct Patience {
     until: HashMap<Bucket, Timestamp>,
 }
 
 impl Patience {
-    /// Until when the host must not be called.
+    /// Returns the end of the delay, if the host must not be called now.
     pub(crate) fn closed(
         &self,
         host: &str,
@@ -27,7 +28,7 @@ impl Patience {
         self.until.get(&(host.to_owned(), who)).copied().filter(|until| now < *until)
     }
 
-    /// Remembers what a host asked for.
+    /// Records a delay that a host asked for.
     pub(crate) fn note(
         &mut self,
         host: &str,

@@ -1,4 +1,4 @@
-//! For which platforms an image is.
+//! Reads the platforms that an image supports.
 
 use std::sync::PoisonError;
 
@@ -13,16 +13,14 @@ use super::{
 use crate::object::Object;
 
 const CACHED: usize = 4096;
-/// An index that lists more is not worth its memory, and counts as one that does not say.
+/// An index with more platforms counts as unrestricted, to limit the cache's size.
 const MOST_PLATFORMS: usize = 64;
 
 impl Registry {
-    /// The platforms of a manifest that [`Registry::head`] found: those an index lists, or the one that
-    /// the configuration of a single image names. Every answer is checked against its digest, and read
-    /// once. The list is empty if an index does not say.
-    ///
-    /// # Errors
-    /// What stood in the way.
+    /// Returns the platforms of a manifest that [`Registry::head`] found: those that an index
+    /// lists, or the one in a single image's configuration. Responses are verified against their
+    /// digests, and the result is cached. An empty list means that the index does not restrict the
+    /// platform.
     pub async fn platforms(
         &self,
         image: &Image,
@@ -56,7 +54,7 @@ impl Registry {
         }
         let config = match serde_json::from_slice::<OciManifest>(&reply.body) {
             Ok(OciManifest::ImageIndex(index)) => {
-                // An entry without a platform may be for any, unless it is an attestation.
+                // An entry without a platform may run on any, unless it is an attestation.
                 let is_open = index.manifests.iter().any(|entry| {
                     entry.platform.is_none()
                         && entry
@@ -71,7 +69,7 @@ impl Registry {
                         architecture: it.architecture.to_string(),
                         variant: it.variant,
                     })
-                    // Attestations stand in an index under this name.
+                    // Attestations are listed with this OS.
                     .filter(|it| it.os != "unknown")
                     .collect();
                 platforms.sort();
@@ -102,7 +100,7 @@ impl Registry {
     }
 }
 
-/// The digest becomes part of a path.
+/// Validates a digest before it becomes part of a URL path.
 fn is_sha256(text: &str) -> bool {
     text.strip_prefix("sha256:")
         .is_some_and(|digits| digits.len() == 64 && digits.bytes().all(|b| b.is_ascii_hexdigit()))

@@ -1,4 +1,4 @@
-//! Pull secrets: `kubernetes.io/dockerconfigjson` and the older `kubernetes.io/dockercfg`.
+//! Parses pull secrets: `kubernetes.io/dockerconfigjson` and the older `kubernetes.io/dockercfg`.
 
 use std::fmt;
 
@@ -13,19 +13,18 @@ use serde_json::{Map, Value};
 use super::PullCredential;
 use crate::object::Object;
 
-/// With padding or without, as docker and people write it.
+/// Accepts base64 with or without padding, because both occur in practice.
 const BASE64: GeneralPurpose = GeneralPurpose::new(
     &alphabet::STANDARD,
     GeneralPurposeConfig::new().with_decode_padding_mode(DecodePaddingMode::Indifferent),
 );
 
-/// What a pull secret says: keys as they are written there, in their order, with credentials.
+/// The registry keys of a pull secret, as written and in order, with their credentials.
 pub struct PullSecret {
     pub(crate) entries: Vec<(String, PullCredential)>,
 }
 
-/// A pull secret that a kubelet cannot read either. It fails the pull, also where other secrets would
-/// do.
+/// A malformed pull secret. A kubelet fails the pull on it too, even if another secret would work.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("read the pull secret {secret:?}: {problem}")]
 pub struct UnreadableSecret {
@@ -41,10 +40,10 @@ impl UnreadableSecret {
 }
 
 impl PullSecret {
-    /// Reads a Secret. One of another type has no entries, as for a kubelet.
+    /// Parses a Secret. As for the kubelet, a Secret of another type has no entries.
     ///
     /// # Errors
-    /// [`UnreadableSecret`], which quotes nothing of the content.
+    /// [`UnreadableSecret`], which never quotes the content.
     pub fn read(secret: &Secret) -> Result<Self, UnreadableSecret> {
         let name = secret.metadata.name.clone().unwrap_or_default();
         let data = |key: &str| Some(&secret.data.as_ref()?.get(key)?.0).filter(|it| !it.is_empty());
@@ -59,7 +58,7 @@ impl PullSecret {
         Self::of(&name, entries.unwrap_or_else(|| Ok(Map::new())))
     }
 
-    /// Reads a `dockerconfigjson` file.
+    /// Parses a `dockerconfigjson` file.
     pub(super) fn parse(name: &str, text: &str) -> Result<Self, UnreadableSecret> {
         Self::of(name, config_json(text.as_bytes()))
     }
@@ -101,7 +100,8 @@ fn config(bytes: &[u8]) -> Result<Map<String, Value>, &'static str> {
     serde_json::from_slice(bytes).map_err(|_| NO_JSON)
 }
 
-/// User and password of an entry; `None` where it has neither, such as one for a credential helper.
+/// Returns an entry's user name and password, or `None` if it has neither, as with a credential
+/// helper.
 fn entry(entry: Value) -> Result<Option<(String, String)>, &'static str> {
     #[derive(Deserialize, Default)]
     struct Entry {
@@ -125,7 +125,7 @@ fn decode(auth: &str) -> Result<(String, String), &'static str> {
     let bytes = BASE64.decode(text).map_err(|_| PROBLEM)?;
     let text = String::from_utf8(bytes).map_err(|_| PROBLEM)?;
     let (username, password) = text.split_once(':').ok_or(PROBLEM)?;
-    // docker pads with NUL, shells append a newline.
+    // Docker pads with NUL, and shells append a newline.
     let password = password.trim_end_matches(['\0', '\n', '\r']);
     Ok((username.to_owned(), password.to_owned()))
 }

@@ -1,4 +1,4 @@
-//! Where a token may be fetched. The registry chooses the place, and the credential goes there.
+//! Validates token realms. The registry chooses the realm, and the credential is sent there.
 
 use reqwest::Url;
 
@@ -7,12 +7,12 @@ use super::{
     hosts::{place, same_owner},
 };
 
-/// Checks the place that a registry names: HTTPS unless the configuration permits otherwise, on the
-/// registry's own host, in its registrable domain, or at a place that the configuration names.
-/// Without a credential there is nothing to steal, and any host that the policy allows will do.
+/// Checks the realm that a registry names against the host policy. To receive a credential, the
+/// realm must also be on the registry's host, in its registrable domain, or listed in the
+/// configuration. An anonymous request has nothing to leak, so any allowed host will do.
 ///
 /// # Errors
-/// `None` where it belongs to somebody else, else what the policy says against it.
+/// `None` if the realm belongs to someone else, otherwise the host policy's refusal.
 pub(crate) fn check(
     hosts: &HostPolicy,
     registry: &Url,

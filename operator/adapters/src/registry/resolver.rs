@@ -1,5 +1,5 @@
-//! Names are resolved here, and connected to only at the addresses that were checked: a name that
-//! answers otherwise the second time is not asked a second time.
+//! Resolves a name once and hands the checked addresses to the connection, so that DNS rebinding
+//! cannot bypass the host policy.
 
 use std::{
     fmt, io,
@@ -14,7 +14,7 @@ use super::HostPolicy;
 
 type Resolved = BoxFuture<'static, io::Result<Vec<IpAddr>>>;
 
-/// What turns a name into addresses. Tests hand in one of their own.
+/// Resolves a name to addresses. Tests supply their own.
 #[derive(Clone)]
 pub struct Lookup(Arc<dyn Fn(String) -> Resolved + Send + Sync>);
 
@@ -42,10 +42,10 @@ impl fmt::Debug for Lookup {
     }
 }
 
-/// A resolver that gives out no address which the policy refuses.
+/// A resolver that fails if the host policy forbids an address.
 pub(crate) struct CheckedResolver {
     pub(crate) hosts: Arc<HostPolicy>,
-    /// The name of the proxy, which may have any address.
+    /// The proxy's host name, which may resolve to any address.
     pub(crate) proxy: Option<String>,
     pub(crate) lookup: Lookup,
 }
@@ -57,7 +57,8 @@ impl Resolve for CheckedResolver {
         Box::pin(async move {
             let mut addresses = Vec::new();
             for address in found.await? {
-                // One bad address spoils the name: which of them is used is not ours to choose.
+                // One forbidden address fails the lookup, because the connector may pick any of
+                // them.
                 if !is_proxy {
                     hosts.check_address(name.as_str(), address)?;
                 }

@@ -1,7 +1,8 @@
-//! Leader election on the operator's Lease, by compare-and-swap and the monotonic clock.
+//! Leader election on the operator's Lease, using compare-and-swap and the monotonic clock.
 //!
-//! A leader counts its time from before it sent a renewal, and a standby from after it saw one. So the leader
-//! stops before the standby starts, whatever the clocks of their nodes say.
+//! The leader measures its term from before it sends a renewal, and a standby from after it sees
+//! one. The leader therefore stops before a standby takes over, whatever their nodes' wall clocks
+//! say.
 
 use std::time::Duration;
 
@@ -31,7 +32,7 @@ use crate::{
     },
 };
 
-/// How often a standby looks at the Lease, and how soon a request that failed is repeated.
+/// How often a standby polls the Lease, and the delay before a failed request is retried.
 pub const LEASE_RETRY: Duration = Duration::from_secs(2);
 
 /// Which Lease, and whose.
@@ -41,13 +42,13 @@ pub struct LeaseTerms {
     pub namespace: String,
     /// Its name.
     pub name: String,
-    /// The name of the operator's pod. A container that restarts in it leads again at once.
+    /// The name of the operator's pod. A restarted container in the same pod leads again at once.
     pub holder: String,
-    /// For how many whole seconds it holds. It is renewed every third of that.
+    /// The lease duration, in whole seconds. The leader renews three times per duration.
     pub duration: Duration,
 }
 
-/// Takes part in the election. Dropping it leaves the Lease to expire.
+/// A running leader election. Dropping it leaves the Lease to expire.
 #[derive(Debug)]
 pub struct Election {
     lead: Lead,
@@ -56,7 +57,7 @@ pub struct Election {
 }
 
 impl Election {
-    /// Starts on the current runtime. What fails is logged and tried again.
+    /// Spawns the election on the current runtime. Failed requests are logged and retried.
     pub fn start(client: Client, clock: Clock, terms: LeaseTerms) -> Self {
         let (role, lead) = watch::channel(Role::Unknown);
         let (stop, stopped) = oneshot::channel();
@@ -71,7 +72,7 @@ impl Election {
         self.lead.clone()
     }
 
-    /// Gives the Lease back, so that a successor need not wait for it to expire.
+    /// Releases the Lease, so that a successor need not wait for it to expire.
     pub async fn release(mut self) -> Result<(), WriteError> {
         drop(self.stop);
         self.task.join_next().await.and_then(Result::ok).unwrap_or(Ok(()))
@@ -83,7 +84,7 @@ struct Candidate {
     clock: Clock,
     terms: LeaseTerms,
     role: watch::Sender<Role>,
-    /// The resourceVersion at which another holder was last seen, and when its time is over.
+    /// The resourceVersion at which another holder was last seen, and when that holder's term ends.
     rival: Option<(Option<String>, Instant)>,
 }
 
@@ -92,7 +93,7 @@ impl Candidate {
         loop {
             let (begun, renewal) = (Instant::now(), self.terms.duration / 3);
             let mut wait = LEASE_RETRY.min(renewal);
-            // A renewal is not broken off: it might reach the server after the release.
+            // Never cancel a renewal: it could reach the server after the Lease is released.
             match self.campaign().await {
                 Ok(role) => {
                     self.role.send_replace(role.clone());
@@ -139,14 +140,14 @@ impl Candidate {
                 ));
             }
             None if version.is_some() => self.rival = None,
-            // Unchanged, or deleted while its holder may not know that yet.
+            // The Lease is unchanged, or was deleted and its holder may not know yet.
             _ => {}
         }
         if self.rival.as_ref().is_some_and(|(_, over)| now < *over) {
             return Ok(Role::Standby);
         }
         self.write(&renewed(&lease, &self.terms, self.clock.now())).await?;
-        // The last fifth is for requests that are still on their way.
+        // Keep the last fifth of the term for requests that are still in flight.
         Ok(Role::Leader { until: now + self.terms.duration * 4 / 5 })
     }
 
@@ -154,7 +155,7 @@ impl Candidate {
         self.sender.get_opt(&self.terms.namespace, &self.terms.name).await
     }
 
-    /// Creates the Lease, or replaces it if it is still the one that was read.
+    /// Creates the Lease, or replaces it if it has not changed since it was read.
     async fn write(&self, lease: &Lease) -> Result<(), WriteError> {
         let LeaseTerms { namespace, name, .. } = &self.terms;
         let (path, params) = (path::<Lease>(namespace), PostParams::default());
@@ -172,7 +173,7 @@ impl Candidate {
     }
 }
 
-/// The Lease after a renewal at `now`.
+/// Returns the Lease as renewed at `now`.
 fn renewed(lease: &Lease, terms: &LeaseTerms, now: Timestamp) -> Lease {
     let mut lease = lease.clone();
     let spec = lease.spec.get_or_insert_with(LeaseSpec::default);
@@ -188,7 +189,7 @@ fn renewed(lease: &Lease, terms: &LeaseTerms, now: Timestamp) -> Lease {
     lease
 }
 
-/// The Lease without a holder; `None` if the holder is somebody else.
+/// Returns the Lease without a holder, or `None` if this process does not hold it.
 fn released(mut lease: Lease, terms: &LeaseTerms) -> Option<Lease> {
     let spec = lease.spec.as_mut()?;
     if spec.holder_identity.as_ref() != Some(&terms.holder) {

@@ -1,4 +1,4 @@
-//! Whether this process leads, and the fence that keeps it from writing when it does not.
+//! This process's role in the election, and the fence that stops it from writing unless it leads.
 
 use std::{future::poll_fn, pin::pin, task::Poll};
 
@@ -14,19 +14,19 @@ pub enum Role {
     Unknown,
     /// Another process leads.
     Standby,
-    /// This one was the last to hold the Lease.
+    /// This process was the last to renew the Lease.
     Leader {
-        /// Until when it may write without another renewal.
+        /// It may write until then without another renewal.
         until: Instant,
     },
-    /// It led, and another has taken over. This is final.
+    /// This process led, and another has taken over. The state is final.
     Replaced {
         /// The new holder.
         by: String,
     },
 }
 
-/// A view of the election.
+/// A handle for following this process's role.
 #[derive(Debug, Clone)]
 pub struct Lead(pub(super) watch::Receiver<Role>);
 
@@ -36,13 +36,13 @@ impl Lead {
         matches!(*self.0.borrow(), Role::Leader { until } if Instant::now() < until)
     }
 
-    /// Waits for a role; `None` if the election ends without it.
+    /// Waits for a matching role. Returns `None` if the election ends first.
     pub async fn until(&self, is_wanted: impl FnMut(&Role) -> bool) -> Option<Role> {
         self.0.clone().wait_for(is_wanted).await.ok().map(|role| role.clone())
     }
 
-    /// Does `work` only while this process leads. That is checked whenever it goes on, because the process
-    /// may have been frozen in the middle.
+    /// Runs `work` while this process leads, and returns `None` once it does not. Leadership is
+    /// checked on every poll, because the process may have been suspended in between.
     pub async fn during<T>(&self, work: impl Future<Output = T>) -> Option<T> {
         let mut work = pin!(work);
         poll_fn(
@@ -51,7 +51,7 @@ impl Lead {
         .await
     }
 
-    /// A client that only reads unless this process leads.
+    /// Wraps `client` so that anything but a GET fails unless this process leads.
     pub fn fence(&self, client: Client) -> Client {
         let (lead, namespace) = (self.clone(), client.default_namespace().to_owned());
         let send = move |request: Request<Body>| {

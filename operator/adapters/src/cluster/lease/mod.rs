@@ -1,5 +1,5 @@
-//! Leases: this operator's own, which elects its leader, and those of other installations,
-//! which tell whether they live.
+//! Leases: this operator's own elects its leader, and those of other installations show whether
+//! they are running.
 
 mod election;
 mod lead;

@@ -1,4 +1,4 @@
-//! Whether other instances live, by what we have seen of their Leases.
+//! Tells from their Leases whether other installations are running.
 
 use std::{
     collections::BTreeMap,
@@ -16,36 +16,36 @@ use crate::{
     cluster::send::{PATIENCE, Sender},
 };
 
-/// For how long a Lease holds that does not say so itself, as Kubernetes' own do.
+/// Assumed for a Lease without `leaseDurationSeconds`. Kubernetes' own components use the same.
 const DURATION: Duration = Duration::from_secs(15);
 
-/// What is known of another instance.
+/// The state of another installation's Lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LeaseState {
-    /// Its Lease has a holder and has changed lately.
+    /// The Lease has a holder and changed recently.
     Held {
-        /// After so long it has not, unless it changes before.
+        /// The time until it expires, unless it is renewed.
         wait: Duration,
     },
-    /// It has no Lease, its Lease has no holder, or it has not changed for as long as it holds while
-    /// we looked.
+    /// The Lease is missing, has no holder, or was seen unchanged for its whole duration.
     NotHeld,
-    /// That could not be read. It counts as held.
+    /// The Lease could not be read, so it counts as held.
     Unknown {
-        /// Why, in words for people.
+        /// A message for users.
         why: String,
     },
 }
 
 impl LeaseState {
-    /// Whether the instance must be left alone.
+    /// Whether the installation may still be running.
     pub fn is_held(&self) -> bool {
         !matches!(self, Self::NotHeld)
     }
 }
 
-/// Looks at the Leases of other instances. The times in them are never compared with a clock of
-/// ours: one that has not changed for its whole duration by our monotonic clock is held no more.
+/// Observes the Leases of other installations. Their timestamps come from other clocks and are
+/// never compared with ours. A Lease expires once it has been unchanged for its whole duration on
+/// our monotonic clock.
 #[derive(Debug, Clone)]
 pub struct LeaseObserver {
     sender: Sender,
@@ -53,7 +53,7 @@ pub struct LeaseObserver {
     least: Duration,
 }
 
-/// A Lease as it was seen.
+/// The fields of a Lease that are compared between reads.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Record {
     uid: String,
@@ -76,16 +76,16 @@ impl LeaseObserver {
         Self { sender, seen: Arc::default(), least: Duration::ZERO }
     }
 
-    /// Counts each Lease as held for at least so long, whatever its own duration.
+    /// Sets a minimum for the duration of every Lease.
     #[must_use]
     pub fn at_least(self, least: Duration) -> Self {
         Self { least, ..self }
     }
 
-    /// Looks at the Lease of an instance, `NAMESPACE/NAME`.
+    /// Reads the Lease of `instance`, which has the form `NAMESPACE/NAME`.
     pub async fn look(&self, instance: &str) -> LeaseState {
         let Some((namespace, name)) = instance.split_once('/') else { return LeaseState::NotHeld };
-        // Nothing else can be the name of a Lease.
+        // No Lease can have an invalid name.
         if !is_dns1123_subdomain(namespace) || !is_dns1123_subdomain(name) {
             return LeaseState::NotHeld;
         }
@@ -166,7 +166,7 @@ mod tests {
         let see = |lease: Option<&Lease>, seconds| {
             leases.see("a/b", lease, start + Duration::from_secs(seconds))
         };
-        // However old the time in it is: it is of another clock.
+        // The age of `renewTime` does not matter, because it comes from another clock.
         assert_eq!(see(Some(&held("00:00:00")), 0), wait(30));
         assert_eq!(see(Some(&held("00:00:00")), 29), wait(1));
         assert_eq!(see(Some(&held("00:00:10")), 29), wait(30), "it was renewed");

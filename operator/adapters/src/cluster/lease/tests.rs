@@ -1,4 +1,4 @@
-//! Elections in virtual time, against a server that has nothing but one Lease.
+//! Elections in virtual time, against a fake server that stores one Lease.
 
 use std::{
     sync::{Arc, Mutex},
@@ -60,7 +60,7 @@ struct Pod {
     plan: FaultPlan,
 }
 
-/// Who leads after so many seconds. Two never do.
+/// Returns which pods lead after `seconds`, and asserts that two never lead at once.
 async fn leaders<const N: usize>(pods: [&Pod; N], seconds: u32) -> [bool; N] {
     let leading = || pods.map(|pod| pod.election.lead().holds());
     let mut ticks = tokio::time::interval(Duration::from_millis(250));

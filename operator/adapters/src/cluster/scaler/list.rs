@@ -1,4 +1,4 @@
-//! All claims of a cluster, or of a namespace, read at once.
+//! Lists all pause claims in a cluster or a namespace.
 
 use belay_engine::observed::ClaimFacts;
 use kube::{
@@ -9,28 +9,28 @@ use kube::{
 use super::{PauseKeys, ScaledObject, Scalers};
 use crate::cluster::WriteError;
 
-/// ScaledObjects of a page.
+/// The page size of the list.
 const PAGE: u32 = 100;
 
-/// A ScaledObject with a pause that was claimed.
+/// A ScaledObject with a claimed pause, or the remains of one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
     /// Its namespace.
     pub namespace: String,
     /// The claim.
     pub claim: ClaimFacts,
-    /// Whether our manager owns any of it.
+    /// Whether our field manager owns any of the pause's annotations.
     pub is_owned: bool,
-    /// Annotations that are left of a claim of which our manager owns nothing any more.
+    /// Annotations that remain from a claim, and that our field manager no longer owns.
     pub left_over: Vec<String>,
 }
 
 impl Scalers {
-    /// All ScaledObjects with a pause that was claimed, or that an earlier operator left, or what is
-    /// left of one. None in a cluster without KEDA.
+    /// Lists the ScaledObjects that have a claimed pause, a pause from an earlier operator, or
+    /// leftover claim annotations. The list is empty in a cluster without KEDA.
     ///
     /// # Errors
-    /// [`WriteError`]: they could not be listed.
+    /// The list request failed.
     pub async fn claimed(&self, namespace: Option<&str>) -> Result<Vec<Found>, WriteError> {
         let path = Request::new(ScaledObject::url_path(&(), namespace));
         let mut params = ListParams::default().limit(PAGE);
@@ -39,7 +39,7 @@ impl Scalers {
             let request = path.list(&params);
             let page =
                 self.sender.send_opt::<ObjectList<ScaledObject>>("list ScaledObjects", request);
-            // There is no object in its path, so 404 means that nothing is served under it.
+            // The path names no object, so 404 means that the CRD is not installed.
             let Some(page) = page.await? else { return Ok(Vec::new()) };
             found.extend(page.items.iter().filter_map(|one| self.keys.found(one)));
             match page.metadata.continue_.filter(|token| !token.is_empty()) {

@@ -1,5 +1,5 @@
-//! KEDA's ScaledObjects: what is kept of each, what a fresh read of one and of its HPA shows, and by
-//! which keys and manager pauses of this operator are told from those of others.
+//! KEDA's ScaledObjects: their cached form, fresh reads of one and its HPA, and the annotations and
+//! field manager that identify this operator's pauses.
 
 mod list;
 mod object;

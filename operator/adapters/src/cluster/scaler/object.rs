@@ -1,4 +1,4 @@
-//! A ScaledObject as far as pauses go: its annotations, and who owns them.
+//! The pause annotations of a ScaledObject, and who owns them.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 pub(crate) const KINDS: [PauseKind; 4] =
     [PauseKind::Paused, PauseKind::ScaleIn, PauseKind::ScaleOut, PauseKind::Replicas];
 
-/// Whether a pause of this kind keeps pods from being scaled away.
+/// Whether a pause of this kind prevents scaling in.
 pub(crate) fn holds_scale_in(kind: PauseKind) -> bool {
     match kind {
         PauseKind::Paused | PauseKind::ScaleIn | PauseKind::Replicas => true,
@@ -28,8 +28,8 @@ pub(crate) fn holds_scale_in(kind: PauseKind) -> bool {
     }
 }
 
-/// A ScaledObject, of which only the metadata is read: of a thousand of them nothing else stays in
-/// memory, not even for a moment.
+/// A ScaledObject's metadata. Spec and status are never deserialized, so that a list of thousands
+/// takes little memory.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ScaledObject {
     /// Its metadata.
@@ -66,16 +66,16 @@ impl Resource for ScaledObject {
     }
 }
 
-/// How pauses of this operator are told from those of others.
+/// The annotation keys and the field manager that identify this operator's pauses.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PauseKeys {
-    /// The whole key of the annotation `pause-owner`.
+    /// The key of the annotation `pause-owner`, with its prefix.
     pub owner: String,
-    /// The whole key of the annotation `pause-expires`.
+    /// The key of the annotation `pause-expires`, with its prefix.
     pub expires: String,
     /// The field manager that writes pauses.
     pub manager: String,
-    /// Whole keys by which an earlier operator marked its own pauses.
+    /// The annotation keys with which an earlier operator marked its pauses.
     pub marks: Vec<String>,
 }
 
@@ -90,23 +90,25 @@ impl PauseKeys {
         }
     }
 
-    /// Whether an annotation of this key has to do with pauses.
+    /// Whether `key` is one of KEDA's or Belay's pause annotations.
     pub fn is_of_pauses(&self, key: &str) -> bool {
         let keda = KINDS.iter().any(|kind| kind.key() == key);
         keda || key == self.owner || key == self.expires || self.marks.iter().any(|it| it == key)
     }
 
-    /// The pause that is claimed on a ScaledObject, or that an earlier operator left there.
+    /// Returns the pause that Belay has claimed on a ScaledObject, or that an earlier operator
+    /// left.
     ///
-    /// What our manager owns nothing of is no claim, whatever its annotations say: somebody who
-    /// applies what he once read writes them too, and he alone can take them away.
+    /// Annotations alone are not a claim: our field manager must own at least one of them. Someone
+    /// who applies an old copy of the object writes them too, and only their manager can remove
+    /// them.
     pub fn claim(&self, metadata: &ObjectMeta) -> Option<ClaimFacts> {
         let owned = self.owned(metadata);
         let facts = self.facts(metadata)?;
         (!owned.is_empty() || !facts.marks.is_empty()).then_some(facts)
     }
 
-    /// What stands there, whoever owns it.
+    /// Reads the claim's annotations, whoever owns them.
     pub(super) fn facts(&self, metadata: &ObjectMeta) -> Option<ClaimFacts> {
         let annotations = metadata.annotations.as_ref()?;
         let marks: Vec<String> =
@@ -128,14 +130,14 @@ impl PauseKeys {
         })
     }
 
-    /// Whether our manager owns anything of a pause.
+    /// Whether our field manager owns any pause annotation.
     pub(super) fn owns_any(&self, metadata: &ObjectMeta) -> bool {
         !self.owned(metadata).is_empty()
     }
 
-    /// Annotations that are left of a claim where our manager owns nothing: somebody has applied what
-    /// he once read, or the object has lost its entries of managers. Only in the latter case KEDA's
-    /// annotation is known to be nobody's.
+    /// Returns the claim annotations that remain although our field manager owns none of them.
+    /// Either someone applied an old copy of the object, or the object lost its `managedFields`.
+    /// Only in the second case is KEDA's annotation known to have no owner, and included.
     pub(super) fn left_over(&self, metadata: &ObjectMeta) -> Vec<String> {
         let Some(annotations) = &metadata.annotations else { return Vec::new() };
         let mut keys = vec![self.owner.as_str(), self.expires.as_str()];
@@ -148,13 +150,13 @@ impl PauseKeys {
         keys.into_iter().map(ToOwned::to_owned).collect()
     }
 
-    /// The keys of annotations of pauses that our manager owns, alone or with others.
+    /// Returns the keys of the pause annotations that our field manager owns, alone or with others.
     ///
-    /// Operators with another prefix write under the same name, and each is to see only its own: what
-    /// stands beside an owner under another prefix is theirs.
+    /// Operators with another annotation prefix use the same manager name. If the entry owns only
+    /// another prefix's `pause-owner`, the whole pause belongs to that operator.
     fn owned(&self, metadata: &ObjectMeta) -> Vec<String> {
         let entries = metadata.managed_fields.as_deref().unwrap_or_default();
-        // Few objects have an entry of ours: the rest is not decoded.
+        // Few objects have an entry of our manager, so skip decoding the others.
         let is_ours = |entry: &&ManagedFieldsEntry| entry.manager.as_ref() == Some(&self.manager);
         let ours: Vec<_> = entries.iter().filter(is_ours).cloned().collect();
         if ours.is_empty() {
@@ -179,7 +181,7 @@ impl PauseKeys {
         keys.filter(|key| entry.has(&path(key))).map(ToOwned::to_owned).collect()
     }
 
-    /// KEDA's pause annotations of a ScaledObject, with who owns them.
+    /// Returns KEDA's pause annotations on a ScaledObject, with their ownership.
     pub(crate) fn pauses(&self, metadata: &ObjectMeta) -> Vec<PauseKey> {
         let none = BTreeMap::new();
         let annotations = metadata.annotations.as_ref().unwrap_or(&none);
@@ -195,7 +197,7 @@ impl PauseKeys {
             let (ours, others): (Vec<_>, Vec<_>) =
                 answer.owners.iter().partition(|owner| *owner.entry.identity() == us);
             let is_ours = !ours.is_empty();
-            // Whoever's entry cannot be read may own it too.
+            // A manager whose entry cannot be decoded may own it too.
             let may_be_others = !ownership.undecodable().is_empty();
             Some(PauseKey {
                 kind,
@@ -208,7 +210,7 @@ impl PauseKeys {
     }
 }
 
-/// The longest value of a pause annotation that is repeated.
+/// Longer annotation values are truncated.
 const MAX_VALUE: usize = 100;
 
 fn path(key: &str) -> FieldPath {

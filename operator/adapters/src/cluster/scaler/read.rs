@@ -1,4 +1,4 @@
-//! A fresh read of a ScaledObject, and then of its HPA.
+//! Reads a ScaledObject and its HPA from the API server, bypassing the cache.
 
 use belay_engine::observed::{HpaFacts, Scaler, ScalerFacts};
 use k8s_openapi::api::autoscaling::v2::HorizontalPodAutoscaler;
@@ -18,7 +18,7 @@ use crate::{
     },
 };
 
-/// The longest name or policy that is repeated; no valid one is longer.
+/// Longer names and policies are truncated. No valid one is longer.
 const MAX_WORD: usize = 253;
 
 /// Reads ScaledObjects and their HPAs.
@@ -28,8 +28,8 @@ pub struct Scalers {
     pub(super) keys: PauseKeys,
 }
 
-/// An object whose spec and status may have any form: KEDA's versions differ, and what is not where it
-/// is expected is not there.
+/// An object with untyped spec and status, because KEDA's versions differ. A field of an unexpected
+/// shape counts as absent.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Loose {
@@ -44,11 +44,11 @@ impl Scalers {
         Self { sender: Sender::new(client, clock, PATIENCE), keys }
     }
 
-    /// Reads a ScaledObject, and then the HPA that its status names: what the HPA shows is then at
-    /// least as new as what the ScaledObject asks for.
+    /// Reads a ScaledObject, then the HPA that its status names. In this order, the HPA is at least
+    /// as recent as the ScaledObject.
     ///
     /// # Errors
-    /// [`WriteError`]: it could not be read, or its HPA could not. That is never told as absent.
+    /// Either read failed. A failed read is never reported as a missing object.
     pub async fn read(&self, namespace: &str, name: &str) -> Result<Scaler, WriteError> {
         let request = path::<ScaledObject>(namespace).get(name, &GetParams::default());
         let attempt = format!("read ScaledObject {namespace}/{name}");
@@ -58,7 +58,7 @@ impl Scalers {
                 let Some(status) = error.status().filter(|status| status.code == 404) else {
                     return Err(error);
                 };
-                // Where nothing is served under the path, no object is meant.
+                // A 404 that names no object means that the CRD is not installed.
                 let is_served = status.details.as_ref().is_some_and(|it| !it.name.is_empty());
                 return Ok(if is_served { Scaler::Missing } else { Scaler::NoKeda });
             }
@@ -106,7 +106,8 @@ impl Scalers {
     }
 }
 
-/// A Deployment where it does not say. Another group's kind of the same name is another kind.
+/// Returns the kind that the ScaledObject scales, by default `Deployment`. A `Deployment` of
+/// another API group is prefixed with its apiVersion, so that it does not match.
 fn scales_kind(spec: &Value) -> String {
     let kind = word(spec, "/scaleTargetRef/kind").unwrap_or_else(|| "Deployment".to_owned());
     match word(spec, "/scaleTargetRef/apiVersion") {
@@ -117,7 +118,7 @@ fn scales_kind(spec: &Value) -> String {
     }
 }
 
-/// A text that is there and not empty.
+/// Returns the string at `pointer`, unless it is missing or empty.
 fn word(value: &Value, pointer: &str) -> Option<String> {
     let text = value.pointer(pointer)?.as_str()?;
     (!text.is_empty()).then(|| belay_api::limits::clip(text, MAX_WORD))

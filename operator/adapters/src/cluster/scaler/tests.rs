@@ -1,4 +1,4 @@
-//! What is read of a ScaledObject, and what its annotations mean.
+//! Tests of reading a ScaledObject and interpreting its annotations.
 
 use belay_api::annotations::PauseMode;
 use belay_engine::{
@@ -38,7 +38,7 @@ fn entry(manager: &str, operation: &str, keys: &[&str]) -> Value {
     })
 }
 
-/// Metadata with these annotations, all with the value `true`, and entries.
+/// Builds metadata with these annotations, all set to `true`, and these `managedFields` entries.
 fn metadata(annotations: &[&str], entries: &[Value]) -> Value {
     let annotations: serde_json::Map<_, _> =
         annotations.iter().map(|key| ((*key).to_owned(), json!("true"))).collect();
@@ -75,7 +75,7 @@ fn a_claim_says_whose_it_is_until_when_and_how() {
 #[rstest]
 #[case::nothing(&[], &[], false, None)]
 #[case::a_persons_pause(&[PAUSED], &[entry("kubectl", "Update", &[PAUSED])], false, None)]
-// Somebody has applied what he once read.
+// Someone applied an old copy of the object.
 #[case::a_copy_of_a_claim(
     &[SCALE_IN, OWNER], &[entry("kubectl", "Apply", &[SCALE_IN, OWNER])], false, None
 )]
@@ -112,7 +112,7 @@ fn what_our_manager_owns_is_a_claim(
         keys().claim(&meta(metadata(&[OWNER], &[entry(US, "Apply", &[OWNER])]))).unwrap()
     });
     assert_eq!(found.mode, mode);
-    // "true" is no claim that can be read.
+    // "true" does not parse as a claim.
     assert_eq!(found.claim, None);
 }
 

@@ -1,4 +1,5 @@
-//! STS or the Pod Identity agent gives the pod keys, and a request signed with them gets ECR's password.
+//! Gets an ECR password. STS or the Pod Identity agent issues the pod's AWS keys, which sign the
+//! request to ECR.
 
 use std::time::Duration;
 
@@ -28,11 +29,11 @@ const HEADERS: [(&str, &str); 2] = [
 ];
 const BODY: &str = "{}";
 
-/// One token serves the registries of all accounts in a region.
+/// An ECR region. One token is valid for the registries of all accounts in it.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub(super) struct Region {
     name: String,
-    /// The address of ECR's API.
+    /// The URL of ECR's API.
     api: String,
 }
 
@@ -53,7 +54,7 @@ impl Region {
             }
             _ => return None,
         };
-        // Anybody can have a bucket below `s3.amazonaws.com`.
+        // Check both labels, because anyone can create a bucket under `s3.amazonaws.com`.
         let is_region = matches!(name.as_bytes(), [b'a'..=b'z', b'a'..=b'z', b'-', ..]);
         let is_account = account.len() == 12 && account.bytes().all(|one| one.is_ascii_digit());
         (is_region && is_account).then(|| Self { name: name.to_owned(), api })
@@ -89,7 +90,7 @@ fn read(data: &Value) -> Option<Token> {
 }
 
 async fn from_sts(calls: &Calls, registry: &Region) -> Result<Credentials, String> {
-    // A closed network has a private endpoint only in the cluster's own region.
+    // Prefer the cluster's region: an isolated network has a private endpoint only there.
     let region = calls.variable("AWS_REGION").unwrap_or(&registry.name);
     let regional = format!("https://sts.{region}.{}", domain(region));
     let token = calls.token_in("AWS_WEB_IDENTITY_TOKEN_FILE").await?;
@@ -118,7 +119,7 @@ async fn from_agent(calls: &Calls, url: &str) -> Result<Credentials, String> {
 }
 
 fn keys(parts: [Option<&str>; 3], service: &'static str) -> Result<Credentials, String> {
-    // The signing crate panics on text that does not fit into a header.
+    // The signing crate panics on text that is not a valid header value.
     let parts =
         parts.map(|part| part.filter(|text| text.bytes().all(|one| one.is_ascii_graphic())));
     let [Some(id), Some(secret), Some(session)] = parts else { return Err(no_token(service)) };

@@ -1,4 +1,5 @@
-//! Entra ID exchanges the pod's token for an access token, and the registry exchanges that for a password.
+//! Gets an Azure Container Registry password. Entra ID exchanges the pod's token for an access
+//! token, and the registry exchanges that for a refresh token.
 
 use belay_connect::error_chain;
 use jiff::Timestamp;
@@ -12,7 +13,7 @@ use super::{
 use crate::registry::{Registry, Stage};
 
 const ENTRA: &str = "Microsoft Entra ID";
-/// Tells the registry that the password is a refresh token.
+/// This user name tells the registry that the password is a refresh token.
 const USER: &str = "00000000-0000-0000-0000-000000000000";
 
 pub(super) fn owns(host: &str) -> bool {
@@ -34,7 +35,7 @@ pub(super) async fn token(calls: &Calls, registry: &Registry, host: &str) -> Res
             ("client_id", calls.variable("AZURE_CLIENT_ID")?),
             ("client_assertion_type", "urn:ietf:params:oauth:client-assertion-type:jwt-bearer"),
             ("client_assertion", &assertion),
-            // Good for registries only, unlike the scope of the Resource Manager.
+            // This scope grants access only to registries, unlike the Resource Manager's.
             ("scope", "https://containerregistry.azure.net/.default"),
         ],
     );
@@ -53,7 +54,8 @@ pub(super) async fn token(calls: &Calls, registry: &Registry, host: &str) -> Res
     answer["refresh_token"].as_str().and_then(read).ok_or_else(|| no_token(host))
 }
 
-/// Only the token itself says when it expires. Its signature is the registry's business.
+/// Reads the expiry from the token, because the response has none. The registry verifies the
+/// signature, so Belay need not.
 fn read(token: &str) -> Option<Token> {
     let expires = insecure_decode::<Value>(token).ok()?.claims["exp"].as_i64()?;
     Some(Token::new(USER, token, Timestamp::from_second(expires).ok()?))

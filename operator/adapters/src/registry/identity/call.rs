@@ -1,4 +1,4 @@
-//! One request to a token service. No error quotes a token.
+//! Requests to the clouds' token services. Errors never quote a token.
 
 use std::time::Duration;
 
@@ -13,9 +13,10 @@ use crate::{Clock, body, credential_file, egress, registry::Settings};
 const MAX_BYTES: usize = 256 << 10;
 
 pub(super) struct Calls {
-    /// For the agent or metadata server on the node, which no proxy can reach.
+    /// For the node's agent or metadata server, which a proxy cannot reach.
     pub(super) local: Client,
-    /// For the cloud's APIs. Behind a private endpoint they have private addresses.
+    /// For the cloud's APIs. It skips the address check, because private endpoints have private
+    /// addresses.
     pub(super) remote: Client,
     pub(super) clock: Clock,
     environment: Environment,
@@ -45,7 +46,7 @@ impl Calls {
         })
     }
 
-    /// The token in the file that a variable names. The kubelet renews it.
+    /// Reads the token from the file that `variable` names. The kubelet rotates the file.
     pub(super) async fn token_in(&self, variable: &str) -> Result<String, String> {
         let path = self.variable(variable)?;
         match credential_file::read(path.as_ref()).await {
@@ -91,12 +92,13 @@ pub(super) fn form(request: RequestBuilder, pairs: &[(&str, &str)]) -> RequestBu
     request.header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(body)
 }
 
-/// The text of an XML element. Those that are read hold only letters or base64, so nothing is escaped.
+/// Returns the text of an XML element. The elements that Belay reads contain only letters or
+/// base64, so no unescaping is needed.
 pub(super) fn element<'x>(xml: &'x str, name: &str) -> Option<&'x str> {
     Some(xml.split_once(&format!("<{name}>"))?.1.split_once(&format!("</{name}>"))?.0.trim())
 }
 
-/// The one word by which a refusal names its cause, such as `AccessDenied`.
+/// Extracts the code from an error response, such as `AccessDenied`.
 fn error_code(text: &str) -> Option<String> {
     let json: Value = serde_json::from_str(text).unwrap_or_default();
     let named =

@@ -1,4 +1,4 @@
-//! Artifact Registry takes the access token of the metadata server as a password.
+//! Gets an access token from Google's metadata server. Artifact Registry accepts it as a password.
 
 use std::time::Duration;
 

@@ -1,6 +1,7 @@
-//! The pod's identity in its cloud, exchanged for a password of that cloud's registry.
+//! Exchanges the pod's cloud identity for a password for that cloud's registry.
 //!
-//! The variables are those of each cloud's own SDK. They come from the pod, never from a tenant.
+//! The environment variables are the ones that each cloud's SDK uses. They come from the operator's
+//! pod, never from a tenant.
 
 mod aws;
 mod azure;
@@ -21,29 +22,29 @@ use self::call::Calls;
 use super::{Image, PullCredential, Registry, Settings};
 use crate::clock::{after, between};
 
-/// The longest wait after a failed exchange. The first is a second, and each doubles it.
+/// The maximum back-off after a failed exchange. It starts at one second and doubles.
 const LONGEST_WAIT: Duration = Duration::from_mins(1);
-/// A token that expires sooner might not last for a check.
+/// A token that expires within this time is not used, because it might expire during a check.
 const MARGIN: Duration = Duration::from_secs(30);
 const MOST_TOKENS: usize = 256;
 
 /// A cloud.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cloud {
-    /// ECR, by IRSA or EKS Pod Identity.
+    /// ECR, through IRSA or EKS Pod Identity.
     Aws,
-    /// Artifact Registry, by the metadata server.
+    /// Artifact Registry, through the metadata server.
     Google,
-    /// Azure Container Registry, by workload identity.
+    /// Azure Container Registry, through workload identity.
     Azure,
 }
 
-/// Which identity the operator has.
+/// The operator's cloud identity.
 #[derive(Clone)]
 pub struct Identity {
     /// Its cloud.
     pub cloud: Cloud,
-    /// The pod's variables.
+    /// The pod's environment variables.
     pub environment: Environment,
 }
 
@@ -53,7 +54,7 @@ impl fmt::Debug for Identity {
     }
 }
 
-/// What one token is good for.
+/// The registries that one token is valid for.
 #[derive(Clone, PartialEq, Eq, Hash)]
 enum Audience {
     Ecr(aws::Region),
@@ -62,7 +63,7 @@ enum Audience {
 }
 
 impl Audience {
-    /// `None` for a registry that is not the cloud's own: it must never get a token.
+    /// Returns `None` for a registry outside the cloud, which must never receive a token.
     fn of(cloud: Cloud, registry: &str) -> Option<Self> {
         let host = registry.split(':').next()?;
         match cloud {
@@ -100,7 +101,7 @@ struct Cached {
     problem: String,
 }
 
-/// Gets tokens and keeps them.
+/// Fetches and caches tokens.
 pub(super) struct Tokens {
     cloud: Cloud,
     calls: Calls,
@@ -119,7 +120,8 @@ impl Tokens {
         })
     }
 
-    /// A token is renewed at half its life, by one caller. If that fails, the old one serves until it expires.
+    /// Returns the credential for the image's registry. One caller renews the token halfway through
+    /// its lifetime. If that fails, the old token is used until it expires.
     pub(super) async fn credential(
         &self,
         registry: &Registry,
