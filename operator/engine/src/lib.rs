@@ -6,6 +6,8 @@
 //!
 //! This crate is the inside of Belay's programs. Its items may change in any version.
 
+#![allow(missing_docs, reason = "not a public library")]
+
 pub mod analysis;
 pub mod annotations;
 pub mod block;
@@ -25,6 +27,7 @@ pub mod stored;
 mod text;
 mod time;
 pub mod version;
+pub mod workload;
 
 /// A point in time, as Kubernetes' own types hold it.
 pub use jiff::Timestamp;
