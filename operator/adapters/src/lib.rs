@@ -9,6 +9,8 @@
 //!
 //! This crate is the inside of a program. Its items may change in any version.
 
+#![allow(missing_docs, reason = "not a public library")]
+
 mod body;
 mod clock;
 mod object;

@@ -5,6 +5,8 @@
 //!
 //! This crate is the inside of Belay's programs. Its items may change in any version.
 
+#![allow(missing_docs, reason = "not a public library")]
+
 mod credentials;
 pub mod dialect;
 mod endpoint;

@@ -7,6 +7,8 @@
 //!
 //! This crate is the inside of a program. Its items may change in any version.
 
+#![allow(missing_docs, reason = "not a public library")]
+
 pub mod cli;
 pub mod connect;
 pub mod error;

@@ -1,15 +1,12 @@
-//! Tests across the parts, against the real control plane; and what runs beside tests: figures,
-//! fuzzing, recordings of rollouts, and the packages of a release.
+//! Support for the tests that run several parts against the real control plane.
 
-pub mod bench;
+#![allow(missing_docs, reason = "not a public library")]
+
 pub mod crashes;
-pub mod demo;
 pub mod folders;
-pub mod fuzz;
 pub mod guard;
 pub mod helms;
 pub mod keda;
-pub mod kills;
 pub mod operator;
 pub mod programs;
 pub mod random;

@@ -1,18 +1,10 @@
-//! Where the programs of this workspace are: cargo tells a test or a program only of those of its own
-//! package.
+//! Finds the workspace's programs. Cargo tells a test only about those of its own package.
 
-use std::{
-    env,
-    path::{Path, PathBuf},
-};
+use std::{env, path::PathBuf};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
 
-/// A program as `cargo xtask` builds it, beside the program that runs here or one folder above the
-/// test that does.
-///
-/// # Errors
-/// It was not built.
+/// The path of a program that `cargo xtask` built, beside the running executable or one folder above it.
 pub fn beside_test(name: &str) -> Result<PathBuf> {
     let this = env::current_exe().context("find this test")?;
     let file = format!("{name}{}", env::consts::EXE_SUFFIX);
@@ -22,32 +14,4 @@ pub fn beside_test(name: &str) -> Result<PathBuf> {
         let hint = "`cargo xtask test` and `cargo xtask demo` build it";
         format!("there is no {name} beside {}: {hint}", this.display())
     })
-}
-
-/// The programs that `cargo xtask bench` builds beside the one that runs here.
-#[derive(Debug, Clone)]
-pub(crate) struct Programs {
-    pub(crate) folder: PathBuf,
-}
-
-impl Programs {
-    pub(crate) fn find() -> Result<Self> {
-        let own = env::current_exe().context("find the program that runs here")?;
-        let folder = own.parent().context("the program that runs here is in no folder")?;
-        Ok(Self { folder: folder.to_owned() })
-    }
-
-    pub(crate) fn folder(&self) -> &Path {
-        &self.folder
-    }
-
-    pub(crate) fn path(&self, name: &str) -> Result<PathBuf> {
-        let path = self.folder.join(name);
-        ensure!(
-            path.is_file(),
-            "there is no {name} in {}: run `cargo xtask bench`, which builds it",
-            self.folder.display()
-        );
-        Ok(path)
-    }
 }

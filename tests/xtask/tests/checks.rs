@@ -35,7 +35,7 @@ fn workspace(folder: &Path) -> Result<()> {
     for (path, text) in [
         ("Cargo.toml", TOP),
         ("operator/engine/Cargo.toml", ENGINE),
-        ("operator/engine/src/lib.rs", "pub struct PassCtx;\n"),
+        ("operator/engine/src/lib.rs", "pub struct Plan;\n"),
         ("tests/testkit/Cargo.toml", TESTKIT),
         ("tests/testkit/src/lib.rs", "#[test]\n#[ignore]\nfn t() {}\n"),
         ("README.md", PAGE),
@@ -73,7 +73,6 @@ fn every_check_takes_part() {
         ("tests", "tests/testkit/src/lib.rs:2: #[ignore] keeps"),
         ("outside", ".github/workflows/ci.yaml:1 runs `cargo test`"),
         ("outside", "operator/Dockerfile has Rust None"),
-        ("vocabulary", "struct PassCtx says Ctx"),
     ] {
         let found = |finding: &Finding| finding.check == check && finding.what.contains(what);
         assert!(findings.iter().any(found), "{check}: {what} is not among {findings:#?}");

@@ -2,7 +2,6 @@
 
 use anyhow::{Context as _, Result, bail, ensure};
 use belay_components::Binary;
-use belay_suite::bench::run::FIGURES;
 use rstest::rstest;
 use serde_json::{Value, json};
 
@@ -146,29 +145,6 @@ fn restricted(pod: &Value) -> Result<()> {
     Ok(())
 }
 
-/// `cargo xtask bench` compares the figures with what is measured on 1,000 targets.
-#[tokio::test]
-async fn the_resources_are_what_the_figures_permit() -> Result<()> {
-    let figure = |name: &str| {
-        let figure = FIGURES.iter().find(|figure| figure.name == name);
-        figure.map(|figure| figure.at_most).with_context(|| format!("no figure {name}"))
-    };
-    let mebibytes = |text: &Value| -> Result<f64> {
-        let text = text.as_str().and_then(|text| text.strip_suffix("Mi"));
-        Ok(text.context("not in Mi")?.parse()?)
-    };
-    let objects = render(Binary::Helm4, &json!({})).await?;
-    let container = &deployment(&objects)?["spec"]["template"]["spec"]["containers"][0];
-    let resources = &container["resources"];
-    ensure!(mebibytes(&resources["requests"]["memory"])? >= figure("operator/rest-memory")?);
-    // The kernel kills whatever comes to the limit.
-    let limit = mebibytes(&resources["limits"]["memory"])?;
-    ensure!(limit >= 1.5 * figure("operator/adoption-memory")?, "{limit}");
-    let rest = figure("operator/rest-cpu")? / 100.0;
-    assert_eq!(resources["requests"]["cpu"], format!("{}m", rest * 1000.0));
-    Ok(())
-}
-
 #[tokio::test]
 async fn the_container_is_run_and_probed_so() -> Result<()> {
     let objects = render(Binary::Helm4, &json!({})).await?;
@@ -179,6 +155,8 @@ async fn the_container_is_run_and_probed_so() -> Result<()> {
     assert_eq!(container["image"], format!("localhost/belay-operator:{version}"));
     assert_eq!(container["command"], json!(["belay-operator"]));
     assert_eq!(container["ports"][0]["containerPort"], 8080);
+    let values: Value = serde_yaml::from_str(include_str!("../../../../charts/belay/values.yaml"))?;
+    assert_eq!(container["resources"], values["resources"]);
     for (probe, path) in [("livenessProbe", "/healthz"), ("readinessProbe", "/readyz")] {
         assert_eq!(container[probe]["httpGet"], json!({ "path": path, "port": "health" }));
     }

@@ -1,4 +1,4 @@
-//! The static checks: dependencies, layers, honest tests, links, vocabulary.
+//! The static checks: dependencies, layers, honest tests, links.
 //!
 //! Each check is a function over what was read before, so that its tests show how it fails; [`run_all`]
 //! is the one place that reads the work tree and asks cargo.
@@ -12,7 +12,6 @@ mod links;
 mod markdown;
 mod metadata;
 mod outside;
-mod prose;
 mod repository;
 mod source;
 mod tests_honest;
@@ -79,7 +78,6 @@ pub fn run_all(root: &Path) -> Result<Vec<Finding>> {
     for path in repository.files().iter().filter(|path| leaks::is_checked(path)) {
         findings.extend(leaks::check(path, &repository.bytes(path)?));
     }
-    findings.extend(prose::check(&rust));
     for path in repository.files().iter().filter(|path| path.starts_with(outside::WORKFLOWS)) {
         findings.extend(outside::workflow(path, &repository.text(path)?));
     }

@@ -1,0 +1,13 @@
+//! Figures with a goal: how they are measured, and what is told about them.
+
+pub mod control_plane;
+pub mod figure;
+pub mod machine;
+pub mod meter;
+pub mod operator;
+pub mod ownership;
+pub mod plugin;
+pub mod post_renderer;
+mod programs;
+pub mod run;
+pub mod stats;

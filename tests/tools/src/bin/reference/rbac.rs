@@ -1,0 +1,229 @@
+//! The rights that the chart grants as Markdown, from the tables that tests compare with what both
+//! Helms render and with what the API server then permits. What each right is for stands here; a
+//! right without a sentence is an error.
+
+use std::fmt::Write as _;
+
+use anyhow::{Context as _, Result};
+
+/// A sentence: resource, verbs, whether names limit it, what it is for.
+type Purpose = (&'static str, &'static str, bool, &'static str);
+
+/// Verbs of objects that the operator keeps.
+const KEEPS: &str = "list watch create patch delete";
+
+/// What the rights of the operator are for.
+const OPERATOR: [Purpose; 25] = [
+    (
+        "customresourcedefinitions.apiextensions.k8s.io",
+        "get",
+        true,
+        "the version of their schema, compared at start",
+    ),
+    (
+        "nodes",
+        "list watch",
+        false,
+        "the platforms that an image must support; not with `rbac.nodes: false`",
+    ),
+    (
+        "deployments.apps",
+        "get list watch patch",
+        false,
+        "workloads; the patch writes images and Belay's annotations",
+    ),
+    ("replicasets.apps", "list watch", false, "which pods belong to the rollout"),
+    ("pods", "list watch", false, "whether the pods of a rollout run"),
+    (
+        "scaledobjects.keda.sh",
+        "get list watch patch",
+        false,
+        "pauses; the patch writes only annotations",
+    ),
+    (
+        "horizontalpodautoscalers.autoscaling",
+        "get",
+        false,
+        "confirm that a pause took effect, and that autoscaling resumed",
+    ),
+    ("releases.belay.dev", KEEPS, false, "the records of what ran; old ones are deleted"),
+    (
+        "rollbacks.belay.dev",
+        "list watch create patch delete",
+        false,
+        "run them, create automatic ones, save their status for backups, delete old ones",
+    ),
+    ("releasetargets.belay.dev", KEEPS, false, "the status of each workload that is followed"),
+    ("releases/status.belay.dev", "update", false, "a Release's status"),
+    ("rollbacks/status.belay.dev", "update", false, "a Rollback's progress"),
+    ("releasetargets/status.belay.dev", "update", false, "the status itself"),
+    ("automatedrollbackpolicies.belay.dev", "list watch", false, "when to roll back"),
+    ("automatedrollbackpolicies/status.belay.dev", "update", false, "whether a policy acts"),
+    ("events.events.k8s.io", "create patch", false, "[events](events.md) on workloads"),
+    ("namespaces", "get", false, "the annotation `release-limit`"),
+    (
+        "leases.coordination.k8s.io",
+        "get",
+        false,
+        "whether another operator of a target is still running",
+    ),
+    (
+        "leases.coordination.k8s.io",
+        "create",
+        false,
+        "its own Lease; RBAC cannot limit `create` to a name",
+    ),
+    ("leases.coordination.k8s.io", "get update", true, "leader election, and showing that it runs"),
+    ("secrets", "get", false, "pull secrets, by the names that pods and ServiceAccounts have"),
+    ("serviceaccounts", "get", false, "which pull secrets they name"),
+    ("scaledobjects.keda.sh", "list patch", false, "remove Belay's pauses"),
+    ("deployments/scale.apps", "patch", true, "the operator is stopped first"),
+    ("leases.coordination.k8s.io", "get", true, "whether it has stopped"),
+];
+
+/// What the rights of people are for.
+const PEOPLE: [Purpose; 7] = [
+    ("releases.belay.dev", "get list watch", false, "see what runs and ran"),
+    ("rollbacks.belay.dev", "get list watch", false, "see who rolled back, and how it ended"),
+    ("releasetargets.belay.dev", "get list watch", false, "see a workload's status"),
+    ("automatedrollbackpolicies.belay.dev", "get list watch", false, "see policies"),
+    ("releases.belay.dev", "patch", false, "annotate Releases"),
+    (
+        "automatedrollbackpolicies.belay.dev",
+        "create update patch delete",
+        false,
+        "make and change policies: only with `rbac.editCanRollback: true`",
+    ),
+    ("rollbacks.belay.dev", "create", false, "roll back: only with `rbac.editCanRollback: true`"),
+];
+
+/// A column of a table: its heading, and the roles that the chart's tests expect.
+type Column = (&'static str, &'static str);
+
+/// The ways to install the operator.
+const INSTALLATIONS: [Column; 3] = [
+    (
+        "`scope: cluster`",
+        include_str!("../../../../suite/tests/chart/rbac/cluster-pull-secrets.txt"),
+    ),
+    ("`scope: namespace`", include_str!("../../../../suite/tests/chart/rbac/namespace.txt")),
+    (
+        "and `rbac.clusterWide: false`",
+        include_str!("../../../../suite/tests/chart/rbac/namespace-alone.txt"),
+    ),
+];
+
+/// The roles that are aggregated to Kubernetes' default roles.
+const AGGREGATED: [Column; 1] =
+    [("role", include_str!("../../../../suite/tests/chart/rbac/people.txt"))];
+
+/// The page.
+pub(crate) fn page() -> Result<String> {
+    Ok(format!(
+        "<!-- Generated by `cargo xtask generate`. Do not edit. -->\n\n# Permissions\n\n\
+         What `charts/belay` grants when installed as `belay` in `belay-system`. No role has a \
+         wildcard, or can create, update or delete a workload. \
+         [Admission policies](../security.md) also limit which fields the operator can patch.\n\n\
+         ClusterRoles are named `belay-system:belay-operator[:SUFFIX]`, and Roles \
+         `belay-operator[-SUFFIX]`. The tables show the kind and the suffix.\n\n\
+         ## The operator\n\n{}\n\
+         - Roles without a suffix are bound to the ServiceAccount `belay-operator`.\n\
+         - `secrets` and `serviceaccounts` need `registry.readPullSecrets`. The chart does not bind \
+         `pull-secrets`: [each namespace does](../guide/private.md#private-registries).\n\
+         - `release-pauses` has its own ServiceAccount, and exists only during `helm uninstall`.\n\
+         - With `rbac.clusterWide: false`, the operator is not ready until a cluster admin grants the \
+         missing rows. `helm template --show-only templates/clusterrole.yaml` prints them with `true`.\n\n\
+         ## Users\n\n\
+         With `rbac.aggregateToPeople` and `rbac.clusterWide`, both on by default, these rules extend \
+         the default role of the same name and those above it. `kubectl release` runs with its \
+         user's permissions.\n\n{}",
+        table(&INSTALLATIONS, &OPERATOR)?,
+        table(&AGGREGATED, &PEOPLE)?,
+    ))
+}
+
+/// One row for each rule, with the role that holds it in each column.
+fn table(columns: &[Column], purposes: &[Purpose]) -> Result<String> {
+    let mut rows = Vec::new();
+    for (column, (_, roles)) in columns.iter().enumerate() {
+        for block in roles.trim().split("\n\n") {
+            let (title, lines) = block.split_once('\n').context("a role without rules")?;
+            for line in lines.lines() {
+                let rule = right(line)?;
+                let row = rows.iter().position(|(known, _)| *known == rule).unwrap_or(rows.len());
+                if row == rows.len() {
+                    rows.push((rule, vec![Vec::new(); columns.len()]));
+                }
+                rows[row].1[column].push(role(title)?);
+            }
+        }
+    }
+    let headings: Vec<_> = columns.iter().map(|(heading, _)| *heading).collect();
+    let mut table = format!("| resource | verbs | {} | purpose |\n", headings.join(" | "));
+    writeln!(table, "|{}", " --- |".repeat(columns.len() + 3))?;
+    for ((resource, verbs, names), roles) in rows {
+        let (.., purpose) = purposes
+            .iter()
+            .find(|(a, b, c, _)| (*a, *b, *c) == (resource, verbs.as_str(), !names.is_empty()))
+            .with_context(|| format!("nothing says what {verbs} of {resource} is for"))?;
+        let only = if names.is_empty() {
+            String::new()
+        } else {
+            format!(", only `{}`", names.join("` `"))
+        };
+        let cell = |roles: &Vec<String>| {
+            if roles.is_empty() { "–".to_owned() } else { roles.join(", ") }
+        };
+        let roles = roles.iter().map(cell).collect::<Vec<_>>().join(" | ");
+        writeln!(
+            table,
+            "| `{resource}`{only} | {} | {roles} | {purpose} |",
+            verbs.replace(' ', ", ")
+        )?;
+    }
+    Ok(table)
+}
+
+/// The kind of a role and the suffix of its name, from the first line of its block.
+fn role(title: &str) -> Result<String> {
+    let mut words = title.split([' ', ',']);
+    let (kind, name) = words.next().zip(words.next()).context("a role without a name")?;
+    let (_, suffix) = name.split_once("belay-operator").context("a role with a foreign name")?;
+    Ok(suffix.get(1..).map_or(kind.to_owned(), |suffix| format!("{kind} `{suffix}`")))
+}
+
+/// Resource, verbs and names, which are set apart by two blanks or more.
+fn right(line: &str) -> Result<(&str, String, Vec<&str>)> {
+    let mut cells = line.split("  ").map(str::trim).filter(|cell| !cell.is_empty());
+    let resource = cells.next().context("a right without a resource")?;
+    let verbs = cells.next().context("a right without verbs")?.to_owned();
+    let names = cells.next().map(|names| names.split(' ').collect()).unwrap_or_default();
+    Ok((resource, verbs, names))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_right_of_the_tables_has_its_row() {
+        let page = page().unwrap();
+        for row in [
+            "| `nodes` | list, watch | ClusterRole | ClusterRole | – | ",
+            "| `secrets` | get | ClusterRole `pull-secrets` | Role | Role | ",
+            "| `deployments/scale.apps`, only `belay-operator` | patch | Role `release-pauses` | ",
+            "| `rollbacks.belay.dev` | create | ClusterRole `edit` | ",
+        ] {
+            assert!(page.contains(row), "{row} is not in {page}");
+        }
+        let rows = page.lines().filter(|line| line.starts_with("| `"));
+        assert_eq!(rows.count(), OPERATOR.len() + PEOPLE.len(), "a purpose is unused");
+    }
+
+    #[test]
+    fn a_right_that_nobody_explains_is_an_error() {
+        let block = "ClusterRole belay-operator, bound to nobody\n  pods                  list watch delete";
+        let error = table(&[("", block)], &OPERATOR).unwrap_err().to_string();
+        assert_eq!(error, "nothing says what list watch delete of pods is for");
+    }
+}

@@ -1,0 +1,282 @@
+//! What is shown, act by act.
+
+use std::pin::Pin;
+
+use anyhow::{Context as _, Result, ensure};
+use belay_ownership::{Operation, Ownership};
+use belay_suite::{
+    guard,
+    helms::OPERATOR,
+    keda::{Change, Kind, Log, SCALE_IN},
+    rollouts::objects::version,
+};
+use serde_json::Value;
+
+use super::{
+    service::Service,
+    stage::{HOME, SHOP, Stage},
+    tell,
+};
+
+/// Where a Deployment has its image, as JSON and as a field with owners.
+const IMAGE: &str = "/spec/template/spec/containers/0/image";
+const IMAGE_FIELD: &str = "spec.template.spec.containers[name=app].image";
+
+type Played<'s> = Pin<Box<dyn Future<Output = Result<String>> + Send + 's>>;
+
+/// One act: what it is about, and how it is played. It answers with its outcome in a few words.
+pub(super) struct Act {
+    pub(super) title: &'static str,
+    pub(super) play: for<'s> fn(&'s mut Stage) -> Played<'s>,
+}
+
+/// All acts.
+pub(super) const ACTS: [Act; 10] = [
+    Act { title: "Helm installs a web service", play: |stage| Box::pin(install(stage)) },
+    Act { title: "A release is published", play: |stage| Box::pin(roll(stage)) },
+    Act { title: "Helm 3 without belay", play: |stage| Box::pin(three_alone(stage)) },
+    Act { title: "Helm 4 without belay", play: |stage| Box::pin(four_alone(stage)) },
+    Act { title: "A broken release", play: |stage| Box::pin(broken(stage)) },
+    Act { title: "Helm 3 with belay", play: |stage| Box::pin(three_kept(stage)) },
+    Act { title: "Helm 4 with belay", play: |stage| Box::pin(kept(stage.api(), "four")) },
+    Act { title: "A person goes back", play: |stage| Box::pin(person(stage)) },
+    Act { title: "An autoscaler takes over", play: |stage| Box::pin(autoscaled(stage)) },
+    Act { title: "The guard stops a forgotten flag", play: |stage| Box::pin(guarded(stage)) },
+];
+
+async fn install(stage: &Stage) -> Result<String> {
+    tell::say(
+        "The chart has a Deployment, annotated with the repository that it follows. To keep the demo short \
+         it also sets belay.dev/bake=2s, belay.dev/fail-fast=true and belay.dev/deadline=60s.",
+    );
+    if stage.with_keda {
+        tell::say("It has a ScaledObject too: KEDA owns the number of replicas.");
+    }
+    born(stage.web()).await?;
+    stage.kubectl("release status web").await?;
+    Ok("v1.0.0 is the baseline".to_owned())
+}
+
+/// Installs a service, and waits until Belay knows what runs.
+async fn born(service: Service<'_>) -> Result<()> {
+    service.publish("1.0.0").await?;
+    let _ = service.helm("install", "--set image.tag=1.0.0").await?.ok()?;
+    service.healthy("1.0.0").await?;
+    service.ready(3, "1.0.0").await?;
+    service.says("Ready").await?;
+    tell::fact("v1.0.0 runs on 3 pods; Belay has taken it for its baseline");
+    Ok(())
+}
+
+async fn roll(stage: &Stage) -> Result<String> {
+    let web = stage.web();
+    let log = if stage.with_keda { Some(Log::open(&stage.client, SHOP).await?) } else { None };
+    let before = web.deployment().await?;
+    let since = version(before["metadata"]["resourceVersion"].as_str())?;
+    web.publish("1.1.0").await?;
+    web.healthy("1.1.0").await?;
+    if let Some(log) = &log {
+        paused_throughout(web, log, since).await?;
+    }
+    only_the_image(before, &web.deployment().await?)?;
+    tell::fact("only the image moved, by server-side apply; v1.1.0 is healthy");
+    stage.kubectl("release history web").await?;
+    Ok(if stage.with_keda { "paused, rolled, resumed" } else { "rolled out, and healthy" }
+        .to_owned())
+}
+
+async fn paused_throughout(web: Service<'_>, log: &Log, since: u64) -> Result<()> {
+    let wanted = Value::from(web.image("1.1.0"));
+    let is_moved = |one: &Change| one.object.pointer(IMAGE) == Some(&wanted);
+    let deployment = (Kind::Deployment, web.name);
+    let moved = log.first(since, deployment, "the new image", is_moved).await?;
+    let is_paused = |one: &Change| one.object["metadata"]["annotations"][SCALE_IN].is_string();
+    let is_done = |one: &Change| is_moved(one) && one.is_complete();
+    let done = log.first(since, deployment, "a complete rollout", is_done).await?.version;
+    let scaled = (Kind::ScaledObject, web.name);
+    let paused = log.first(since, scaled, "a pause", is_paused).await?.version;
+    let resumed = log.first(paused, scaled, "no pause", |one| !is_paused(one)).await?.version;
+    ensure!(
+        paused < moved.version && done < resumed,
+        "paused at {paused}, moved at {}, complete at {done}, resumed at {resumed}",
+        moved.version
+    );
+    tell::fact("KEDA's scale-in was held before the image moved, and let go after the success");
+    Ok(())
+}
+
+/// Compares the pods that two states of a Deployment ask for, and looks who owns the image of the second.
+fn only_the_image(mut before: Value, after: &Value) -> Result<()> {
+    let image = before.pointer_mut(IMAGE).context("no image")?;
+    *image = after.pointer(IMAGE).cloned().unwrap_or_default();
+    let (old, new) = (&before["spec"]["template"], &after["spec"]["template"]);
+    ensure!(old == new, "more than the image has changed: {old} is now {new}");
+    let owners = Ownership::from_value(&after["metadata"]["managedFields"])?;
+    let lookup = owners.lookup(&IMAGE_FIELD.parse()?, None);
+    let owners = lookup.answers.iter().flat_map(|one| &one.owners);
+    let owners: Vec<_> = owners.map(|one| (one.entry.manager(), one.entry.operation())).collect();
+    ensure!(owners == [(OPERATOR, Operation::Apply)], "the image is owned by {owners:?}");
+    Ok(())
+}
+
+async fn three_alone(stage: &Stage) -> Result<String> {
+    let web = stage.web();
+    tell::say("The chart still says 1.0.0. Somebody changes a variable and upgrades with Helm 3.");
+    let _ = web.helm("upgrade", "--set image.tag=1.0.0 --set motd=three").await?.ok()?;
+    let live = web.live().await?;
+    ensure!(live == web.image("1.0.0"), "{live} is live");
+    tell::fact("Helm 3 has put 1.0.0 back, and says nothing");
+    web.says("ImageReverted").await?;
+    stage.kubectl("release why web").await?;
+    tell::say(
+        "Belay says who did it, and will apply 1.1.0 again after a minute: three times a day at most. (Within an hour \
+         after a success it would take the return for somebody's rollback, and obey; revertWindow=0s turns that off \
+         here.) Meanwhile, two other things.",
+    );
+    Ok("silently reset; Belay says who did it".to_owned())
+}
+
+async fn three_kept(stage: &Stage) -> Result<String> {
+    let web = stage.web();
+    tell::say("The minute since Helm 3 has put 1.0.0 back passes.");
+    web.healthy("1.1.0").await?;
+    tell::fact("Belay has applied v1.1.0 again");
+    tell::say("Without belay the next upgrade would do the same once more:");
+    stage.kubectl("release doctor").await?;
+    let _ = kept(web, "three").await?;
+    Ok("repaired after a minute; then kept, the rest upgraded".to_owned())
+}
+
+async fn kept(service: Service<'_>, motd: &str) -> Result<String> {
+    tell::say("The upgrade from before, with belay as post-renderer.");
+    let motd = format!("kept-by-{motd}");
+    let more = format!("--set image.tag=1.0.0 --set motd={motd} --post-renderer belay");
+    let _ = service.helm("upgrade", &more).await?.ok()?;
+    let (live, said) = (service.live().await?, service.motd().await?);
+    ensure!(live == service.image("1.1.0") && said == motd, "{live} is live, MOTD is {said}");
+    tell::fact("1.1.0 still runs, and the rest of the chart was upgraded");
+    service.healthy("1.1.0").await?;
+    Ok("image kept, the rest upgraded".to_owned())
+}
+
+async fn four_alone(stage: &Stage) -> Result<String> {
+    let api = stage.api();
+    tell::say(
+        "Helm 4 applies what it installs on the server's side, where the owner of a field counts. So another \
+         service is born in Helm 4, and follows its own repository.",
+    );
+    born(api).await?;
+    api.publish("1.1.0").await?;
+    api.healthy("1.1.0").await?;
+    tell::fact("v1.1.0 is healthy");
+    tell::say("Its chart still says 1.0.0, too, when somebody upgrades it.");
+    let refused = api.helm("upgrade", "--set image.tag=1.0.0 --set motd=four").await?;
+    tell::output(&refused.stderr);
+    ensure!(!refused.status.success(), "it was not refused");
+    ensure!(refused.stderr.contains(OPERATOR), "it does not name the owner");
+    let live = api.live().await?;
+    ensure!(live == api.image("1.1.0"), "{live} is live");
+    tell::fact("the upgrade failed with a conflict; 1.1.0 still runs");
+    stage.kubectl("release owners deployment/api").await?;
+    Ok("conflict with belay-operator".to_owned())
+}
+
+async fn broken(stage: &Stage) -> Result<String> {
+    let api = stage.api();
+    tell::say("The image of the next release crashes when it starts.");
+    api.publish("1.2.0+crash-loop").await?;
+    let bad = api.image("1.2.0_crash-loop");
+    stage
+        .wait("the broken image to be tried", || async {
+            let live = api.live().await?;
+            ensure!(live == bad, "{live} is live");
+            Ok(())
+        })
+        .await?;
+    tell::say("It is rolled out … and judged by its own pods.");
+    api.healthy("1.1.0").await?;
+    if stage.with_keda {
+        let scaled = api.objects("keda.sh", "v1alpha1", "ScaledObject");
+        stage
+            .wait("the pause to be dropped", || async {
+                let object = scaled.get(api.name).await?;
+                let annotations = object.metadata.annotations.unwrap_or_default();
+                ensure!(!annotations.contains_key(SCALE_IN), "it is still there");
+                Ok(())
+            })
+            .await?;
+        tell::fact("nothing is left paused");
+    }
+    api.says("RolledBack").await?;
+    tell::fact("Belay went back to v1.1.0 by itself");
+    api.refused("1.2.0+crash-loop").await?;
+    tell::fact("v1.2.0 is remembered, and not tried again");
+    stage.kubectl("release why api").await?;
+    Ok("rolled back by itself, and remembered".to_owned())
+}
+
+async fn person(stage: &Stage) -> Result<String> {
+    let web = stage.web();
+    tell::say("The next release is sound, but somebody does not like it.");
+    web.publish("1.2.0").await?;
+    web.healthy("1.2.0").await?;
+    stage.kubectl("release rollback web --yes --wait --reason too-green").await?;
+    web.healthy("1.1.0").await?;
+    web.says("Ready").await?;
+    stage.kubectl("release status web").await?;
+    web.refused("1.2.0").await?;
+    web.polls(2).await?;
+    let live = web.live().await?;
+    ensure!(live == web.image("1.1.0"), "{live} is live");
+    tell::fact("v1.2.0 is refused until somebody allows it, although GitHub still offers it");
+    web.publish("1.3.0").await?;
+    web.healthy("1.3.0").await?;
+    tell::fact(&format!("a later release is free: v1.3.0 runs in {SHOP}"));
+    stage.kubectl("release history web").await?;
+    Ok("stays back; the next release is free".to_owned())
+}
+
+async fn autoscaled(stage: &Stage) -> Result<String> {
+    const UPGRADE: &str = "--set minReplicas=5 --post-renderer belay";
+    tell::say(
+        "Both charts get an autoscaler that holds 5 replicas. Their Deployments still say 3.",
+    );
+    for (service, version) in [(stage.web(), "1.3.0"), (stage.api(), "1.1.0")] {
+        let _ = service.helm("upgrade", UPGRADE).await?.ok()?;
+        service.ready(5, version).await?;
+        stage.kubectl(&format!("release doctor --release {}", service.name)).await?;
+        let before = service.deployment().await?;
+        let _ = service.helm("upgrade", UPGRADE).await?.ok()?;
+        // The autoscaler would soon undo a reset, but the generation would tell.
+        let after = service.deployment().await?;
+        let is_untouched = before["metadata"]["generation"] == after["metadata"]["generation"];
+        ensure!(is_untouched && after["spec"]["replicas"] == 5, "{before} became {after}");
+        tell::fact("still 5 replicas: no reset, and no conflict");
+    }
+    Ok("5 replicas survive both Helms".to_owned())
+}
+
+async fn guarded(stage: &Stage) -> Result<String> {
+    const UPGRADE: &str = "--set minReplicas=5 --set motd=guarded";
+    let web = stage.web();
+    tell::say("Somebody will forget the flag again. So let the cluster refuse that.");
+    tell::command(&format!(
+        "helm upgrade belay charts/belay --namespace {HOME} --reuse-values --set helmGuard=deny"
+    ));
+    guard::switch_to(stage.cluster, HOME, "deny").await?;
+    let refused = web.helm("upgrade", UPGRADE).await?;
+    tell::output(&refused.stderr);
+    ensure!(
+        !refused.status.success() && refused.stderr.contains(guard::MESSAGE),
+        "it was not refused"
+    );
+    let live = web.live().await?;
+    ensure!(live == web.image("1.3.0"), "{live} is live");
+    tell::fact("the cluster refused Helm 3; 1.3.0 still runs");
+    let _ = web.helm("upgrade", &format!("{UPGRADE} --post-renderer belay")).await?.ok()?;
+    let (live, said) = (web.live().await?, web.motd().await?);
+    ensure!(live == web.image("1.3.0") && said == "guarded", "{live} is live, MOTD is {said}");
+    tell::fact("with the flag, the same upgrade succeeds and keeps 1.3.0");
+    web.ready(5, "1.3.0").await?;
+    Ok("refused; repaired with the flag".to_owned())
+}

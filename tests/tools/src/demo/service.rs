@@ -1,0 +1,200 @@
+//! A web service on the stage: a release of Helm, its Deployment, and the repository that it follows.
+
+use anyhow::{Context as _, Result, ensure};
+use belay_api::{Release, ReleaseTarget, conditions::find};
+use belay_suite::helms::{self, Major, suite};
+use belay_testkit::{github::NewRelease, tool::Finished};
+use k8s_openapi::api::{
+    apps::v1::Deployment,
+    core::v1::{Container, Pod},
+};
+use kube::{
+    Api,
+    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
+};
+use serde_json::Value;
+
+use super::{
+    stage::{SHOP, Stage},
+    tell,
+};
+
+/// One of the services of the demo. Its release, its workload, its image and its repository have one name.
+#[derive(Clone, Copy)]
+pub(super) struct Service<'s> {
+    stage: &'s Stage,
+    pub(super) name: &'static str,
+    /// The Helm that installs and upgrades it.
+    helm: Major,
+}
+
+impl<'s> Service<'s> {
+    pub(super) fn new(stage: &'s Stage, name: &'static str, helm: Major) -> Self {
+        Self { stage, name, helm }
+    }
+
+    /// The repository on GitHub.
+    pub(super) fn repository(self) -> String {
+        format!("acme/{}", self.name)
+    }
+
+    /// The image of a tag.
+    pub(super) fn image(self, tag: &str) -> String {
+        format!("{}/{}:{tag}", self.stage.registry.host(), self.name)
+    }
+
+    /// Pushes the image and publishes the release of a version.
+    pub(super) async fn publish(self, version: &str) -> Result<()> {
+        // An image tag cannot hold a plus sign.
+        self.stage.registry.push(self.name, &version.replace('+', "_")).await?;
+        let repository = self.repository();
+        self.stage.github.publish(&repository, NewRelease::new(format!("v{version}")))?;
+        tell::say(&format!("{repository} publishes v{version} on GitHub."));
+        Ok(())
+    }
+
+    /// Runs its Helm on the chart of the web services, and shows the command.
+    pub(super) async fn helm(self, verb: &str, more: &str) -> Result<Finished> {
+        let number = if self.helm == Major::Three { 3 } else { 4 };
+        tell::command(&format!("helm{number} {verb} {} ./chart {more}", self.name));
+        let cluster = self.stage.cluster;
+        let state = cluster.run().folder().join("state");
+        let tool = helms::helm(cluster, self.helm, &state).await?;
+        let tool = tool.args([verb, self.name]).arg(suite("charts/demo"));
+        let values =
+            format!("image.registry={},keda={}", self.stage.registry.host(), self.stage.with_keda);
+        let tool = tool.args(more.split_whitespace()).args(["--set", &values]);
+        Ok(tool.args(["--namespace", SHOP]).run().await?)
+    }
+
+    /// Objects of its namespace.
+    pub(super) fn objects(self, group: &str, version: &str, kind: &str) -> Api<DynamicObject> {
+        let kind = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
+        Api::namespaced_with(self.stage.client.clone(), SHOP, &kind)
+    }
+
+    /// The Deployment as the API server has it.
+    pub(super) async fn deployment(self) -> Result<Value> {
+        let found = self.objects("apps", "v1", "Deployment").get(self.name).await;
+        let found = found.with_context(|| format!("read Deployment {}", self.name))?;
+        Ok(serde_json::to_value(found)?)
+    }
+
+    async fn container(self) -> Result<Container> {
+        let api: Api<Deployment> = Api::namespaced(self.stage.client.clone(), SHOP);
+        let found = api.get(self.name).await;
+        let found = found.with_context(|| format!("read Deployment {}", self.name))?;
+        let pod = found.spec.and_then(|spec| spec.template.spec).context("no pod template")?;
+        pod.containers.into_iter().next().context("no container")
+    }
+
+    /// The live image.
+    pub(super) async fn live(self) -> Result<String> {
+        self.container().await?.image.context("no image")
+    }
+
+    /// A variable of the container, by which one sees that the rest of an upgrade took place.
+    pub(super) async fn motd(self) -> Result<String> {
+        let variables = self.container().await?.env;
+        let motd = variables.into_iter().flatten().find(|one| one.name == "MOTD");
+        motd.and_then(|one| one.value).context("no variable MOTD")
+    }
+
+    /// The pods that are there.
+    pub(super) async fn pods(self) -> Result<Vec<Pod>> {
+        let api: Api<Pod> = Api::namespaced(self.stage.client.clone(), SHOP);
+        let all = api.list(&ListParams::default().labels(&format!("app={}", self.name))).await?;
+        Ok(all.items)
+    }
+
+    /// Waits until a version is live, and its Release is healthy.
+    pub(super) async fn healthy(self, version: &str) -> Result<()> {
+        let image = self.image(version);
+        let what = format!("v{version} of {} to be live and healthy", self.name);
+        self.stage
+            .wait(&what, || async {
+                let live = self.live().await?;
+                ensure!(live == image, "{live} is live");
+                let release = self.release(version).await?.context("no such Release")?;
+                let status = release.status.unwrap_or_default();
+                let healthy =
+                    find(&status.conditions, "Healthy").context("no condition Healthy")?;
+                ensure!(healthy.status == "True", "{} {}", healthy.status, healthy.reason);
+                Ok(())
+            })
+            .await
+    }
+
+    /// Waits until this many pods are ready, all of them with the image of a version.
+    pub(super) async fn ready(self, count: usize, version: &str) -> Result<()> {
+        let image = self.image(version);
+        self.stage
+            .wait(&format!("{count} ready pods of {}", self.name), || async {
+                let pods = self.pods().await?;
+                let runs = |pod: &Pod| {
+                    let containers = pod.spec.iter().flat_map(|spec| &spec.containers);
+                    is_ready(pod)
+                        && containers.map(|one| one.image.as_deref()).eq([Some(image.as_str())])
+                };
+                let ready = pods.iter().filter(|pod| runs(pod)).count();
+                ensure!(pods.len() == count && ready == count, "{ready} of {}", pods.len());
+                Ok(())
+            })
+            .await
+    }
+
+    /// Waits until Belay says this of the workload: the reason of one of its conditions.
+    pub(super) async fn says(self, reason: &str) -> Result<()> {
+        self.stage
+            .wait(&format!("Belay to say {reason}"), || async {
+                let status = self.status().await?.status.unwrap_or_default();
+                let reasons: Vec<_> = status.conditions.iter().map(|one| &one.reason).collect();
+                ensure!(reasons.iter().any(|it| *it == reason), "it says {reasons:?}");
+                Ok(())
+            })
+            .await
+    }
+
+    /// Looks whether Belay refuses a version.
+    pub(super) async fn refused(self, version: &str) -> Result<()> {
+        let status = self.status().await?.status.unwrap_or_default();
+        let from: Vec<_> = status.blocked.into_iter().map(|one| one.from).collect();
+        ensure!(from.contains(&format!("v{version}")), "blocked are {from:?}");
+        Ok(())
+    }
+
+    /// Waits until Belay has asked GitHub for releases this often from now on.
+    pub(super) async fn polls(self, count: usize) -> Result<()> {
+        let github = &self.stage.github;
+        let (mark, path) = (github.mark(), format!("/repos/{}/releases", self.repository()));
+        self.stage
+            .wait("Belay to look for releases again", || async {
+                let asked = github.log().since(mark).count(|one| one.path.starts_with(&path));
+                ensure!(asked >= count, "{asked} times");
+                Ok(())
+            })
+            .await
+    }
+
+    async fn status(self) -> Result<ReleaseTarget> {
+        let api: Api<ReleaseTarget> = Api::namespaced(self.stage.client.clone(), SHOP);
+        api.get(self.name).await.with_context(|| format!("read ReleaseTarget {}", self.name))
+    }
+
+    /// The Release of a version.
+    async fn release(self, version: &str) -> Result<Option<Release>> {
+        let api: Api<Release> = Api::namespaced(self.stage.client.clone(), SHOP);
+        let id = format!("v{version}");
+        let all = api.list(&ListParams::default()).await.context("list Releases")?;
+        let is_it = |one: &Release| {
+            let config = one.config();
+            config.target_name == self.name && config.revisions.iter().any(|it| it.id == id)
+        };
+        Ok(all.items.into_iter().find(is_it))
+    }
+}
+
+pub(super) fn is_ready(pod: &Pod) -> bool {
+    let conditions = pod.status.iter().flat_map(|status| status.conditions.iter().flatten());
+    conditions.into_iter().any(|one| one.type_ == "Ready" && one.status == "True")
+}
