@@ -139,11 +139,14 @@ impl Group {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// The group of a test. One that is in none would never run, hence an error.
+    /// The group of a test. Any module named `exhaustive` belongs to that group. A test without a group would
+    /// never run, so that is an error.
     pub(super) fn of(executable: &str, test: &str) -> Result<Self> {
         let name = format!("{executable} {test}");
         let sample = SAMPLED.iter().find(|(start, _)| name.starts_with(start));
-        if sample.is_some_and(|(_, cases)| !cases.iter().any(|case| test.contains(case))) {
+        if test.split("::").any(|module| module == "exhaustive")
+            || sample.is_some_and(|(_, cases)| !cases.iter().any(|case| test.contains(case)))
+        {
             return Ok(Self::Exhaustive);
         }
         let row = MEMBERS.iter().find(|(start, _)| name.starts_with(start));
@@ -178,6 +181,7 @@ mod tests {
         assert_eq!(Group::of("tests/suite:plugin", "krew::a").unwrap(), Group::Krew);
         assert_eq!(Group::of("tests/suite:crashes", "a::case_1_roll").unwrap(), Group::Keda);
         assert_eq!(Group::of("tests/suite:crashes", "another").unwrap(), Group::Exhaustive);
+        assert_eq!(Group::of("tests/suite:api", "a::exhaustive::b").unwrap(), Group::Exhaustive);
         Group::of("tests/suite:forgotten", "a").unwrap_err();
     }
 
