@@ -4,7 +4,6 @@ use bytes::{Bytes, BytesMut};
 use http_body::Body;
 use http_body_util::BodyExt as _;
 
-/// Why a body was not read.
 #[derive(Debug)]
 pub(crate) enum BodyError<E> {
     /// The body exceeds the limit. The rest was not read.

@@ -14,12 +14,10 @@ impl Clock {
         Self::of(Timestamp::now)
     }
 
-    /// Any other one.
     pub fn of(now: impl Fn() -> Timestamp + Send + Sync + 'static) -> Self {
         Self(Arc::new(now))
     }
 
-    /// The time.
     pub fn now(&self) -> Timestamp {
         (self.0)()
     }

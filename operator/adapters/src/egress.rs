@@ -13,10 +13,8 @@ pub(crate) const USER_AGENT: &str = concat!("belay/", env!("CARGO_PKG_VERSION"))
 /// Why an HTTP client could not be built.
 #[derive(Debug, thiserror::Error)]
 pub enum SetupError {
-    /// The certificates cannot be used.
     #[error(transparent)]
     Tls(#[from] rustls::Error),
-    /// reqwest refuses the settings.
     #[error(transparent)]
     Http(#[from] reqwest::Error),
 }

@@ -1,13 +1,13 @@
-//! Speaks to the servers that Belay asks: GitHub ([`forge`]), image registries ([`registry`]),
+//! Clients of the servers that Belay talks to: GitHub ([`forge`]), image registries ([`registry`]),
 //! Argo CD ([`argocd`]) and the API server ([`cluster`]).
 //!
-//! Adapters do the input and output and decide nothing: each call has everything it depends on as
-//! an argument, and says what was found or why that is not known. A server that cannot be asked is
-//! never told as one that has nothing.
+//! Adapters do I/O and make no decisions. Each call takes all its inputs as arguments, and returns
+//! a result or the reason why the result is unknown. An unreachable server is never reported as an
+//! empty one.
 //!
-//! Credentials are in no `Debug`, no `Display` and no error.
+//! Credentials never appear in `Debug` or `Display` output, or in errors.
 //!
-//! This crate is the inside of a program. Its items may change in any version.
+//! This crate is internal. Its items may change in any version.
 
 #![allow(missing_docs, reason = "not a public library")]
 

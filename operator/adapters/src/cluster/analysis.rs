@@ -20,7 +20,6 @@ use crate::Clock;
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default)]
 pub struct AnalysisRun {
-    /// Its metadata.
     pub metadata: ObjectMeta,
     spec: Spec,
     status: Status,

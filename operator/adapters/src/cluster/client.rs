@@ -10,7 +10,6 @@ use tower::{BoxError, Service, ServiceExt as _};
 use super::{ServerClock, lists::PatientLists, pace::PaceWatches};
 use crate::retry_after;
 
-/// What the operator calls itself.
 const USER_AGENT: &str = concat!("belay-operator/", env!("CARGO_PKG_VERSION"));
 
 /// Used if the configuration sets no read timeout. It must outlast a quiet watch, which the server

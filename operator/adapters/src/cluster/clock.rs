@@ -68,7 +68,6 @@ impl Anchor {
 }
 
 impl ServerClock {
-    /// A clock that has not heard of the server yet.
     pub fn new() -> Self {
         Self::default()
     }
@@ -100,13 +99,11 @@ impl ServerClock {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The server's time.
     pub fn now(&self) -> Timestamp {
         let anchor = self.state().anchor;
         anchor.map_or_else(Timestamp::now, |anchor| anchor.at(Instant::now()))
     }
 
-    /// The same as a [`Clock`].
     pub fn clock(&self) -> Clock {
         let this = self.clone();
         Clock::of(move || this.now())

@@ -11,10 +11,7 @@ pub enum Class {
     /// The object changed after it was read. Read it again.
     Conflict,
     /// The API server asked for a delay.
-    Throttled {
-        /// From when on it may be called again.
-        until: Timestamp,
-    },
+    Throttled { until: Timestamp },
     /// The same request may succeed later. The failed one may or may not have been committed.
     Transient,
     /// The operator lacks a permission.
@@ -52,7 +49,6 @@ impl WriteError {
         Self { class: Class::Conflict, ..self }
     }
 
-    /// What may follow.
     pub fn class(&self) -> Class {
         self.class
     }
@@ -82,16 +78,12 @@ impl WriteError {
     }
 }
 
-/// What stood in the way.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Cause {
-    /// The API server said no.
     #[error("the API server answered {}: {}", .0.code, .0.message)]
     Refused(Box<Status>),
-    /// The request did not get through, or the connection ended in the middle of the answer.
     #[error("the request did not get through")]
     Transport(#[source] kube::Error),
-    /// The answer was not whole in time.
     #[error("no whole answer within {} s", .0.as_secs())]
     Deadline(Duration),
     /// The response is not an object of the expected kind.

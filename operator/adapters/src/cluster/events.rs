@@ -12,10 +12,8 @@ use kube::{
 
 /// The API server's limit for an event's note, in bytes.
 const MAX_NOTE: usize = 1024;
-/// How long the sending of one may take.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Tells the users of a workload what was done.
 #[derive(Clone)]
 pub struct Events {
     recorder: Recorder,

@@ -65,7 +65,6 @@ pub(super) fn refusal(code: u16, reason: &str, message: &str, details: Value) ->
     })
 }
 
-/// The server's side.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Server {
     asked: Arc<Mutex<Vec<Asked>>>,

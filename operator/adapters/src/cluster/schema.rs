@@ -19,12 +19,8 @@ use crate::clock::Clock;
 /// Why the operator must not write yet.
 #[derive(Debug, thiserror::Error)]
 pub enum SchemaProblem {
-    /// A CRD is not there.
     #[error("the CustomResourceDefinition {name} is not in the cluster: {ADVICE}")]
-    Missing {
-        /// Its name.
-        name: String,
-    },
+    Missing { name: String },
     /// A CRD is older than this operator, or has no valid schema version.
     #[error(
         "the CustomResourceDefinition {name} has {}, and this operator needs {SCHEMA_VERSION}: \
@@ -32,19 +28,12 @@ pub enum SchemaProblem {
         version(*.found)
     )]
     Older {
-        /// Its name.
         name: String,
         /// The schema version in the cluster.
         found: Option<u32>,
     },
-    /// It is not known.
     #[error("read the CustomResourceDefinition {name}")]
-    Unread {
-        /// Its name.
-        name: String,
-        /// Why.
-        source: WriteError,
-    },
+    Unread { name: String, source: WriteError },
 }
 
 const ADVICE: &str =

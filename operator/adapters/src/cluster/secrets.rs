@@ -17,20 +17,10 @@ use crate::{
 pub enum SecretsError {
     /// A Secret or ServiceAccount could not be read.
     #[error("{attempt}: {why}")]
-    Unread {
-        /// Which read it was.
-        attempt: String,
-        /// What kind of error it was.
-        why: &'static str,
-    },
+    Unread { attempt: String, why: &'static str },
     /// The Secret is not a pull secret that a kubelet could parse.
     #[error("use Secret {namespace}/{}", .source.secret())]
-    Content {
-        /// Its namespace.
-        namespace: String,
-        /// What is wrong.
-        source: UnreadableSecret,
-    },
+    Content { namespace: String, source: UnreadableSecret },
 }
 
 /// Returns the credentials that a kubelet would use for a pod in `namespace` with these pull
@@ -67,7 +57,6 @@ pub async fn keyring(
     Ok(Keyring::new(secrets))
 }
 
-/// Reads an object; `None` if there is none.
 async fn get<K: Namespaced>(
     sender: &Sender,
     namespace: &str,

@@ -12,7 +12,6 @@ use serde_json::{Value, json};
 use super::{WriteError, send::Sender};
 use crate::clock::Clock;
 
-/// How long one call may take.
 const PATIENCE: Duration = Duration::from_secs(15);
 
 /// Stops an operator that runs as a Deployment with a Lease of the same name.
@@ -22,7 +21,6 @@ pub struct Stopper {
 }
 
 impl Stopper {
-    /// A stopper.
     pub fn new(client: Client, clock: Clock) -> Self {
         Self { sender: Sender::new(client, clock, PATIENCE) }
     }

@@ -20,7 +20,6 @@ pub type Names = HashSet<(String, String)>;
 pub trait Cache<K> {
     /// Stores an object that was listed, added or modified.
     fn put(&mut self, object: K);
-    /// An object was deleted.
     fn remove(&mut self, object: &K);
     /// Called when a list is complete. Objects that are not in `listed` were deleted while no watch
     /// was running.

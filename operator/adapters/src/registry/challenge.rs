@@ -6,8 +6,10 @@ use http::{HeaderMap, header};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Challenge {
     /// A token from the service at `realm`.
-    Bearer { realm: String, service: Option<String> },
-    /// User and password.
+    Bearer {
+        realm: String,
+        service: Option<String>,
+    },
     Basic,
     /// No scheme that Belay supports.
     None,

@@ -1,4 +1,4 @@
-//! Why it is not known whether an image is there.
+//! Errors of requests to a registry.
 
 use std::fmt;
 
@@ -6,14 +6,12 @@ use jiff::Timestamp;
 
 use super::Refusal;
 
-/// Which request it was.
+/// What a request asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
-    /// For a token.
     Token,
-    /// For a manifest.
     Manifest,
-    /// For the image's configuration.
+    /// The image's configuration.
     Blob,
 }
 
@@ -27,95 +25,68 @@ impl fmt::Display for Stage {
     }
 }
 
-/// What stood in the way. None of these says that the image is not there, and none quotes an answer.
+/// A failed request. No variant means that the image is missing, and none quotes a response.
 #[derive(Debug, thiserror::Error)]
 pub enum RegistryError {
-    /// The host asks not to be called before then.
+    /// The host asked for no more requests before `until`.
     #[error("ask {host} for {stage}: it asks for patience until {until}")]
     Throttled {
-        /// The host.
         host: String,
-        /// Which request it was.
         stage: Stage,
-        /// From when on it may be called again.
         until: Timestamp,
-        /// Whether it was asked at all, or the call was refused here.
+        /// Whether a request was sent. It is not while an earlier delay lasts.
         asked: bool,
     },
-    /// The credential, or the lack of one, is refused.
+    /// The registry rejected the credential, or anonymous access.
     #[error("ask {host} for {stage}: it answered {status}")]
-    Denied {
-        /// The host.
-        host: String,
-        /// Which request it was.
-        stage: Stage,
-        /// The status.
-        status: u16,
-    },
-    /// The registry sends for a token to a place that is not its own. Nothing was sent there.
+    Denied { host: String, stage: Stage, status: u16 },
+    /// The registry's token realm belongs to someone else. Nothing was sent to it.
     #[error(
         "fetch a token for {host} at {realm}: that is not the registry's own place; to send the pull secret there, add {realm} to allowHosts"
     )]
     RealmRefused {
-        /// The registry.
         host: String,
-        /// The place, host and port alone.
+        /// The realm's host and port.
         realm: String,
     },
-    /// The operator's configuration does not permit it. Nothing was sent there.
+    /// The host policy forbids the request. Nothing was sent.
     #[error("ask {host} for {stage}")]
     NotAllowed {
-        /// The host.
         host: String,
-        /// Which request it was.
         stage: Stage,
-        /// Why.
         #[source]
         why: Refusal,
     },
-    /// Any other status.
+    /// Any other HTTP status.
     #[error("ask {host} for {stage}: it answered {status}")]
-    Upstream {
-        /// The host.
-        host: String,
-        /// Which request it was.
-        stage: Stage,
-        /// The status.
-        status: u16,
-    },
-    /// The request did not get through, or the connection ended in the middle of the answer.
+    Upstream { host: String, stage: Stage, status: u16 },
+    /// The connection failed, or ended in the middle of the response.
     #[error("ask {host} for {stage}")]
     Transport {
-        /// The host.
         host: String,
-        /// Which request it was.
         stage: Stage,
-        /// Why.
         #[source]
         source: reqwest::Error,
     },
-    /// The answers were not whole in time.
+    /// The responses did not arrive in time.
     #[error("ask {host}: no whole answer within {seconds} s")]
     Deadline {
-        /// The host.
         host: String,
-        /// The time that all requests together have.
+        /// The timeout for all requests together.
         seconds: u64,
     },
-    /// The answer is too large, or not what it should be.
+    /// The response is too large or malformed.
     #[error("ask {host} for {stage}: {problem}")]
     Unreadable {
-        /// The host.
         host: String,
-        /// Which request it was.
         stage: Stage,
-        /// What is wrong, without the answer's text.
+        /// Never contains text from the response.
         problem: &'static str,
     },
 }
 
 impl RegistryError {
-    /// What kind of trouble it is, for metrics.
+    /// A low-cardinality label for metrics.
     pub fn category(&self) -> &'static str {
         match self {
             Self::Throttled { .. } => "throttled",

@@ -1,5 +1,5 @@
-//! One request to a registry: checked, bounded, patient, and without anybody's credential but the one
-//! that is handed in.
+//! Sends one request to a registry. It enforces the host policy, the size limit and the host's rate
+//! limit, and uses only the credential that the caller passes.
 
 use std::{
     collections::HashMap,
@@ -27,39 +27,37 @@ use crate::{
     retry_after,
 };
 
-/// Redirects that are followed.
+/// The maximum number of redirects to follow.
 const REDIRECTS: u32 = 3;
-/// The wait of a host that names none.
+/// The delay after a 429 that names none.
 const PATIENCE: Duration = Duration::from_mins(1);
 
-/// Platforms by `REGISTRY/REPOSITORY@DIGEST`. Docker Hub counts each GET of a manifest as a pull.
+/// Platforms by `REGISTRY/REPOSITORY@DIGEST`. They are cached because Docker Hub counts each GET of
+/// a manifest as a pull.
 type PlatformCache = Mutex<HashMap<String, Arc<OnceCell<Vec<Platform>>>>>;
 
-/// How registries are asked.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// Which hosts may be asked.
     pub hosts: HostPolicy,
-    /// Authorities that are trusted beside the system's.
+    /// CA certificates to trust in addition to the system's.
     pub ca: Vec<rustls::pki_types::CertificateDer<'static>>,
-    /// The time that all requests for one image have together.
+    /// The timeout for all requests about one image together.
     pub within: Duration,
-    /// The most bytes of an answer that are read.
+    /// The size limit of a response, in bytes.
     pub limit: usize,
-    /// What resolves names.
+    /// Resolves host names.
     pub lookup: Lookup,
-    /// The time.
     pub clock: Clock,
-    /// The proxy. With one, `hosts` must be [closed](HostPolicy::closed).
+    /// With a proxy, `hosts` must be [closed](HostPolicy::closed).
     pub proxy: Option<Proxy>,
-    /// The operator's own `dockerconfigjson`.
+    /// The operator's own `dockerconfigjson` file.
     pub credentials_file: Option<PathBuf>,
-    /// The operator's identity in its cloud.
+    /// The operator's cloud identity.
     pub identity: Option<Identity>,
 }
 
 impl Settings {
-    /// The defaults, with a policy.
+    /// The default settings, with this host policy.
     pub fn new(hosts: HostPolicy) -> Self {
         Self {
             hosts,
@@ -75,7 +73,7 @@ impl Settings {
     }
 }
 
-/// Asks registries.
+/// A client for all registries.
 pub struct Registry {
     pub(super) http: reqwest::Client,
     pub(super) credentials_file: Option<PathBuf>,
@@ -88,13 +86,13 @@ pub struct Registry {
     clock: Clock,
 }
 
-/// What opened a registry, for further questions about the same image.
+/// The authorization that a registry accepted, for further requests about the same image.
 #[derive(Clone)]
 pub struct Access {
     pub(crate) auth: RegistryAuth,
     /// The only scheme, host and port that `auth` is sent to.
     pub(crate) at: Box<Url>,
-    /// Whose limit a request counts against.
+    /// The fingerprint of the credential whose rate limit applies.
     pub(crate) who: Option<[u8; 32]>,
 }
 
@@ -104,21 +102,19 @@ impl fmt::Debug for Access {
     }
 }
 
-/// A request that is to be made.
 pub(crate) struct Ask<'a> {
     pub(crate) stage: Stage,
     pub(crate) method: Method,
     pub(crate) url: Url,
     pub(crate) accept: &'static str,
     pub(crate) access: &'a Access,
-    /// Whether redirects are followed.
     pub(crate) follow: bool,
 }
 
-/// An answer, read to its end.
+/// A response with its whole body.
 #[derive(Debug)]
 pub(crate) struct Reply {
-    /// Where it came from, after redirects.
+    /// The final URL, after redirects.
     pub(crate) url: Url,
     pub(crate) host: String,
     stage: Stage,
@@ -128,11 +124,11 @@ pub(crate) struct Reply {
 }
 
 impl Registry {
-    /// A client that has asked nothing yet. It ignores the proxy variables: the addresses behind a name
-    /// cannot be checked there.
+    /// Builds the client. It ignores the proxy variables, because the addresses that a proxy
+    /// resolves cannot be checked.
     ///
     /// # Errors
-    /// When TLS cannot be set up.
+    /// TLS cannot be set up.
     pub fn new(settings: Settings) -> Result<Self, egress::SetupError> {
         let tokens = settings
             .identity
@@ -164,7 +160,7 @@ impl Registry {
         })
     }
 
-    /// The address of a registry, `HOST[:PORT]`.
+    /// Returns the base URL of the registry `HOST[:PORT]`, if the host policy allows it.
     pub(crate) fn base(&self, registry: &str, stage: Stage) -> Result<Url, RegistryError> {
         let refused = |why| RegistryError::NotAllowed { host: registry.to_owned(), stage, why };
         let url = format!("{}://{registry}", self.hosts.scheme(registry));
@@ -173,7 +169,7 @@ impl Registry {
         Ok(url)
     }
 
-    /// Ends work on a registry when its time is over.
+    /// Runs `work` with the timeout for one image.
     pub(crate) async fn timed<T>(
         &self,
         host: &str,
@@ -184,7 +180,7 @@ impl Registry {
         })
     }
 
-    /// Sends a request and reads the answer, of which 429, and 503 with a time, are trouble.
+    /// Sends a request and reads the response. A 429, or a 503 with `Retry-After`, is an error.
     pub(crate) async fn ask(&self, ask: Ask<'_>) -> Result<Reply, RegistryError> {
         let Ask { stage, method, mut url, accept, access, follow } = ask;
         let who = access.who;
@@ -223,7 +219,7 @@ impl Registry {
             }
             return self.read(host, stage, who, answer).await;
         }
-        // The last hop always returns.
+        // Unreachable: the last iteration always returns.
         let (host, status) = (name(&url), StatusCode::LOOP_DETECTED.as_u16());
         Err(RegistryError::Upstream { host, stage, status })
     }
@@ -244,7 +240,7 @@ impl Registry {
                 let problem = "the answer is too large";
                 return Err(RegistryError::Unreadable { host, stage, problem });
             }
-            // What else a refusal says does not matter.
+            // The status of an error response is enough.
             Err(BodyError::TooLarge) => Bytes::new(),
             Err(BodyError::Broken(error)) => return Err(transport(&host, stage, error)),
         };
@@ -259,7 +255,7 @@ impl Registry {
         }
     }
 
-    /// Until when an answer asks to wait.
+    /// Returns the time before which the response forbids further requests.
     fn wait(&self, reply: &Reply) -> Option<Timestamp> {
         let now = self.clock.now();
         let named = retry_after::of(&reply.headers, now);
@@ -285,12 +281,12 @@ impl fmt::Debug for Registry {
 }
 
 impl Reply {
-    /// The answer, if its status is 200.
+    /// Turns any status but 200 into an error.
     pub(crate) fn ok(self) -> Result<Self, RegistryError> {
         if self.status == StatusCode::OK { Ok(self) } else { Err(self.trouble()) }
     }
 
-    /// What any other status than the wanted one comes to.
+    /// Converts an unexpected status into an error.
     pub(crate) fn trouble(self) -> RegistryError {
         let (host, stage, status) = (self.host, self.stage, self.status.as_u16());
         match status {
@@ -304,7 +300,7 @@ impl Reply {
     }
 }
 
-/// Host and port for people, and for the bucket of a limit.
+/// Formats `HOST[:PORT]`, for messages and as the key of a rate limit.
 pub(crate) fn name(url: &Url) -> String {
     match place(url) {
         Some((host, port)) if url.port().is_some() => format!("{host}:{port}"),
@@ -317,7 +313,7 @@ fn is_redirect(status: StatusCode) -> bool {
     matches!(status.as_u16(), 301 | 302 | 303 | 307 | 308)
 }
 
-/// A refusal of the resolver's comes back inside of the transport's error.
+/// Converts a reqwest error. If the resolver refused an address, that refusal is among its sources.
 fn transport(host: &str, stage: Stage, error: reqwest::Error) -> RegistryError {
     let host = host.to_owned();
     let mut cause = std::error::Error::source(&error);

@@ -1,4 +1,4 @@
-//! Whether an image is there.
+//! Checks whether an image exists.
 
 use data_encoding::HEXLOWER;
 use futures::{Stream, StreamExt as _, stream};
@@ -14,44 +14,43 @@ use super::{
     realm::is_akin,
 };
 
-/// All four kinds: a registry that is not offered an index answers with another digest.
+/// Accepts all four media types. A registry returns a different digest if the client does not
+/// accept an index.
 pub(crate) const MANIFESTS: &str = "application/vnd.oci.image.index.v1+json, \
     application/vnd.oci.image.manifest.v1+json, \
     application/vnd.docker.distribution.manifest.list.v2+json, \
     application/vnd.docker.distribution.manifest.v2+json";
 
-/// What a registry says.
+/// Whether an image exists.
 #[derive(Debug, Clone)]
 pub enum Head {
-    /// The image is there.
     Found {
-        /// The digest, `sha256:…`: of the index, where there is one.
+        /// The `sha256:…` digest of the index, or of the manifest if there is no index.
         digest: String,
-        /// With what it was found.
+        /// The authorization that worked.
         access: Access,
     },
-    /// It is not there (404).
+    /// The registry responded with 404.
     Missing,
 }
 
-/// The outcome of a check with all credentials that match.
+/// The result of a check with all matching credentials.
 #[derive(Debug)]
 pub struct Checked {
-    /// What came out of it.
     pub head: Result<Head, RegistryError>,
-    /// The Secret whose credential was used last; none for an anonymous check.
+    /// The Secret whose credential gave this result, or `None` for an anonymous check.
     pub secret: Option<String>,
 }
 
 impl Registry {
-    /// Asks for an image with the credentials that [`Keyring::lookup`](super::Keyring::lookup) gives,
-    /// in their order, and anonymously only where there is none. A refusal or a 404 leads to the next one:
-    /// some registries hide what a credential may not read.
+    /// Checks an image with each credential from [`Keyring::lookup`](super::Keyring::lookup) in
+    /// order, or anonymously if there are none. After a denial or a 404 it tries the next one,
+    /// because some registries hide images that a credential may not read.
     pub async fn check(&self, image: &Image, credentials: &[PullCredential]) -> Checked {
         self.check_each(image, stream::iter(credentials.to_vec())).await
     }
 
-    /// The same with credentials that are fetched only when their turn comes.
+    /// Like `check`, but fetches each credential only when it is needed.
     pub(super) async fn check_each(
         &self,
         image: &Image,
@@ -73,11 +72,9 @@ impl Registry {
         }
     }
 
-    /// Asks for an image with one credential, or with none: a HEAD, a token where one is demanded, and
-    /// the HEAD again. A GET follows only a HEAD that was answered 405, or 200 without a digest.
-    ///
-    /// # Errors
-    /// What stood in the way.
+    /// Checks an image with one credential, or anonymously. It sends a HEAD and, if challenged,
+    /// authenticates and sends it again. It falls back to a GET only if the HEAD gets 405, or 200
+    /// without a digest.
     pub async fn head(
         &self,
         image: &Image,
@@ -96,7 +93,7 @@ impl Registry {
         let mut access = Access { auth: RegistryAuth::Anonymous, at: base.clone().into(), who };
         let mut reply = self.probe(&base, image, &access).await?;
         if reply.status == StatusCode::UNAUTHORIZED {
-            // After a redirect to somebody else's host, only an anonymous token is fetched.
+            // After a redirect to another owner's host, fetch only an anonymous token.
             let credential = credential.filter(|_| is_akin(&base, &reply.url));
             *access.at = reply.url.clone();
             access.auth = match (challenge::of(&reply.headers), credential) {
@@ -127,7 +124,7 @@ impl Registry {
         Ok(Head::Found { digest, access })
     }
 
-    /// A HEAD, or a GET where the registry has no HEAD.
+    /// Sends a HEAD, or a GET if the registry does not support HEAD.
     async fn probe(
         &self,
         base: &Url,
@@ -141,7 +138,7 @@ impl Registry {
         self.manifest(Method::GET, base, image, image.version(), access).await
     }
 
-    /// The digest of a manifest whose registry does not tell it.
+    /// Computes the digest from the manifest, for a registry that does not send it.
     async fn hash(
         &self,
         base: &Url,
@@ -149,7 +146,7 @@ impl Registry {
         access: &Access,
     ) -> Result<String, RegistryError> {
         let reply = self.manifest(Method::GET, base, image, image.version(), access).await?.ok()?;
-        // Whoever answers everything with 200 and a page, or nothing, is no registry.
+        // A server that returns 200 for every path, with a web page or no body, is not a registry.
         if serde_json::from_slice::<manifest::OciManifest>(&reply.body).is_err() {
             return Err(reply.unreadable("the answer is no manifest"));
         }
@@ -169,7 +166,7 @@ impl Registry {
     }
 }
 
-/// `sha256:` and 64 digits; anything else is as good as none.
+/// Reads `Docker-Content-Digest`. Anything but `sha256:` and 64 hex digits is ignored.
 fn digest_of(headers: &HeaderMap) -> Option<String> {
     let text = headers.get("docker-content-digest")?.to_str().ok()?.trim();
     let digits = text.strip_prefix("sha256:")?;

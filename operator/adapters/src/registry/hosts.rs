@@ -20,7 +20,6 @@ pub struct AllowedHost {
     plain: bool,
 }
 
-/// Text that names no host.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("read {0:?} as a host: expected [http://]HOST[:PORT]")]
 pub struct InvalidHost(String);
@@ -50,30 +49,16 @@ impl FromStr for AllowedHost {
 pub enum Refusal {
     /// The address is not on the public internet.
     #[error("{host} is at an address that is loopback, link-local, private or reserved")]
-    Address {
-        /// The host.
-        host: String,
-    },
+    Address { host: String },
     /// The host is allowed only on other ports.
     #[error("{host} is allowed, and not on port {port}")]
-    Port {
-        /// The host.
-        host: String,
-        /// The port.
-        port: u16,
-    },
+    Port { host: String, port: u16 },
     /// The request would not use TLS.
     #[error("{host} would be asked without TLS")]
-    Plain {
-        /// The host.
-        host: String,
-    },
+    Plain { host: String },
     /// The policy is closed, and does not list the host.
     #[error("behind the proxy only named hosts are asked, and {host} is not named")]
-    Unnamed {
-        /// The host.
-        host: String,
-    },
+    Unnamed { host: String },
     /// The URL is not HTTP or HTTPS, or contains user information.
     #[error("the address is not one that Belay asks")]
     Form,
@@ -88,7 +73,6 @@ pub struct HostPolicy {
 }
 
 impl HostPolicy {
-    /// With these hosts named.
     pub fn new(allowed: impl IntoIterator<Item = AllowedHost>) -> Self {
         Self { allowed: allowed.into_iter().collect(), only: None }
     }

@@ -1,4 +1,4 @@
-//! Where an image is asked for.
+//! Image references, and their URLs on a registry or a mirror.
 
 use std::fmt;
 
@@ -6,7 +6,7 @@ use oci_client::Reference;
 use reqwest::Url;
 use serde::Deserialize;
 
-/// An image: registry, repository, and a tag or digest.
+/// An image reference: registry, repository, and a tag or digest.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct Image {
     registry: String,
@@ -17,7 +17,6 @@ pub struct Image {
     upstream: Option<String>,
 }
 
-/// Text that is no image.
 #[derive(Debug, thiserror::Error)]
 #[error("read {text:?} as an image")]
 pub struct InvalidImage {
@@ -26,10 +25,10 @@ pub struct InvalidImage {
 }
 
 impl Image {
-    /// Reads an image as it stands in a pod: `nginx` is `docker.io/library/nginx:latest`.
+    /// Parses an image from a pod spec: `nginx` means `docker.io/library/nginx:latest`.
     ///
     /// # Errors
-    /// [`InvalidImage`], also for a host that is an IPv6 address.
+    /// [`InvalidImage`]. An IPv6 address as the host is not supported.
     pub fn parse(text: &str) -> Result<Self, InvalidImage> {
         let reference: Reference = text
             .parse()
@@ -45,7 +44,7 @@ impl Image {
         })
     }
 
-    /// The same image on a mirror, `HOST[:PORT][/PATH]`.
+    /// Returns the same image on the mirror `HOST[:PORT][/PATH]`.
     #[must_use]
     pub fn on(&self, mirror: &str) -> Self {
         let (host, repository) = match mirror.split_once('/') {
@@ -56,7 +55,8 @@ impl Image {
         Self { registry: host.to_ascii_lowercase(), repository, upstream, ..self.clone() }
     }
 
-    /// The address of one of its `manifests` or `blobs`. A mirror gets `ns`, as it does from containerd.
+    /// Returns the URL of one of the repository's `manifests` or `blobs`. Like containerd, it
+    /// passes the upstream registry to a mirror in `ns`.
     pub(crate) fn url(&self, base: &Url, kind: &str, name: &str) -> Url {
         let mut url = base.clone();
         url.set_path(&format!("/v2/{}/{kind}/{name}", self.repository));
@@ -66,7 +66,7 @@ impl Image {
         url
     }
 
-    /// `HOST[:PORT]` as pull secrets name it: `docker.io` for Docker Hub.
+    /// `HOST[:PORT]` as pull secrets spell it: `docker.io` for Docker Hub.
     pub fn registry(&self) -> &str {
         &self.registry
     }
@@ -76,17 +76,17 @@ impl Image {
         &self.repository
     }
 
-    /// The digest that the image names, if it names one.
+    /// The digest, if the reference has one.
     pub fn digest(&self) -> Option<&str> {
         self.digest.as_deref()
     }
 
-    /// The tag, or the digest where there is one.
+    /// The digest if the reference has one, otherwise the tag.
     pub(crate) fn version(&self) -> &str {
         &self.version
     }
 
-    /// `HOST[:PORT]` that is asked.
+    /// The `HOST[:PORT]` that requests go to.
     pub(crate) fn host(&self) -> &str {
         match self.registry.as_str() {
             "docker.io" => "index.docker.io",
@@ -95,7 +95,7 @@ impl Image {
     }
 }
 
-/// An operating system and an architecture, in Go's words.
+/// An operating system and an architecture, as `GOOS` and `GOARCH` name them.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Deserialize)]
 pub struct Platform {
     /// Such as `linux`.

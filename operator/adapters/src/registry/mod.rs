@@ -1,14 +1,14 @@
-//! Registries: whether an image is there, under which digest, and for which platforms.
+//! Checks whether an image exists in a registry, and reads its digest and platforms.
 //!
-//! * [`Keyring`] finds the credentials that a kubelet would use for an image.
-//! * [`HostPolicy`] says which hosts may be asked; names are resolved once, and only the addresses
-//!   that were checked are connected to.
-//! * [`Registry`] sends a HEAD for one image with one credential, and fetches a token where the
-//!   registry demands one. It keeps nothing of a pod's credential: no token and no answer of one tenant can
-//!   reach another.
+//! - [`Keyring`] finds the credentials that a kubelet would use for an image.
+//! - [`HostPolicy`] decides which hosts may be contacted. A name is resolved once, and the
+//!   connection goes to the addresses that were checked.
+//! - [`Registry`] sends a HEAD for one image with one credential, and fetches a token if the
+//!   registry asks for one. It does not store pods' credentials, so one tenant's token or response
+//!   cannot reach another.
 //!
-//! `oci-client` parses references and manifests. Its own client is not used: it resolves names and
-//! follows redirects unchecked, and reads answers without a bound.
+//! `oci-client` parses references and manifests. Its client is not used, because it resolves names
+//! and follows redirects without checks, and reads responses without a size limit.
 
 mod challenge;
 mod credential;

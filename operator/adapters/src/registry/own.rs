@@ -1,4 +1,4 @@
-//! The operator's own credentials. The caller decides for whom they are used.
+//! The operator's own registry credentials. The caller decides which tenants may use them.
 
 use futures::{FutureExt as _, StreamExt as _, stream};
 
@@ -8,11 +8,11 @@ use crate::credential_file;
 const NAME: &str = "of the operator (registry.credentials)";
 
 impl Registry {
-    /// [`Registry::check`] with the pod's credentials, and then with the operator's. The cloud is asked for
-    /// a token only when all others have been tried.
+    /// Runs [`Registry::check`] with the pod's credentials, then with the operator's. A cloud token
+    /// is fetched only after all other credentials have failed.
     ///
     /// # Errors
-    /// Which of the operator's credentials cannot be had, unless the image was found without it.
+    /// One of the operator's credentials is unavailable, and the image was not found without it.
     pub async fn check_as_operator(
         &self,
         image: &Image,
@@ -35,7 +35,7 @@ impl Registry {
         Ok(checked)
     }
 
-    /// The file is read each time, because its Secret may be renewed.
+    /// Reads the file on every call, because its Secret may be rotated.
     async fn mounted(&self, image: &Image) -> Result<Vec<PullCredential>, String> {
         let Some(path) = &self.credentials_file else { return Ok(Vec::new()) };
         let failed = |why: &str| format!("read the pull secret {NAME}: {why}");

@@ -27,7 +27,6 @@ impl Lookup {
         })
     }
 
-    /// Any other one.
     pub fn of<F>(lookup: impl Fn(String) -> F + Send + Sync + 'static) -> Self
     where
         F: Future<Output = io::Result<Vec<IpAddr>>> + Send + 'static,

@@ -1,4 +1,4 @@
-//! Tokens that a registry demands.
+//! Fetches bearer tokens for registries.
 
 use http::Method;
 use oci_client::secrets::RegistryAuth;
@@ -12,12 +12,12 @@ use super::{
 };
 use crate::object::Object;
 
-/// No registry's token is longer.
+/// The size limit of a token. Real ones are much shorter.
 const LONGEST: usize = 64 << 10;
 
 impl Registry {
-    /// Fetches a token to pull an image. A token that is refused is trouble, never a reason to go on
-    /// without one.
+    /// Fetches a token to pull an image. A rejection is an error: Belay never falls back to
+    /// anonymous access.
     pub(crate) async fn token(
         &self,
         registry: &Url,
@@ -42,13 +42,13 @@ impl Registry {
             if let Some(service) = service {
                 query.append_pair("service", service);
             }
-            // A redirect may have led to another name of the repository.
+            // A redirect may have changed the repository's name.
             let path = registry
                 .path()
                 .strip_prefix("/v2/")
                 .and_then(|path| path.rsplit_once("/manifests/"));
             let repository = path.map_or(image.repository(), |(repository, _)| repository);
-            // Not the scope of the challenge: a token for more than this is not asked for.
+            // Ignore the challenge's scope, so that the token never grants more than this pull.
             query.append_pair("scope", &format!("repository:{repository}:pull"));
         }
         let auth = match credential {

@@ -35,12 +35,9 @@ use crate::{
 /// How often a standby polls the Lease, and the delay before a failed request is retried.
 pub const LEASE_RETRY: Duration = Duration::from_secs(2);
 
-/// Which Lease, and whose.
 #[derive(Debug, Clone)]
 pub struct LeaseTerms {
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
     /// The name of the operator's pod. A restarted container in the same pod leads again at once.
     pub holder: String,
@@ -67,7 +64,6 @@ impl Election {
         Self { lead: Lead(lead), stop, task }
     }
 
-    /// Tells whether this process leads.
     pub fn lead(&self) -> Lead {
         self.lead.clone()
     }

@@ -7,7 +7,6 @@ use kube::{Client, client::Body};
 use tokio::{sync::watch, time::Instant};
 use tower::{BoxError, service_fn};
 
-/// What the election has come to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Role {
     /// The Lease has not been read yet.
@@ -20,10 +19,7 @@ pub enum Role {
         until: Instant,
     },
     /// This process led, and another has taken over. The state is final.
-    Replaced {
-        /// The new holder.
-        by: String,
-    },
+    Replaced { by: String },
 }
 
 /// A handle for following this process's role.

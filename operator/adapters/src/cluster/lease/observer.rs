@@ -70,7 +70,6 @@ struct Seen {
 }
 
 impl LeaseObserver {
-    /// It has seen no Lease yet.
     pub fn new(client: Client) -> Self {
         let sender = Sender::new(client, Clock::machine(), PATIENCE);
         Self { sender, seen: Arc::default(), least: Duration::ZERO }

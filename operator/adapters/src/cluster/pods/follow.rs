@@ -1,4 +1,4 @@
-//! Keeps a view of the objects of one kind up to date.
+//! Keeps the view of one kind of object up to date.
 
 use std::{fmt, time::Duration};
 
@@ -13,15 +13,15 @@ use tokio::time::Instant;
 use super::view::{View, Watched};
 use crate::cluster::watch::{Cache, Names, Recovery, watch};
 
-/// How often is listed what may not be watched.
+/// The interval between lists when the operator has no permission to watch.
 const POLL: Duration = Duration::from_secs(10);
-/// After so many lists it is tried to watch again: the right may have been given meanwhile.
+/// The watch is retried after this many lists, in case the permission has been granted.
 const POLLS: u32 = 30;
 
-/// Follows all objects with these labels, for as long as it is polled.
+/// Watches the objects that match `selector` until the future is dropped.
 ///
-/// After each error it begins anew with a list: that shows whether the objects are still known, which
-/// a watch that is taken up again does not until something changes.
+/// Every error leads to a new list. A list shows at once whether the objects can be read again,
+/// whereas a resumed watch is silent until something changes.
 pub(super) async fn follow<K>(api: Api<K>, selector: &str, view: &View)
 where
     K: Watched + Clone + DeserializeOwned + fmt::Debug + Send + 'static,
@@ -40,7 +40,7 @@ struct Follower<'a, K> {
     api: Api<K>,
     selector: &'a str,
     view: &'a View,
-    /// A list reaches the view as a whole, so that no rollout is judged by a part of its pods.
+    /// Buffers a list until it is complete, so that no rollout is judged by only some of its pods.
     listing: Option<Vec<K>>,
     waits: DefaultBackoff,
 }
@@ -78,7 +78,7 @@ impl<K: Watched + Clone + DeserializeOwned + fmt::Debug + Send> Cache<K> for Fol
     }
 }
 
-/// Lists from time to time, and returns when it is worth trying to watch again.
+/// Lists periodically, and returns when it is time to retry the watch.
 async fn poll<K>(api: &Api<K>, selector: &str, view: &View)
 where
     K: Watched + Clone + DeserializeOwned + fmt::Debug,

@@ -1,4 +1,4 @@
-//! The pods of one workload, watched while a rollout is under way.
+//! Watches the pods of one workload during a rollout.
 
 mod follow;
 mod sets;
@@ -22,7 +22,7 @@ use tokio::task::JoinHandle;
 use self::{follow::follow, view::View};
 use crate::clock::Clock;
 
-/// Whose pods are watched.
+/// Identifies the pods of one workload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodsOf {
     namespace: String,
@@ -30,7 +30,7 @@ pub struct PodsOf {
     selector: String,
 }
 
-/// A workload whose selector cannot be asked for.
+/// The workload's label selector is empty or invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("watch the pods of Deployment {namespace}/{name}: {problem}")]
 pub struct NoSelector {
@@ -40,10 +40,10 @@ pub struct NoSelector {
 }
 
 impl PodsOf {
-    /// The pods of a Deployment.
+    /// Selects the pods of a Deployment.
     ///
     /// # Errors
-    /// [`NoSelector`], for an object that the API server would not accept either.
+    /// [`NoSelector`], only for an object that the API server would reject too.
     pub fn of(deployment: &Deployment) -> Result<Self, NoSelector> {
         let metadata = &deployment.metadata;
         let namespace = metadata.namespace.clone().unwrap_or_default();
@@ -56,7 +56,7 @@ impl PodsOf {
         let selector = Selector::try_from(selector.unwrap_or_default())
             .map_err(|error| problem(error.to_string()))?
             .to_string();
-        // An empty one would stand for every pod of the namespace.
+        // An empty selector would match every pod in the namespace.
         if selector.is_empty() {
             return Err(problem("its selector is empty".to_owned()));
         }
@@ -65,7 +65,7 @@ impl PodsOf {
     }
 }
 
-/// A watch of the pods and ReplicaSets of one Deployment. Dropping it ends it.
+/// Watches the pods and ReplicaSets of one Deployment until it is dropped.
 #[derive(Debug)]
 pub struct PodWatch {
     view: Arc<View>,
@@ -79,11 +79,11 @@ impl Drop for PodWatch {
 }
 
 impl PodWatch {
-    /// Begins to watch. `changed` is called after each change of what [`PodWatch::facts`] says, from
-    /// a task of the current runtime; it must not block.
+    /// Starts the watch. A task on the current runtime calls `changed` whenever the result of
+    /// [`PodWatch::facts`] changes, so `changed` must not block.
     ///
-    /// Where the right to watch is missing, it lists every 10 s instead and says so
-    /// ([`PodWatch::limitation`]).
+    /// Without permission to watch, it lists every 10 s and reports that in
+    /// [`PodWatch::limitation`].
     pub fn open(
         client: &Client,
         clock: Clock,
@@ -100,22 +100,22 @@ impl PodWatch {
         Self { view, task }
     }
 
-    /// The pods as they are known now, by name. Not known while they have not been listed, or a list
-    /// failed.
+    /// Returns the pods, sorted by name. They are unknown before the first list and after a failed
+    /// one.
     ///
-    /// New are those whose ReplicaSet has the images of `workload`'s template; of several such
-    /// ReplicaSets, the one of the highest revision. While there is none, no pod is new: the
-    /// Deployment's controller has not made it yet.
+    /// A pod is new if its ReplicaSet has the images of `workload`'s template. If several
+    /// ReplicaSets do, the highest revision wins. No pod is new until the Deployment controller has
+    /// created that ReplicaSet.
     pub fn facts(&self, workload: &WorkloadFacts) -> Fact<Vec<PodFacts>> {
         self.view.facts(workload)
     }
 
-    /// Whether a first list has neither arrived nor failed yet.
+    /// Whether the first list is still in flight.
     pub fn is_pending(&self) -> bool {
         self.view.is_pending()
     }
 
-    /// Why the pods are listed from time to time instead of watched, in words for people.
+    /// A message for users, if the pods are polled instead of watched.
     pub fn limitation(&self) -> Option<String> {
         self.view.limitation()
     }

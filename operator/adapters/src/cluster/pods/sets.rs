@@ -1,14 +1,13 @@
-//! Which ReplicaSet is of the current template.
+//! Finds the ReplicaSet of a Deployment's current pod template.
 
 use std::collections::BTreeMap;
 
 use belay_engine::{annotations::ContainerName, observed::WorkloadFacts};
 use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Container};
 
-/// Where a Deployment's controller counts its ReplicaSets.
+/// The annotation in which the Deployment controller numbers its ReplicaSets.
 const REVISION: &str = "deployment.kubernetes.io/revision";
 
-/// What is kept of a ReplicaSet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct SetFacts {
     pub(super) uid: String,
@@ -18,7 +17,7 @@ pub(super) struct SetFacts {
 }
 
 impl SetFacts {
-    /// What a ReplicaSet says; `None` if it is not the Deployment's.
+    /// Returns `None` if the Deployment does not own the ReplicaSet.
     pub(super) fn of(set: &ReplicaSet, deployment_uid: &str) -> Option<Self> {
         let metadata = &set.metadata;
         let owners = metadata.owner_references.as_deref().unwrap_or_default();
@@ -40,11 +39,12 @@ impl SetFacts {
     }
 }
 
-/// The uid of the ReplicaSet that is of the workload's current template.
+/// Returns the uid of the ReplicaSet for the workload's current template.
 ///
-/// The controller compares whole templates; images are what a move of ours changes, and right after
-/// it the newest ReplicaSet by revision is still the old one. Once the controller has seen the current
-/// generation, its newest one is the one, whatever admission has made of the images in it.
+/// The Deployment controller compares whole templates. Belay changes only images, so it compares
+/// those: right after an update, the highest revision is still the old ReplicaSet. An admission
+/// webhook may rewrite the images, so if none match, the highest revision counts once the
+/// controller has observed the current generation.
 pub(super) fn current<'s>(
     sets: impl Iterator<Item = &'s SetFacts> + Clone,
     workload: &WorkloadFacts,

@@ -1,4 +1,4 @@
-//! What is made of pods and ReplicaSets, and of refused watches.
+//! Tests of the pod view, and of watches that the API server rejects.
 
 use std::{
     slice::from_ref,
@@ -86,7 +86,7 @@ fn view_with(sets: &[Value], pods: &[Value]) -> View {
     view
 }
 
-/// `a b+`: names, with a plus for the new ones.
+/// Formats the pods' names, with a plus after each new one: `a b+`.
 fn line(facts: &Fact<Vec<PodFacts>>) -> String {
     let one = |pod: &PodFacts| format!("{}{}", pod.name, if pod.is_new { "+" } else { "" });
     let pods = facts.get().unwrap();
@@ -103,7 +103,7 @@ fn new_pods_are_those_of_the_current_template(
     #[case] seen: bool,
     #[case] expected: &str,
 ) {
-    // Revisions are numbers: 10 is newer than 9.
+    // Revisions compare as numbers: 10 is newer than 9.
     let sets = [set("old", "9", "i:1"), set("new", "10", "i:2"), foreign_set("other", "i:3")];
     let view = view_with(&sets, &[pod("c", "new"), pod("b", "old"), pod("x", "other")]);
     assert_eq!(line(&view.facts(&deployment(image, seen))), expected);

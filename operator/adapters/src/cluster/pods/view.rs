@@ -1,4 +1,4 @@
-//! What is known of pods and ReplicaSets.
+//! The cache of one workload's pods and ReplicaSets.
 
 use std::{
     collections::BTreeMap,
@@ -16,7 +16,7 @@ use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
 use super::sets::{self, SetFacts};
 use crate::clock::Clock;
 
-/// What is known, shared between the watches and those who ask.
+/// The cache, shared between the watches and their readers.
 pub(super) struct View {
     clock: Clock,
     deployment_uid: String,
@@ -30,7 +30,7 @@ pub(super) struct Known {
     sets: Kept<SetFacts>,
 }
 
-/// What is kept of a pod. Whether it is new is decided when somebody asks.
+/// A cached pod. Whether it is new is computed on each read.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct PodSeen {
     /// The uid of its controller.
@@ -38,13 +38,13 @@ pub(super) struct PodSeen {
     facts: PodFacts,
 }
 
-/// The objects of one kind.
+/// The cached objects of one kind.
 #[derive(Debug)]
 pub(super) struct Kept<T> {
-    /// By name; or why they are not known.
+    /// The objects by name, or the reason why they are unknown.
     objects: Result<BTreeMap<String, T>, String>,
     read: Timestamp,
-    /// Whether the first list has neither arrived nor failed.
+    /// Whether the first list is still in flight.
     is_pending: bool,
     limitation: Option<String>,
 }
@@ -60,21 +60,21 @@ impl<T> Kept<T> {
     }
 }
 
-/// A kind of objects that is watched.
+/// A kind of object that the view caches.
 pub(super) trait Watched: kube::Resource<DynamicType = ()> {
-    /// What is kept of one.
+    /// The part of an object that is cached.
     type Seen: PartialEq;
 
-    /// What people call several.
+    /// The plural name, for messages.
     const PLURAL: &str;
 
-    /// What is kept of this one; `None` if it is of no interest.
+    /// Extracts the part to cache, or returns `None` to ignore the object.
     fn seen(&self, deployment_uid: &str) -> Option<Self::Seen>;
 
-    /// Completes what is kept from what was kept of the same object before.
+    /// Carries information over from the previous version of the same object.
     fn complete(_seen: &mut Self::Seen, _earlier: &Self::Seen) {}
 
-    /// Where they are kept.
+    /// Selects this kind's part of the cache.
     fn kept(known: &mut Known) -> &mut Kept<Self::Seen>;
 }
 
@@ -133,7 +133,7 @@ impl View {
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Replaces what is known of a kind by a list.
+    /// Replaces the cached objects of a kind with the result of a list.
     pub(super) fn listed<K: Watched>(&self, objects: &[K]) {
         let seen =
             |object: &K| Some((object.meta().name.clone()?, object.seen(&self.deployment_uid)?));
@@ -150,7 +150,7 @@ impl View {
         });
     }
 
-    /// An object was made or changed.
+    /// Handles an object that was created or updated.
     pub(super) fn applied<K: Watched>(&self, object: &K) {
         let Some(name) = object.meta().name.clone() else { return };
         let mut seen = object.seen(&self.deployment_uid);
@@ -170,7 +170,6 @@ impl View {
         });
     }
 
-    /// An object is gone.
     pub(super) fn deleted<K: Watched>(&self, object: &K) {
         let name = object.meta().name.clone().unwrap_or_default();
         self.change::<K>(|known| {
@@ -178,7 +177,7 @@ impl View {
         });
     }
 
-    /// A list failed.
+    /// Marks the objects of a kind as unknown after a failed list.
     pub(super) fn failed<K: Watched>(&self, why: String) {
         self.change::<K>(|known| {
             let differs = known.as_ref().err() != Some(&why);
@@ -204,7 +203,7 @@ impl View {
         }
     }
 
-    /// Objects of a kind are listed from time to time, or watched again.
+    /// Records why a kind is polled, or `None` once it is watched again.
     pub(super) fn set_limitation<K: Watched>(&self, why: Option<String>) {
         K::kept(&mut self.lock()).limitation = why;
     }

@@ -15,9 +15,7 @@ const PAGE: u32 = 100;
 /// A ScaledObject with a claimed pause, or the remains of one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Found {
-    /// Its namespace.
     pub namespace: String,
-    /// The claim.
     pub claim: ClaimFacts,
     /// Whether our field manager owns any of the pause's annotations.
     pub is_owned: bool,

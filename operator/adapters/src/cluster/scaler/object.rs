@@ -16,7 +16,6 @@ use k8s_openapi::{NamespaceResourceScope, apimachinery::pkg::apis::meta::v1::Man
 use kube::{Resource, api::ObjectMeta};
 use serde::{Deserialize, Serialize};
 
-/// All kinds of KEDA's pauses.
 pub(crate) const KINDS: [PauseKind; 4] =
     [PauseKind::Paused, PauseKind::ScaleIn, PauseKind::ScaleOut, PauseKind::Replicas];
 
@@ -32,7 +31,6 @@ pub(crate) fn holds_scale_in(kind: PauseKind) -> bool {
 /// takes little memory.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct ScaledObject {
-    /// Its metadata.
     #[serde(default)]
     pub metadata: ObjectMeta,
 }
@@ -80,7 +78,6 @@ pub struct PauseKeys {
 }
 
 impl PauseKeys {
-    /// As the operator's configuration has them.
     pub fn of(settings: &Settings) -> Self {
         Self {
             owner: settings.prefix.key(OwnAnnotation::PauseOwner),

@@ -39,7 +39,6 @@ struct Loose {
 }
 
 impl Scalers {
-    /// A reader.
     pub fn new(client: Client, clock: Clock, keys: PauseKeys) -> Self {
         Self { sender: Sender::new(client, clock, PATIENCE), keys }
     }

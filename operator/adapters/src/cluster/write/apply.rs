@@ -1,4 +1,4 @@
-//! The one write to a workload: a server-side apply of images and the `release` annotation.
+//! The only write to a workload: a server-side apply of images and the `release` annotation.
 
 use std::collections::BTreeSet;
 
@@ -23,7 +23,7 @@ use serde_json::{Map, Value, json};
 use super::{Done, Place, Writer};
 use crate::cluster::{Class, WriteError, send::causes};
 
-/// The longest text of a refusal that is kept.
+/// Longer messages from the API server are truncated.
 const MAX_MESSAGE: usize = 1000;
 
 impl Writer {
@@ -61,8 +61,8 @@ impl Writer {
     }
 }
 
-/// These fields and no others. The uid keeps it from a later workload of the same name, the
-/// resourceVersion from one that has changed since it was decided about.
+/// Builds the apply body, with only the fields that Belay owns. The uid guards against a recreated
+/// workload of the same name, and the resourceVersion against changes since the plan was made.
 fn body_of(namespace: &str, workload: &WorkloadFacts, intent: &Intent, key: &str) -> Value {
     let containers = |is_init: bool| -> Vec<Value> {
         let of_list = |image: &&IntendedImage| image.container.is_init == is_init;
@@ -71,7 +71,7 @@ fn body_of(namespace: &str, workload: &WorkloadFacts, intent: &Intent, key: &str
     };
     let mut pod = Map::new();
     for (list, items) in [("initContainers", containers(true)), ("containers", containers(false))] {
-        // An empty list would claim the list itself.
+        // Applying an empty list would take ownership of the list itself.
         if !items.is_empty() {
             pod.insert(list.to_owned(), Value::Array(items));
         }
@@ -90,7 +90,8 @@ fn body_of(namespace: &str, workload: &WorkloadFacts, intent: &Intent, key: &str
     })
 }
 
-/// What the next decision depends on, of all that an apply may be answered with.
+/// Turns a field conflict or a denial into a result that the next plan can use. Other errors stay
+/// errors.
 pub(super) fn refused(error: WriteError) -> Result<Done, WriteError> {
     let Some(status) = error.status() else { return Err(error) };
     let managers = conflicting_managers(status);
@@ -103,26 +104,27 @@ pub(super) fn refused(error: WriteError) -> Result<Done, WriteError> {
     }
 }
 
-/// Whether the object is gone: the apply would create it, which the operator has no right to.
+/// Whether the apply failed because the object is gone. It would have to be created, which the
+/// operator is not permitted to do.
 pub(super) fn would_create(status: &Status) -> bool {
     status.code == 403 && status.message.contains(" cannot create resource ")
 }
 
-/// The managers that an unforced apply conflicts with. A stale resourceVersion names none.
+/// Returns the managers that an unforced apply conflicts with. A stale resourceVersion gives none.
 fn conflicting_managers(status: &Status) -> Vec<String> {
     let of_conflict = causes(status).iter().filter(|cause| cause.reason == FIELD_MANAGER_CONFLICT);
     let managers: BTreeSet<String> = of_conflict
         .map(|cause| {
             ReportedConflict::of_cause(&cause.reason, &cause.message, &cause.field)
-                // In other words than those that are known: whoever it is, it is not one of ours.
+                // The message has an unknown format, so treat it as a manager that is not ours.
                 .map_or_else(|| limits::clip(&cause.message, MAX_MESSAGE), |it| it.manager)
         })
         .collect();
     managers.into_iter().collect()
 }
 
-/// How the entry of our manager differs from the fields of the body. Whatever it holds beyond them
-/// would be removed by an apply that names them no more, and whatever it lacks is not ours.
+/// Describes how our manager's `managedFields` entry differs from the applied fields. Extra fields
+/// would be removed by the next apply, and missing ones are not owned by Belay.
 fn surprise(workload: &Deployment, body: &Value, manager: &str) -> Option<String> {
     let entries = workload.metadata.managed_fields.as_deref().unwrap_or_default();
     let ownership = Ownership::decode(entries);

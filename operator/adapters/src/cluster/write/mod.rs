@@ -1,4 +1,4 @@
-//! Writes: one mutation for each step of a plan, each with a precondition.
+//! Carries out each step of a plan as one write with a precondition.
 
 mod apply;
 mod pause;
@@ -27,16 +27,14 @@ use kube::Client;
 use super::{AnalysisRun, PauseKeys, ScaledObject, WriteError, send::Sender};
 use crate::clock::Clock;
 
-/// Who writes, and under which keys.
+/// The field managers and annotation keys that the operator writes with.
 #[derive(Debug, Clone)]
 pub struct WriterSettings {
-    /// The prefix of annotations.
     pub prefix: AnnotationPrefix,
     /// The field manager of images and of the `release` annotation.
     pub field_manager: String,
-    /// By which keys and field manager pauses are written.
     pub pause: PauseKeys,
-    /// How long one call may take. The API server cuts its own work on a mutation after 34 s.
+    /// The timeout of one request. The API server gives up on a write after 34 s.
     pub patience: Duration,
 }
 
@@ -51,10 +49,9 @@ impl Default for WriterSettings {
     }
 }
 
-/// Where a step belongs.
+/// The target that a step belongs to.
 #[derive(Debug, Clone, Copy)]
 pub struct Place<'a> {
-    /// The namespace.
     pub namespace: &'a str,
     /// The target name, which is the name of the ReleaseTarget.
     pub target: &'a str,
@@ -62,32 +59,31 @@ pub struct Place<'a> {
     pub workload: Option<&'a WorkloadFacts>,
 }
 
-/// What became of a step. Objects are as the API server answered, for the caller's store.
+/// The result of a step. Objects are the API server's response, for the caller's cache.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Done {
-    /// A Release was created or changed.
+    /// A Release was created or updated.
     Release(Box<Release>),
-    /// A Rollback was created or changed.
+    /// A Rollback was created or updated.
     Rollback(Box<Rollback>),
     /// A policy's status was written.
     Policy(Box<AutomatedRollbackPolicy>),
     /// An AnalysisRun was created.
     AnalysisRun(Box<AnalysisRun>),
-    /// What was to be created exists already; whether it is the same is for the next pass.
+    /// The object already exists. The next reconcile checks whether it is the expected one.
     Exists,
-    /// Images and annotation were applied.
+    /// The images and the annotation were applied.
     Applied {
-        /// The workload.
         workload: Box<Deployment>,
-        /// How the fields that our manager owns now differ from those that were applied, in words;
-        /// absent if they do not.
+        /// Describes how the fields that our manager now owns differ from the applied ones, if they
+        /// do.
         surprise: Option<String>,
     },
     /// The pause of a ScaledObject was claimed, dropped or removed.
     Paused(Box<ScaledObject>),
-    /// The apply was refused for a reason that the next decision depends on.
+    /// The apply was rejected for a reason that the next plan needs to know.
     Refused(Refusal),
-    /// It is gone, or was before.
+    /// The object was deleted, or was already gone.
     Deleted,
 }
 
@@ -99,16 +95,16 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// A writer. `clock` tells the API server's time, from which on a throttled caller waits.
+    /// `clock` must give the API server's time, from which throttling delays are measured.
     pub fn new(client: Client, clock: Clock, settings: WriterSettings) -> Self {
         Self { sender: Sender::new(client, clock, settings.patience), settings }
     }
 
-    /// Carries out one step: exactly one request, never repeated.
+    /// Carries out one step with exactly one request, and never retries.
     ///
     /// # Errors
-    /// [`WriteError`], whose [`Class`](super::Class) says what may follow. After
-    /// [`Class::Transient`](super::Class::Transient) the step may have been carried out.
+    /// [`WriteError`], whose [`Class`](super::Class) says whether to retry. After
+    /// [`Class::Transient`](super::Class::Transient), the write may have been committed.
     pub async fn act(&self, place: Place<'_>, step: &Step) -> Result<Done, WriteError> {
         match step {
             Step::CreateRelease(release) => {

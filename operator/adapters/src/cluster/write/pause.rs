@@ -1,4 +1,4 @@
-//! Writes to ScaledObjects: the claim of a pause and its end, and no field beside.
+//! Writes to ScaledObjects. They change only pause annotations.
 
 use belay_engine::{
     observed::PauseKind,
@@ -19,8 +19,8 @@ use crate::cluster::{
 };
 
 impl Writer {
-    /// One apply by the manager of pauses. It names all that this manager then owns, so that the same
-    /// write claims, renews, and changes the mode.
+    /// Applies the pause under the pause field manager. The body lists everything that the manager
+    /// should own, so the same write claims a pause, renews it and changes its mode.
     pub(super) async fn claim_pause(
         &self,
         place: Place<'_>,
@@ -42,8 +42,8 @@ impl Writer {
             .or_else(refused)
     }
 
-    /// The same apply without anything: the API server removes what nobody else owns, and leaves a
-    /// pause that a person applied as well.
+    /// Applies an empty body. The API server then removes the annotations that no other manager
+    /// owns, so a pause that a user also applied stays.
     pub(super) async fn drop_pause(
         &self,
         place: Place<'_>,
@@ -75,8 +75,8 @@ impl Writer {
         }
     }
 
-    /// Removes the pause that an earlier operator left, with its marks. KEDA's annotation for scaling
-    /// out alone stays: nobody holds a rollout still by it.
+    /// Removes a pause that an earlier operator left, and its marker annotations. KEDA's scale-out
+    /// pause stays, because no operator uses it to protect a rollout.
     pub(super) async fn remove_pause(
         &self,
         place: Place<'_>,
@@ -91,10 +91,7 @@ impl Writer {
         Ok(Done::Paused(Box::new(object)))
     }
 
-    /// Removes annotations of a ScaledObject, whoever owns them.
-    ///
-    /// # Errors
-    /// [`WriteError`].
+    /// Removes annotations from a ScaledObject, whoever owns them.
     pub async fn remove_annotations(
         &self,
         place: Place<'_>,

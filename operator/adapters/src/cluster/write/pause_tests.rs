@@ -1,4 +1,4 @@
-//! What is sent to ScaledObjects.
+//! Tests of the requests that write to ScaledObjects.
 
 use belay_api::annotations::PauseMode;
 use belay_engine::{
@@ -37,7 +37,7 @@ async fn act(
     step: Step,
 ) -> (Result<Done, crate::cluster::WriteError>, Option<Asked>) {
     let server = Server::answering([answer]);
-    // A claim outlives its workload.
+    // A claim can outlive its workload.
     let place = Place { namespace: "shop", target: "web", workload: None };
     let done = writer(&server).act(place, &step).await;
     (done, server.asked().into_iter().next())

@@ -12,7 +12,7 @@ use crate::cluster::{
     send::{Namespaced, attempt, path, strict},
 };
 
-/// The start of a whole object: its kind, its name, and the version that was decided from.
+/// Returns an object skeleton with the kind, the name, and the preconditions in `from`.
 pub(super) fn guarded<K: Namespaced>(place: Place<'_>, name: &str, from: &Precondition) -> Value {
     json!({
         "apiVersion": K::api_version(&()),
@@ -26,7 +26,7 @@ pub(super) fn guarded<K: Namespaced>(place: Place<'_>, name: &str, from: &Precon
     })
 }
 
-/// A merge patch of one field of the metadata, for the version that was decided from.
+/// Returns a merge patch of one metadata field, with the preconditions in `from`.
 pub(super) fn metadata_patch(from: &Precondition, field: &str, value: &Value) -> Value {
     json!({ "metadata": { "uid": from.uid, "resourceVersion": from.resource_version, field: value } })
 }
@@ -36,7 +36,7 @@ fn post_params() -> PostParams {
 }
 
 impl Writer {
-    /// Creates an object; `None` if there is one of that name.
+    /// Creates an object. Returns `None` if the name is taken.
     pub(super) async fn create<K: Namespaced + Serialize + Sync>(
         &self,
         place: Place<'_>,
@@ -61,13 +61,11 @@ impl Writer {
         }
     }
 
-    /// Replaces the status as a whole.
+    /// Replaces the whole status.
     ///
-    /// By PUT and not by server-side apply: an apply removes of what is there only the fields that
-    /// the same manager applied before, and a status that keeps what somebody else once wrote into it
-    /// is not the one that was decided. Nothing that was not seen is lost, for the PUT is refused
-    /// unless the object is the one that was decided from. On the way to `/status` the API server
-    /// ignores all but the status, so that the rest needs not be sent.
+    /// This is a PUT, because a server-side apply would keep the fields that another manager once
+    /// wrote, and the status would differ from the planned one. The preconditions ensure that no
+    /// unseen change is overwritten. The `/status` subresource ignores the spec, so it is not sent.
     pub(super) async fn write_status<K: Namespaced>(
         &self,
         place: Place<'_>,
@@ -99,7 +97,7 @@ impl Writer {
         self.merge("annotate", place, name, &patch).await
     }
 
-    /// Sends a merge patch, which names uid and resourceVersion itself.
+    /// Sends a merge patch. The patch must contain the uid and resourceVersion preconditions.
     pub(super) async fn merge<K: Namespaced>(
         &self,
         what: &str,
@@ -114,7 +112,7 @@ impl Writer {
         self.sender.send(&attempt, request).await
     }
 
-    /// Deletes an object, if it still is the one with this uid.
+    /// Deletes an object if it still has this uid and, if given, this resourceVersion.
     pub(super) async fn delete<K: Namespaced>(
         &self,
         place: Place<'_>,

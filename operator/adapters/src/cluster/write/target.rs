@@ -1,4 +1,4 @@
-//! The ReleaseTarget.
+//! Writes the ReleaseTarget.
 
 use belay_api::{
     ReleaseTarget,
@@ -17,15 +17,14 @@ use crate::cluster::{
 };
 
 impl Writer {
-    /// Writes the status of the target's ReleaseTarget as a whole, and makes what stands in the way
-    /// of that right first: creates it, owned by the workload, where there is none, and makes the
-    /// workload its owner where that is another one.
+    /// Replaces the status of the target's ReleaseTarget. If needed, it first creates the object or
+    /// makes the workload its owner.
     ///
-    /// `existing` is what was observed; its resourceVersion is the precondition of the first write.
-    /// A crash between two writes leaves an object whose status the next pass writes.
+    /// `existing` is the observed object, and its resourceVersion guards the first write. After a
+    /// crash between two writes, the next reconcile writes the status.
     ///
     /// # Errors
-    /// [`WriteError`]. One that exists although none was observed is a
+    /// [`WriteError`]. If the object exists although `existing` is `None`, the class is
     /// [`Conflict`](super::super::Class::Conflict).
     pub async fn write_target(
         &self,
@@ -75,7 +74,7 @@ impl Writer {
     }
 }
 
-/// Without `blockOwnerDeletion`, which would need rights on the workload's finalizers.
+/// Omits `blockOwnerDeletion`, which would need permissions on the workload's finalizers.
 fn owner(workload: &WorkloadFacts) -> OwnerReference {
     OwnerReference {
         api_version: workload.api_version.clone(),

@@ -1,4 +1,4 @@
-//! What is sent for each step, and how answers to an apply are read.
+//! Tests of the request for each step, and of the handling of responses to an apply.
 
 #![expect(clippy::needless_pass_by_value, reason = "json! literals read better without a &")]
 
@@ -223,7 +223,7 @@ async fn no_list_is_named_that_has_no_image() {
     assert_eq!(*pod, json!({ "containers": [{ "name": "app", "image": "r/web:2" }] }));
 }
 
-/// The fields of the intent, as managedFields name them.
+/// The fields of the intent, in the format of `managedFields`.
 fn exactly() -> Value {
     let item = json!({ ".": {}, "f:name": {}, "f:image": {} });
     json!({
@@ -242,7 +242,7 @@ fn entry(manager: &str, operation: &str, fields: Value) -> Value {
     })
 }
 
-/// The answer to an apply, in which our manager owns these fields.
+/// The response to an apply, in which our manager owns these fields.
 fn applied(fields: Value) -> Value {
     let helm = entry("helm", "Update", json!({ "f:spec": { "f:replicas": {} } }));
     with_entries(vec![helm, entry("mover", "Apply", fields)])

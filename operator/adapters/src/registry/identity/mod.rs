@@ -28,7 +28,6 @@ const LONGEST_WAIT: Duration = Duration::from_mins(1);
 const MARGIN: Duration = Duration::from_secs(30);
 const MOST_TOKENS: usize = 256;
 
-/// A cloud.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cloud {
     /// ECR, through IRSA or EKS Pod Identity.
@@ -42,7 +41,6 @@ pub enum Cloud {
 /// The operator's cloud identity.
 #[derive(Clone)]
 pub struct Identity {
-    /// Its cloud.
     pub cloud: Cloud,
     /// The pod's environment variables.
     pub environment: Environment,
