@@ -1,30 +1,22 @@
-//! Exit codes: the one table, from which help and reference are made too.
+//! Exit codes. The help and the reference are generated from this table.
 
 use std::process::ExitCode;
 
-/// How a run ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
-    /// Done, the condition is met, or there was nothing to do.
     Done = 0,
-    /// An error: the API server, permissions, the connection, or something was not found.
     Error = 1,
-    /// Wrong usage, or a confirmation was needed and not given.
     Usage = 2,
-    /// The target, Rollback or check has a problem.
     Bad = 3,
-    /// A write was refused by a conflict.
     Conflict = 4,
-    /// `--timeout` passed.
     Timeout = 124,
-    /// Interrupted by the user.
     Interrupted = 130,
-    /// Nobody reads the output any more: what a shell reports of a program that SIGPIPE ended.
+    /// The code that a shell reports for a process killed by SIGPIPE.
     ClosedPipe = 141,
 }
 
 impl Exit {
-    /// All of them, in the order of their numbers.
+    /// All codes, in ascending order.
     pub const ALL: [Self; 8] = [
         Self::Done,
         Self::Error,
@@ -36,7 +28,7 @@ impl Exit {
         Self::ClosedPipe,
     ];
 
-    /// What it means, in words of the help.
+    /// The description in the help.
     pub const fn describe(self) -> &'static str {
         match self {
             Self::Done => "done, the condition is met, or there was nothing to do",
@@ -52,7 +44,6 @@ impl Exit {
         }
     }
 
-    /// The number.
     pub const fn code(self) -> u8 {
         self as u8
     }

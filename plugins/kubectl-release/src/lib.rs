@@ -1,11 +1,11 @@
-//! `kubectl release`: shows what image a workload runs, what it should run, who owns the field and
-//! why it does not move; rolls back safely.
+//! `kubectl release` shows which image a workload runs and should run, who owns that field and why
+//! an update is stuck, and it rolls back safely.
 //!
-//! [`read`] asks the API server and decides nothing; [`facts`] decides what follows from it and asks
-//! nothing; [`verbs`] put both together and [`print`](mod@print) says it. Everything that a person or a
-//! program sees goes through one [`Out`], so that a test runs a verb with a fixed clock and terminal.
+//! [`read`] queries the API server and makes no decisions. [`facts`] derives results and does no
+//! I/O. [`verbs`] combine the two, and [`print`](mod@print) formats the output. All output goes
+//! through one [`Out`], so that a test can run a verb with a fixed clock and terminal.
 //!
-//! This crate is the inside of a program. Its items may change in any version.
+//! This crate is internal. Its items may change in any version.
 
 #![allow(missing_docs, reason = "not a public library")]
 
@@ -31,5 +31,6 @@ pub use crate::{
     session::Session,
 };
 
-/// The field manager of everything that the plugin writes. It holds no version: managers are keys.
+/// The field manager of all the plugin's writes. It has no version, because each new name would be
+/// a separate owner.
 pub const FIELD_MANAGER: &str = "kubectl-release";

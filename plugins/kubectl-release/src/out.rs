@@ -1,4 +1,5 @@
-//! Everything that goes out, and what decides how: streams, terminal, environment, clock.
+//! The process's standard streams, terminal, environment and clock, in a form that tests can
+//! replace.
 
 use std::{
     fmt,
@@ -10,38 +11,33 @@ use jiff::Timestamp;
 
 use crate::print::{Line, Style};
 
-/// What is known of the terminal.
+/// Which standard streams are terminals, and the terminal's size.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Terminal {
-    /// Standard input is one.
     pub stdin: bool,
-    /// Standard output is one.
     pub stdout: bool,
-    /// Standard error is one.
     pub stderr: bool,
-    /// Columns; `None` if standard output is none.
+    /// The number of columns, or `None` without a terminal.
     pub width: Option<u16>,
-    /// Rows.
+    /// The number of rows.
     pub height: Option<u16>,
 }
 
-/// A variable of the environment, by name.
 pub use belay_connect::Environment;
 
-/// The one way out.
+/// All of the plugin's input and output goes through this.
 pub struct Out {
     stdin: Box<dyn BufRead + Send>,
     stdout: Box<dyn Write + Send>,
     stderr: Box<dyn Write + Send>,
-    /// What the streams are connected to.
     pub terminal: Terminal,
-    /// The environment as it was at the start.
+    /// The environment variables at startup.
     pub environment: Environment,
-    /// The time, if it is not that of the machine.
+    /// Replaces the system clock in tests.
     fixed_time: Option<Timestamp>,
-    /// Colour and characters of standard output.
+    /// The style of standard output.
     pub style: Style,
-    /// Colour and characters of standard error.
+    /// The style of standard error.
     pub error_style: Style,
 }
 
@@ -51,21 +47,19 @@ impl fmt::Debug for Out {
     }
 }
 
-/// What a test reads of a run.
+/// The output of a run, for tests.
 #[derive(Debug, Clone, Default)]
 pub struct Captured {
-    /// Standard output.
     pub stdout: Stream,
-    /// Standard error.
     pub stderr: Stream,
 }
 
-/// Bytes that were written.
+/// A shared output buffer.
 #[derive(Debug, Clone, Default)]
 pub struct Stream(Arc<Mutex<Vec<u8>>>);
 
 impl Stream {
-    /// All that was written so far.
+    /// Returns everything written so far.
     pub fn text(&self) -> String {
         let bytes = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         String::from_utf8_lossy(&bytes).into_owned()
@@ -84,7 +78,7 @@ impl Write for Stream {
 }
 
 impl Out {
-    /// The process's own streams, environment and clock.
+    /// Uses the process's own streams, environment and clock.
     pub fn real() -> Self {
         let size = terminal_size::terminal_size();
         let terminal = Terminal {
@@ -109,7 +103,7 @@ impl Out {
         }
     }
 
-    /// Streams that are kept, and a clock that stands still: for tests.
+    /// Uses in-memory streams and a fixed clock, for tests.
     pub fn captured(
         now: Timestamp,
         terminal: Terminal,
@@ -130,12 +124,11 @@ impl Out {
         (out, captured)
     }
 
-    /// The time now.
     pub fn now(&self) -> Timestamp {
         self.fixed_time.unwrap_or_else(Timestamp::now)
     }
 
-    /// Columns and rows of the terminal now; a usual size where it is not known.
+    /// Returns the terminal's current columns and rows, or 80 by 24 if unknown.
     pub fn size(&self) -> (usize, usize) {
         let known = (self.terminal.width, self.terminal.height);
         let (width, height) = match self.fixed_time {
@@ -146,26 +139,26 @@ impl Out {
         (width.map_or(80, usize::from), height.map_or(24, usize::from))
     }
 
-    /// A variable of the environment that is set and not empty.
+    /// Returns an environment variable, unless it is unset or empty.
     pub fn variable(&self, name: &str) -> Option<&str> {
         self.environment.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
-    /// A line of the answer, on standard output.
+    /// Prints a line of the result on standard output.
     pub fn line(&mut self, line: impl Into<Line>) -> io::Result<()> {
         let text = line.into().render(self.style);
         writeln!(self.stdout, "{text}")
     }
 
-    /// A line for people beside the answer, on standard error: a warning, a hint, a note.
+    /// Prints a warning, hint or note on standard error.
     pub fn note(&mut self, line: impl Into<Line>) -> io::Result<()> {
         self.stdout.flush()?;
         let text = line.into().render(self.error_style);
         writeln!(self.stderr, "{text}")
     }
 
-    /// Asks on standard error and reads one line of standard input; `None` at its end. Whoever asks
-    /// has made sure that both are terminals.
+    /// Prompts on standard error and reads a line from standard input. Returns `None` at end of
+    /// input. The caller must check that both are terminals.
     pub fn ask(&mut self, question: impl Into<Line>) -> io::Result<Option<String>> {
         self.stdout.flush()?;
         let text = question.into().render(self.error_style);
@@ -176,10 +169,7 @@ impl Out {
         Ok((count > 0).then(|| answer.trim_end_matches(['\r', '\n']).to_owned()))
     }
 
-    /// All of standard input, at most `limit` bytes.
-    ///
-    /// # Errors
-    /// It cannot be read, or is longer.
+    /// Reads all of standard input, and fails if it exceeds `limit` bytes.
     pub fn read_stdin(&mut self, limit: u64) -> io::Result<Vec<u8>> {
         use io::Read as _;
         let mut bytes = Vec::new();
@@ -190,12 +180,11 @@ impl Out {
         Ok(bytes)
     }
 
-    /// Text of the answer as it is, for programs: nothing of it is cleaned or coloured.
+    /// Writes text to standard output without sanitizing or colouring it.
     pub fn raw(&mut self, text: &str) -> io::Result<()> {
         self.stdout.write_all(text.as_bytes())
     }
 
-    /// Sends what is buffered.
     pub fn flush(&mut self) -> io::Result<()> {
         self.stdout.flush()?;
         self.stderr.flush()

@@ -1,4 +1,4 @@
-//! From arguments to an exit code.
+//! Parses the arguments, runs a verb and returns its exit code.
 
 use std::{ffi::OsString, path::Path, process::ExitCode};
 
@@ -13,12 +13,11 @@ use crate::{
     verbs,
 };
 
-/// The name under which kubectl asks for completion: dashes of a plugin's name become underscores.
+/// The executable that kubectl runs to complete this plugin's arguments.
 const SHIM: &str = "kubectl_complete-release";
 
-/// The program.
 pub fn main() -> ExitCode {
-    // `COMPLETE=zsh kubectl-release` prints a script that completes verbs and flags, and ends here.
+    // With `COMPLETE=zsh` set, this prints a completion script and exits.
     clap_complete::CompleteEnv::with_factory(Cli::command).complete();
     let arguments = without_name_of_shim(std::env::args_os().collect());
     let mut out = Out::real();
@@ -26,7 +25,7 @@ pub fn main() -> ExitCode {
     let exit = match runtime {
         Ok(runtime) => {
             let exit = runtime.block_on(run(arguments, &mut out));
-            // A read that hangs must not keep the process.
+            // Do not let a hanging request keep the process alive.
             runtime.shutdown_background();
             exit
         }
@@ -35,7 +34,7 @@ pub fn main() -> ExitCode {
     exit.into()
 }
 
-/// The binary under the name of the shim is the verb that it stands for.
+/// Inserts the verb `__complete` if the program was started under the shim's name.
 fn without_name_of_shim(mut arguments: Vec<OsString>) -> Vec<OsString> {
     let stem = arguments.first().and_then(|name| Path::new(name).file_stem());
     if stem.is_some_and(|stem| stem == SHIM) {
@@ -44,14 +43,14 @@ fn without_name_of_shim(mut arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
 }
 
-/// How usage texts name the program: kubectl starts it as `kubectl-release`.
+/// Returns the program's name for usage lines. kubectl starts it as `kubectl-release`.
 fn called(arguments: &[OsString]) -> &'static str {
     let stem = arguments.first().and_then(|name| Path::new(name).file_stem());
     let is_plugin = stem.is_none_or(|stem| stem.to_string_lossy().starts_with("kubectl"));
     if is_plugin { "kubectl release" } else { "release" }
 }
 
-/// Runs the verb of `arguments`, of which the first is the program's name.
+/// Runs a command line. The first argument is the program's name.
 pub async fn run(arguments: Vec<OsString>, out: &mut Out) -> Exit {
     let command = for_people(called(&arguments));
     let parsed = command
@@ -102,7 +101,7 @@ async fn dispatch(verb: &Verb, session: &mut Session<'_>) -> Result<Exit, Error>
     }
 }
 
-/// What clap has to say; help that was asked for is an answer.
+/// Prints clap's message. Requested help goes to standard output and counts as success.
 fn usage(error: &clap::Error, out: &mut Out) -> Exit {
     let is_answer = matches!(error.kind(), ErrorKind::DisplayHelp | ErrorKind::DisplayVersion);
     let text = error.render().to_string();
@@ -120,7 +119,7 @@ fn usage(error: &clap::Error, out: &mut Out) -> Exit {
 
 fn report(error: &Error, verbose: bool, out: &mut Out) -> Exit {
     for line in error.lines(verbose) {
-        // Whoever closed standard error does not want to know.
+        // Standard error is closed, so there is nowhere to report to.
         if out.note(line).is_err() {
             break;
         }

@@ -1,4 +1,4 @@
-//! One run: what the command line said, the way out, and the cluster once somebody asks for it.
+//! The state of one run: global flags, output, and a client that is built on first use.
 
 use crate::{
     cli::GlobalArgs,
@@ -11,18 +11,15 @@ use crate::{
     },
 };
 
-/// One run of a verb.
 #[derive(Debug)]
 pub struct Session<'a> {
-    /// What applies to every verb.
     pub global: GlobalArgs,
-    /// The way out.
     pub out: &'a mut Out,
     cluster: Option<Cluster>,
 }
 
 impl<'a> Session<'a> {
-    /// A run that has not spoken to a cluster yet. Colour and characters are decided here.
+    /// Starts a session, and sets the output style from the flags and the environment.
     pub fn new(global: GlobalArgs, out: &'a mut Out) -> Self {
         let style = &global.style;
         let choice = if style.no_color { ColorChoice::Never } else { style.color };
@@ -34,10 +31,7 @@ impl<'a> Session<'a> {
         Self { global, out, cluster: None }
     }
 
-    /// The cluster of the command line; it is prepared once.
-    ///
-    /// # Errors
-    /// The kubeconfig or the flags cannot be used.
+    /// Returns the client, building it on the first call.
     pub fn cluster(&mut self) -> Result<Cluster, Error> {
         if let Some(cluster) = &self.cluster {
             return Ok(cluster.clone());
@@ -46,11 +40,11 @@ impl<'a> Session<'a> {
         Ok(self.cluster.insert(cluster).clone())
     }
 
-    /// Asks, with `No` as the default. Only where standard input and standard error are terminals;
-    /// otherwise the question is refused.
+    /// Asks a yes-or-no question, with no as the default.
     ///
     /// # Errors
-    /// [`Class::Usage`](crate::Class::Usage) with `refusal` where nobody can be asked.
+    /// [`Class::Usage`](crate::Class::Usage) with `refusal`, unless standard input and standard
+    /// error are both terminals.
     pub fn confirm(&mut self, question: &str, refusal: &str) -> Result<bool, Error> {
         if !(self.out.terminal.stdin && self.out.terminal.stderr) {
             return Err(Error::usage(refusal));

@@ -4,7 +4,6 @@ use clap::Args;
 
 use super::change::ChangeArgs;
 
-/// Arguments of `adopt`.
 #[derive(Debug, Clone, Args)]
 pub struct AdoptArgs {
     /// Name of the target
@@ -12,7 +11,6 @@ pub struct AdoptArgs {
     /// Skip the confirmation
     #[arg(short, long)]
     pub yes: bool,
-    /// How it is written, and said.
     #[command(flatten)]
     pub change: ChangeArgs,
 }

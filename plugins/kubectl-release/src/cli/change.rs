@@ -1,10 +1,10 @@
-//! What all verbs that change something take.
+//! Flags shared by all verbs that write.
 
 use clap::{Args, ValueEnum};
 
 use super::output::OutputArgs;
 
-/// What is written with `--dry-run`.
+/// The value of `--dry-run`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum DryRun {
     /// Not a dry run
@@ -16,7 +16,6 @@ pub enum DryRun {
     Server,
 }
 
-/// Arguments of a change.
 #[derive(Debug, Clone, Args)]
 pub struct ChangeArgs {
     /// Change nothing
@@ -30,7 +29,6 @@ pub struct ChangeArgs {
         value_name = "WHERE"
     )]
     pub dry_run: DryRun,
-    /// Format.
     #[command(flatten)]
     pub output: OutputArgs,
 }

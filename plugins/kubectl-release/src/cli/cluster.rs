@@ -1,14 +1,13 @@
-//! kubectl's flags about the cluster, under their exact names: kubectl passes everything after the
-//! plugin's name as it is.
+//! kubectl's connection flags, under the same names. kubectl passes everything after the plugin's
+//! name through unparsed.
 
 use std::{path::PathBuf, time::Duration};
 
 use clap::Args;
 
-/// The heading of all these flags in the help.
+/// The help heading of these flags.
 pub const HEADING: &str = "Cluster";
 
-/// Where and as whom.
 #[derive(Debug, Clone, Default, Args)]
 #[command(next_help_heading = HEADING)]
 pub struct ClusterArgs {
@@ -108,12 +107,11 @@ pub struct ClusterArgs {
     pub disable_compression: Option<bool>,
 }
 
-/// A token or password, which no debug output shows.
+/// A token or password that is redacted in `Debug` output.
 #[derive(Clone)]
 pub struct Hidden(String);
 
 impl Hidden {
-    /// The text itself.
     pub fn expose(&self) -> &str {
         &self.0
     }

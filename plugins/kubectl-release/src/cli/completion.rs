@@ -4,7 +4,6 @@ use std::ffi::OsString;
 
 use clap::{Args, ValueEnum};
 
-/// Arguments of `completion`.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 `completion kubectl` prints a program for a folder on the PATH under the name
@@ -21,7 +20,6 @@ pub struct CompletionArgs {
     pub shell: Shell,
 }
 
-/// What completes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Shell {
     /// kubectl, in every shell
@@ -37,7 +35,7 @@ pub enum Shell {
     PowerShell,
 }
 
-/// Arguments of `__complete`.
+/// Arguments of the hidden verb `__complete`, which the completion shim calls.
 #[derive(Debug, Clone, Args)]
 #[command(disable_help_flag = true)]
 pub struct CompleteArgs {

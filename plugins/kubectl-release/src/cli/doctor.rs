@@ -4,7 +4,6 @@ use clap::Args;
 
 use super::output::OutputArgs;
 
-/// Arguments of `doctor`.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = crate::facts::doctor::HELP)]
 pub struct DoctorArgs {
@@ -19,7 +18,6 @@ pub struct DoctorArgs {
     /// Only forecast the next upgrade of this Helm release; needs nothing of Belay in the cluster
     #[arg(long, value_name = "NAME", conflicts_with_all = ["name", "all_namespaces", "selector"])]
     pub release: Option<String>,
-    /// Format.
     #[command(flatten)]
     pub output: OutputArgs,
 }

@@ -4,7 +4,6 @@ use clap::Args;
 
 use super::output::OutputArgs;
 
-/// Arguments of `history`.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
@@ -27,7 +26,6 @@ pub struct HistoryArgs {
     /// With --diff: exit with 1 if they differ; most errors exit with 1 too
     #[arg(long, requires = "diff")]
     pub exit_code: bool,
-    /// Format.
     #[command(flatten)]
     pub output: OutputArgs,
 }

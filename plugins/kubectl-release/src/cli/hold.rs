@@ -4,19 +4,16 @@ use clap::Args;
 
 use super::change::ChangeArgs;
 
-/// Arguments of `hold`.
 #[derive(Debug, Clone, Args)]
 pub struct HoldArgs {
     /// Name of the target
     pub name: String,
     /// The tag to stay at; without one, stay at the running version
     pub tag: Option<String>,
-    /// How it is written, and said.
     #[command(flatten)]
     pub change: ChangeArgs,
 }
 
-/// Arguments of `resume`.
 #[derive(Debug, Clone, Args)]
 pub struct ResumeArgs {
     /// Name of the target
@@ -27,7 +24,6 @@ pub struct ResumeArgs {
     /// Skip the confirmation
     #[arg(short, long)]
     pub yes: bool,
-    /// How it is written, and said.
     #[command(flatten)]
     pub change: ChangeArgs,
 }

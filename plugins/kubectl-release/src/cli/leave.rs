@@ -4,7 +4,6 @@ use clap::Args;
 
 use super::change::ChangeArgs;
 
-/// Arguments of `leave`.
 #[derive(Debug, Clone, Args)]
 pub struct LeaveArgs {
     /// Name of the target
@@ -19,7 +18,6 @@ pub struct LeaveArgs {
     /// Skip the confirmation
     #[arg(short, long)]
     pub yes: bool,
-    /// How it is written, and said.
     #[command(flatten)]
     pub change: ChangeArgs,
 }

@@ -49,7 +49,7 @@ Examples:
   kubectl release owners web --path image
 ";
 
-/// What follows the options in the help.
+/// The verb groups, examples and exit codes of the top-level help.
 fn after_help() -> String {
     let codes = Exit::ALL.map(|exit| format!("  {:<4} {}", exit.code(), exit.describe()));
     format!("{EXAMPLES}\nExit codes:\n{}", codes.join("\n"))
@@ -68,21 +68,17 @@ fn after_help() -> String {
     max_term_width = 100
 )]
 pub struct Cli {
-    /// What applies to every verb.
     #[command(flatten)]
     pub global: GlobalArgs,
-    /// What to do.
     #[command(subcommand)]
     pub verb: Verb,
 }
 
-/// What applies to every verb.
+/// Flags shared by all verbs.
 #[derive(Debug, Clone, clap::Args)]
 pub struct GlobalArgs {
-    /// Where and as whom.
     #[command(flatten)]
     pub cluster: ClusterArgs,
-    /// How it looks.
     #[command(flatten)]
     pub style: StyleArgs,
     /// Prefix of Belay's annotations; default: from the ReleaseTarget, otherwise belay.dev
@@ -104,7 +100,6 @@ pub struct GlobalArgs {
     pub verbosity: u8,
 }
 
-/// What to do.
 #[derive(Debug, Subcommand)]
 pub enum Verb {
     /// Show the running and desired versions, and any problem
@@ -142,14 +137,15 @@ pub enum Verb {
     Complete(completion::CompleteArgs),
 }
 
-/// Usage, verbs and examples first; they would be far above the many options that kubectl has.
+/// Puts usage, verbs and examples before kubectl's many options.
 const HELP: &str = "\
 {about-with-newline}
 {usage-heading} {usage}{after-help}
 
 {all-args}";
 
-/// The command line under that name, as people read its help. The verbs stand in groups there.
+/// Builds the command with the help layout that users see: verbs in groups, and kubectl's options
+/// only at the top level. `name` is the program's name in usage lines.
 pub fn for_people(name: &'static str) -> clap::Command {
     let mut command = Cli::command()
         .bin_name(name)
@@ -170,10 +166,7 @@ pub fn for_people(name: &'static str) -> clap::Command {
     })
 }
 
-/// A duration of Go: `10s`, `1m30s`, `500ms`; a bare number counts seconds.
-///
-/// # Errors
-/// It is none.
+/// Parses a Go duration such as `10s`, `1m30s` or `500ms`. A bare number means seconds.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let wrong = || format!("{text:?} is not a duration such as 30s, 5m or 1h30m");
     let (mut total, mut rest) =

@@ -1,4 +1,4 @@
-//! How the answer is written.
+//! Flags for the output format and style.
 
 use std::str::FromStr;
 
@@ -6,18 +6,16 @@ use clap::Args;
 
 use crate::print::style::ColorChoice;
 
-/// `-o`.
+/// The value of `-o`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Format {
-    /// For people, with more columns.
+    /// The human-readable output, with more columns.
     Wide,
-    /// JSON.
     Json,
-    /// YAML.
     Yaml,
     /// `kind.group/name`.
     Name,
-    /// kubectl's template of JSONPath expressions.
+    /// A JSONPath template, as in kubectl.
     JsonPath(String),
 }
 
@@ -39,7 +37,6 @@ impl FromStr for Format {
     }
 }
 
-/// `-o`, for verbs that have it.
 #[derive(Debug, Clone, Default, Args)]
 pub struct OutputArgs {
     /// Format: json, yaml, name, wide or jsonpath=TEMPLATE
@@ -48,18 +45,16 @@ pub struct OutputArgs {
 }
 
 impl OutputArgs {
-    /// Whether `-o wide` was given.
     pub fn is_wide(&self) -> bool {
         self.output == Some(Format::Wide)
     }
 
-    /// The format for programs, if one was asked for.
+    /// Returns the requested format, if it is machine-readable.
     pub fn for_programs(&self) -> Option<&Format> {
         self.output.as_ref().filter(|_| !self.is_wide())
     }
 }
 
-/// How it looks.
 #[derive(Debug, Clone, Args)]
 pub struct StyleArgs {
     /// When to colour

@@ -6,7 +6,6 @@ use clap::Args;
 
 use super::output::OutputArgs;
 
-/// Arguments of `owners`.
 #[derive(Debug, Clone, Args)]
 pub struct OwnersArgs {
     /// The object: a target's name, KIND/NAME, or KIND and NAME
@@ -30,7 +29,6 @@ pub struct OwnersArgs {
     /// No headers
     #[arg(long)]
     pub no_headers: bool,
-    /// Format.
     #[command(flatten)]
     pub output: OutputArgs,
 }

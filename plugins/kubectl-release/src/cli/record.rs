@@ -6,7 +6,6 @@ use clap::{Args, builder::NonEmptyStringValueParser};
 
 use super::change::{ChangeArgs, pair};
 
-/// Arguments of `record`.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
@@ -42,7 +41,6 @@ pub struct RecordArgs {
     /// Only record that the deployment starts now; the Release does not become active
     #[arg(long)]
     pub starting: bool,
-    /// How it is written, and said.
     #[command(flatten)]
     pub change: ChangeArgs,
 }

@@ -8,7 +8,6 @@ use serde_json::Value;
 
 use super::change::{ChangeArgs, pair};
 
-/// Arguments of `rollback`.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
@@ -57,7 +56,6 @@ pub struct RollbackArgs {
     /// Skip the confirmation
     #[arg(short, long)]
     pub yes: bool,
-    /// How it is written, and said.
     #[command(flatten)]
     pub change: ChangeArgs,
 }

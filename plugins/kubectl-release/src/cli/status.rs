@@ -6,7 +6,6 @@ use clap::{Args, ValueEnum};
 
 use super::output::OutputArgs;
 
-/// Arguments of `status`.
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
 Examples:
@@ -52,12 +51,11 @@ pub struct StatusArgs {
     /// Exit with 3 unless everything shown is Ready
     #[arg(long)]
     pub exit_code: bool,
-    /// Format.
     #[command(flatten)]
     pub output: OutputArgs,
 }
 
-/// What `--until` waits for.
+/// The state that `--until` waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Until {
     /// The desired version is running and healthy

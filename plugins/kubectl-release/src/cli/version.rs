@@ -4,13 +4,11 @@ use clap::Args;
 
 use super::output::OutputArgs;
 
-/// Arguments of `version`.
 #[derive(Debug, Clone, Args)]
 pub struct VersionArgs {
     /// Only the plugin's version; contacts no server
     #[arg(long)]
     pub client: bool,
-    /// Format.
     #[command(flatten)]
     pub output: OutputArgs,
 }

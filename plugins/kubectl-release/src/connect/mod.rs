@@ -1,4 +1,4 @@
-//! The cluster that the command line and the kubeconfig name.
+//! Builds the Kubernetes client from the flags and the kubeconfig.
 
 use std::{
     collections::HashMap,
@@ -17,34 +17,33 @@ use crate::{
     error::Error,
 };
 
-/// A cluster, as one identity. Nothing has been asked yet.
+/// A Kubernetes client for one cluster and user.
 #[derive(Clone)]
 pub struct Cluster {
-    /// The client.
     pub client: Client,
-    /// The namespace: `-n`, else that of the context or the pod, else `default`.
+    /// From `-n`, then from the context or the pod, then `default`.
     pub namespace: String,
-    /// Whether `-n` says it: then commands must say it too.
+    /// Whether `-n` was given. Suggested commands must then include it too.
     pub is_namespace_told: bool,
-    /// The context; `None` where only a server was given, or in a pod.
+    /// `None` in a pod, or if only `--server` was given.
     pub context: Option<String>,
     /// The API server's URL, without credentials.
     pub server: String,
-    /// The URL of the proxy before it, without credentials.
+    /// The proxy's URL, without credentials.
     pub proxy: Option<String>,
-    /// How long each request may take; `None` for as long as it takes.
+    /// The timeout of each request, if any.
     pub timeout: Option<Duration>,
-    /// `HELM_DRIVER`, or why its records cannot be read.
+    /// Helm's storage driver from `HELM_DRIVER`, or the reason why it is not supported.
     pub helm_driver: Result<Driver, &'static str>,
 }
 
 impl Cluster {
-    /// The namespace to list in; `None` with `-A`.
+    /// Returns the namespace to list in, or `None` for `-A`.
     pub fn scope(&self, all_namespaces: bool) -> Option<&str> {
         (!all_namespaces).then_some(&self.namespace)
     }
 
-    /// For headings: the context, or else the server.
+    /// Names the cluster in headings: by its context, or else by its server.
     pub fn place(&self) -> String {
         self.context.as_ref().map_or_else(|| self.server.clone(), |name| format!("context {name}"))
     }
@@ -56,10 +55,11 @@ impl std::fmt::Debug for Cluster {
     }
 }
 
-/// Prepares the connection; a credential plugin of the kubeconfig runs here. Make it inside a runtime.
+/// Builds the client, which runs the kubeconfig's credential plugin if it has one. Must be called
+/// inside a Tokio runtime.
 ///
 /// # Errors
-/// The kubeconfig, the flags, or the credentials cannot be used.
+/// The kubeconfig, the flags or the credentials cannot be used.
 pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster, Error> {
     let overrides = overrides(args)?;
     let endpoint = belay_connect::resolve(&overrides, environment)?;
@@ -89,7 +89,7 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
 
 fn overrides(args: &ClusterArgs) -> Result<Overrides, Error> {
     let args = args.clone();
-    // An empty flag says nothing, as in kubectl.
+    // As in kubectl, an empty flag counts as unset.
     let text = |flag: Option<String>| flag.filter(|text| !text.is_empty());
     let secret =
         |flag: Option<Hidden>| text(flag.map(|one| one.expose().to_owned())).map(Into::into);
@@ -150,21 +150,15 @@ impl From<ConfigError> for Error {
     }
 }
 
-/// What a kubeconfig has under names.
+/// A kind of named entry in a kubeconfig.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Entry {
-    /// A cluster, a user and a namespace.
     Context,
-    /// Where an API server is.
     Cluster,
-    /// Credentials.
     User,
 }
 
-/// The names of all entries of that kind of the kubeconfig, for completion.
-///
-/// # Errors
-/// The kubeconfig cannot be read.
+/// Lists the names of the kubeconfig's entries of one kind, for completion.
 pub fn names(
     args: &ClusterArgs,
     environment: &Environment,

@@ -1,4 +1,4 @@
-//! Ages as kubectl prints them (`HumanDuration` of apimachinery): at most two units.
+//! Formats ages as kubectl does (apimachinery's `HumanDuration`), with at most two units.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -7,12 +7,12 @@ const HOUR: i64 = 60 * MINUTE;
 const DAY: i64 = 24 * HOUR;
 const YEAR: i64 = 365 * DAY;
 
-/// From `since` to `now`.
+/// Formats the time from `since` to `now`.
 pub fn between(since: Timestamp, now: Timestamp) -> String {
     human(now.duration_since(since))
 }
 
-/// A length of time, such as `41s`, `6m30s`, `3d4h`, `212d`.
+/// Formats a duration, such as `41s`, `6m30s`, `3d4h` or `212d`.
 pub fn human(length: SignedDuration) -> String {
     let seconds = length.as_secs();
     let two = |big: i64, unit: char, small: i64, other: char| match small {
@@ -20,7 +20,7 @@ pub fn human(length: SignedDuration) -> String {
         _ => format!("{big}{unit}{small}{other}"),
     };
     match seconds {
-        // Clocks differ a little between machines.
+        // Tolerate one second of clock skew between machines.
         ..-1 => "<invalid>".to_owned(),
         -1 => "0s".to_owned(),
         _ if seconds < 2 * MINUTE => format!("{seconds}s"),

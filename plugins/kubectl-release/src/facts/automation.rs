@@ -1,4 +1,4 @@
-//! What analysis and policies say about a target, one row each.
+//! The rows about a target's analysis and rollback policies.
 
 use belay_api::{
     AutomatedRollbackPolicy, Release,
@@ -11,16 +11,13 @@ use kube::ResourceExt as _;
 use super::explanation::{Explanation, explain};
 use crate::{print::Icon, read::Snapshot};
 
-/// One fact about a target.
+/// One labelled line about a target.
 #[derive(Debug, Clone)]
 pub struct Row {
-    /// What it is about.
     pub label: &'static str,
-    /// Whether it is good.
     pub icon: Icon,
-    /// The fact.
     pub text: String,
-    /// What to do about it.
+    /// Supplies the suggested next steps.
     pub explanation: Option<Explanation>,
 }
 
@@ -45,7 +42,6 @@ pub(super) fn condition<'r>(release: &'r Release, kind: &str) -> Option<&'r Cond
     find(&release.status.as_ref()?.conditions, kind)
 }
 
-/// The active Release.
 pub fn active(snapshot: &Snapshot) -> Option<&Release> {
     snapshot
         .releases
@@ -53,7 +49,7 @@ pub fn active(snapshot: &Snapshot) -> Option<&Release> {
         .find(|one| condition(one, "Active").is_some_and(|active| active.status == "True"))
 }
 
-/// None for a target that has neither.
+/// Returns the rows about analysis and policies. A target without either has none.
 pub fn rows(snapshot: &Snapshot) -> Vec<Row> {
     let of_active = |kind| condition(active(snapshot)?, kind);
     let started = of_active(ANALYSIS_STARTED)

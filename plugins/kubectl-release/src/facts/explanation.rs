@@ -1,4 +1,4 @@
-//! A reason's sentence and next steps, both from `belay-api`, in the form in which the verbs print them.
+//! Formats a reason's description and next steps, which `belay-api` defines.
 
 use belay_api::{NamedValue, values::parse};
 
@@ -9,18 +9,18 @@ pub struct Explanation {
     next_steps: &'static [&'static str],
 }
 
-/// `None` for a reason that only a newer operator knows.
+/// Returns `None` for a reason that only a newer operator knows.
 pub fn explain<T: NamedValue>(reason: &str) -> Option<Explanation> {
     parse::<T>(reason).ok().map(Explanation::of)
 }
 
 impl Explanation {
-    /// That of a known reason.
     pub fn of(reason: impl NamedValue) -> Self {
         Self { sentence: reason.describe(), next_steps: reason.next_steps() }
     }
 
-    /// The sentence as part of another one, without the status of its condition.
+    /// Returns the description as a clause: lower case, without the condition's status or a full
+    /// stop.
     pub fn why(self) -> String {
         let mut clause = match self.sentence.split_once(": ") {
             Some(("True" | "False" | "Unknown", clause)) => clause,
@@ -35,7 +35,7 @@ impl Explanation {
         clause
     }
 
-    /// The next steps for the target `name`; `namespace` where commands must name it.
+    /// Returns the next steps for the target `name`. `namespace` is set if commands need `-n`.
     pub fn commands(self, name: &str, namespace: Option<&str>) -> Vec<String> {
         let target = namespace.map_or_else(|| name.to_owned(), |ns| format!("{name} -n {ns}"));
         self.next_steps.iter().map(|step| step.replace("{t}", &target)).collect()

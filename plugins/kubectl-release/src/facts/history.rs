@@ -1,4 +1,5 @@
-//! The Releases of a target as a story: what became of each, when, how long it took, by whom.
+//! Summarizes a target's Releases: the outcome of each, when it ran, how long it took and who
+//! started it.
 
 use belay_api::{
     Release, Rollback,
@@ -14,33 +15,30 @@ use jiff::{SignedDuration, Timestamp};
 use super::live::{short, tag};
 use crate::print::Paint;
 
-/// One Release.
+/// One row of `history`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Entry {
-    /// Its name.
     pub name: String,
-    /// Its image in short: `web:1.9.2`; the tag of the release where it has none yet.
+    /// The short image name, such as `web:1.9.2`, or the release tag if there is no image yet.
     pub image: String,
-    /// The tag of its image.
     pub tag: String,
-    /// The digest of its image.
     pub digest: Option<String>,
-    /// What became of it, in one word.
+    /// The STATUS column.
     pub word: String,
-    /// Whether the workload's template names it.
+    /// Whether it is the active Release.
     pub is_active: bool,
-    /// When it became active last, else when it was made.
+    /// When it last became active, or else when it was created.
     pub when: Option<Timestamp>,
     /// How long its last rollout took.
     pub took: Option<SignedDuration>,
-    /// Who made it active.
+    /// Who activated it.
     pub by: Option<String>,
-    /// Why it is as it is.
+    /// The NOTE column, which explains the status.
     pub note: Option<String>,
 }
 
 impl Entry {
-    /// What a Release says; `rollbacks` are those of its target.
+    /// Summarizes a Release. `rollbacks` are the Rollbacks of its target.
     pub fn of<'r>(release: &Release, rollbacks: impl Iterator<Item = &'r Rollback>) -> Self {
         let told = release.status.clone().unwrap_or_default();
         let last = told.activations.last();
@@ -64,7 +62,7 @@ impl Entry {
         }
     }
 
-    /// The colour of its word.
+    /// The colour of the status.
     pub fn paint(&self) -> Paint {
         match self.word.as_str() {
             "active" => Paint::Good,
@@ -75,7 +73,7 @@ impl Entry {
     }
 }
 
-/// All Releases, the one that became active last first.
+/// Summarizes all Releases, most recently activated first.
 pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<Entry> {
     let mut all: Vec<Entry> =
         releases.iter().map(|release| Entry::of(release, rollbacks.iter().copied())).collect();
@@ -83,7 +81,7 @@ pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<Entry> {
     all
 }
 
-/// The Release that ran before `release` became active last, by the ends of activations.
+/// Returns the Release that ran before the last activation of `release`, judging by end times.
 pub fn before<'r>(releases: &[&'r Release], release: &Release) -> Option<&'r Release> {
     let start = last(release)?.start_time.0;
     let ended = |other: &&&'r Release| {
@@ -98,7 +96,7 @@ pub fn before<'r>(releases: &[&'r Release], release: &Release) -> Option<&'r Rel
     others.filter(|one| ended(one).is_some()).max_by_key(ended).copied()
 }
 
-/// What failed before `active` took its place again: `2.0.0 failed: no such image`.
+/// Describes the failure that led back to `active`: `2.0.0 failed: no such image`.
 pub fn fallen(releases: &[&Release], active: &Release) -> Option<String> {
     let before = before(releases, active)?;
     let verdict = last(before)?.verdict.as_ref()?.known();
@@ -109,7 +107,8 @@ pub fn fallen(releases: &[&Release], active: &Release) -> Option<String> {
     Some(format!("{} failed: {note}", entry.tag))
 }
 
-/// What to do about the failure that led back to `active`. Its pods are gone, so commands do not help.
+/// Returns advice on the failure that led back to `active`. It leaves out kubectl commands, because
+/// the failed pods are gone.
 pub fn remedy(releases: &[&Release], active: &Release) -> Option<&'static str> {
     let conditions = &before(releases, active)?.status.as_ref()?.conditions;
     let reason = |kind| Some(&find(conditions, kind).filter(|one| one.status == "False")?.reason);
@@ -124,7 +123,8 @@ pub fn remedy(releases: &[&Release], active: &Release) -> Option<&'static str> {
     steps.iter().copied().find(|step| !step.starts_with("kubectl "))
 }
 
-/// A Release that another one says ran before it, and that is gone: older ones were removed.
+/// Returns the name of a previous Release that no longer exists, which shows that history was
+/// pruned.
 pub fn removed(releases: &[&Release]) -> Option<String> {
     let is_there =
         |name: &str| releases.iter().any(|one| one.metadata.name.as_deref() == Some(name));
@@ -136,19 +136,19 @@ pub fn removed(releases: &[&Release]) -> Option<String> {
         .cloned()
 }
 
-/// The release tag that a Release stands for.
+/// Returns the release tag that a Release stands for.
 pub fn release_tag(release: &Release) -> &str {
     release.config().revisions.first().map(|one| one.id.as_str()).unwrap_or_default()
 }
 
-/// The last activation.
+/// Returns the last activation.
 pub fn last(release: &Release) -> Option<&Activation> {
     release.status.as_ref()?.activations.last()
 }
 
-/// How long the rollout of the last activation took. Once it is judged, the operator keeps no progress:
-/// the condition that says that nothing is to be taken back is then as old as the success. What was
-/// found running took no time.
+/// Returns how long the last activation's rollout took, or `None` if it was already running. The
+/// operator drops `progress` after the verdict. The time of success is then the transition time of
+/// `RollbackRequired=False`.
 pub fn took(release: &Release, last: &Activation) -> Option<SignedDuration> {
     let status = release.status.as_ref()?;
     let progress = status.progress.as_ref().and_then(|progress| progress.succeeded_time.as_ref());
@@ -237,7 +237,7 @@ fn note<'r>(
         .filter_map(|rollback| rollback.status.as_ref()?.from_release_ref.as_ref())
         .map(|from| format!("rolled back from {}", from.name))
         .last();
-    // A block that is older than the open activation is about an earlier one.
+    // While the activation is open, a block refers to an earlier one.
     let blocked = find(&told.conditions, ReleaseCondition::Blocked.as_str()).filter(|blocked| {
         blocked.status == "True" && !blocked.message.trim().is_empty() && last.end_time.is_some()
     });

@@ -1,4 +1,5 @@
-//! What follows from what was read. Nothing here asks anybody, and time is an argument.
+//! Derives what the verbs show from what was read. Nothing here does I/O, and the time is an
+//! argument.
 
 pub mod age;
 pub mod automation;

@@ -1,4 +1,4 @@
-//! The pause of a ScaledObject in words.
+//! Describes Belay's pause of a ScaledObject.
 
 use belay_api::{
     NamedValue,
@@ -11,19 +11,19 @@ use jiff::Timestamp;
 
 use super::age;
 
-/// What is held for which Release: `ScaledObject web, scale-in held for web-abc1234`.
+/// Says what is paused for which Release: `ScaledObject web, scale-in held for web-abc1234`.
 pub fn held(pause: &PauseStatus) -> String {
     let what = match pause.mode.known() {
         Some(PauseMode::ScaleIn) => "scale-in held".to_owned(),
         Some(PauseMode::Full) => "scaling held both ways".to_owned(),
-        // No operator claims a pause of this mode.
+        // The operator never claims a pause in this mode.
         Some(PauseMode::None) => "nothing held".to_owned(),
         None => format!("held ({})", pause.mode.as_str()),
     };
     format!("ScaledObject {}, {what} for {}", pause.scaled_object, pause.release)
 }
 
-/// When it expires, and whether that is over.
+/// Describes the expiry, and returns whether it has passed.
 pub fn end(pause: &PauseStatus, now: Timestamp) -> (String, bool) {
     let expires = pause.expires.0;
     if expires <= now {
@@ -33,7 +33,7 @@ pub fn end(pause: &PauseStatus, now: Timestamp) -> (String, bool) {
     }
 }
 
-/// All that is to be said of the pause in one sentence: what is held, and what could not be proven.
+/// Describes the pause, and any notes about it, in one sentence.
 pub fn sentence(status: &TargetStatus, now: Timestamp) -> Option<String> {
     let held = status.pause.as_ref().map(|pause| format!("{}, {}", held(pause), end(pause, now).0));
     let notes = [Note::RolledUnpaused, Note::ResumeUnproven, Note::PauseOverdue];

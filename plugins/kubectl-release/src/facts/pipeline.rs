@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{print::Icon, read::Snapshot};
 
-/// How it stands.
+/// Returns the rows that describe the target's state.
 pub fn rows(snapshot: &Snapshot, prefix: Option<&AnnotationPrefix>) -> Vec<Row> {
     let active = active(snapshot);
     let (icon, text) = match active {
@@ -43,7 +43,7 @@ pub fn rows(snapshot: &Snapshot, prefix: Option<&AnnotationPrefix>) -> Vec<Row> 
                 .about(name(release)),
         )
     });
-    // A Rollback that ended before the active Release began is history.
+    // Omit a Rollback that ended before the active Release started.
     let since = active.and_then(last).map(|last| &last.start_time);
     let is_recent = |one: &&Rollback| {
         let end = one.status.as_ref().and_then(|status| status.completion_time.as_ref());
@@ -92,10 +92,7 @@ fn rollback(rollback: &Rollback) -> Row {
     Row { label: "Rollback", icon, text: text.trim_end().to_owned(), explanation }
 }
 
-/// Plans a rollback by the operator's own rules.
-///
-/// # Errors
-/// Why there is none.
+/// Plans a rollback with the operator's own rules.
 pub fn plan(
     snapshot: &Snapshot,
     prefix: AnnotationPrefix,

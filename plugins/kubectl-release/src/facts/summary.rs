@@ -1,4 +1,4 @@
-//! Where a Target stands: the STATUS word, since when, and what it asks of the reader.
+//! Summarizes a target's conditions: its STATUS, since when it has had it, and the cause.
 
 use belay_api::{
     NamedValue as _,
@@ -12,36 +12,33 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::print::Icon;
 
-/// Where a Target stands.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Summary {
-    /// The word, as the operator wrote it; `Unknown` where it has written none.
+    /// The reason of `Ready` as the operator wrote it, or `Unknown` if there is none.
     pub word: String,
-    /// The word, if this version knows it.
+    /// The parsed reason, if this version knows it.
     pub reason: Option<TargetReadyReason>,
-    /// Since when it is so, as far as conditions tell.
+    /// When the target entered this state, according to its conditions.
     pub since: Option<Timestamp>,
-    /// What the operator says about it.
     pub message: String,
-    /// Why nothing moves.
+    /// Set if `Stalled` is true.
     pub stalled: Option<Cause<StalledReason>>,
-    /// What is under way.
+    /// Set if `Progressing` is true.
     pub progressing: Option<Cause<ProgressingReason>>,
 }
 
-/// The reason of a condition.
+/// The reason and message of a condition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cause<T> {
-    /// The word as it was written.
+    /// The reason as the operator wrote it.
     pub word: String,
-    /// The word, if this version knows it.
+    /// The parsed reason, if this version knows it.
     pub reason: Option<T>,
-    /// What the operator says about it.
     pub message: String,
 }
 
 impl Summary {
-    /// What a status says; one that is absent says nothing.
+    /// Summarizes a status. A missing one counts as `Unknown`.
     pub fn of(status: Option<&TargetStatus>) -> Self {
         let conditions = status.map(|status| status.conditions.as_slice()).unwrap_or_default();
         let condition = |kind: TargetCondition| find(conditions, kind.as_str());
@@ -56,8 +53,8 @@ impl Summary {
             };
         };
         let reason = parse::<TargetReadyReason>(&ready.reason).ok();
-        // The transition time of Ready stays where another reason has the same status; the condition
-        // that stands for the word tells better.
+        // The transition time of `Ready` does not change when only its reason does, so prefer the
+        // condition that matches the reason.
         let told = match reason {
             Some(TargetReadyReason::Progressing) => condition(TargetCondition::Progressing),
             Some(TargetReadyReason::Stalled) => condition(TargetCondition::Stalled),
@@ -76,7 +73,6 @@ impl Summary {
         }
     }
 
-    /// The sign before or after the word.
     pub fn icon(&self) -> Icon {
         match self.reason {
             Some(TargetReadyReason::Ready) => Icon::Good,
@@ -91,24 +87,24 @@ impl Summary {
         }
     }
 
-    /// Whether what should run does run.
+    /// Whether the desired version is running and healthy.
     pub fn is_ready(&self) -> bool {
         self.reason == Some(TargetReadyReason::Ready)
     }
 
-    /// Whether it ended badly: exit code 3.
+    /// Whether the target is Stalled, Failed or RolledBack, which gives exit code 3.
     pub fn is_bad(&self) -> bool {
         self.icon() == Icon::Bad
     }
 
-    /// Whether nothing more happens by itself, so that a watch ends. A hold does not end a move that
-    /// is under way.
+    /// Whether nothing more will happen without a change from outside, so that a watch can end. A
+    /// hold does not stop a rollout in progress.
     pub fn is_final(&self) -> bool {
         let is_held = self.reason == Some(TargetReadyReason::Held);
         self.is_ready() || self.is_bad() || (is_held && self.progressing.is_none())
     }
 
-    /// Whether every replica runs the wanted image, although it may still have to hold.
+    /// Whether every replica runs the desired image. The bake may still be in progress.
     pub fn is_rolled_out(&self) -> bool {
         match &self.progressing {
             None => self.is_final() && !self.is_bad(),
@@ -121,7 +117,7 @@ impl Summary {
 }
 
 impl<T: belay_api::NamedValue> Cause<T> {
-    /// The word, and the message if there is one.
+    /// Formats the reason, followed by the message if there is one.
     pub fn sentence(&self) -> String {
         let Self { word, message, .. } = self;
         if message.is_empty() { word.clone() } else { format!("{word}: {message}") }

@@ -1,26 +1,24 @@
-//! Versions, and whether they fit.
+//! Detects version skew between the plugin and the operator.
 
 use belay_engine::image::ImageRef;
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::ResourceExt as _;
 
-/// The label of the chart.
+/// The version label that the chart sets.
 const VERSION: &str = "app.kubernetes.io/version";
-/// The container of the operator in the chart.
+/// The name of the operator's container in the chart.
 const CONTAINER: &str = "operator";
 
-/// How the plugin's version stands to the operator's.
+/// How the plugin's version compares to the operator's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Skew {
-    /// The same minor version, or one that cannot be compared.
+    /// The minor versions are equal, or cannot be compared.
     None,
-    /// The plugin is of an older minor version.
     PluginIsOlder,
-    /// The plugin is of a newer minor version.
     PluginIsNewer,
 }
 
-/// Compares major and minor version.
+/// Compares the major and minor versions.
 pub fn skew(plugin: &str, operator: &str) -> Skew {
     let (Some(plugin), Some(operator)) = (minor(plugin), minor(operator)) else {
         return Skew::None;
@@ -38,8 +36,8 @@ fn minor(version: &str) -> Option<(u64, u64)> {
     Some((number(parts.next())?, number(parts.next())?))
 }
 
-/// The version of an operator, without a leading `v`: the tag of its image, which is what runs, else
-/// the chart's label.
+/// Returns an operator's version without a leading `v`. The image tag is preferred to the chart's
+/// label, because it is what runs.
 pub fn of_operator(deployment: &Deployment) -> Option<String> {
     let pod = deployment.spec.as_ref().and_then(|spec| spec.template.spec.as_ref());
     let containers = pod.map(|pod| pod.containers.as_slice()).unwrap_or_default();

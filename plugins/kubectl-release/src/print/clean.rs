@@ -1,9 +1,10 @@
-//! Text of others, made harmless for a terminal: it could otherwise move the cursor, colour the
-//! screen, hide or reorder what stands beside it.
+//! Sanitizes untrusted text for a terminal. It could otherwise move the cursor, change colours, or
+//! hide or reorder the text around it.
 
 use std::borrow::Cow;
 
-/// The text in one line: line ends and tabs become blanks, control characters are spelled out.
+/// Returns the text as one line. Newlines and tabs become spaces, and control characters are
+/// escaped.
 pub fn line(text: &str) -> Cow<'_, str> {
     if !text.chars().any(is_harmful) {
         return Cow::Borrowed(text);
@@ -15,7 +16,7 @@ pub fn line(text: &str) -> Cow<'_, str> {
     Cow::Owned(clean)
 }
 
-/// The first line of the text, with `…` where more follows.
+/// Returns the first line of the text, with `…` if more follows.
 pub fn cell(text: &str) -> Cow<'_, str> {
     let text = text.trim_end_matches(['\r', '\n']);
     match text.split_once('\n') {
@@ -24,8 +25,7 @@ pub fn cell(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// Controls of C0 and C1, and what reorders or hides text: marks of direction, separators of lines,
-/// the byte order mark.
+/// Matches C0 and C1 controls, bidirectional controls, line separators and the byte order mark.
 fn is_harmful(char: char) -> bool {
     char.is_control()
         || matches!(

@@ -1,8 +1,8 @@
-//! JSON as Go writes it.
+//! Serializes JSON as Go does, so that the output equals kubectl's.
 
 use serde_json::Value;
 
-/// JSON in one line, as Go writes it.
+/// Serializes to one line, with sorted keys and Go's escapes.
 pub(super) fn go(value: &Value) -> String {
     escaped(&sorted(value).to_string())
 }
@@ -13,7 +13,8 @@ pub(super) fn sorted(value: &Value) -> Value {
     sorted
 }
 
-/// Go escapes what would be markup in HTML; in JSON, these stand in strings alone.
+/// Escapes HTML characters as Go does. In JSON they occur only inside strings, so a plain replace
+/// is safe.
 pub(super) fn escaped(json: &str) -> String {
     json.replace('<', "\\u003c")
         .replace('>', "\\u003e")

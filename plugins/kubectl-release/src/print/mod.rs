@@ -1,4 +1,4 @@
-//! How things are said: cleaned, aligned, coloured, or as JSON and YAML for programs.
+//! Output formatting: sanitizing, alignment, colour, and JSON and YAML.
 
 pub mod clean;
 mod json;

@@ -1,4 +1,4 @@
-//! Objects for programs: JSON, YAML, names.
+//! Machine-readable output: JSON, YAML, JSONPath and names.
 
 use serde_json::{Value, json};
 
@@ -8,10 +8,7 @@ use super::{
 };
 use crate::{cli::output::Format, error::Error, out::Out};
 
-/// Prints a value in a format for programs; `names` are the lines of `-o name`.
-///
-/// # Errors
-/// The template is wrong, or the output cannot be written.
+/// Prints a value in a machine-readable format. `names` are the lines for `-o name`.
 pub fn print(value: &Value, names: &[String], format: &Format, out: &mut Out) -> Result<(), Error> {
     let text = match format {
         Format::Json | Format::Wide => json(value),
@@ -27,13 +24,13 @@ pub fn print(value: &Value, names: &[String], format: &Format, out: &mut Out) ->
     Ok(out.raw(&text)?)
 }
 
-/// JSON with four blanks to a level, as kubectl prints it.
+/// Formats JSON with an indent of four spaces, as kubectl does.
 pub fn json(value: &Value) -> String {
     use serde::Serialize as _;
     let mut text = Vec::new();
     let formatter = serde_json::ser::PrettyFormatter::with_indent(b"    ");
     let mut serializer = serde_json::Serializer::with_formatter(&mut text, formatter);
-    // A value has string keys alone, and memory takes every byte.
+    // This cannot fail: all keys are strings, and the writer is a `Vec`.
     if sorted(value).serialize(&mut serializer).is_err() {
         return String::new();
     }
@@ -41,22 +38,19 @@ pub fn json(value: &Value) -> String {
     escaped(&String::from_utf8(text).unwrap_or_default())
 }
 
-/// JSON in one line.
+/// Formats JSON as one line.
 pub fn compact(value: &Value) -> String {
     format!("{}\n", go(value))
 }
 
-/// YAML with sorted keys, as kubectl prints it.
-///
-/// # Errors
-/// A value cannot be written as YAML.
+/// Formats YAML with sorted keys, as kubectl does.
 pub fn yaml(value: &Value) -> Result<String, Error> {
     let text = serde_saphyr::to_string(&sorted(value))
         .map_err(|error| Error::other(format!("print it as YAML: {error}")))?;
     Ok(if text.ends_with('\n') { text } else { format!("{text}\n") })
 }
 
-/// `kind.group/name`, in lower case; the core group has no dot.
+/// Formats `kind.group/name` in lower case. The core group has no suffix.
 pub fn name(api_version: &str, kind: &str, name: &str) -> String {
     let kind = kind.to_ascii_lowercase();
     match api_version.split_once('/') {
@@ -65,7 +59,7 @@ pub fn name(api_version: &str, kind: &str, name: &str) -> String {
     }
 }
 
-/// kubectl leaves managedFields out unless it is asked for them.
+/// Removes `managedFields`, as kubectl does by default.
 pub fn without_managed_fields(mut object: Value) -> Value {
     if let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) {
         metadata.shift_remove("managedFields");
@@ -85,7 +79,7 @@ pub fn print_one(object: Value, format: &Format, out: &mut Out) -> Result<(), Er
     print(&object, &[name_of(&object)], format, out)
 }
 
-/// Prints objects as kubectl's list of any kind.
+/// Prints objects as a `v1` List, as kubectl does.
 pub fn print_list(items: &[&Value], format: &Format, out: &mut Out) -> Result<(), Error> {
     let names: Vec<_> = items.iter().copied().map(name_of).collect();
     let metadata = json!({ "resourceVersion": "" });

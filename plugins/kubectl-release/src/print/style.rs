@@ -1,34 +1,30 @@
-//! Colour and characters.
+//! Colours, icons and the ASCII fallback.
 
 use std::borrow::Cow;
 
 use anstyle::{AnsiColor, Style as Ansi};
 
-/// What a piece of text means; a colour never stands alone for it.
+/// The meaning of a piece of text, which determines its colour. The text must be clear without the
+/// colour.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Paint {
-    /// Nothing in particular.
     #[default]
     Plain,
-    /// It is as it should be.
     Good,
-    /// It is under way, or worth a look.
+    /// In progress, or needs attention.
     Warn,
-    /// Somebody must act.
+    /// Someone must act.
     Bad,
-    /// Secondary.
     Dim,
-    /// A heading.
     Bold,
-    /// A field manager, by the hash of its name: the same one always has the same colour, which is
-    /// neither that of good nor that of bad.
+    /// A field manager, identified by the hash of its name. It always gets the same colour, and
+    /// never one that signals a state.
     Manager(u64),
 }
 
 impl Paint {
-    /// The paint of a field manager.
     pub fn manager(name: &str) -> Self {
-        // FNV-1a: the same in every run and version.
+        // FNV-1a, which is stable across runs and versions.
         let hash = name.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
             (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3)
         });
@@ -60,25 +56,23 @@ impl Paint {
     }
 }
 
-/// A sign that stands before a word.
+/// A status symbol.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Icon {
-    /// As it should be.
     Good,
-    /// Worth a look.
+    /// Needs attention.
     Warn,
-    /// Somebody must act.
+    /// Someone must act.
     Bad,
-    /// Under way.
+    /// In progress.
     Busy,
-    /// At rest.
     Idle,
-    /// Not begun, or not known.
+    /// Not started, or unknown.
     None,
 }
 
 impl Icon {
-    /// The sign; [`Style::characters`] has the ASCII one.
+    /// Returns the Unicode symbol. [`Style::characters`] converts it to ASCII.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Good => "✔",
@@ -90,7 +84,6 @@ impl Icon {
         }
     }
 
-    /// The colour that goes with it.
     pub const fn paint(self) -> Paint {
         match self {
             Self::Good => Paint::Good,
@@ -101,17 +94,15 @@ impl Icon {
     }
 }
 
-/// How one stream is written.
+/// Whether a stream gets colour, and whether it is limited to ASCII.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Style {
-    /// Escape codes for colour.
     pub colour: bool,
-    /// ASCII characters alone.
     pub ascii: bool,
 }
 
 impl Style {
-    /// The text in its colour.
+    /// Wraps the text in its colour's escape codes, if colour is on.
     pub fn paint(self, paint: Paint, text: &str) -> String {
         if !self.colour || paint == Paint::Plain || text.is_empty() {
             return text.to_owned();
@@ -120,7 +111,7 @@ impl Style {
         format!("{ansi}{text}{ansi:#}")
     }
 
-    /// The text in the characters that may be used.
+    /// Converts the text to ASCII, if the stream is limited to that.
     pub fn characters(self, text: &str) -> Cow<'_, str> {
         if !self.ascii || text.is_ascii() {
             return Cow::Borrowed(text);
@@ -147,7 +138,7 @@ impl Style {
     }
 }
 
-/// When to colour.
+/// The value of `--color`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum ColorChoice {
     /// If the stream is a terminal and nothing in the environment speaks against it.
@@ -160,8 +151,8 @@ pub enum ColorChoice {
 }
 
 impl ColorChoice {
-    /// Whether a stream is coloured. `variable` gives a variable that is set and not empty: an empty
-    /// `NO_COLOR` says nothing (no-color.org).
+    /// Whether to colour a stream. `variable` must return only non-empty variables, because an
+    /// empty `NO_COLOR` has no effect (no-color.org).
     pub fn decide<'v>(self, is_terminal: bool, variable: impl Fn(&str) -> Option<&'v str>) -> bool {
         match self {
             Self::Always => true,
@@ -174,8 +165,8 @@ impl ColorChoice {
     }
 }
 
-/// Whether the locale of the environment says UTF-8, in the order in which C libraries ask; without
-/// any locale it is taken for granted.
+/// Whether the locale is UTF-8, with the C library's precedence of variables. Without any locale,
+/// it assumes UTF-8.
 pub fn is_utf8<'v>(variable: impl Fn(&str) -> Option<&'v str>) -> bool {
     let locale = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().find_map(variable);
     locale.is_none_or(|locale| {

@@ -1,5 +1,5 @@
-//! Tables as kubectl prints them: upper-case headers, two blanks between columns, the last column
-//! not padded, widths as a terminal shows them.
+//! Tables in kubectl's style: upper-case headers, two spaces between columns, and no padding after
+//! the last. Widths are measured in terminal columns.
 
 use std::io;
 
@@ -9,7 +9,6 @@ use super::{
 };
 use crate::out::Out;
 
-/// Rows under headers.
 #[derive(Debug, Clone, Default)]
 pub struct Table {
     columns: Vec<&'static str>,
@@ -19,12 +18,11 @@ pub struct Table {
 const GAP: usize = 2;
 
 impl Table {
-    /// A table of these headers.
     pub fn of(names: &[&'static str]) -> Self {
         Self { columns: names.to_vec(), rows: Vec::new() }
     }
 
-    /// Appends a row; cells beyond the columns are dropped, an empty cell shows as `-`.
+    /// Appends a row. Extra cells are dropped, and an empty cell shows as `-`.
     pub fn row(&mut self, cells: impl IntoIterator<Item = Line>) {
         let mut cells: Vec<Line> =
             cells.into_iter().take(self.columns.len()).map(Line::cell).collect();
@@ -36,12 +34,11 @@ impl Table {
         self.rows.push(cells);
     }
 
-    /// Whether there is no row.
     pub fn is_empty(&self) -> bool {
         self.rows.is_empty()
     }
 
-    /// The widths of the columns, by headers and rows.
+    /// Returns the width that each column needs.
     pub fn widths(&self, style: Style) -> Vec<usize> {
         let mut widths: Vec<usize> = self.columns.iter().map(|column| width(column)).collect();
         for row in &self.rows {
@@ -52,14 +49,13 @@ impl Table {
         widths
     }
 
-    /// All lines at these widths, with headers or without.
+    /// Formats the table with these column widths.
     pub fn lines(&self, style: Style, widths: &[usize], headers: bool) -> Vec<Line> {
         let header = self.columns.iter().map(|column| Line::from(*column)).collect::<Vec<_>>();
         let rows = headers.then_some(&header).into_iter().chain(&self.rows);
         rows.map(|row| aligned(row, style, widths)).collect()
     }
 
-    /// Prints it.
     pub fn print(&self, out: &mut Out, headers: bool) -> io::Result<()> {
         let style = out.style;
         self.lines(style, &self.widths(style), headers)

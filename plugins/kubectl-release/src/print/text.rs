@@ -1,5 +1,5 @@
-//! Lines of text whose pieces have a meaning. Every piece is cleaned when it is printed, so nothing
-//! of the cluster reaches a terminal unseen.
+//! Lines made of styled spans. Every span is sanitized when it is printed, so no text from the
+//! cluster reaches the terminal unchecked.
 
 use unicode_width::UnicodeWidthStr as _;
 
@@ -8,12 +8,12 @@ use super::{
     style::{Icon, Paint, Style},
 };
 
-/// How many columns a terminal takes for the text.
+/// Returns the width of the text in terminal columns.
 pub fn width(text: &str) -> usize {
     text.width()
 }
 
-/// A piece of a line.
+/// A piece of text with one style.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Span {
     paint: Paint,
@@ -25,59 +25,57 @@ pub struct Span {
 pub struct Line(Vec<Span>);
 
 impl Line {
-    /// An empty line.
     pub const fn new() -> Self {
         Self(Vec::new())
     }
 
-    /// With a piece of that meaning at the end.
+    /// Appends styled text.
     #[must_use]
     pub fn with(mut self, paint: Paint, text: impl Into<String>) -> Self {
         self.0.push(Span { paint, text: text.into() });
         self
     }
 
-    /// With plain text at the end.
+    /// Appends plain text.
     #[must_use]
     pub fn plain(self, text: impl Into<String>) -> Self {
         self.with(Paint::Plain, text)
     }
 
-    /// With secondary text at the end.
+    /// Appends dimmed text.
     #[must_use]
     pub fn dim(self, text: impl Into<String>) -> Self {
         self.with(Paint::Dim, text)
     }
 
-    /// With a sign and a word in its colour at the end.
+    /// Appends an icon and a word, in the icon's colour.
     #[must_use]
     pub fn icon(self, icon: Icon, word: &str) -> Self {
         self.with(icon.paint(), format!("{} {word}", icon.as_str()).trim_end().to_owned())
     }
 
-    /// With all pieces of another line at the end.
+    /// Appends another line's spans.
     #[must_use]
     pub fn and(mut self, other: Self) -> Self {
         self.0.extend(other.0);
         self
     }
 
-    /// Whether there is no text in it.
     pub fn is_empty(&self) -> bool {
         self.0.iter().all(|span| span.text.is_empty())
     }
 
-    /// As it is printed.
+    /// Returns the text to print, with colour codes.
     pub fn render(&self, style: Style) -> String {
         self.0.iter().map(|span| style.paint(span.paint, &span.shown(style))).collect()
     }
 
-    /// As it is printed without colour, for measuring.
+    /// Returns the text to print without colour codes, for measuring.
     pub fn bare(&self, style: Style) -> String {
         self.0.iter().map(|span| span.shown(style)).collect()
     }
 
-    /// Its first `columns` columns, as printed.
+    /// Like `render`, but truncated to `columns`.
     pub fn clipped(&self, style: Style, columns: usize) -> String {
         let mut left = columns;
         let mut shown = String::new();
@@ -103,7 +101,7 @@ impl Line {
         shown
     }
 
-    /// The same with everything from the first line end on cut off.
+    /// Truncates each span at its first newline.
     #[must_use]
     pub fn cell(mut self) -> Self {
         for span in &mut self.0 {

@@ -1,40 +1,37 @@
-//! A fact, or the lack of one.
+//! A value that was read, or the reason why it is unknown.
 
 use crate::error::{Class, Error};
 
-/// Something that was read, or could not be.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fact<T> {
-    /// It was read.
     Known(T),
-    /// It was not; that never means that it is absent.
+    /// The value was not read. That never means that it is absent.
     Unknown(Why),
 }
 
-/// Why something is not known.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Why {
-    /// Nobody asked.
+    /// It was not requested.
     NotAsked,
-    /// The API server does not permit it; its words.
+    /// The API server denied the request, with this message.
     Forbidden(String),
-    /// There was no answer, or none in time.
+    /// The API server could not be reached, or did not respond in time.
     Unreachable(Error),
     /// The API server does not serve this kind.
     NotServed(String),
-    /// It depends on something that is not known itself.
+    /// It depends on another value that is unknown.
     Depends(String),
-    /// Everything else.
     Failed(String),
 }
 
 impl Why {
-    /// Whether people want to know: not where nobody asked, nor where the cause is told elsewhere.
+    /// Whether to show the reason. It is not shown if the value was not requested, or if the cause
+    /// is reported elsewhere.
     pub fn is_worth_telling(&self) -> bool {
         !matches!(self, Self::NotAsked | Self::Depends(_))
     }
 
-    /// In words for people, as they stand after `unknown: `.
+    /// Returns the text to print after `unknown: `.
     pub fn words(&self) -> &str {
         match self {
             Self::NotAsked => "it was not asked for",
@@ -48,17 +45,14 @@ impl Why {
 }
 
 impl<T> Fact<T> {
-    /// What was read, if it was.
     pub fn value(&self) -> Option<&T> {
         self.get().ok()
     }
 
-    /// Why it is not known.
     pub fn why(&self) -> Option<&Why> {
         self.get().err()
     }
 
-    /// The same of what was read.
     pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Fact<U> {
         match self {
             Self::Known(value) => Fact::Known(change(value)),
@@ -66,10 +60,6 @@ impl<T> Fact<T> {
         }
     }
 
-    /// What was read, by reference.
-    ///
-    /// # Errors
-    /// Why it could not be read.
     pub fn get(&self) -> Result<&T, &Why> {
         match self {
             Self::Known(value) => Ok(value),
@@ -79,7 +69,7 @@ impl<T> Fact<T> {
 }
 
 impl<T> Fact<Vec<T>> {
-    /// The items that are known.
+    /// Returns the items, or none if they are unknown.
     pub fn items(&self) -> &[T] {
         self.value().map_or(&[], Vec::as_slice)
     }

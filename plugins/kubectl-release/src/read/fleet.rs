@@ -1,4 +1,4 @@
-//! All Targets of a namespace or of the cluster, with their workloads.
+//! Reads all targets of a namespace or of the cluster, with their workloads.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,44 +16,41 @@ use super::{
 };
 use crate::{Cluster, error::Error, facts::live::Live};
 
-/// How many objects come with one answer.
+/// The page size of lists.
 const PAGE: u32 = 500;
 
-/// So few workloads are read one by one: a namespace may hold many others.
+/// Up to this many workloads are read one by one, because the namespace may hold many unrelated
+/// ones.
 const FEW: usize = 8;
 
-/// A Target in a list.
+/// A target in a list.
 #[derive(Debug, Clone)]
 pub struct Member {
-    /// Its ReleaseTarget.
     pub target: Object<ReleaseTarget>,
-    /// Its workload; `None` if it is not there.
+    /// The workload, or `None` if it does not exist.
     pub live: Fact<Option<Live>>,
 }
 
-/// A list of Targets.
 #[derive(Debug, Clone, Default)]
 pub struct Fleet {
-    /// By namespace and name.
+    /// Sorted by namespace and name.
     pub members: Vec<Member>,
-    /// Objects that were listed and that this version does not understand, and why.
+    /// An error for each listed object that this version cannot parse.
     pub unread: Vec<String>,
 }
 
-/// What of a Target is asked for.
+/// How much of each target to read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Depth {
-    /// The ReleaseTarget alone.
+    /// Only the ReleaseTarget.
     Target,
-    /// Its workload too.
+    /// The ReleaseTarget and its workload.
     Workload,
 }
 
 impl Cluster {
-    /// The Targets of a namespace, or of all.
-    ///
-    /// # Errors
-    /// ReleaseTargets cannot be listed.
+    /// Reads the targets of a namespace, or of all. It fails only if ReleaseTargets cannot be
+    /// listed.
     pub async fn fleet(
         &self,
         namespace: Option<&str>,
@@ -156,7 +153,7 @@ impl Cluster {
     }
 }
 
-/// The prefix of a Target's annotations.
+/// Returns a target's annotation prefix: from the flag, then from its status, then the default.
 pub fn prefix_of(target: &ReleaseTarget, asked: Option<&AnnotationPrefix>) -> AnnotationPrefix {
     let told = target.status.as_ref().and_then(|status| status.annotation_prefix.as_ref());
     asked.cloned().or_else(|| told?.parse().ok()).unwrap_or_default()

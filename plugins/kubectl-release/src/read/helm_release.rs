@@ -1,4 +1,4 @@
-//! The objects of a release of Helm, and what dry runs of its manifests say.
+//! Reads the objects of a Helm release, and applies its manifests as dry runs.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,29 +32,28 @@ use tokio::sync::{Mutex, OnceCell};
 use super::Why;
 use crate::{Cluster, Error};
 
-/// How many objects are read at a time.
+/// How many objects are read concurrently.
 const AT_ONCE: usize = 8;
 
-/// An object of a release that exists.
+/// An object of a release that exists in the cluster.
 #[derive(Debug)]
 pub struct Installed {
-    /// The live object.
     pub live: DynamicObject,
     /// The fields that Helm would change, or why that is unknown.
     pub drift: Result<Vec<Drift>, String>,
-    /// Its autoscaler; looked for only if it is a workload whose replicas are among those fields.
+    /// Its autoscaler. It is looked up only for a workload whose `replicas` Helm would change.
     pub autoscaler: Option<Search>,
 }
 
 /// The objects of one kind in a namespace.
 type Listed = Result<Vec<Value>, Unread>;
 
-/// The autoscalers of each namespace, listed when the first workload needs them.
+/// A cache of each namespace's autoscalers, filled when the first workload needs them.
 #[derive(Debug, Default)]
 pub struct Autoscalers(Mutex<BTreeMap<String, Arc<OnceCell<Vec<Listed>>>>>);
 
 impl Cluster {
-    /// The releases of a namespace, or of all, by namespace and name.
+    /// Returns the namespace and name of each Helm release in one namespace, or in all.
     pub async fn helm_releases(
         &self,
         namespace: Option<&str>,
@@ -68,8 +67,8 @@ impl Cluster {
             .collect())
     }
 
-    /// The newest record of a release, then the deployed one if that is another. A record from a
-    /// ConfigMap is returned as a Secret too.
+    /// Reads a release's newest record, and the deployed one if that is different. A record stored
+    /// in a ConfigMap is converted to a Secret.
     pub async fn records_of_helm(
         &self,
         namespace: &str,
@@ -101,7 +100,7 @@ impl Cluster {
         Ok((self.api(&resource, namespace), driver.resource()))
     }
 
-    /// Reads the objects of a manifest, in their order. Nothing is written.
+    /// Reads the live state of a manifest's objects, in order. It changes nothing.
     pub async fn installed(
         &self,
         objects: &[Value],
@@ -162,7 +161,7 @@ impl Cluster {
             let runs = forecast(&api, name, &mut comparison, settings);
             drift = match self.within("apply it as a dry run", runs).await.map_err(Why::from) {
                 Ok(drift) => drift,
-                // A refusal may quote what it refuses.
+                // The error may quote the Secret's values.
                 Err(_) if is_secret(kind) => Err("its dry run, which needs patch, failed".into()),
                 Err(why) => Err(format!("its dry run failed: {}", why.words())),
             };
@@ -203,7 +202,8 @@ impl Cluster {
     }
 }
 
-/// The drift that dry runs show. Where the API server refuses a value, they run again without it.
+/// Computes the drift from dry runs. If the API server rejects a value, they are repeated without
+/// it.
 async fn forecast(
     api: &Api<DynamicObject>,
     name: &str,
@@ -226,7 +226,7 @@ async fn forecast(
         .map(|drift| [refused, drift].concat()))
 }
 
-/// The conflicts of an apply, and the object that it gives by force.
+/// Returns the conflicts of a dry-run apply, and the object that a forced apply would produce.
 async fn dry_runs(
     api: &Api<DynamicObject>,
     name: &str,

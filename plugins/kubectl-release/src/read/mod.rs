@@ -1,5 +1,5 @@
-//! Reads. Each one has its own deadline, and what cannot be read is [`Fact::Unknown`] with the
-//! reason, never absent.
+//! Reads from the API server. Each request has its own timeout. A value that cannot be read is
+//! [`Fact::Unknown`] with the reason, never absent.
 
 pub mod api;
 pub mod collect;

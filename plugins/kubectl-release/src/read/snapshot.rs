@@ -1,4 +1,4 @@
-//! Everything about one Target, read at once.
+//! The objects of one target, read together.
 
 use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback,
@@ -15,87 +15,76 @@ use serde_json::Value;
 use super::fact::{Fact, Why};
 use crate::error::{Class, Error};
 
-/// An object, as this version understands it and as it was read.
+/// An object in both typed and raw form.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Object<T> {
-    /// As this version understands it.
     pub value: T,
-    /// As it was read, with fields that only another version knows, but without managedFields.
+    /// Includes fields that only another version knows, but not `managedFields`.
     pub raw: Value,
 }
 
 impl<T> Fact<Vec<Object<T>>> {
-    /// The objects that are known.
+    /// Iterates over the objects, or over none if they are unknown.
     pub fn values(&self) -> impl DoubleEndedIterator<Item = &T> {
         self.value().into_iter().flatten().map(|one| &one.value)
     }
 }
 
-/// Which reads of a [`Snapshot`] are wanted beside the ReleaseTarget and the workload.
+/// What to read into a [`Snapshot`], besides the ReleaseTarget and the workload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Parts {
-    /// The Releases of the target.
     pub releases: bool,
-    /// The Rollbacks of the target.
     pub rollbacks: bool,
-    /// Its AutomatedRollbackPolicies.
     pub policies: bool,
-    /// Its ReplicaSets, of a Deployment.
+    /// Only a Deployment has them.
     pub replica_sets: bool,
-    /// Its pods.
     pub pods: bool,
-    /// Helm's release Secrets of the release that the workload is part of.
+    /// The records of the Helm release that the workload belongs to.
     pub helm: bool,
-    /// The operator's Deployments.
     pub operator: bool,
 }
 
-/// Everything about one Target.
+/// The objects of one target.
 #[derive(Debug, Clone, Default)]
 pub struct Snapshot {
-    /// The namespace.
     pub namespace: String,
-    /// The targetName.
     pub name: String,
-    /// The ReleaseTarget; `None` if there is none.
+    /// `None` if there is no ReleaseTarget.
     pub target: Fact<Option<Object<ReleaseTarget>>>,
-    /// The workload, with managedFields; `None` if there is none.
+    /// The workload with its `managedFields`, or `None` if it does not exist.
     pub workload: Fact<Option<DynamicObject>>,
-    /// The workload's resource, once it is known.
+    /// The workload's API resource, if it could be determined.
     pub resource: Option<ApiResource>,
-    /// Its Releases, the newest first.
+    /// Newest first.
     pub releases: Fact<Vec<Object<Release>>>,
-    /// Its Rollbacks, the newest first.
+    /// Newest first.
     pub rollbacks: Fact<Vec<Object<Rollback>>>,
-    /// Its AutomatedRollbackPolicies.
     pub policies: Fact<Vec<Object<AutomatedRollbackPolicy>>>,
-    /// Its ReplicaSets, the newest revision first.
+    /// Newest revision first.
     pub replica_sets: Fact<Vec<ReplicaSet>>,
-    /// Its pods.
     pub pods: Fact<Vec<Pod>>,
-    /// Helm's release Secrets, the newest revision first.
+    /// Helm's release Secrets, newest revision first.
     pub helm: Fact<Vec<Secret>>,
-    /// The operator's Deployments of all namespaces, or of this one where those may not be listed.
+    /// The operator's Deployments in all namespaces, or only in the operator's if the user may not
+    /// list them all.
     pub operator: Fact<Vec<Deployment>>,
-    /// Objects that were listed and that this version does not understand, and why.
+    /// An error for each listed object that this version cannot parse.
     pub unread: Vec<String>,
 }
 
 impl Snapshot {
-    /// The ReleaseTarget, if it was read and is there.
+    /// Returns the ReleaseTarget, if it was read and exists.
     pub fn target(&self) -> Option<&ReleaseTarget> {
         Some(&self.target.value()?.as_ref()?.value)
     }
 
-    /// What the operator says about the target.
+    /// Returns the ReleaseTarget's status.
     pub fn status(&self) -> Option<&TargetStatus> {
         self.target()?.status.as_ref()
     }
 
-    /// The ReleaseTarget.
-    ///
-    /// # Errors
-    /// It could not be read, is not there, or Belay is not installed.
+    /// Returns the ReleaseTarget. It fails if that is unreadable or missing, or if Belay is not
+    /// installed.
     pub fn required_target(&self) -> Result<&ReleaseTarget, Error> {
         match &self.target {
             Fact::Known(Some(target)) => Ok(&target.value),
@@ -111,7 +100,8 @@ impl Snapshot {
         }
     }
 
-    /// Whether a pipeline deploys it: it has no ReleaseTarget, and Releases that a pipeline recorded.
+    /// Whether a pipeline deploys the target: it has Releases that a pipeline recorded, and no
+    /// ReleaseTarget.
     pub fn is_from_pipeline(&self, prefix: Option<&AnnotationPrefix>) -> bool {
         let prefix = self.prefix(prefix);
         matches!(self.target, Fact::Known(None))
@@ -139,20 +129,19 @@ impl Snapshot {
         }
     }
 
-    /// The workload, if it was read and is there.
+    /// Returns the workload, if it was read and exists.
     pub fn workload(&self) -> Option<&DynamicObject> {
         self.workload.value()?.as_ref()
     }
 
-    /// The prefix of Belay's annotations: the one that was asked for, else what the ReleaseTarget
-    /// says, else the default.
+    /// Returns the annotation prefix: from the flag, then from the ReleaseTarget, then the default.
     pub fn prefix(&self, asked: Option<&AnnotationPrefix>) -> AnnotationPrefix {
         let told = self.status().and_then(|status| status.annotation_prefix.clone());
         asked.cloned().or_else(|| told?.parse().ok()).unwrap_or_default()
     }
 }
 
-/// The error of a list of Belay's objects: where their kind is not served, Belay is not installed.
+/// Turns a "kind not served" error about one of Belay's kinds into "Belay is not installed".
 pub fn installed(error: Error) -> Error {
     match error.reason.as_deref() {
         Some("NotServed") => not_installed(&error.message),

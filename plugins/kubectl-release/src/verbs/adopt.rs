@@ -1,4 +1,4 @@
-//! `adopt`: lets the operator take the image over, once, from the manager that holds it now.
+//! `adopt`: lets the operator take the image over, once, from its current field manager.
 
 use belay_api::{ReleaseTarget, annotations::TargetAnnotation};
 use belay_engine::{annotations::is_gitops, post_render::is_helm};
@@ -19,13 +19,9 @@ use crate::{
     read::Parts,
 };
 
-/// The name that the annotation gives to nobody.
+/// The manager name in the annotation if the image has no owner.
 const NOBODY: &str = "unknown";
 
-/// Runs it.
-///
-/// # Errors
-/// The target cannot be read, nobody was asked, or the API server refuses the annotation.
 pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let parts = Parts { helm: true, ..Parts::default() };
     let target = Target::read(&args.name, None, parts, session).await?;
@@ -52,26 +48,24 @@ pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Er
     Ok(exit)
 }
 
-/// From whom, and which value.
+/// The field manager to take an image from.
 pub(super) struct Adoption {
-    /// The manager.
     pub(super) manager: String,
-    /// All owners, with how they write.
+    /// All other owners with their operations, for display.
     pub(super) said: String,
     /// The live image.
     pub(super) image: String,
-    /// The container.
     pub(super) container: String,
 }
 
 impl Adoption {
-    /// What the annotation says.
+    /// Returns the value of the `adopt` annotation.
     pub(super) fn value(&self) -> String {
         format!("{}={}", self.manager, self.image)
     }
 }
 
-/// What there is to be adopted; `None` if the operator has it already.
+/// Finds the image to adopt. Returns `None` if the operator already owns all followed images alone.
 pub(super) fn adoption(target: &Target) -> Result<Option<Adoption>, Error> {
     let containers = followed(&target.snapshot, &target.live, &target.prefix);
     if containers.is_empty() {
@@ -97,7 +91,7 @@ pub(super) fn adoption(target: &Target) -> Result<Option<Adoption>, Error> {
         .cause("Belay does not fight a GitOps controller")
         .hint("take the workload out of the GitOps controller"));
     }
-    // The operator takes the image from Helm without being asked, so another owner matters more.
+    // Prefer another owner to Helm, from which the operator takes the image anyway.
     let first = others().min_by_key(|(_, one)| is_helm(one.manager()));
     let first = first.map(|(container, one)| (container, one.manager()));
     let unowned = || containers.iter().find(|one| one.owners.is_empty()).map(|one| (*one, NOBODY));
@@ -161,7 +155,7 @@ fn plan(target: &Target, adoption: &Adoption) -> Vec<Line> {
     lines
 }
 
-/// A line of a plan.
+/// Formats a labelled line of a plan.
 pub(super) fn row(name: &str, text: impl Into<String>) -> Line {
     Line::new().dim(format!("  {name:<14}")).plain(text)
 }

@@ -1,5 +1,4 @@
-//! What the verbs that write have in common: the target they are about, its annotations, and how a
-//! dry run is said.
+//! Code shared by the verbs that write: loading the target, patching it, confirming and reporting.
 
 use std::time::Duration;
 
@@ -17,7 +16,7 @@ use crate::{
     read::{Fact, Parts, Snapshot},
 };
 
-/// A target that is to be changed, and its workload.
+/// A target to change, with its workload.
 pub(super) struct Target {
     pub(super) cluster: Cluster,
     pub(super) snapshot: Snapshot,
@@ -28,10 +27,8 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Reads the target `name` of the session's namespace.
-    ///
-    /// # Errors
-    /// It is not there, or its workload cannot be read.
+    /// Reads a target, by default in the session's namespace. It fails if the target is missing or
+    /// its workload is unreadable.
     pub(super) async fn read(
         name: &str,
         namespace: Option<&str>,
@@ -45,10 +42,7 @@ impl Target {
         Self::of(cluster, snapshot, session).await
     }
 
-    /// The target of a snapshot.
-    ///
-    /// # Errors
-    /// Its workload could not be read.
+    /// Takes the target from a snapshot. It fails if the workload is missing or unreadable.
     pub(super) async fn of(
         cluster: Cluster,
         snapshot: Snapshot,
@@ -78,15 +72,12 @@ impl Target {
         Subject { cluster: &self.cluster, snapshot: &self.snapshot }
     }
 
-    /// The value of an annotation.
     pub(super) fn annotation(&self, annotation: impl Annotation) -> Option<&str> {
         self.live.annotations.get(&self.prefix.key(annotation)).map(String::as_str)
     }
 
-    /// Writes annotations of the workload; `None` removes one. The pod template is not touched.
-    ///
-    /// # Errors
-    /// The API server refuses it.
+    /// Sets annotations on the workload, or removes those that are `None`. The pod template does
+    /// not change.
     pub(super) async fn annotate<A: Annotation>(
         &self,
         changes: &[(A, Option<&str>)],
@@ -98,10 +89,7 @@ impl Target {
             .await
     }
 
-    /// Patches the workload; with a dry run of the client it is returned as it was.
-    ///
-    /// # Errors
-    /// The API server refuses it.
+    /// Patches the workload. A client-side dry run returns it unchanged.
     pub(super) async fn patch(
         &self,
         patch: &Patch<Value>,
@@ -123,7 +111,7 @@ impl Target {
     }
 }
 
-/// A target, whether or not it has a workload.
+/// A target, with or without a workload.
 #[derive(Clone, Copy)]
 pub(super) struct Subject<'a> {
     pub(super) cluster: &'a Cluster,
@@ -131,7 +119,8 @@ pub(super) struct Subject<'a> {
 }
 
 impl Subject<'_> {
-    /// `web -n shop`, or `web` in the namespace of the context.
+    /// Formats the target for a suggested command: `web -n shop`, or `web` in the context's
+    /// namespace.
     pub(super) fn said(self) -> String {
         let cluster = self.cluster;
         if self.snapshot.namespace == cluster.namespace && !cluster.is_namespace_told {
@@ -140,7 +129,7 @@ impl Subject<'_> {
         format!("{} -n {}", self.snapshot.name, self.snapshot.namespace)
     }
 
-    /// `Roll back shop/web in context prod-eu`: what every prompt begins with.
+    /// Formats the heading of a prompt: `Roll back shop/web in context prod-eu`.
     pub(super) fn heading(self, what: &str) -> Line {
         let place = self.cluster.place();
         let Snapshot { namespace, name, .. } = self.snapshot;
@@ -148,7 +137,7 @@ impl Subject<'_> {
     }
 }
 
-/// What stands behind a line about a write.
+/// Returns the suffix that marks a result line as a dry run.
 pub(super) fn suffix(dry_run: DryRun) -> &'static str {
     match dry_run {
         DryRun::None => "",
@@ -157,11 +146,12 @@ pub(super) fn suffix(dry_run: DryRun) -> &'static str {
     }
 }
 
-/// Shows what would be done, and asks if `asks` and it is no dry run. Where stdout is for programs, the
-/// plan stands on stderr, and only before a question. `false`: nothing is to be changed, which was said.
+/// Prints the plan, and asks for confirmation if `asks` is set and this is not a dry run. With
+/// machine-readable output, the plan goes to standard error, and only before a prompt. Returns
+/// `false` if the user declines.
 ///
 /// # Errors
-/// `refusal`, where nobody can be asked.
+/// `refusal`, if there is no terminal to ask on.
 pub(super) fn agreed(
     plan: impl IntoIterator<Item = Line>,
     asks: bool,
@@ -185,7 +175,7 @@ pub(super) fn agreed(
     Ok(is_agreed)
 }
 
-/// Says what became of an object: `deployment.apps/web held`, or the object itself.
+/// Prints the result of a write: `deployment.apps/web held`, or the object in the requested format.
 pub(super) fn say(
     object: &impl Serialize,
     verb: &str,
@@ -201,5 +191,5 @@ pub(super) fn say(
     Ok(Exit::Done)
 }
 
-/// How long to wait for something that only the operator can do.
+/// How long to wait for the operator to act.
 pub(super) const OPERATOR_PATIENCE: Duration = Duration::from_secs(30);

@@ -1,17 +1,13 @@
-//! `hold`: stops forward moves of a target.
+//! `hold`: stops updates of a target.
 
 use belay_api::{annotations::TargetAnnotation, shell::quote};
 
 use super::change::{Target, say};
 use crate::{Error, Exit, Session, cli::hold::HoldArgs, read::Parts};
 
-/// What `hold` without a tag writes.
+/// The annotation's value for a hold without a tag.
 const HERE: &str = "true";
 
-/// Runs it.
-///
-/// # Errors
-/// The target cannot be read, or the API server refuses the annotation.
 pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let value = args.tag.as_deref().unwrap_or(HERE);
     if value.trim().is_empty() || value.chars().any(char::is_control) {
@@ -40,7 +36,7 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
     Ok(exit)
 }
 
-/// Whether a tag, of the release or of the image, is the one that runs.
+/// Whether `tag` is the running tag, ignoring a leading `v`.
 fn runs(target: &Target, tag: &str) -> bool {
     let status = target.snapshot.status();
     let current = status.and_then(|status| status.current.as_ref());

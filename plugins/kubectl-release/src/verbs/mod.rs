@@ -1,4 +1,5 @@
-//! The verbs, one module each: `run` reads, decides by [`facts`](crate::facts), and prints.
+//! One module per verb. Each `run` reads the cluster, derives [`facts`](crate::facts) and prints
+//! them.
 
 pub mod adopt;
 pub mod completion;

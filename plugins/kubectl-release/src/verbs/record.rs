@@ -1,4 +1,5 @@
-//! `record`: the Release of what a pipeline deploys. Running it again changes only its annotations.
+//! `record`: creates the Release for a pipeline's deployment. Running it again changes only the
+//! Release's labels and annotations.
 
 use belay_api::{
     Release, ReleaseTarget,
@@ -24,7 +25,8 @@ use crate::{
 /// Creates or updates the Release.
 ///
 /// # Errors
-/// Belay follows a workload of this target, an option cannot take effect, or the API server refuses.
+/// Belay follows a workload of this target, an option cannot take effect, or the API server rejects
+/// the write.
 pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let (release, patch) = release(args, session)?;
     if args.change.dry_run == DryRun::Client {
@@ -68,7 +70,7 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
             "note: the analysis of {name} has begun; labels and analysis options apply to its next activation"
         ))?;
     }
-    // The deployment is on record either way, so that the active Release is the one that runs.
+    // Check only after the write, so that the active Release is the running one even on an error.
     let asked = revisions(args)?;
     let differs = |asked: &&Revision| {
         let mut kept = stored.config().revisions.iter().filter(|one| one.name == asked.name);
@@ -119,7 +121,7 @@ fn revisions(args: &RecordArgs) -> Result<Vec<Revision>, Error> {
     Ok(revisions)
 }
 
-/// The Release, and the merge patch for one that exists.
+/// Builds the Release, and the merge patch to use if it already exists.
 fn release(args: &RecordArgs, session: &Session<'_>) -> Result<(DynamicObject, Value), Error> {
     use ReleaseAnnotation::{
         Active, AnalysisSelector, DeploymentEndTime, DeploymentStartTime, NoGlobalAnalysis,

@@ -30,10 +30,6 @@ use crate::{
     read::Parts,
 };
 
-/// Runs it.
-///
-/// # Errors
-/// The target cannot be read, nobody was asked, or the API server refuses the annotations.
 pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let parts = Parts { releases: true, ..Parts::default() };
     let target = Target::read(&args.name, None, parts, session).await?;
@@ -88,7 +84,7 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
     Ok(exit)
 }
 
-/// What moves once nothing holds the target.
+/// Describes the update that follows the resume.
 fn next(target: &Target, allow: Option<&str>) -> String {
     let status = target.snapshot.status();
     let candidates = status.map(|status| status.candidates.as_slice()).unwrap_or_default();
@@ -118,8 +114,8 @@ fn next(target: &Target, allow: Option<&str>) -> String {
     }
 }
 
-/// Where an activation has used `allow` up, the operator must see it gone before the same value
-/// counts again.
+/// Resets an `allow` that was already used. The operator must see the annotation removed before the
+/// same value counts again.
 async fn forget_use(
     target: &Target,
     tag: &str,

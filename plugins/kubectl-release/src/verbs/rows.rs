@@ -2,7 +2,7 @@
 
 use crate::{Error, Session, facts::automation::Row, print::Line, read::Snapshot};
 
-/// What to do about the rows, without the commands that only show them again.
+/// Returns the rows' suggested commands, except `status` and `why`, which would only repeat them.
 pub(super) fn next(rows: &[Row], snapshot: &Snapshot, session: &Session<'_>) -> Vec<String> {
     let namespace = session.global.cluster.namespace.as_deref().filter(|name| !name.is_empty());
     let shows = |command: &String| {

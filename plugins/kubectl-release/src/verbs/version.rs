@@ -1,4 +1,4 @@
-//! `version`: that of the plugin, of the operator and of Kubernetes, and whether they fit.
+//! `version`: shows the versions of the plugin, the operator and Kubernetes, and warns about skew.
 
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::ResourceExt as _;
@@ -12,10 +12,9 @@ use crate::{
     read::Fact,
 };
 
-/// The version of the plugin.
 pub const PLUGIN: &str = env!("CARGO_PKG_VERSION");
 
-/// Runs it. What cannot be read is said, and no error.
+/// A version that cannot be read is printed as unknown, and is not an error.
 pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let (operators, server) = if args.client {
         (Fact::default(), Fact::default())
@@ -67,7 +66,7 @@ fn print(all: &[Deployment], session: &mut Session<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Says once, on standard error, that plugin and operator are of different minor versions.
+/// Warns on standard error if the plugin and the operator have different minor versions.
 pub fn warn(operator: Option<&str>, session: &mut Session<'_>) -> Result<(), Error> {
     let Some(operator) = operator else { return Ok(()) };
     let words = match skew(PLUGIN, operator) {

@@ -1,4 +1,4 @@
-//! Which link a word of the status is about. No word is left out.
+//! Maps every status reason to the step of the chain that it belongs to.
 
 use belay_api::{
     gates::Gate,
@@ -7,7 +7,7 @@ use belay_api::{
 
 use super::Step;
 
-/// The link that is broken where nothing moves.
+/// Returns the step at which a target has stalled.
 pub(super) fn of_stalled(reason: StalledReason) -> Step {
     match reason {
         StalledReason::InvalidConfig
@@ -30,7 +30,7 @@ pub(super) fn of_stalled(reason: StalledReason) -> Step {
     }
 }
 
-/// The link that is at work; `None` where nothing is.
+/// Returns the step in progress, or `None` if the target is idle.
 pub(super) fn of_progressing(reason: ProgressingReason) -> Option<Step> {
     match reason {
         ProgressingReason::Idle => None,
@@ -50,7 +50,8 @@ pub(super) fn of_progressing(reason: ProgressingReason) -> Option<Step> {
     }
 }
 
-/// The link that a gate is at; `None` where the candidate is simply not a move forward.
+/// Returns the step at which a gate stops a candidate, or `None` if the candidate is not an
+/// upgrade.
 pub(super) fn of_gate(gate: Gate) -> Option<Step> {
     match gate {
         Gate::Lower | Gate::Outranked => None,

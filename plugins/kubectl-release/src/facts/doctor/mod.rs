@@ -1,4 +1,4 @@
-//! The checks of `doctor`, each under an id that never changes, and what each of them found.
+//! The checks of `doctor` and their findings. A check's id never changes.
 
 mod guard;
 mod target;
@@ -14,19 +14,18 @@ pub use self::{
 use super::helm::Forecast;
 use crate::print::Icon;
 
-/// How bad a finding is.
+/// The severity of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// As it should be.
     Ok,
-    /// Worth a look, or not known.
+    /// Needs attention, or could not be checked.
     Warning,
-    /// Somebody must act.
+    /// Someone must act.
     Error,
 }
 
 impl Level {
-    /// The word for programs.
+    /// The value in JSON and YAML output.
     pub const fn word(self) -> &'static str {
         match self {
             Self::Ok => "ok",
@@ -35,7 +34,6 @@ impl Level {
         }
     }
 
-    /// The sign for people.
     pub const fn icon(self) -> Icon {
         match self {
             Self::Ok => Icon::Good,
@@ -47,25 +45,23 @@ impl Level {
 
 macro_rules! checks {
     ($($(#[doc = $doc:literal])+ $name:ident = $id:literal,)+) => {
-        /// What is checked.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
         pub enum Check {
             $($(#[doc = $doc])+ $name,)+
         }
 
-        /// All checks, for `--help`.
+        /// The list of checks in `--help`.
         pub const HELP: &str = concat!("Checks:", $("\n  ", $id, " ", $($doc),+),+);
 
         impl Check {
-            /// All, by id.
+            /// All checks, ordered by id.
             pub const ALL: &'static [Self] = &[$(Self::$name,)+];
 
-            /// Its id.
             pub const fn id(self) -> &'static str {
                 match self { $(Self::$name => $id,)+ }
             }
 
-            /// What is checked, in a sentence.
+            /// The check's description in the help and the reference.
             pub const fn describe(self) -> &'static str {
                 match self { $(Self::$name => concat!($($doc),+).trim_ascii(),)+ }
             }
@@ -112,29 +108,25 @@ checks! {
     Hooks = "RL302",
 }
 
-/// What a check found.
+/// The result of one check on one object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finding {
-    /// Which check.
     pub check: Check,
-    /// How bad it is.
     pub level: Level,
-    /// What it is about: `NAMESPACE/NAME`; empty for the installation.
+    /// `NAMESPACE/NAME`, or empty for the installation.
     pub object: String,
-    /// The fact and its reason.
     pub message: String,
-    /// What to do, if anything.
+    /// A suggested fix.
     pub fix: Option<String>,
-    /// What Helm will do, in findings about that.
+    /// Set for findings about the next `helm upgrade`.
     pub forecast: Option<Forecast>,
-    /// For programs: the field, in findings about one.
+    /// Set for findings about one field. It appears in JSON and YAML output.
     pub field: Option<Value>,
-    /// What the cluster does about Helm, in findings about a followed image.
+    /// Set for findings about a followed image.
     pub guard: Option<Guard>,
 }
 
 impl Finding {
-    /// A finding.
     pub fn new(
         check: Check,
         level: Level,
@@ -145,14 +137,13 @@ impl Finding {
         Self { check, level, object, message, fix: None, forecast: None, field: None, guard: None }
     }
 
-    /// With what to do.
     #[must_use]
     pub fn fix(mut self, fix: impl Into<String>) -> Self {
         self.fix = Some(fix.into());
         self
     }
 
-    /// For programs.
+    /// The finding in JSON and YAML output.
     pub fn report(&self) -> Value {
         let mut value = json!({
             "id": self.check.id(),

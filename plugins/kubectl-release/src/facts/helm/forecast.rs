@@ -1,4 +1,4 @@
-//! The next `helm upgrade` of a target: both majors, with the post-renderer and without.
+//! Forecasts a target's next `helm upgrade` under Helm 3 and 4, with and without the post-renderer.
 
 use belay_api::{
     AnnotationPrefix,
@@ -21,38 +21,32 @@ use crate::{
 /// What Helm will do to the image of one container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Forecast {
-    /// The container.
     pub container: String,
-    /// The image that it is about.
+    /// The live image.
     pub live: String,
-    /// `helm upgrade` of Helm 3.
+    /// Helm 3 without the post-renderer.
     pub three: Outcome,
-    /// `helm upgrade` of Helm 4.
+    /// Helm 4 without the post-renderer.
     pub four: Outcome,
-    /// `helm upgrade --post-renderer belay` of Helm 3.
+    /// Helm 3 with `--post-renderer belay`.
     pub three_rendered: Outcome,
-    /// `helm upgrade --post-renderer belay` of Helm 4.
+    /// Helm 4 with `--post-renderer belay`.
     pub four_rendered: Outcome,
 }
 
-/// The release of Helm that a workload is part of.
+/// The Helm release that a workload belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Source {
-    /// None: Helm did not install it.
+    /// Helm did not install the workload.
     NotHelm,
-    /// This one, whose newest record is known.
+    /// The release's newest record.
     Release(Box<Record>),
-    /// This one, whose records are not known; why.
-    Unread {
-        /// The release.
-        name: String,
-        /// Why.
-        why: String,
-    },
+    /// The release's records could not be read.
+    Unread { name: String, why: String },
 }
 
 impl Source {
-    /// What the workload and Helm's Secrets, the newest first, say.
+    /// `secrets` are Helm's release Secrets, newest first.
     pub fn of(live: &Live, secrets: &Fact<Vec<Secret>>) -> Self {
         let Some(name) = live.annotations.get(RELEASE_NAME) else { return Self::NotHelm };
         let unread = |why: String| Self::Unread { name: name.clone(), why };
@@ -71,7 +65,7 @@ impl Source {
 }
 
 impl Forecast {
-    /// The forecast for a container with the image and owners it has.
+    /// Forecasts for a container with its current image and owners.
     pub fn of(
         source: &Source,
         live: &Live,
@@ -81,8 +75,8 @@ impl Forecast {
         Self::after(source, live, container, &container.image, &container.owners, prefix)
     }
 
-    /// The forecast for a container once it has another image and other owners. `None` where Helm has
-    /// nothing to do with it.
+    /// Forecasts for a container as if it had `image` and `owners`. Returns `None` if Helm did not
+    /// install the workload.
     pub fn after(
         source: &Source,
         live: &Live,
@@ -126,7 +120,7 @@ impl Forecast {
         })
     }
 
-    /// In a few lines, the same outcomes together.
+    /// Formats the forecast, merging equal outcomes into one line.
     pub fn lines(&self) -> Vec<String> {
         let shown = crate::facts::live::tag(&self.live);
         let plain = [&self.three, &self.four].map(|one| one.words(&shown));
@@ -139,7 +133,7 @@ impl Forecast {
     }
 }
 
-/// The lines for one command line: one if both majors do the same.
+/// Formats one command's outcomes: one line if Helm 3 and 4 agree, otherwise two.
 fn pair(flag: &str, [three, four]: &[String; 2]) -> Vec<String> {
     let command = format!("next `helm upgrade{flag}`");
     if three == four {

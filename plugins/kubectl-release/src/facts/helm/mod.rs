@@ -1,4 +1,4 @@
-//! Helm: what its release Secrets say, and what its next upgrade will do to an image.
+//! Reads Helm's release records, and predicts what its next upgrade does to an image.
 
 pub mod chart;
 pub mod forecast;
@@ -12,8 +12,8 @@ pub use self::{
     record::{ApplyMethod, Record},
 };
 
-/// The annotation of Helm that names the release an object is part of.
+/// Helm's annotation for the release that an object belongs to.
 pub const RELEASE_NAME: &str = "meta.helm.sh/release-name";
 
-/// The annotation of Helm that names the namespace of that release.
+/// Helm's annotation for that release's namespace.
 pub const RELEASE_NAMESPACE: &str = "meta.helm.sh/release-namespace";

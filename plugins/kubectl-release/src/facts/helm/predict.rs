@@ -1,5 +1,5 @@
-//! What the next `helm upgrade` does to the image of one container, with the chart as it was rendered
-//! last and without flags of its own.
+//! Predicts what the next `helm upgrade` does to one container's image, assuming the chart renders
+//! as it did last time and no extra flags are passed.
 
 use std::collections::BTreeSet;
 
@@ -14,37 +14,32 @@ use super::{chart::ChartImage, record::ApplyMethod};
 /// A major version of Helm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Major {
-    /// Helm 3.
     Three,
-    /// Helm 4.
     Four,
 }
 
 /// Whether Helm runs with the post-renderer `belay`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Renderer {
-    /// Without.
     None,
-    /// With `--post-renderer belay`.
     Belay,
 }
 
-/// What is known of one container.
+/// The inputs of a prediction for one container.
 #[derive(Debug, Clone)]
 pub struct Question<'a> {
-    /// What the chart sets; why that is not known.
+    /// The chart's image, or the reason why it is unknown.
     pub chart: Result<ChartImage, String>,
-    /// How the newest revision was applied; `None` where the records cannot be read.
+    /// How the newest revision was applied, or `None` if the records cannot be read.
     pub method: Option<ApplyMethod>,
-    /// The live image.
     pub live: &'a str,
-    /// Who owns the live image.
+    /// The field managers that own the live image.
     pub owners: &'a [Identity],
-    /// The manager of Belay's operator.
+    /// The operator's field manager.
     pub operator: &'a str,
-    /// The workload carries `repo`.
+    /// Whether the workload has the `repo` annotation.
     pub has_repo: bool,
-    /// The workload carries `release`.
+    /// Whether the workload has the `release` annotation.
     pub has_release: bool,
     /// The `image` annotation, which permits another repository.
     pub image_annotation: Option<&'a str>,
@@ -52,43 +47,42 @@ pub struct Question<'a> {
     pub chart_annotation: Option<&'a str>,
 }
 
-/// What becomes of the image.
+/// What the upgrade does to the image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// It stays, and Helm owns no more of it than before.
+    /// The image stays, and Helm gains no ownership.
     Keeps,
-    /// It stays, and Helm becomes an owner beside the others.
+    /// The image stays, and Helm becomes a co-owner.
     Shares,
-    /// Helm sets it to its chart's image, `None` where that is not known.
+    /// Helm resets it to the chart's image, which is `None` if unknown.
     Resets(Option<String>),
-    /// Helm fails with a conflict with these managers; other objects may be changed by then.
+    /// Helm fails on a conflict with these managers. It may already have changed other objects.
     Conflicts(Vec<String>),
-    /// The post-renderer refuses, and nothing is changed.
+    /// The post-renderer fails, and nothing is changed.
     Refuses(String),
-    /// The chart's `helmGuard` refuses; other objects may be changed by then.
+    /// The chart's `helmGuard` rejects the change. Helm may already have changed other objects.
     Denied,
-    /// Nobody can say; why.
+    /// The outcome cannot be predicted, for this reason.
     Unknown(String),
 }
 
 impl Outcome {
-    /// Whether the live image stays and the upgrade works.
+    /// Whether the upgrade succeeds and keeps the live image.
     pub fn is_good(&self) -> bool {
         matches!(self, Self::Keeps | Self::Shares)
     }
 }
 
-/// What Helm does to an image that reaches it.
+/// The image in the manifest that Helm applies.
 enum Incoming<'a> {
-    /// An image, `None` for one that is not the live one but is not known.
+    /// An image other than the live one, which is `None` if unknown.
     Image(Option<&'a str>),
-    /// The live one.
+    /// The live image.
     Live,
-    /// None at all.
+    /// The manifest sets no image.
     Nothing,
 }
 
-/// Predicts the next `helm upgrade`.
 pub fn predict(question: &Question<'_>, major: Major, renderer: Renderer) -> Outcome {
     match renderer {
         Renderer::Belay => rendered(question, major),
@@ -108,8 +102,8 @@ fn plain(question: &Question<'_>, major: Major) -> Outcome {
     apply(question, major, &incoming)
 }
 
-/// Whether Helm applies on the server side. Helm 4 goes on as the newest record says, and
-/// takes one that says nothing for client-side.
+/// Whether Helm uses server-side apply. Helm 4 continues with the method in the newest record, and
+/// assumes client-side if the record names none.
 fn is_server_side(question: &Question<'_>, major: Major) -> Result<bool, String> {
     match (major, question.method) {
         (Major::Three, _) => Ok(false),
@@ -121,15 +115,15 @@ fn is_server_side(question: &Question<'_>, major: Major) -> Result<bool, String>
 fn apply(question: &Question<'_>, major: Major, incoming: &Incoming<'_>) -> Outcome {
     let server_side = match is_server_side(question, major) {
         Ok(server_side) => server_side,
-        // Both ways keep it.
+        // Both methods keep it.
         Err(_) if matches!(incoming, Incoming::Nothing) => return Outcome::Keeps,
         Err(why) => return Outcome::Unknown(why),
     };
     let others = others(question);
     match (incoming, server_side) {
-        // The same value changes nothing on the client side.
+        // With client-side apply, an unchanged value is a no-op.
         (Incoming::Nothing, _) | (Incoming::Live, false) => Outcome::Keeps,
-        // Applying the same value makes Helm an owner too.
+        // With server-side apply, an unchanged value makes Helm a co-owner.
         (Incoming::Live, true) => {
             let helm_applies = question
                 .owners
@@ -143,14 +137,14 @@ fn apply(question: &Question<'_>, major: Major, incoming: &Incoming<'_>) -> Outc
     }
 }
 
-/// The owners that are not Helm. Helm 4 turns its own entry of client-side days into one that applies
-/// before it applies, so that never conflicts with itself.
+/// Returns the owners other than Helm. Helm 4 converts its own Update entry to Apply first, so it
+/// never conflicts with itself.
 fn others(question: &Question<'_>) -> Vec<String> {
     let names: BTreeSet<_> = question.owners.iter().map(Identity::manager).collect();
     names.into_iter().filter(|name| !is_helm(name)).map(str::to_owned).collect()
 }
 
-/// Asks the post-renderer's own table, and lets Helm apply what comes out.
+/// Runs the post-renderer's own decision, then predicts how Helm applies the result.
 fn rendered(question: &Question<'_>, major: Major) -> Outcome {
     let container = LiveContainer {
         image: question.live.to_owned(),
@@ -198,7 +192,7 @@ fn rendered(question: &Question<'_>, major: Major) -> Outcome {
 }
 
 impl Outcome {
-    /// What happens, as the end of a sentence that begins with `helm upgrade`.
+    /// Describes the outcome as the rest of a sentence that begins with `helm upgrade`.
     pub fn words(&self, live: &str) -> String {
         match self {
             Self::Keeps => format!("keeps {live}"),
@@ -212,7 +206,7 @@ impl Outcome {
         }
     }
 
-    /// One word for programs.
+    /// The value in JSON and YAML output.
     pub fn word(&self) -> &'static str {
         match self {
             Self::Keeps => "Keeps",

@@ -3,8 +3,7 @@
 pub use belay_engine::post_render::record::{ApplyMethod, Record};
 use k8s_openapi::api::core::v1::Secret;
 
-/// # Errors
-/// Why it is no record, as part of a sentence that never quotes its content.
+/// Decodes the record in a release Secret. The error is a clause that never quotes the content.
 pub fn read(secret: &Secret) -> Result<Record, &'static str> {
     let release = secret.data.as_ref().and_then(|data| data.get("release"));
     belay_connect::helm_record::decode(&release.ok_or("it has no key `release`")?.0)

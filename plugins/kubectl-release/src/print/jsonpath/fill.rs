@@ -1,4 +1,4 @@
-//! From the parts of a template and a value to text.
+//! Evaluates a parsed template against a value.
 
 use std::cmp::Ordering;
 
@@ -9,7 +9,7 @@ use crate::print::json;
 
 type Found<'v> = Vec<&'v Value>;
 
-/// Appends what the parts print of a value.
+/// Appends the output of `parts` for `value` to `text`.
 pub(super) fn parts(parts: &[Part], value: &Value, text: &mut String) -> Result<(), String> {
     for part in parts {
         match part {
@@ -70,7 +70,7 @@ fn step<'v>(node: &'v Node, input: Found<'v>) -> Result<Found<'v>, String> {
     })
 }
 
-/// The members of an object, by name, or the items of a list.
+/// Returns the values of an object, sorted by key, or the items of a list.
 fn inside(value: &Value) -> Vec<&Value> {
     match value {
         Value::Object(members) => {
@@ -83,7 +83,7 @@ fn inside(value: &Value) -> Vec<&Value> {
     }
 }
 
-/// The value itself and all below it that hold others.
+/// Returns the value and all its descendants, except those without children.
 fn below(value: &Value) -> Vec<&Value> {
     let inner = inside(value);
     if inner.is_empty() {
@@ -92,7 +92,7 @@ fn below(value: &Value) -> Vec<&Value> {
     std::iter::once(value).chain(inner.into_iter().flat_map(below)).collect()
 }
 
-/// What is absent is passed over; what is not a list is an error.
+/// Skips nulls, and fails on any other value that is not a list.
 fn lists(input: Found<'_>) -> Result<Found<'_>, String> {
     let there: Found<'_> = input.into_iter().filter(|value| !value.is_null()).collect();
     match there.iter().find(|value| !value.is_array()) {
@@ -111,7 +111,7 @@ fn length(value: &Value) -> i64 {
     value.as_array().map_or(0, |list| i64::try_from(list.len()).unwrap_or(i64::MAX))
 }
 
-/// The indices of a slice.
+/// Returns the indices that a slice selects.
 fn bounds(
     length: i64,
     from: Option<i64>,
@@ -168,7 +168,7 @@ fn passes(item: &Value, left: &[Node], test: Option<&(String, Vec<Node>)>) -> Re
     })
 }
 
-/// As in Go, values of two types are not compared, not even a whole number with another one.
+/// As in Go, values of different types cannot be compared, not even an integer with a float.
 fn compare(left: &Value, right: &Value, is_equality: bool) -> Option<Ordering> {
     match (left, right) {
         (Value::String(left), Value::String(right)) => Some(left.cmp(right)),

@@ -1,29 +1,28 @@
 //! kubectl's `-o jsonpath`: text with actions in braces. A test compares it with the real kubectl.
 //!
-//! What there is: fields (`.a.b`, `['a']`, `\.` for a dot within a name), `[0]`, `[-1]`, slices with a
-//! step, unions, `*`, `..`, filters `?(@.a=="b")` and `?(@.a)`, `{range …}…{end}`, quoted text, `@` and
-//! `$`. What is not there prints nothing; an index that is not there is an error. Where kubectl leaves
-//! the order to chance, that of the members of an object, they are sorted by name.
+//! It supports fields (`.a.b`, `['a']`, and `\.` for a dot in a name), `[0]`, `[-1]`, slices with a
+//! step, unions, `*`, `..`, the filters `?(@.a=="b")` and `?(@.a)`, `{range …}…{end}`, quoted text,
+//! `@` and `$`. A missing field prints nothing, and an index out of range is an error. An object's
+//! members are sorted by key, where kubectl's order is random.
 
 mod fill;
 mod read;
 
 use serde_json::Value;
 
-/// A template, ready to be filled in.
+/// A parsed template.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Template(Vec<Part>);
 
-/// A part of a template.
 #[derive(Debug, Clone, PartialEq)]
 enum Part {
     Text(String),
     Action(Vec<Node>),
-    /// For each value that the nodes find.
+    /// Repeats the inner parts for each value that the nodes select.
     Range(Vec<Node>, Vec<Self>),
 }
 
-/// A step of an action, from some values to others.
+/// One step of an action. It maps a list of values to another.
 #[derive(Debug, Clone, PartialEq)]
 enum Node {
     Field(String),
@@ -37,41 +36,34 @@ enum Node {
     Descend,
     Filter {
         left: Vec<Self>,
-        /// Nothing asks whether the left side finds anything.
+        /// The operator and the right side. `None` tests whether the left side selects anything.
         test: Option<(String, Vec<Self>)>,
     },
-    /// Quoted text, which takes the place of all values.
+    /// Quoted text, which replaces all values.
     Text(Value),
-    /// A number or a truth value, which takes the place of each value.
+    /// A number or a boolean, which replaces each value.
     Literal(Value),
-    /// A word that means nothing; an error only where it is met.
+    /// An unknown identifier. It is an error only when evaluated.
     Unknown(String),
 }
 
 /// Where a slice ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum End {
-    /// After its first item: an index.
+    /// After the first item: the slice is a single index.
     Index,
-    /// With the list.
+    /// At the end of the list.
     Open,
-    /// Before that item.
+    /// Before this index.
     At(i64),
 }
 
 impl Template {
-    /// Reads a template.
-    ///
-    /// # Errors
-    /// What is wrong with it.
     pub fn parse(text: &str) -> Result<Self, String> {
         read::template(text).map(Self)
     }
 
-    /// Fills it in.
-    ///
-    /// # Errors
-    /// An action cannot be evaluated on this value.
+    /// Evaluates the template against `value`.
     pub fn fill(&self, value: &Value) -> Result<String, String> {
         let mut text = String::new();
         fill::parts(&self.0, value, &mut text)?;

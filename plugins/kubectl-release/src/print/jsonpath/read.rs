@@ -1,4 +1,4 @@
-//! From the text of a template to its parts.
+//! Parses a template.
 
 use serde_json::Value;
 
@@ -6,18 +6,17 @@ use super::{End, Node, Part};
 
 type Nodes = Result<Vec<Node>, String>;
 
-/// Reads a template.
 pub(super) fn template(text: &str) -> Result<Vec<Part>, String> {
     Ok(parts(&mut &*text, 0)?.0)
 }
 
-/// How deep ranges may stand within each other: nobody writes more, and each is a call.
+/// The maximum nesting of ranges. It bounds the recursion.
 const DEEPEST: usize = 64;
 
-/// So deep may ranges without `{end}` stand.
+/// The maximum nesting of ranges without `{end}`.
 const DEEPEST_OPEN: usize = 4;
 
-/// Parts up to the end of the range, and whether it was met.
+/// Parses up to the `{end}` of the current range, and returns whether it was found.
 fn parts(rest: &mut &str, depth: usize) -> Result<(Vec<Part>, bool), String> {
     let mut all = Vec::new();
     if depth > DEEPEST {
@@ -47,7 +46,7 @@ fn parts(rest: &mut &str, depth: usize) -> Result<(Vec<Part>, bool), String> {
                 let (inner, is_closed) = parts(rest, depth + 1)?;
                 all.push(Part::Range(nodes, inner.clone()));
                 if !is_closed {
-                    // kubectl takes the parts to stand behind the range too.
+                    // Without `{end}`, kubectl evaluates the parts once more after the range.
                     if depth > DEEPEST_OPEN {
                         return Err("{range} without {end}".to_owned());
                     }
@@ -60,7 +59,7 @@ fn parts(rest: &mut &str, depth: usize) -> Result<(Vec<Part>, bool), String> {
     Ok((all, false))
 }
 
-/// The nodes of an action up to `close`, or to the end of the text.
+/// Parses an action up to `close`, or to the end of the text.
 fn action(rest: &mut &str, close: Option<char>) -> Nodes {
     let mut nodes = Vec::new();
     loop {
@@ -116,14 +115,14 @@ fn is_end(char: char) -> bool {
     matches!(char, ' ' | '\t' | '\r' | '\n' | '.' | ',' | '[' | ']' | '$' | '@' | '{' | '}')
 }
 
-/// Splits off what stands before `at`.
+/// Removes and returns the text before `at`.
 fn take<'t>(rest: &mut &'t str, at: usize) -> &'t str {
     let (text, tail) = rest.split_at_checked(at).unwrap_or((rest, ""));
     *rest = tail;
     text
 }
 
-/// A name behind its dot; a backslash makes the next character one of the name.
+/// Parses a field name after its dot. A backslash escapes the next character.
 fn field(rest: &mut &str) -> Node {
     let mut chars = rest.char_indices();
     let mut end = rest.len();
@@ -160,7 +159,7 @@ fn number(rest: &mut &str) -> Result<Node, String> {
     value.map(Node::Literal).ok_or_else(|| format!("{text:?} is not a number"))
 }
 
-/// Text up to its quote, with Go's escapes.
+/// Parses a string up to its closing quote, with Go's escapes.
 fn quoted(rest: &mut &str, quote: char) -> Result<Node, String> {
     let mut text = String::new();
     let mut chars = rest.chars();
@@ -196,7 +195,7 @@ fn escaped(chars: &mut std::str::Chars<'_>, quote: char) -> Result<char, String>
     char.ok_or_else(|| "an escape in a text is not known".to_owned())
 }
 
-/// What stands in brackets and is no filter.
+/// Parses a bracket expression that is not a filter.
 fn bracket(rest: &mut &str) -> Nodes {
     let end = rest.find(['\n', ']']).filter(|end| rest[*end..].starts_with(']'));
     let end = end.ok_or_else(|| format!("[{rest} is not closed by ]"))?;
@@ -217,7 +216,7 @@ fn one_bracket(text: &str) -> Nodes {
     slice(if text == "*" { ":" } else { text }).map(|slice| vec![slice])
 }
 
-/// `[from:to:step]`, of which each may be missing, or `[index]`.
+/// Parses `[index]` or `[from:to:step]`, in which each number is optional.
 fn slice(text: &str) -> Result<Node, String> {
     let number = |text: &str| match text {
         "" => Ok(None),
@@ -237,7 +236,7 @@ fn slice(text: &str) -> Result<Node, String> {
     Ok(Node::Slice { from, to, step })
 }
 
-/// A filter behind its `[?(`.
+/// Parses a filter after its `[?(`.
 fn filter(rest: &mut &str) -> Result<Node, String> {
     let unclosed = || format!("[?({rest} is not closed by )]");
     let end = filters_end(rest).ok_or_else(unclosed)?;
@@ -267,7 +266,7 @@ fn filter(rest: &mut &str) -> Result<Node, String> {
     Ok(node)
 }
 
-/// The parenthesis that closes a filter, beyond those within its quotes.
+/// Finds the parenthesis that closes a filter, skipping quoted text.
 fn filters_end(text: &str) -> Option<usize> {
     let mut quote = None;
     let mut is_escaped = false;

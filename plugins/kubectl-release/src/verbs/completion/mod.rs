@@ -1,6 +1,6 @@
-//! `completion`, and the answers that the shim gives to kubectl: one candidate a line, a tab and a
-//! description where there is one, `:4` at the end, which keeps shells from offering files.
-//! Whatever goes wrong, the answer is in time and says nothing.
+//! `completion`, and the output that the shim returns to kubectl: one candidate per line,
+//! optionally with a tab and a description, and then `:4`. After any error or timeout it prints no
+//! candidates and no message.
 
 mod names;
 
@@ -18,10 +18,10 @@ use crate::{
     connect::{self, connect},
 };
 
-/// The answer must be there by then.
+/// The timeout for finding candidates.
 const LIMIT: Duration = Duration::from_millis(500);
 
-/// cobra's directive: no files.
+/// Cobra's directive not to fall back to file names.
 const NO_FILES: &str = ":4\n";
 
 const SHIM: &str = "\
@@ -31,7 +31,7 @@ const SHIM: &str = "\
 exec kubectl-release __complete \"$@\"
 ";
 
-/// Prints the shim or a script.
+/// Prints the shim or a shell's completion script.
 pub fn run(args: &CompletionArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let shell = match args.shell {
         Shell::Kubectl => {
@@ -55,11 +55,11 @@ pub fn run(args: &CompletionArgs, session: &mut Session<'_>) -> Result<Exit, Err
     Ok(Exit::Done)
 }
 
-/// Answers kubectl.
+/// Prints the candidates for kubectl.
 pub async fn complete(args: &CompleteArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let answer = tokio::time::timeout(LIMIT, candidates(&args.words, session)).await;
     for (value, description) in answer.unwrap_or_default() {
-        // A candidate is one line; what would not be is left out.
+        // Skip a candidate that would not fit on one line.
         if value.chars().any(char::is_control) {
             continue;
         }
@@ -93,7 +93,7 @@ async fn candidates(words: &[OsString], session: &mut Session<'_>) -> Vec<Candid
     of_the_command_line(words)
 }
 
-/// What the command line itself offers: verbs, flags, and their fixed values.
+/// Returns the static candidates: verbs, flags and their fixed values.
 fn of_the_command_line(words: &[OsString]) -> Vec<Candidate> {
     let mut command = Cli::command();
     let mut all: Vec<OsString> = vec!["kubectl-release".into()];
@@ -113,13 +113,13 @@ fn of_the_command_line(words: &[OsString]) -> Vec<Candidate> {
         .collect()
 }
 
-/// What the cluster or the kubeconfig offers.
+/// Returns candidates from the cluster or the kubeconfig.
 async fn dynamic(
     wanted: &names::Wanted,
     before: &[String],
     session: &mut Session<'_>,
 ) -> Option<Vec<Candidate>> {
-    // The flags that were typed before say which cluster and namespace.
+    // The flags typed so far select the cluster and the namespace.
     let flags = names::cluster_flags(before);
     let words =
         ["kubectl-release".to_owned()].into_iter().chain(flags).chain(["version".to_owned()]);
@@ -129,7 +129,7 @@ async fn dynamic(
         let all = connect::names(&session.global.cluster, &environment, entry).ok()?;
         return Some(all.into_iter().map(|name| (name, None)).collect());
     }
-    // A credential plugin of the kubeconfig runs here, and may take longer than there is time.
+    // This may run a credential plugin, which can block for longer than the timeout.
     let args = session.global.cluster.clone();
     let connecting = tokio::task::spawn_blocking(move || connect(&args, &environment));
     let cluster = connecting.await.ok()?.ok()?;

@@ -1,4 +1,4 @@
-//! Which name is being typed, and which ones there are.
+//! Works out which kind of name is being completed, and lists the existing ones.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,32 +14,32 @@ use crate::{
     read::{Parts, api::kind_of, fleet::Depth},
 };
 
-/// What kind of name it is.
+/// A kind of name.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum What {
-    /// Of the kubeconfig.
+    /// An entry of the kubeconfig.
     Config(Entry),
     Namespace,
     Target,
-    /// Of this target.
+    /// A Release of this target.
     Release(String),
-    /// Of this target.
+    /// A tag of this target.
     Tag(String),
-    /// Of the image of this target.
+    /// A field manager of this target's workload.
     Manager(String),
 }
 
-/// A name that is being typed.
+/// The name being completed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Wanted {
     pub(super) what: What,
-    /// What of the name is there already.
+    /// The part typed so far.
     pub(super) typed: String,
-    /// What stands before it in the same word, such as `--context=`.
+    /// The start of the same word, such as `--context=`.
     pub(super) keep: String,
 }
 
-/// The flags of the command line, in every spelling.
+/// All flags, by their long and short spellings.
 struct Flags(BTreeMap<String, Arg>);
 
 impl Flags {
@@ -55,19 +55,20 @@ impl Flags {
         Self(flags)
     }
 
-    /// Whether it takes the next word; without that a value would look like a name.
+    /// Whether the flag consumes the next word, which would otherwise look like a positional
+    /// argument.
     fn takes_value(&self, flag: &str) -> bool {
         let is_next = |arg: &Arg| arg.get_action().takes_values() && !arg.is_require_equals_set();
         self.0.get(flag).is_some_and(is_next)
     }
 
-    /// Whether it says which cluster, as whom, or which namespace.
+    /// Whether the flag selects the cluster, the user or the namespace.
     fn is_of_cluster(&self, flag: &str) -> bool {
         self.0.get(flag).is_some_and(|arg| arg.get_help_heading() == Some(cluster::HEADING))
     }
 }
 
-/// What the word after `before` is, where it is a name of the cluster or the kubeconfig.
+/// Returns the kind of name that follows `before`, if it comes from the cluster or the kubeconfig.
 pub(super) fn wanted(before: &[String], current: &str) -> Option<Wanted> {
     let flags = Flags::read();
     let positional = positional(before, &flags);
@@ -109,7 +110,7 @@ fn of_flag(flag: &str, target: Option<String>) -> Option<What> {
     }
 }
 
-/// The words that are neither flags nor their values.
+/// Returns the words that are neither flags nor their values.
 fn positional(words: &[String], flags: &Flags) -> Vec<String> {
     let mut all = Vec::new();
     let mut is_value = false;
@@ -126,7 +127,7 @@ fn positional(words: &[String], flags: &Flags) -> Vec<String> {
     all
 }
 
-/// Flags about the cluster, with their values.
+/// Returns the connection flags with their values.
 pub(super) fn cluster_flags(words: &[String]) -> Vec<String> {
     let flags = Flags::read();
     let mut all = Vec::new();
@@ -137,7 +138,7 @@ pub(super) fn cluster_flags(words: &[String]) -> Vec<String> {
             continue;
         }
         if flag == word && flags.takes_value(flag) {
-            // The last flag may still wait for its value.
+            // The last flag may have no value yet.
             let Some(value) = words.next() else { continue };
             all.extend([word.clone(), value.clone()]);
         } else {
@@ -147,7 +148,7 @@ pub(super) fn cluster_flags(words: &[String]) -> Vec<String> {
     all
 }
 
-/// The names that there are; none where they cannot be read.
+/// Lists the existing names, or none if they cannot be read.
 pub(super) async fn find(wanted: &Wanted, cluster: Cluster) -> Vec<(String, Option<String>)> {
     let namespace = cluster.namespace.clone();
     match &wanted.what {

@@ -32,7 +32,7 @@ use crate::{
     verbs::version::PLUGIN,
 };
 
-/// What was found, and what the heading says.
+/// The findings, and the versions for the heading.
 pub(super) struct Installation {
     pub(super) findings: Vec<Finding>,
     pub(super) operators: Fact<Vec<Deployment>>,
@@ -52,7 +52,7 @@ fn kinds() -> [ApiResource; 4] {
     ]
 }
 
-/// All checks of the installation.
+/// Runs all checks of the installation.
 pub(super) async fn findings(
     cluster: &Cluster,
     prefix: AnnotationPrefix,
@@ -84,7 +84,7 @@ async fn served(cluster: &Cluster) -> Finding {
     for (name, answer) in answers {
         match answer.map_err(Why::from) {
             Err(Why::NotServed(_)) => missing.push(name),
-            // The check of rights says what may not be listed.
+            // The permissions check reports what the user may not list.
             Ok(_) | Err(Why::Forbidden(_)) => {}
             Err(why) => unknown.push(format!("{name}: {}", why.words())),
         }
@@ -126,7 +126,7 @@ async fn schema(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<Finding>
             let message = format!("older than this version of Belay: {}", older.join(", "));
             Some(warning(Check::Schema, message).fix("helm upgrade belay charts/belay"))
         }
-        // The check of what is served has said the rest.
+        // The check for served kinds has already reported these.
         Some(Why::Failed(_) | Why::NotServed(_)) => None,
         Some(why) => {
             let message = format!("schemas of the CRDs: unknown: {}", why.words());
@@ -179,7 +179,7 @@ fn operator(operators: &Fact<Vec<Deployment>>) -> Vec<Finding> {
     findings
 }
 
-/// What the verbs need: verb, group, resource, and whether they can do without.
+/// The permissions that the plugin needs: verb, group, resource, and whether it is optional.
 const NEEDS: [(&str, &str, &str, bool); 9] = [
     ("list", GROUP, "releasetargets", false),
     ("list", GROUP, "releases", false),
@@ -192,7 +192,7 @@ const NEEDS: [(&str, &str, &str, bool); 9] = [
     ("list", "", "secrets", true),
 ];
 
-/// In a namespace, or in all.
+/// Checks the user's permissions in one namespace, or in all.
 async fn rights(cluster: &Cluster, namespace: Option<&str>) -> Finding {
     let api: Api<SelfSubjectAccessReview> = Api::all(cluster.client.clone());
     let api = &api;

@@ -1,4 +1,4 @@
-//! `doctor`: checks of the installation, of every target, and of every release of Helm.
+//! `doctor`: checks the installation, every target and every Helm release.
 
 mod fleet;
 mod install;
@@ -24,13 +24,9 @@ use crate::{
     read::{api::kind_of, helm_release::Autoscalers},
 };
 
-/// Where a line is so long that its fix stands in the next one.
+/// A fix that would make its line wider than this goes on the next line.
 const WIDEST: usize = 160;
 
-/// Runs it.
-///
-/// # Errors
-/// Nothing at all can be read, or the target is not there.
 pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let prefix = session.global.annotation_prefix.clone();
@@ -63,7 +59,8 @@ pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, E
     let mut seen = fleet::Fleet::default();
     match fleet {
         Ok(fleet) => seen = fleet,
-        // Without the kinds there are no targets, and a finding has said so. A name can only be a release.
+        // Without the CRDs there are no targets, which a finding has reported. A name can then only
+        // be a Helm release.
         Err(_) if !is_served => {
             seen.releases.extend(args.name.clone().map(|name| (cluster.namespace.clone(), name)));
         }
@@ -122,7 +119,7 @@ fn conclude(
     Ok(if errors > 0 { Exit::Bad } else { Exit::Done })
 }
 
-/// One line for each finding. Of targets only what is not as it should be, but for `-o wide`.
+/// Prints one line per finding. Passed checks of targets are mostly hidden, unless `wide` is set.
 fn print(findings: &[Finding], wide: bool, session: &mut Session<'_>) -> Result<(), Error> {
     let is_shown = |one: &&Finding| {
         wide || one.level != Level::Ok || one.object.is_empty() || one.forecast.is_some()

@@ -1,4 +1,4 @@
-//! The checks of Helm's releases. They need nothing of Belay in the cluster.
+//! The checks of Helm releases. They work without Belay in the cluster.
 
 use std::collections::BTreeSet;
 
@@ -17,10 +17,10 @@ use crate::{
     read::helm_release::Autoscalers,
 };
 
-/// How many releases are read at a time.
+/// How many releases are read concurrently.
 const AT_ONCE: usize = 4;
 
-/// The findings about the releases of the chosen targets, or about all releases.
+/// Checks the Helm releases of the selected targets, or all releases if none are selected.
 pub(super) async fn findings(
     cluster: &Cluster,
     args: &DoctorArgs,
@@ -50,7 +50,8 @@ pub(super) async fn findings(
     stream::iter(reads).buffered(AT_ONCE).concat().await
 }
 
-/// The findings about one release. `told` are the UIDs of workloads whose images have theirs already.
+/// Checks one Helm release. It skips the followed images of the workloads with the given UIDs,
+/// which already have findings.
 pub(super) async fn of_release(
     cluster: &Cluster,
     namespace: &str,

@@ -1,5 +1,5 @@
-//! `history --diff`: what differs between the pod templates of two Releases. A pod template is that of
-//! the ReplicaSet with the Release's images; without one, the images alone are compared.
+//! `history --diff`: compares the pod templates of two Releases. A Release's template comes from
+//! the ReplicaSet with its images. If there is none, only the images are compared.
 
 use std::{ffi::OsString, fs, process::Command};
 
@@ -18,7 +18,7 @@ use crate::{
     read::Snapshot,
 };
 
-/// The label that the Deployment controller gives to each template.
+/// The label that the Deployment controller adds to each template.
 const HASH: &str = "pod-template-hash";
 
 pub(super) fn run(
@@ -31,7 +31,7 @@ pub(super) fn run(
     let wrong = || Error::usage(format!("--diff {pair:?}: expected two Releases, as in -1,-2"));
     let (one, other) = pair.split_once(',').ok_or_else(wrong)?;
     let (one, other) = (chosen(one.trim(), all)?, chosen(other.trim(), all)?);
-    // The older one first, whatever the order of asking: a diff reads from old to new.
+    // A diff reads from old to new, whatever the order of the arguments.
     let (new, old) = if one <= other { (one, other) } else { (other, one) };
     let entry = |index: usize| all.get(index).ok_or_else(wrong);
     let (old, new) = (entry(old)?, entry(new)?);
@@ -53,7 +53,7 @@ pub(super) fn run(
     Ok(if differs && args.exit_code { Exit::Error } else { Exit::Done })
 }
 
-/// Which one a word means: `-1` is the newest.
+/// Returns the index of the Release that an argument names. `-1` is the newest.
 fn chosen(word: &str, all: &[Entry]) -> Result<usize, Error> {
     if let Some(back) = word.strip_prefix('-').and_then(|back| back.parse::<usize>().ok()) {
         let index = back.checked_sub(1).filter(|index| *index < all.len());
@@ -86,7 +86,7 @@ fn texts(snapshot: &Snapshot, old: &Entry, new: &Entry) -> Result<(String, Strin
     Ok((images(old)?, images(new)?, false))
 }
 
-/// The pod template of the newest ReplicaSet that has all images of the Release.
+/// Returns the pod template of the newest ReplicaSet that has all of the Release's images.
 fn template(release: &Release, sets: &[ReplicaSet]) -> Option<Value> {
     let images = &release.status.as_ref()?.images;
     if images.is_empty() {
@@ -135,8 +135,8 @@ fn print(
     Ok(())
 }
 
-/// Runs the program of `KUBECTL_EXTERNAL_DIFF` over two files. Its words are split at blanks, as
-/// kubectl does; 1 is how such programs say that there is a difference.
+/// Runs `KUBECTL_EXTERNAL_DIFF` on two files. As in kubectl, the command is split at white space.
+/// Exit code 1 means that the files differ, and is not an error.
 fn external(
     program: &str,
     (old_name, old): (&str, &str),

@@ -19,10 +19,6 @@ use crate::{
 const COLUMNS: &[&str] = &["RELEASE", "IMAGE", "STATUS", "WHEN", "TOOK", "BY", "NOTE"];
 const WIDE_COLUMNS: &[&str] = &["DIGEST"];
 
-/// Runs it.
-///
-/// # Errors
-/// Releases cannot be listed, or the output cannot be written.
 pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.clone();
@@ -36,7 +32,7 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
     let releases = match snapshot.releases.get() {
         Ok(releases) => releases,
         Err(why) => {
-            // A cause that explains more.
+            // If the ReleaseTarget is unreadable too, its error explains more.
             snapshot.required_target()?;
             return Err(Error::other(why.words()));
         }
@@ -48,7 +44,7 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
         return Ok(Exit::Done);
     }
     let values: Vec<_> = snapshot.releases.values().collect();
-    // The newest come first; the story wants the last one that fits.
+    // Reverse to oldest first, because an entry's note uses the last Rollback that matches.
     let rollbacks: Vec<_> = snapshot.rollbacks.values().rev().collect();
     let all = entries(&values, &rollbacks);
     if let Some(pair) = &args.diff {

@@ -1,4 +1,4 @@
-//! The object as YAML, with the owner of each line before it.
+//! Prints an object as YAML, with the owner of each line in a gutter.
 
 use belay_ownership::{Answer, Element, FieldPath, Operation, Query, Schema, State, Structure};
 use jiff::Timestamp;
@@ -11,22 +11,22 @@ use crate::{
     print::{Line, Paint, width},
 };
 
-/// The widest name of a manager that is not cut.
+/// The maximum width to which the column of manager names is padded.
 const MAX_NAME: usize = 30;
 
 /// A line of YAML and who owns it.
 struct Row {
     owner: Gutter,
     text: String,
-    /// What to say behind it.
+    /// A trailing comment.
     comment: &'static str,
 }
 
-/// Who owns a line.
+/// The owner of a line.
 #[derive(Clone, Default)]
 struct Gutter {
     manager: String,
-    /// `A` or `U`.
+    /// `A` for Apply, `U` for Update.
     operation: &'static str,
     time: Option<Timestamp>,
     others: usize,
@@ -77,7 +77,7 @@ impl Walk<'_> {
         }
     }
 
-    /// `name: value` on one line, or on several.
+    /// Adds the rows for `name: value`.
     fn entry(&mut self, path: &FieldPath, name: &str, value: &Value, indent: usize) {
         let key = format!("{}{}:", " ".repeat(indent), scalar(&Value::from(name)));
         self.valued(path, &key, value, indent);
@@ -125,7 +125,7 @@ impl Walk<'_> {
         }
     }
 
-    /// The paths of the items of a list: by key where they have one, else by position.
+    /// Returns the paths of a list's items: by key if they have one, otherwise by index.
     fn item_paths(&self, path: &FieldPath, count: usize) -> Vec<FieldPath> {
         let star = format!("{path}[*]").parse::<Query>().ok();
         let found = star
@@ -155,10 +155,10 @@ fn gutter(answer: &Answer<'_>, is_inner: bool) -> Gutter {
     };
     let mut entries: Vec<_> = answer.owners.iter().map(|owner| owner.entry).collect();
     if entries.is_empty() && is_inner {
-        // Nobody owns what only holds other things; who owns those is as much as can be said.
+        // A parent field often has no owner, so show the owners of its children.
         entries.clone_from(&answer.below);
     }
-    // Who applies is meant to own it; who updated may not know.
+    // Show appliers first: they own the field on purpose, whereas an updater may not.
     entries
         .sort_by_key(|entry| (entry.operation() != Operation::Apply, entry.manager().to_owned()));
     match entries.first() {

@@ -1,4 +1,4 @@
-//! Which kind a word on the command line means, as the API server tells.
+//! Resolves a resource type from the command line through API discovery.
 
 use kube::{
     api::ApiResource,
@@ -13,17 +13,15 @@ use crate::{Cluster, Error, error::Class};
 /// A kind that the API server serves.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Kind {
-    /// How to ask for it.
     pub resource: ApiResource,
-    /// Whether its objects are in namespaces.
     pub namespaced: bool,
 }
 
-/// Asks the API server which kind `word` means: a kind, a resource or a short name, with or without
-/// `.GROUP` or `.VERSION.GROUP`.
+/// Resolves `word`: a kind, a resource or a short name, optionally with `.GROUP` or
+/// `.VERSION.GROUP`.
 ///
 /// # Errors
-/// The API server cannot be asked, or serves no such kind.
+/// Discovery failed, or the server has no such kind.
 pub async fn discover(cluster: &Cluster, word: &str) -> Result<Kind, Error> {
     if let Some(kind) = common(word) {
         return Ok(kind);
@@ -40,7 +38,7 @@ pub async fn discover(cluster: &Cluster, word: &str) -> Result<Kind, Error> {
     })
 }
 
-/// Kinds that never need a question.
+/// Resolves the built-in workload kinds without a request.
 fn common(word: &str) -> Option<Kind> {
     let (kind, plural) = match word.to_ascii_lowercase().as_str() {
         "deploy" | "deployment" | "deployments" | "deployment.apps" | "deployments.apps" => {
@@ -58,7 +56,7 @@ fn common(word: &str) -> Option<Kind> {
     Some(Kind { resource: ApiResource::from_gvk_with_plural(&gvk, plural), namespaced: true })
 }
 
-/// The first match in the order of the API server, which is that of preference; the core group first.
+/// Returns the first match in the API server's order of preference, with the core group first.
 fn find(word: &str, lists: &[&APIGroupDiscoveryList]) -> Option<Kind> {
     let word = word.to_ascii_lowercase();
     let (name, rest) = word.split_once('.').map_or((word.as_str(), None), |(a, b)| (a, Some(b)));

@@ -1,4 +1,4 @@
-//! The owners of one field, or of several that a path stands for.
+//! Shows the owners of the fields that a path matches.
 
 use belay_api::{
     annotations::{OwnAnnotation, TargetAnnotation},
@@ -18,7 +18,7 @@ use crate::{
     print::{Line, Paint, Table},
 };
 
-/// Where pod specs are, by kind.
+/// Returns the path of the pod spec in an object of this kind.
 fn pod_spec(kind: &str) -> Option<&'static str> {
     match kind {
         "Pod" => Some("spec"),
@@ -34,7 +34,8 @@ fn pod_spec(kind: &str) -> Option<&'static str> {
     }
 }
 
-/// The answers for a path; `image` is that of the containers that Belay follows, else of all.
+/// Looks up the owners of a path. `image` means the images of the followed containers, or of all if
+/// none are named.
 pub(super) fn answers<'s>(subject: &'s Subject, path: &str) -> Result<Vec<Answer<'s>>, Error> {
     let mut answers = Vec::new();
     for path in expand(subject, path)? {
@@ -65,7 +66,7 @@ fn expand(subject: &Subject, path: &str) -> Result<Vec<String>, Error> {
     Ok(named.split(',').map(str::trim).map(one).collect())
 }
 
-/// For people.
+/// Prints the owners as tables.
 pub(super) fn print(
     subject: &Subject,
     answers: &[Answer<'_>],
@@ -132,7 +133,7 @@ fn claims(what: &str, entries: &[Entry<'_>], session: &mut Session<'_>) -> Resul
     Ok(session.out.line(format!("{what}: {}", names.join(", ")))?)
 }
 
-/// A value in one line.
+/// Formats a value on one line.
 pub(super) fn shown(value: &Value) -> String {
     match value {
         Value::String(text) => text.clone(),
@@ -140,7 +141,7 @@ pub(super) fn shown(value: &Value) -> String {
     }
 }
 
-/// When an entry was written: the field is at most as new.
+/// Formats the time of a `managedFields` entry. The field itself may have been written earlier.
 pub(super) fn written(time: Option<Timestamp>, now: Timestamp, absolute: bool) -> String {
     match time {
         None => "unknown".to_owned(),
@@ -152,7 +153,7 @@ pub(super) fn written(time: Option<Timestamp>, now: Timestamp, absolute: bool) -
     }
 }
 
-/// What to know about an owner.
+/// Returns the NOTE column for an owner.
 fn note(subject: &Subject, answer: &Answer<'_>, owner: &Owner<'_>) -> String {
     if let Some(note) = &owner.note {
         return note.to_string();
@@ -181,7 +182,7 @@ fn note(subject: &Subject, answer: &Answer<'_>, owner: &Owner<'_>) -> String {
     }
 }
 
-/// For programs.
+/// Builds the JSON and YAML output.
 pub(super) fn report(subject: &Subject, answers: &[Answer<'_>]) -> Value {
     let owner = |owner: &Owner<'_>| {
         let via = match &owner.via {
@@ -217,7 +218,7 @@ pub(super) fn report(subject: &Subject, answers: &[Answer<'_>]) -> Value {
     })
 }
 
-/// Whether all fields are owned as expected; says on standard error where not.
+/// Whether all fields have the expected owner. Mismatches are printed on standard error.
 pub(super) fn expect(
     subject: &Subject,
     answers: &[Answer<'_>],

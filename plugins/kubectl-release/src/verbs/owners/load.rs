@@ -1,4 +1,4 @@
-//! Where the objects come from: files, standard input, or the API server.
+//! Loads objects from files, standard input or the API server.
 
 use std::path::Path;
 
@@ -14,7 +14,7 @@ use crate::{
     read::api::{kind_of, resource},
 };
 
-/// All objects that the command line names.
+/// Loads all objects that the command line names.
 pub(super) async fn subjects(
     args: &OwnersArgs,
     session: &mut Session<'_>,
@@ -44,7 +44,7 @@ fn objects(path: &Path, session: &mut Session<'_>) -> Result<Vec<Value>, FileErr
     Some(file::objects(&bytes)?).filter(|found| !found.is_empty()).ok_or(FileError::Empty)
 }
 
-/// One object of the API server, and the prefix that its ReleaseTarget tells.
+/// Gets a live object, and the annotation prefix from its ReleaseTarget.
 async fn live(
     words: &[String],
     session: &mut Session<'_>,
@@ -62,7 +62,7 @@ async fn live(
     };
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.as_str();
-    // Without Belay, or the right to read its kinds, a bare name is that of a Deployment.
+    // If there is no readable ReleaseTarget, a bare name means a Deployment.
     let target = match word {
         Some(_) => None,
         None => {

@@ -20,14 +20,15 @@ use crate::{
     },
 };
 
-/// The version of the reports that this plugin computes.
+/// The `apiVersion` of the reports that the plugin computes.
 pub const REPORT_VERSION: &str = "cli.belay.dev/v1";
 
-/// An object with its ownership decoded. Values of a Secret are gone.
+/// An object with its decoded ownership. A Secret's values are redacted.
 struct Subject {
     value: Value,
     ownership: Ownership,
-    /// Whether it came from the API server, so that missing managedFields mean something.
+    /// Whether it came from the API server. A file may simply have been saved without
+    /// `managedFields`.
     is_live: bool,
     prefix: AnnotationPrefix,
 }
@@ -57,7 +58,7 @@ impl Subject {
         annotations.get(self.prefix.key(name))?.as_str()
     }
 
-    /// The object in a report.
+    /// Identifies the object in a report.
     fn reference(&self) -> Value {
         json!({
             "apiVersion": self.text("/apiVersion"),
@@ -78,7 +79,7 @@ impl Subject {
         self.ownership.undecodable().iter().map(one).collect()
     }
 
-    /// What to say beside the answer: entries that cannot be read, or none at all.
+    /// Returns warnings about missing or undecodable `managedFields`.
     fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::new();
         if !self.ownership.has_entries() {
@@ -103,7 +104,7 @@ impl Subject {
     }
 }
 
-/// The values of a Secret are nobody's business here; who owns them is.
+/// Redacts a Secret's values. Their keys and owners stay visible.
 fn hide_secrets(value: &mut Value) {
     const HIDDEN: &str = "(hidden)";
     if value.get("kind").and_then(Value::as_str) != Some("Secret") {
@@ -123,10 +124,6 @@ fn hide_secrets(value: &mut Value) {
     }
 }
 
-/// Runs it.
-///
-/// # Errors
-/// The object cannot be had, or the path is none.
 pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     if args.blame && args.output.for_programs().is_some() {
         return Err(Error::usage("--blame cannot be used with -o; use --path instead"));
@@ -174,7 +171,7 @@ pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, E
     Ok(exit)
 }
 
-/// `MANAGER`, or `MANAGER/Apply`.
+/// Parses `MANAGER` or `MANAGER/Apply`.
 fn expected(text: &str) -> Result<ExpectedOwner, Error> {
     let split =
         text.rsplit_once('/').and_then(|(name, last)| Some((name, Some(last.parse().ok()?))));

@@ -1,4 +1,4 @@
-//! What each manager of an object owns, in a line each.
+//! Summarizes what each field manager of an object owns, one line per manager.
 
 use belay_api::names::{IMAGE_FIELD_MANAGER, PLUGIN_FIELD_MANAGER};
 use belay_engine::annotations::is_gitops;
@@ -12,13 +12,13 @@ use crate::{
     print::{Line, Paint, Table},
 };
 
-/// The most words of the column WRITES.
+/// The maximum number of items in the WRITES column.
 const MAX_WORDS: usize = 4;
 
-/// The most fields of one container that are named.
+/// With more fields than this, a container is shown as `NAME.*`.
 const MAX_FIELDS: usize = 3;
 
-/// For people.
+/// Prints the summary as a table.
 pub(super) fn print(
     subject: &Subject,
     headers: bool,
@@ -50,7 +50,7 @@ pub(super) fn print(
     Ok(table.print(session.out, headers)?)
 }
 
-/// For programs.
+/// Builds the JSON and YAML output.
 pub(super) fn report(subject: &Subject) -> Value {
     let manager = |entry: Entry<'_>| {
         json!({
@@ -71,7 +71,7 @@ pub(super) fn report(subject: &Subject) -> Value {
     })
 }
 
-/// What a manager writes, in a few words.
+/// Summarizes a manager's fields for the WRITES column.
 fn writes(paths: &[FieldPath]) -> String {
     let mut groups: Vec<(String, Vec<String>)> = Vec::new();
     for path in paths {
@@ -85,7 +85,7 @@ fn writes(paths: &[FieldPath]) -> String {
     let mut words = Vec::new();
     for (group, mut fields) in groups {
         if group.ends_with('.') {
-            // The item itself and its key say nothing of what is written in it.
+            // Every manager of a container owns the item and its name, so omit those.
             fields.retain(|field| !matches!(field.as_str(), "" | "name"));
             match fields.len() {
                 0 => words.push(group.trim_end_matches('.').to_owned()),
@@ -106,7 +106,8 @@ fn writes(paths: &[FieldPath]) -> String {
     if more > 0 { format!("{text}, +{more}") } else { text }
 }
 
-/// The group that a field counts to, and its name there; a container's group ends with a dot.
+/// Returns the group that a field belongs to, and its name in that group. A container's group ends
+/// with a dot.
 fn place(elements: &[Element]) -> (String, String) {
     let name = |element: &Element| match element {
         Element::Field(name) => name.to_string(),
@@ -131,7 +132,7 @@ fn place(elements: &[Element]) -> (String, String) {
     names.split_first().map(|(group, rest)| (group.clone(), rest.join("."))).unwrap_or_default()
 }
 
-/// Who a manager probably is. A name is only a name: anybody can use any.
+/// Guesses which tool a manager is. Any client can use any manager name.
 fn looks_like(entry: &Entry<'_>) -> &'static str {
     let applies = entry.operation() == Operation::Apply;
     match (entry.manager(), entry.subresource()) {

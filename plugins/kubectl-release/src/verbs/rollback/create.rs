@@ -1,5 +1,5 @@
-//! The write. The name follows from both Releases, so that a second person's Rollback meets the first
-//! one's and joins it.
+//! Creates the Rollback. Its name derives from both Releases, so a second user's request collides
+//! with the first and joins it.
 
 use belay_api::{GROUP, Rollback, VERSION, limits, rollback::RollbackStatus};
 use kube::api::{DynamicObject, PostParams};
@@ -14,19 +14,18 @@ use crate::{
     read::api::kind_of,
 };
 
-/// A Rollback that this run began or joined.
+/// A Rollback that this run created or joined.
 pub(super) struct Begun {
-    /// Its name.
     pub(super) name: String,
-    /// It, as the API server has it; with a dry run of the client, as it would be sent.
+    /// The object from the API server, or the request body in a client-side dry run.
     pub(super) object: Value,
-    /// Who began it, if that was somebody else.
+    /// Who started it, if this run joined it.
     pub(super) joined: Option<String>,
 }
 
 const DEFAULT_REASON: &str = "rolled back with kubectl release";
 
-/// Creates the Rollback, or joins the one that goes there already.
+/// Creates the Rollback, or joins one in progress to the same Release.
 pub(super) async fn create(
     target: Subject<'_>,
     plan: &Plan,
@@ -61,7 +60,7 @@ pub(super) async fn create(
                 if let Some(begun) = join(target, plan, name).await? {
                     return Ok(begun);
                 }
-                // It has ended: the next name.
+                // That Rollback cannot be joined, so try the next name.
             }
             Err(error) => return Err(error),
         }
@@ -70,7 +69,7 @@ pub(super) async fn create(
         .hint("delete Rollbacks that have ended: kubectl get rollbacks"))
 }
 
-/// The Rollback of that name, if it is under way and goes to the same Release.
+/// Returns the Rollback called `name`, if it is in progress and goes to the same Release.
 async fn join(target: Subject<'_>, plan: &Plan, name: &str) -> Result<Option<Begun>, Error> {
     let kind = kind_of::<Rollback>();
     let namespace = Some(target.snapshot.namespace.as_str());

@@ -1,4 +1,4 @@
-//! Follows a Rollback to its end: one line for each change.
+//! Watches a Rollback until it finishes, and prints one line per change.
 
 use std::{pin::pin, time::Duration};
 
@@ -15,7 +15,7 @@ use kube::runtime::{WatchStreamExt as _, watcher};
 use super::super::change::Subject;
 use crate::{Error, Exit, Session, error::Class, facts::explanation::explain};
 
-/// Watches until the Rollback has ended, at most `within`.
+/// Watches the Rollback until it finishes or the timeout expires.
 pub(super) async fn follow(
     target: Subject<'_>,
     name: &str,
@@ -46,7 +46,7 @@ async fn watch(target: Subject<'_>, name: &str, session: &mut Session<'_>) -> Re
             ) => {
                 return Err(Error::of_kube("watch rollbacks.belay.dev", &error));
             }
-            // A watch that breaks off is opened again.
+            // The watcher reopens an interrupted watch.
             Err(_) => continue,
         };
         let Some(rollback) = found else {
@@ -74,7 +74,7 @@ async fn watch(target: Subject<'_>, name: &str, session: &mut Session<'_>) -> Re
     }
 }
 
-/// What a status says in one line.
+/// Formats a status as one line.
 fn line(status: &RollbackStatus) -> String {
     let reason = |kind: RollbackCondition| {
         find(&status.conditions, kind.as_str()).map(|one| one.reason.clone())

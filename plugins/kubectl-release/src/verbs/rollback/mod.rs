@@ -1,4 +1,4 @@
-//! `rollback`: a plan with every consequence, a confirmation, and a Rollback for the operator.
+//! `rollback`: shows the plan, asks for confirmation, and creates a Rollback for the operator.
 
 mod create;
 mod follow;
@@ -29,10 +29,6 @@ use crate::{
 
 const REFUSAL: &str = "refusing to roll back without confirmation; pass --yes";
 
-/// Runs it.
-///
-/// # Errors
-/// A target cannot be read or rolled back, nobody was asked, or the API server refuses.
 pub async fn run(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let to = To::read(args.to.as_deref()).map_err(Error::usage)?;
     let names = names(args, session).await?;
@@ -42,7 +38,7 @@ pub async fn run(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit,
     Box::pin(one(args, &to, name, session)).await
 }
 
-/// The targets; more than one only with `--yes`.
+/// Returns the selected targets. More than one needs `--yes`.
 async fn names(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Vec<String>, Error> {
     let picks = usize::from(!args.names.is_empty())
         + usize::from(args.all)
@@ -68,7 +64,7 @@ async fn names(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Vec<Str
     Ok(all.iter().map(kube::ResourceExt::name_any).collect())
 }
 
-/// Several targets, one after the other; what fails does not keep the others.
+/// Rolls back several targets in turn. A failure does not stop the rest.
 async fn several(
     args: &RollbackArgs,
     to: &To,
@@ -144,7 +140,7 @@ async fn one(
     finish(target.subject(), &begun, "-w", args, session).await
 }
 
-/// Rolls back a target that a pipeline deploys. Its policy, if it has one, says with which driver.
+/// Rolls back a target that a pipeline deploys. The driver defaults to that of its policy.
 async fn of_pipeline(
     target: Subject<'_>,
     wish: &Wish<'_>,
@@ -193,7 +189,7 @@ async fn of_pipeline(
     finish(target, &begun, "", &args, session).await
 }
 
-/// Follows the Rollback, or says how: `status` with `flag`.
+/// Waits for the Rollback if `--wait` is given. Otherwise suggests `status` with `flag`.
 async fn finish(
     target: Subject<'_>,
     begun: &Begun,
@@ -214,7 +210,7 @@ async fn finish(
     }
 }
 
-/// A line of the answer; on standard error if programs read standard output.
+/// Prints a result line, on standard error if the output is machine-readable.
 fn tell(line: String, args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     match args.change.output.for_programs() {
         None => session.out.line(line)?,
@@ -227,7 +223,7 @@ fn unchanged(name: &str, tag: &str) -> String {
     format!("unchanged: {name} already runs {tag}")
 }
 
-/// Why the operator would reject it.
+/// Converts a failed plan into an error.
 fn refused(target: Subject<'_>, why: NoPlan) -> Error {
     let name = &target.snapshot.name;
     match why {
@@ -242,7 +238,7 @@ fn refused(target: Subject<'_>, why: NoPlan) -> Error {
     }
 }
 
-/// The plan, as it is shown before the question.
+/// Formats the plan for the confirmation prompt.
 fn lines(target: &Target, plan: &Plan) -> Vec<Line> {
     let mut lines = vec![target.subject().heading("Roll back"), Line::new()];
     for (index, change) in plan.changes.iter().enumerate() {

@@ -1,11 +1,12 @@
-//! Who asks, as the API server knows them.
+//! Identifies the user who requests a rollback.
 
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
 use kube::{Api, api::PostParams};
 
 use crate::{Cluster, Session};
 
-/// The name of the user; what the machine says, marked so, where the API server does not tell.
+/// Returns the user's name from a SelfSubjectReview. If that fails, it returns the local login,
+/// marked as not verified.
 pub(super) async fn principal(cluster: &Cluster, session: &Session<'_>) -> String {
     let api: Api<SelfSubjectReview> = Api::all(cluster.client.clone());
     let review = SelfSubjectReview::default();

@@ -1,5 +1,5 @@
-//! `status -w` without a name: rows of what changed, appended at the widths of the first list as
-//! kubectl does, or with `--refresh` the table drawn anew in place.
+//! `status -w` without a name. Like kubectl, it appends changed rows with the first list's column
+//! widths. With `--refresh` it redraws the table in place.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,10 +27,10 @@ use crate::{
     },
 };
 
-/// A read is one of the whole list.
+/// Slower than for one target, because each read lists all of them.
 const RATE: Rate = Rate { pace: Duration::from_millis(500), poll: 5 };
 
-/// The longest word of the column STATUS.
+/// The longest value of the STATUS column.
 const LONGEST_STATUS: &str = "Progressing";
 
 pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
@@ -74,7 +74,7 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
                     show.append(&fleet, args, session)?;
                 }
             }
-            // What was seen last stays until there is an answer again.
+            // After the first read, keep the last output until a read succeeds again.
             Err(error) if is_first => return Err(installed(error)),
             Err(_) => pulse.poll_if(true),
         }
@@ -82,7 +82,7 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
         loop {
             let news = vigil.look(&cluster, instances.clone(), session.out.now()).await;
             if !news.is_empty() && refreshes {
-                // The table has room for it.
+                // The redrawn table will show it.
                 break;
             }
             news.into_iter().try_for_each(|line| session.out.note(line))?;
@@ -96,14 +96,14 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
     }
 }
 
-/// The Leases of the operators that follow these Targets.
+/// Returns the Leases of the operators that follow these targets.
 fn operators(fleet: &Fleet) -> BTreeSet<String> {
     let instance = |member: &Member| member.target.value.status.as_ref()?.instance.clone();
     fleet.members.iter().filter_map(instance).collect()
 }
 
 struct Rows {
-    /// What was shown last of each Target.
+    /// The last row printed for each target.
     seen: BTreeMap<(String, String), String>,
     widths: Option<Vec<usize>>,
     is_json: bool,
@@ -111,7 +111,7 @@ struct Rows {
 }
 
 impl Rows {
-    /// Shows those that changed.
+    /// Prints the rows that have changed.
     fn append(
         &mut self,
         fleet: &Fleet,
@@ -143,7 +143,7 @@ impl Rows {
         let headers = self.widths.is_none() && !args.no_headers;
         let widths = self.widths.get_or_insert_with(|| {
             let mut widths = table.widths(style);
-            // Rows to come have room for every status.
+            // Leave room for any status in later rows.
             let status = 1 + usize::from(args.all_namespaces);
             if let Some(width) = widths.get_mut(status) {
                 *width = (*width).max(LONGEST_STATUS.len());
@@ -156,7 +156,7 @@ impl Rows {
         Ok(session.out.flush()?)
     }
 
-    /// What makes a row another one: everything but the age.
+    /// Returns the text by which changes are detected: the row without its age.
     fn text(&self, member: &Member, args: &StatusArgs, session: &Session<'_>) -> String {
         if self.is_json {
             return member.target.raw.to_string();

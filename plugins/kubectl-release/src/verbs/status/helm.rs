@@ -1,5 +1,5 @@
-//! The line about Helm: which release the workload is part of, and whether the next `helm upgrade`
-//! leaves the image alone.
+//! The `Helm:` line of `status`: the workload's Helm release, and whether the next `helm upgrade`
+//! keeps the image.
 
 use super::view::{Options, Seen, unknown};
 use crate::{
@@ -11,11 +11,11 @@ use crate::{
     read::{Fact, Why},
 };
 
-/// `None` where the workload is not part of a release of Helm, or nobody asked. Unless the target is
-/// at rest, only a revision that Helm did not complete is worth the line.
+/// Returns `None` if the workload is not in a Helm release, or its records were not requested.
+/// Unless the target is idle, only a failed or pending revision is shown.
 pub(super) fn line(seen: &Seen<'_>, is_at_rest: bool, options: &Options) -> Option<Line> {
     let live = seen.live.as_ref()?;
-    // A watch reads Helm's records for its last frame alone.
+    // A watch reads Helm's records only for its last frame.
     if matches!(seen.snapshot.helm, Fact::Unknown(Why::NotAsked)) {
         return None;
     }
@@ -74,7 +74,7 @@ fn warning(text: &str) -> Line {
     Line::new().with(Paint::Warn, format!("{} {text}", Icon::Warn.as_str()))
 }
 
-/// Why the next upgrade leaves the image alone.
+/// Explains why the next upgrade keeps the image.
 fn why(chart: &ChartImage, container: &LiveContainer) -> String {
     let field = format!("{}.image", container.name);
     match chart {

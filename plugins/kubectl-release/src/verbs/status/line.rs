@@ -1,4 +1,4 @@
-//! One line per change, for logs.
+//! Prints a watch as one line per change, for logs.
 
 use belay_api::reasons::ProgressingReason;
 
@@ -8,10 +8,10 @@ use super::{
 };
 use crate::print::Line;
 
-/// As long as the longest usual word, `Progressing`.
+/// The width of the longest common status, `Progressing`.
 const WORD: usize = 11;
 
-/// What was said last.
+/// Remembers the last line, to suppress repeats.
 #[derive(Debug, Default)]
 pub(super) struct Lines {
     said: Option<String>,
@@ -19,7 +19,7 @@ pub(super) struct Lines {
 }
 
 impl Lines {
-    /// The next line, unless it would say what the one before said.
+    /// Returns the next line, unless it repeats the previous one.
     pub(super) fn next(&mut self, seen: &Seen<'_>, options: &Options) -> Option<Line> {
         let change = seen.change();
         let text = text(seen);
@@ -47,7 +47,7 @@ impl Lines {
     }
 }
 
-/// What is under way or wrong, without anything that only time changes.
+/// Describes the progress or the problem, without anything that changes merely with time.
 fn text(seen: &Seen<'_>) -> String {
     let standing = &seen.standing;
     let mut text = String::new();

@@ -1,4 +1,4 @@
-//! A list of Targets, one row each.
+//! The table of targets, one row each.
 
 use belay_api::ReleaseTarget;
 use belay_ownership::Identity;
@@ -23,10 +23,10 @@ const COLUMNS: &[&str] =
     &["NAMESPACE", "NAME", "STATUS", "IMAGE", "WANTED", "READY", "OWNER", "SINCE"];
 const WIDE_COLUMNS: &[&str] = &["TARGET", "CONTAINER", "DIGEST", "HELM-RELEASE", "MESSAGE"];
 
-/// Stands for what could not be read; standard error says why.
+/// Marks a value that could not be read. The reason goes to standard error.
 const UNKNOWN: &str = "?";
 
-/// `--status-selector`: which statuses are shown.
+/// The value of `--status-selector`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct StatusSelector {
     words: Vec<String>,
@@ -34,10 +34,7 @@ pub(super) struct StatusSelector {
 }
 
 impl StatusSelector {
-    /// Reads `status=A,B` or `status!=A`.
-    ///
-    /// # Errors
-    /// It is neither.
+    /// Parses `status=A,B` or `status!=A`.
     pub(super) fn parse(text: &str) -> Result<Self, Error> {
         let wrong = || {
             Error::usage(format!(
@@ -60,18 +57,16 @@ impl StatusSelector {
         Ok(Self { words, is_excluding })
     }
 
-    /// Whether a status is shown.
     pub(super) fn shows(&self, word: &str) -> bool {
         self.words.contains(&word.to_ascii_lowercase()) != self.is_excluding
     }
 }
 
-/// Where a Target stands.
 pub(super) fn standing(target: &ReleaseTarget) -> Summary {
     Summary::of(target.status.as_ref())
 }
 
-/// The table of a list; `with_namespace` for `-A`.
+/// Builds the table. `with_namespace` adds the column for `-A`.
 pub(super) fn table(fleet: &Fleet, with_namespace: bool, options: &Options) -> Table {
     let skip = usize::from(!with_namespace);
     let wide = if options.wide { WIDE_COLUMNS } else { &[] };
@@ -82,7 +77,7 @@ pub(super) fn table(fleet: &Fleet, with_namespace: bool, options: &Options) -> T
     table
 }
 
-/// A line for each target with a newer release that is stuck.
+/// Returns a note for each target with a stuck newer release.
 pub(super) fn stuck(fleet: &Fleet) -> impl Iterator<Item = String> {
     fleet.members.iter().filter_map(|member| {
         let target = &member.target.value;
@@ -91,7 +86,7 @@ pub(super) fn stuck(fleet: &Fleet) -> impl Iterator<Item = String> {
     })
 }
 
-/// All cells of a Target.
+/// Returns all cells of a target's row, including the wide ones.
 pub(super) fn row(member: &Member, options: &Options) -> Vec<Line> {
     let target = &member.target.value;
     let status = target.status.clone().unwrap_or_default();
@@ -143,7 +138,7 @@ fn ready(live: &Live) -> Line {
     Line::new().with(paint, text)
 }
 
-/// The owner that the reader must know of: whoever is not the operator.
+/// Returns the OWNER cell: the operator if it owns the image, otherwise the first other owner.
 fn owner(live: &Live, container: &LiveContainer) -> Line {
     let others = container.owners.iter().find(|owner| owner.manager() != live.operator);
     let shown = match (container.is_owned_by(&live.operator), others) {

@@ -1,6 +1,7 @@
-//! Whether the operator lives that a watch waits for: without it nothing moves, and nothing says so. Its
-//! Lease is seen twice. It counts as not renewed if it has not changed for as long as it holds, or if
-//! by the clock it ended long ago; two machines' clocks may differ by the margin.
+//! Detects a stopped operator during a watch, which would otherwise wait in silence.
+//!
+//! The operator's Lease is read repeatedly. It counts as expired if it stays unchanged for its
+//! whole duration, or if it is unchanged and the local clock says that it ended long ago.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,14 +21,14 @@ use crate::{
     print::{Line, Paint},
 };
 
-/// How long a Lease holds that does not say so; how long passes between two looks at most; and how long
-/// one waits before saying that nothing can be known.
+/// The default Lease duration, the maximum interval between reads, and the delay before a missing
+/// or forbidden Lease is reported.
 const PATIENCE: Duration = Duration::from_secs(15);
 
-/// By how much two clocks may differ.
+/// The clock skew to allow for.
 const MARGIN: Duration = Duration::from_mins(1);
 
-/// The operators that are waited for, by their Leases.
+/// The state of the operators' Leases.
 #[derive(Debug, Default)]
 pub(super) struct OperatorLiveness {
     leases: BTreeMap<String, Watched>,
@@ -37,12 +38,12 @@ pub(super) struct OperatorLiveness {
 struct Watched {
     begun: Instant,
     due: Instant,
-    /// What was seen last, and since when it is the same.
+    /// The last version that was read, and since when it has been unchanged.
     seen: Option<(Seen, Instant)>,
     silence: Option<Silence>,
 }
 
-/// A Lease, as far as it changes when it is renewed.
+/// The fields of a Lease that a renewal changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Seen {
     version: Option<String>,
@@ -51,7 +52,7 @@ struct Seen {
     holds: Duration,
 }
 
-/// What keeps silent, and what to do about it.
+/// Why an operator may not be running, and a suggested command.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Silence {
     fact: String,
@@ -59,8 +60,8 @@ struct Silence {
 }
 
 impl OperatorLiveness {
-    /// Looks at those Leases, `NAMESPACE/NAME`, for which it is time. Returns what is new, for people:
-    /// each silence is told once.
+    /// Reads the Leases (`NAMESPACE/NAME`) that are due. Returns notes about changes, so that each
+    /// outage is reported once.
     pub(super) async fn look(
         &mut self,
         cluster: &Cluster,
@@ -94,7 +95,7 @@ impl OperatorLiveness {
         news
     }
 
-    /// What is silent now, for a frame.
+    /// Returns the current warnings, for a frame on a terminal.
     pub(super) fn lines(&self, options: &Options) -> Vec<Line> {
         let silences = self.leases.values().filter_map(|watched| watched.silence.as_ref());
         let line = |silence: &Silence| {
@@ -142,7 +143,7 @@ impl Watched {
                 let fact = format!("whether the operator runs is unknown: {}", error.message);
                 Some(Silence { fact, command: None })
             }
-            // Whether it can be read is known next time.
+            // Keep the previous state until the next read.
             Err(_) => before.clone(),
         };
         match (&before, &self.silence) {
@@ -178,7 +179,7 @@ impl Seen {
         }
     }
 
-    /// Whether nobody holds it, or nobody did for long by the clock.
+    /// Whether the Lease has no holder, or expired longer ago than clock skew can explain.
     fn has_ended(&self, clock: Timestamp) -> bool {
         let age = |renewed: Timestamp| Duration::try_from(clock.duration_since(renewed)).ok();
         let is_old = |age: Duration| age > self.holds.saturating_add(MARGIN);
@@ -213,7 +214,7 @@ mod tests {
         }))
     }
 
-    /// What is told of these reads, each so many seconds after the first.
+    /// Returns the notes for these reads, each made the given number of seconds after the first.
     fn told(reads: Vec<(u64, Read)>, late: Duration) -> Vec<String> {
         let begun = Instant::now();
         let mut watched = Watched { begun, due: begun, seen: None, silence: None };
@@ -237,7 +238,7 @@ mod tests {
     fn a_lease_that_is_renewed_says_nothing() {
         let reads = || vec![(0, seen("1", true)), (15, seen("1", true)), (299, seen("1", true))];
         assert!(told(reads(), Duration::ZERO).is_empty());
-        // The clocks differ.
+        // The local clock is an hour ahead.
         let renewed = vec![(0, seen("1", true)), (15, seen("2", true)), (30, seen("3", true))];
         assert!(told(renewed, Duration::from_hours(1)).is_empty());
     }

@@ -1,4 +1,4 @@
-//! `status`: one Target in a few lines, or a list of them.
+//! `status`: shows one target in detail, or a list of targets.
 
 mod advice;
 mod follow;
@@ -32,7 +32,7 @@ use crate::{
     },
 };
 
-/// What is read for one Target.
+/// The parts to read for one target.
 pub const PARTS: Parts = Parts {
     releases: true,
     rollbacks: false,
@@ -43,10 +43,6 @@ pub const PARTS: Parts = Parts {
     operator: false,
 };
 
-/// Runs it.
-///
-/// # Errors
-/// The ReleaseTarget cannot be read or is not there, or the output cannot be written.
 pub async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let follows = args.watch || args.until.is_some();
     if args.timeout.is_some() && !follows {
@@ -60,7 +56,7 @@ pub async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, E
     }
 }
 
-/// How a Target is shown under these arguments.
+/// Returns the display options for these arguments.
 pub fn options(args: &StatusArgs, session: &Session<'_>) -> Options {
     Options {
         now: session.out.now(),
@@ -144,7 +140,7 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
     Ok(if is_bad { Exit::Bad } else { Exit::Done })
 }
 
-/// What a list without rows says.
+/// Returns the message for an empty list.
 fn nothing(namespace: Option<&str>) -> String {
     match namespace {
         Some(namespace) => format!("No releases found in {namespace} namespace."),
@@ -152,7 +148,7 @@ fn nothing(namespace: Option<&str>) -> String {
     }
 }
 
-/// What could not be read, each cause once.
+/// Prints what could not be read, each cause once.
 fn notes(fleet: &Fleet, session: &mut Session<'_>) -> Result<(), Error> {
     let whys = fleet.members.iter().filter_map(|member| member.live.why());
     let whys: BTreeSet<&str> = whys.filter(|why| why.is_worth_telling()).map(Why::words).collect();
@@ -165,7 +161,7 @@ fn notes(fleet: &Fleet, session: &mut Session<'_>) -> Result<(), Error> {
     Ok(())
 }
 
-/// Says if the plugin does not fit the operator that follows the target.
+/// Warns about version skew between the plugin and the target's operator.
 fn warn_of_skew(snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Error> {
     let instance = snapshot.status().and_then(|status| status.instance.clone());
     let Some(instance) = instance else { return Ok(()) };
@@ -176,7 +172,7 @@ fn warn_of_skew(snapshot: &Snapshot, session: &mut Session<'_>) -> Result<(), Er
     super::version::warn(version.as_deref(), session)
 }
 
-/// The ReleaseTarget as it was read.
+/// Returns the ReleaseTarget as raw JSON.
 pub fn raw_target(snapshot: &Snapshot) -> serde_json::Value {
     let target = snapshot.target.value().and_then(Option::as_ref);
     target.map(|target| target.raw.clone()).unwrap_or_default()

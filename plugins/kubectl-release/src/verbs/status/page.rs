@@ -1,4 +1,4 @@
-//! The order of the lines of one Target.
+//! Assembles the lines of `status` for one target.
 
 use super::{
     helm, tree,
@@ -7,7 +7,6 @@ use super::{
 use crate::print::Line;
 
 impl Seen<'_> {
-    /// All lines.
     pub fn lines(&self, options: &Options) -> Vec<Line> {
         let mut lines = vec![self.header(options), self.target(options)];
         lines.extend(self.images(options));

@@ -13,7 +13,7 @@ use crate::{
     verbs::rows,
 };
 
-/// Such a target has no ReleaseTarget, so programs get its active Release.
+/// Shows one target. It has no ReleaseTarget, so machine-readable output is its active Release.
 pub(super) fn one(
     args: &StatusArgs,
     snapshot: &Snapshot,
@@ -33,7 +33,8 @@ pub(super) fn one(
     Ok(if is_bad { Exit::Bad } else { Exit::Done })
 }
 
-/// The active Release of each. Empty where a script may read the list, or a selector narrows it.
+/// Lists the active Release of each target. The table is empty if a script may be reading the
+/// output, or a selector is given.
 pub(super) async fn table(
     args: &StatusArgs,
     cluster: &Cluster,

@@ -1,5 +1,5 @@
-//! When a watch looks again: as soon as something is said to have changed, but not more often than a
-//! reader can follow; and from time to time where nothing can be said, because watches are refused.
+//! Schedules the reads of a watch: after each change, but no faster than a person can read. If the
+//! API server rejects the watch, it polls instead.
 
 use std::time::Duration;
 
@@ -10,40 +10,40 @@ use kube::{
 };
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval, sleep_until};
 
-/// How often ages are counted on.
+/// How often ages are updated.
 const TICK: Duration = Duration::from_secs(1);
 
-/// Something happened, or a watch cannot be had.
+/// An object changed, or a watch failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Signal {
     Changed,
     Refused,
 }
 
-/// What it is time for.
+/// What the watch should do next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tick {
-    /// To end.
+    /// Stop, because the timeout has expired.
     Over,
-    /// To read anew.
+    /// Read again.
     Read,
-    /// To count ages on.
+    /// Update the ages.
     Interval,
 }
 
-/// How often a watch reads at most, and where watches are refused.
+/// How often a watch reads.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Rate {
-    /// The least time between two reads.
+    /// The minimum interval between reads.
     pub(super) pace: Duration,
-    /// How many seconds pass between reads where watches are refused.
+    /// The poll interval in seconds, for when watches fail.
     pub(super) poll: u32,
 }
 
 pub(super) struct Refresh {
     signals: BoxStream<'static, Signal>,
     rate: Rate,
-    /// Whether changes may go unsaid.
+    /// Whether to poll, because changes may go unreported.
     polls: bool,
     tick: Interval,
     ticks: u32,
@@ -51,7 +51,7 @@ pub(super) struct Refresh {
 }
 
 impl Refresh {
-    /// Of these signals, until `timeout` has passed.
+    /// Follows `signals` until `timeout` expires.
     pub(super) fn new(
         signals: BoxStream<'static, Signal>,
         rate: Rate,
@@ -64,12 +64,11 @@ impl Refresh {
         Self { signals, rate, polls: false, tick, ticks: 0, deadline }
     }
 
-    /// Reads from time to time from now on, if `is_needed`.
+    /// Turns polling on for good if `is_needed`.
     pub(super) fn poll_if(&mut self, is_needed: bool) {
         self.polls |= is_needed;
     }
 
-    /// Waits for the next.
     pub(super) async fn next(&mut self) -> Tick {
         let deadline = self.deadline;
         let over = async {
@@ -93,8 +92,8 @@ impl Refresh {
         }
     }
 
-    /// Waits until the next read may begin, after one that began at `read`. It answers all that was said
-    /// meanwhile.
+    /// Waits out the minimum interval after the read that started at `read`. Drains pending
+    /// signals, because the next read covers them.
     pub(super) async fn keep_pace(&mut self, read: Instant) {
         sleep_until(read + self.rate.pace).await;
         while let Some(Some(signal)) = self.signals.next().now_or_never() {
@@ -103,7 +102,7 @@ impl Refresh {
     }
 }
 
-/// What is said of changes of a kind. After a refusal nothing more is: it would be the same.
+/// Returns a signal for every event or error of a watch.
 pub(super) fn changes<K>(api: Api<K>, config: watcher::Config) -> BoxStream<'static, Signal>
 where
     K: kube::Resource + Clone + std::fmt::Debug + Send + 'static + serde::de::DeserializeOwned,

@@ -1,4 +1,4 @@
-//! What a watch shows: a frame that is drawn anew in place on a terminal, lines elsewhere.
+//! Redraws a frame in place on a terminal.
 
 use std::{fmt::Write as _, io};
 
@@ -7,16 +7,15 @@ use crate::{
     print::{Line, Style},
 };
 
-/// A frame on a terminal.
 #[derive(Debug, Default)]
 pub(super) struct Screen {
-    /// How many rows the frame takes that is there now.
+    /// The height of the frame on the screen, in rows.
     drawn: usize,
 }
 
 impl Screen {
-    /// Draws a frame over the one before: clipped to the terminal's width, so that each line is one
-    /// row, and to its height from the bottom, so that the first lines always stay.
+    /// Draws a frame over the previous one. Lines are clipped to the terminal's width, so that each
+    /// takes one row. Excess lines are dropped from the bottom.
     pub(super) fn draw(&mut self, lines: &[Line], out: &mut Out) -> io::Result<()> {
         let (width, height) = out.size();
         let (text, drawn) = frame(lines, out.style, self.drawn, width, Some(height));
@@ -25,7 +24,7 @@ impl Screen {
         out.flush()
     }
 
-    /// Draws the last frame, which stays, in full height.
+    /// Draws the final frame at its full height.
     pub(super) fn finish(&mut self, lines: &[Line], out: &mut Out) -> io::Result<()> {
         let (width, _) = out.size();
         let (text, _) = frame(lines, out.style, self.drawn, width, None);
@@ -35,7 +34,7 @@ impl Screen {
     }
 }
 
-/// The bytes of a frame, and how many rows it takes.
+/// Returns a frame's text with escape codes, and its height in rows.
 fn frame(
     lines: &[Line],
     style: Style,
@@ -47,7 +46,7 @@ fn frame(
     if drawn > 0 {
         let _ = write!(text, "\r\u{1b}[{drawn}A");
     }
-    // The cursor stands in the row below the frame.
+    // Leave one row for the cursor, below the frame.
     let room = height.map_or(lines.len(), |height| height.saturating_sub(1).max(1));
     let shown = lines.len().min(room);
     let is_cut = shown < lines.len();
@@ -58,7 +57,7 @@ fn frame(
         text.push_str(&line.clipped(style, width));
         text.push_str("\u{1b}[K\n");
     }
-    // What is left of a longer frame.
+    // Erase the rest of a taller previous frame.
     text.push_str("\u{1b}[J");
     (text, shown)
 }

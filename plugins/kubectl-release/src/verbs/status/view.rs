@@ -1,4 +1,5 @@
-//! One Target in a few lines: what runs, what should, who owns it, and what to do next.
+//! The lines of `status` for one target: the running and desired images, their owners, and what to
+//! do next.
 
 use belay_api::{
     AnnotationPrefix, Duration, Release,
@@ -21,43 +22,40 @@ use crate::{
     read::{Fact, Snapshot},
 };
 
-/// Where the second half of a line begins, if the first half leaves room.
+/// The column of a line's second part, if the first part leaves room.
 const SECOND: usize = 44;
-/// Where a value begins.
+/// The column of the value after a label.
 const VALUE: usize = 13;
 
-/// How a Target is shown.
+/// Display options for a target.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// The time.
     pub now: Timestamp,
-    /// Times instead of ages.
+    /// Show timestamps instead of ages.
     pub absolute_time: bool,
-    /// Older revisions too.
     pub all_revisions: bool,
-    /// Nothing is shortened.
+    /// Do not shorten anything.
     pub wide: bool,
-    /// What commands must say about the namespace.
+    /// Set if suggested commands need `-n`.
     pub namespace: Option<String>,
-    /// `--annotation-prefix`.
+    /// The value of `--annotation-prefix`.
     pub prefix: Option<AnnotationPrefix>,
-    /// For measuring.
     pub style: Style,
 }
 
 impl Options {
-    /// A time, as an age or in full.
+    /// Formats a time as an age or a timestamp.
     pub fn age(&self, time: Timestamp) -> String {
         if self.absolute_time { seconds(time) } else { age::between(time, self.now) }
     }
 
-    /// The same within a sentence: `3d ago`.
+    /// Like `age`, for use in a sentence: `3d ago`.
     pub fn ago(&self, time: Timestamp) -> String {
         if self.absolute_time { seconds(time) } else { format!("{} ago", self.age(time)) }
     }
 
     pub(super) fn line(&self, label: &str, first: Line, second: Line) -> Line {
-        // A line without a label goes on with the one above.
+        // A line without a label continues the previous one.
         let label = if label.is_empty() { String::new() } else { format!("{label}:") };
         let missing = VALUE.saturating_sub(width(&label)).max(1);
         let mut line = Line::new().dim(label).plain(" ".repeat(missing)).and(first);
@@ -69,12 +67,12 @@ impl Options {
     }
 }
 
-/// RFC 3339 in UTC, whole seconds.
+/// Formats a time as RFC 3339 in UTC, with whole seconds.
 pub fn seconds(time: Timestamp) -> String {
     Timestamp::from_second(time.as_second()).unwrap_or(time).to_string()
 }
 
-/// What is derived of a snapshot once, for all lines of it.
+/// A snapshot, with the derived values that all lines share.
 pub struct Seen<'s> {
     pub(super) snapshot: &'s Snapshot,
     pub(super) standing: Summary,
@@ -84,7 +82,7 @@ pub struct Seen<'s> {
 }
 
 impl<'s> Seen<'s> {
-    /// Of a snapshot whose ReleaseTarget is there.
+    /// The snapshot should contain a ReleaseTarget.
     pub fn of(snapshot: &'s Snapshot, prefix: Option<&AnnotationPrefix>) -> Self {
         let status = snapshot.status().cloned();
         let prefix = snapshot.prefix(prefix);
@@ -106,7 +104,7 @@ impl<'s> Seen<'s> {
         self.snapshot.releases.values().collect()
     }
 
-    /// What Belay holds still meanwhile.
+    /// Returns the line about the KEDA pause, if there is one.
     pub(super) fn pause(&self, options: &Options) -> Option<Line> {
         let claim = self.status.pause.as_ref()?;
         let (end, is_over) = pause::end(claim, options.now);
@@ -172,7 +170,7 @@ impl<'s> Seen<'s> {
         }
     }
 
-    /// What a move does: `2 of 4 updated, 41s of 10m`.
+    /// Describes a rollout's progress: `2 of 4 updated, 41s of 10m`.
     pub(super) fn course(&self, options: &Options) -> String {
         let updated = self.live.as_ref().map(|live| {
             let replicas = live.replicas;
@@ -215,7 +213,7 @@ impl<'s> Seen<'s> {
         Some(format!("{} left", age::human(left)))
     }
 
-    /// The longest time without progress, as the operator reads it.
+    /// Returns the progress deadline, by the same rule as the operator.
     fn deadline(&self) -> SignedDuration {
         let live = self.live.as_ref();
         let annotated = live
@@ -264,7 +262,7 @@ impl<'s> Seen<'s> {
         lines
     }
 
-    /// What the ReleaseTarget says of the image, where the workload itself cannot be read.
+    /// Shows the image from the ReleaseTarget's status, if the workload cannot be read.
     fn told_image(&self, options: &Options) -> Option<Line> {
         if matches!(self.snapshot.workload, Fact::Known(_)) {
             return None;
@@ -278,7 +276,7 @@ impl<'s> Seen<'s> {
         Some(options.line("Image", first.into(), second))
     }
 
-    /// `app  ghcr.io/acme/web:1.9.2 @sha256:4f1c…a9`, or from what to what.
+    /// Formats the image as `app  ghcr.io/acme/web:1.9.2 @sha256:4f1c…a9`, or as a change of tags.
     fn image(&self, container: &LiveContainer, options: &Options) -> Line {
         let name = format!("{}  ", container.name);
         let running = container.tag();
@@ -307,7 +305,7 @@ impl<'s> Seen<'s> {
         Line::from(format!("{name}{image}{}", digest.unwrap_or_default()))
     }
 
-    /// From what to what the first container moves, for logs: `1.9.2 -> 2.0.0`.
+    /// Formats the first container's change of tags, for logs: `1.9.2 -> 2.0.0`.
     pub(super) fn change(&self) -> Option<String> {
         self.standing.progressing.as_ref()?;
         let container = self.first_followed()?;
@@ -319,7 +317,7 @@ impl<'s> Seen<'s> {
         }
     }
 
-    /// The tag that the first container runs.
+    /// Returns the tag that the first container runs.
     pub(super) fn running(&self) -> Option<String> {
         self.first_followed().map(LiveContainer::tag)
     }
@@ -329,7 +327,7 @@ impl<'s> Seen<'s> {
         self.releases().into_iter().find(|one| one.metadata.name.as_deref() == Some(name))
     }
 
-    /// What failed before the Release that is active now.
+    /// Describes the failure that led back to the active Release.
     pub(super) fn fallen(&self) -> Option<String> {
         history::fallen(&self.releases(), self.active()?)
     }
@@ -338,7 +336,7 @@ impl<'s> Seen<'s> {
         history::remedy(&self.releases(), self.active()?)
     }
 
-    /// The tag that the container had before what is wanted now.
+    /// Returns the container's tag in the previous Release, if it differs.
     fn tag_before(&self, container: &LiveContainer) -> Option<String> {
         let before = history::before(&self.releases(), self.active()?)?;
         let name = container.name.to_string();

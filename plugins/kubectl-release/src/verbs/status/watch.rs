@@ -1,6 +1,6 @@
-//! `status NAME -w` and `--until`. Watches only say that something happened; what is shown is read
-//! anew, so that nothing is pieced together of halves. A watch that may not be opened, or that ends,
-//! becomes a read every other second.
+//! `status NAME -w` and `--until`. A watch event only triggers a new snapshot, so the output never
+//! mixes old and new state. If a watch is forbidden or ends, the target is polled every two
+//! seconds.
 
 use std::time::Duration;
 
@@ -64,10 +64,10 @@ pub(super) async fn run(
         let instance = snapshot.status().and_then(|status| status.instance.clone());
         let news = vigil.look(&cluster, instance.into_iter().collect(), session.out.now()).await;
         let seen = Seen::of(&snapshot, session.global.annotation_prefix.as_ref());
-        // What the operator says of an image that is gone ends nothing.
+        // Do not end on a status that describes a previous image.
         let verdict = verdict(&seen.standing, args.until).filter(|_| seen.behind().is_none());
         if verdict.is_some() && matches!(show, Show::Frames(_)) {
-            // The frame that stays has everything in it.
+            // The final frame includes the parts that earlier frames skip.
             let whole = cluster.snapshot(&namespace, name, PARTS).await;
             if whole.target().is_some() {
                 snapshot = whole;
@@ -96,7 +96,7 @@ pub(super) async fn run(
             Fact::Known(None) => {
                 return Err(Error::new(Class::NotFound, format!("{namespace}/{name} was deleted")));
             }
-            // What was seen last stays until there is an answer again.
+            // Keep the last snapshot until a read succeeds again.
             Fact::Unknown(_) => pulse.poll_if(true),
         }
     }
@@ -118,7 +118,7 @@ fn display(
             if is_last {
                 screen.finish(&lines, session.out)?;
             } else {
-                // Below the header, where no small terminal cuts it off.
+                // Put it below the header, where a small terminal still shows it.
                 lines.splice(1..1, vigil.lines(&options));
                 screen.draw(&lines, session.out)?;
             }
@@ -141,14 +141,14 @@ fn display(
     Ok(())
 }
 
-/// Whether the watch ends, and how.
+/// Returns the exit code if the watch should end.
 pub(super) fn verdict(standing: &Summary, until: Option<Until>) -> Option<Exit> {
     let bad = (standing.is_final() && standing.is_bad()).then_some(Exit::Bad);
     let is_held = standing.word == "Held" && standing.progressing.is_none();
     match until {
         None => bad.or_else(|| standing.is_final().then_some(Exit::Done)),
         Some(Until::Ready) if standing.is_ready() => Some(Exit::Done),
-        // A hold does not become ready by itself.
+        // A held target does not become ready by itself.
         Some(Until::Ready) => bad.or_else(|| is_held.then_some(Exit::Bad)),
         Some(Until::Held) if is_held => Some(Exit::Done),
         Some(Until::RolledOut) if standing.is_rolled_out() => Some(Exit::Done),
