@@ -3,7 +3,7 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
-    belay.dev/schema: "1"
+    belay.dev/schema: "2"
   name: releasetargets.belay.dev
 spec:
   group: belay.dev
@@ -150,6 +150,8 @@ spec:
                       - RegistryUnavailable
                       - PlatformMissing
                       - TagMoved
+                      - WaitingForGroup
+                      - WaitingForMigration
                       type: string
                     message:
                       description: A human-readable reason.

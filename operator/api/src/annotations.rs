@@ -100,6 +100,8 @@ impl Annotation for OwnAnnotation {}
 impl Annotation for RolloutAnnotation {}
 impl Annotation for BackupAnnotation {}
 impl Annotation for ProgressAnnotation {}
+impl Annotation for GroupAnnotation {}
+impl Annotation for MigrationAnnotation {}
 
 named_values! {
     "annotation of a workload";
@@ -212,6 +214,30 @@ named_values! {
         /// `true`: a missing image, a missing Secret or a crash loop fails the release after 30 seconds
         /// and blocks it for good, even while the old pods keep the workload available.
         FailFast = "fail-fast",
+    }
+}
+
+named_values! {
+    "annotation about groups";
+    /// What users write on the workloads of one application.
+    #[non_exhaustive]
+    pub enum GroupAnnotation {
+        /// A DNS label. Workloads of a namespace with the same value move to a release together, and
+        /// are rolled back together.
+        Group = "group",
+        /// The name of a suspended CronJob in the same namespace. Belay runs its Job once for each
+        /// release, with the new image, and updates the workload and its group only after it succeeds.
+        Before = "before",
+    }
+}
+
+named_values! {
+    "annotation about migrations";
+    /// What Belay writes on a Release whose workload has `before`.
+    #[non_exhaustive]
+    pub enum MigrationAnnotation {
+        /// On a Release: the Job of its migration, and the result.
+        Migration = "migration",
     }
 }
 

@@ -18,7 +18,7 @@ use crate::{
 /// a hash, because it must tell older from newer.
 ///
 /// It rises with every release that changes what a CRD accepts, stores or prints.
-pub const SCHEMA_VERSION: u32 = 1;
+pub const SCHEMA_VERSION: u32 = 2;
 
 /// All CRDs, in the order in which the documentation names them.
 pub fn all(prefix: &AnnotationPrefix) -> Vec<CustomResourceDefinition> {
@@ -200,6 +200,6 @@ mod tests {
         let mut specs: Value = crds().into_iter().map(|crd| crd["spec"].clone()).collect();
         without_descriptions(&mut specs);
         let digest = Sha256::digest(specs.to_string());
-        assert_eq!((SCHEMA_VERSION, &digest[..4]), (1, &[0, 238, 181, 106][..]));
+        assert_eq!((SCHEMA_VERSION, &digest[..4]), (2, &[222, 24, 56, 90][..]));
     }
 }

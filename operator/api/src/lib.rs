@@ -15,6 +15,7 @@ pub mod conditions;
 pub mod crd;
 pub mod duration;
 pub mod events;
+pub mod extra;
 pub mod gates;
 pub mod limits;
 pub mod names;

@@ -4,14 +4,15 @@ use std::fmt::Write as _;
 
 use crate::{
     annotations::{
-        ApplicationAnnotation, BackupAnnotation, DEFAULT_PREFIX, DefaultValue, NamespaceAnnotation,
-        OwnAnnotation, ProgressAnnotation, ReleaseAnnotation, RolloutAnnotation, TargetAnnotation,
+        ApplicationAnnotation, BackupAnnotation, DEFAULT_PREFIX, DefaultValue, GroupAnnotation,
+        MigrationAnnotation, NamespaceAnnotation, OwnAnnotation, ProgressAnnotation,
+        ReleaseAnnotation, RolloutAnnotation, TargetAnnotation,
     },
     conditions::{
         PolicyCondition, PolicyState, ReleaseCondition, ReleaseState, RollbackCondition,
         RollbackState, State, TargetCondition, TargetState,
     },
-    events::EventReason,
+    extra::{AnyEventReason, ExtraGate, ExtraNote, ExtraStalledReason},
     gates::{ForgeBudget, Gate, SelectionNote, Verdict, WaitReason},
     reasons::{
         AnalysisStartedReason, AvailableReason, ContainersStartedReason, Note, PolicyProblem,
@@ -43,13 +44,16 @@ pub fn conditions_page() -> String {
     object::<PolicyCondition, PolicyState>(&mut page, "AutomatedRollbackPolicy", "arbp");
     values::<PolicyProblem>(&mut page, "Further reasons of a policy");
     object::<TargetCondition, TargetState>(&mut page, "ReleaseTarget", "rt");
+    values::<ExtraStalledReason>(&mut page, "`Stalled`: groups, migrations and StatefulSets");
     values::<Note>(&mut page, "Notes");
+    rows::<ExtraNote>(&mut page);
     page.push_str(
         "\nNotes are warnings that do not stop updates. Each is a condition that is present only \
          while true, with its type as its reason.\n",
     );
     values::<SelectionNote>(&mut page, "Notes about the next image");
     values::<Gate>(&mut page, "Gates: `status.candidates[].gate`");
+    rows::<ExtraGate>(&mut page);
     values::<WaitReason>(&mut page, "Causes of waiting: `status.waiting.reason`");
     page.push_str("\nThe meaning is what happens at `status.waiting.until`, if that is set.\n");
     values::<ForgeBudget>(&mut page, "Budgets: `status.forge.budget`");
@@ -79,12 +83,14 @@ pub fn annotations_page() -> String {
         );
     }
     keys::<RolloutAnnotation>(&mut page, "On a workload, about failures");
+    keys::<GroupAnnotation>(&mut page, "On a workload, about its application");
     keys::<ReleaseAnnotation>(&mut page, "On a Release");
     keys::<ApplicationAnnotation>(&mut page, "On an Argo CD Application");
     keys::<NamespaceAnnotation>(&mut page, "On a Namespace");
     keys::<OwnAnnotation>(&mut page, "Written by Belay");
     keys::<BackupAnnotation>(&mut page, "Written by Belay, for backups");
     keys::<ProgressAnnotation>(&mut page, "Written by Belay, about work in progress");
+    keys::<MigrationAnnotation>(&mut page, "Written by Belay, about migrations");
     page
 }
 
@@ -97,7 +103,7 @@ pub fn events_page() -> String {
          [status](conditions.md). A repeat within six minutes raises the first event's count.\n\n\
          | reason | type | meaning |\n| --- | --- | --- |\n"
     );
-    for reason in in_use::<EventReason>() {
+    for reason in AnyEventReason::all() {
         let kind = if reason.is_warning() { "Warning" } else { "Normal" };
         line(&mut page, format_args!("| `{reason}` | {kind} | {} |", reason.describe()));
     }
@@ -141,6 +147,10 @@ fn values<T: NamedValue>(page: &mut String, title: &str) {
         page,
         format_args!("\n### {title}\n\n| value | meaning | what to do |\n| --- | --- | --- |"),
     );
+    rows::<T>(page);
+}
+
+fn rows<T: NamedValue>(page: &mut String) {
     for value in in_use::<T>() {
         row(page, value.as_str(), value.describe(), value.next_steps());
     }
@@ -201,7 +211,7 @@ mod tests {
             assert!(page.contains(&format!("| `belay.dev/{annotation}` |")));
         }
         let page = events_page();
-        for reason in EventReason::ALL {
+        for reason in AnyEventReason::all() {
             let kind = if reason.is_warning() { "Warning" } else { "Normal" };
             assert!(page.contains(&format!("| `{reason}` | {kind} | {}", reason.describe())));
         }

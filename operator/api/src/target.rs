@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 
 use crate::{
     annotations::PauseMode,
+    extra::AnyGate,
     gates::{ForgeBudget, Gate, WaitReason},
     limits,
     reasons::BlockedReason,
@@ -280,6 +281,7 @@ pub struct CandidateStatus {
 
     /// What keeps it back; absent if nothing does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "gates")]
     pub gate: Option<Open<Gate>>,
 
     /// A human-readable reason.
@@ -290,6 +292,11 @@ pub struct CandidateStatus {
     /// Since when the gate is this one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
+}
+
+fn gates(_: &mut SchemaGenerator) -> Schema {
+    let gates: Vec<_> = AnyGate::all().map(AnyGate::as_str).collect();
+    schemars::json_schema!({ "type": "string", "enum": gates })
 }
 
 /// Versions that are refused: every candidate above `to`, up to `from`.

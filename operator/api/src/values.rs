@@ -87,8 +87,8 @@ where
 /// A word of a set that may have grown: status fields are written by an operator that may be newer
 /// than the program that reads them.
 ///
-/// Writing happens with [`Open::Known`] alone; the CRDs list the known words, so the API server
-/// refuses any other.
+/// Gates that were added later are [`Open::Unknown`] too; [`AnyGate`](crate::extra::AnyGate) reads
+/// them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Open<T> {
     /// A word of this version.
@@ -161,7 +161,7 @@ macro_rules! named_values {
     (@reserved $value:expr) => { $value };
     (
         $noun:literal;
-        $(#[doc = $enum_doc:literal])+
+        $(#[$attribute:meta])+
         pub enum $name:ident $([default $default:ident])? {
             $(
                 $(#[doc = $doc:literal])+ $([$mark:ident])?
@@ -169,7 +169,7 @@ macro_rules! named_values {
             )+
         }
     ) => {
-        $(#[doc = $enum_doc])+
+        $(#[$attribute])+
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
         pub enum $name {
             $( $(#[doc = $doc])+ $variant, )+
@@ -255,7 +255,7 @@ mod tests {
     use serde_json::{Value, json};
 
     use super::*;
-    use crate::{annotations, conditions, events, gates, policy, reasons, rollback};
+    use crate::{annotations, conditions, events, extra, gates, policy, reasons, rollback};
 
     fn each_value_survives<T>()
     where
@@ -301,13 +301,14 @@ mod tests {
         each! {
             annotations::{
                 TargetAnnotation, ReleaseAnnotation, NamespaceAnnotation, OwnAnnotation, PauseMode,
-                OnFailure, Mode, ImageCheck,
+                OnFailure, Mode, ImageCheck, GroupAnnotation, MigrationAnnotation,
             }
             conditions::{
                 ConditionStatus, ReleaseCondition, RollbackCondition, PolicyCondition,
                 TargetCondition,
             }
             events::{EventReason}
+            extra::{ExtraGate, ExtraStalledReason, ExtraNote, ExtraEventReason}
             gates::{Gate, WaitReason, ForgeBudget, Verdict}
             policy::{TriggerStatus}
             reasons::{

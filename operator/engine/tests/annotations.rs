@@ -107,7 +107,11 @@ fn every_annotation_is_read() {
         ("allow", "web/v1.9.3"),
         ("take-over", "spinnaker"),
         ("adopt", "kubectl-edit=web:7"),
+        ("group", "shop"),
+        ("before", "shop-migrate"),
     ]);
+    assert_eq!(settings.group.as_deref(), Some("shop"));
+    assert_eq!(settings.before.as_deref(), Some("shop-migrate"));
     assert_eq!(settings.image.unwrap().path(), "acme/web");
     assert_eq!(settings.target, "shop.web".parse::<TargetName>().unwrap());
     assert_eq!(settings.scaled_object.as_deref(), Some("web"));
@@ -169,6 +173,11 @@ fn the_deadline_is_that_of_the_workload_unless_written(
 #[case("container", "other")]
 #[case("target", "")]
 #[case("target", "Web")]
+#[case("group", "")]
+#[case("group", "Shop")]
+#[case("group", "a.b")]
+#[case("before", "")]
+#[case("before", "other/migrate")]
 #[case("scaledobject", "")]
 #[case("scaledobject", "a/b")]
 #[case("tag-pattern", "v*")]

@@ -4,7 +4,7 @@ apiVersion: apiextensions.k8s.io/v1
 kind: CustomResourceDefinition
 metadata:
   annotations:
-    {{ .Values.annotationPrefix }}/schema: "1"
+    {{ .Values.annotationPrefix }}/schema: "2"
     helm.sh/resource-policy: keep
   labels:
     {{- include "belay.labels" . | nindent 4 }}
@@ -154,6 +154,8 @@ spec:
                       - RegistryUnavailable
                       - PlatformMissing
                       - TagMoved
+                      - WaitingForGroup
+                      - WaitingForMigration
                       type: string
                     message:
                       description: A human-readable reason.

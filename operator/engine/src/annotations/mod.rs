@@ -20,7 +20,7 @@ pub use self::{
     managers::{Adopt, is_gitops, is_kubectl},
     nearest::nearest,
     problem::Problem,
-    read::{Reading, Subject, Support, read, target_name},
+    read::{Reading, Subject, Support, read, target_name, user_annotations},
     repo::{InvalidRepo, RepoSlug},
 };
 use crate::{
@@ -79,6 +79,10 @@ pub struct TargetSettings {
     pub take_over: Vec<String>,
     /// What is taken over once.
     pub adopt: Option<Adopt>,
+    /// The group that the workload moves with.
+    pub group: Option<String>,
+    /// The suspended CronJob that is the template of the migration.
+    pub before: Option<String>,
 }
 
 impl TargetSettings {

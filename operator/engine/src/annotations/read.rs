@@ -5,9 +5,11 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 use belay_api::{
     AnnotationPrefix, Duration, NamedValue as _, TargetName,
     annotations::{
-        Annotation, DefaultValue, ImageCheck, OwnAnnotation, RolloutAnnotation, TargetAnnotation,
+        Annotation, DefaultValue, GroupAnnotation, ImageCheck, OwnAnnotation, RolloutAnnotation,
+        TargetAnnotation,
     },
     limits,
+    names::is_dns1123_subdomain,
 };
 
 use super::{
@@ -80,6 +82,14 @@ pub fn read(prefix: &AnnotationPrefix, subject: Subject<'_>, support: Support) -
         }
         _ => Reading::Problems(reader.problems),
     }
+}
+
+/// The names, without prefix, of all annotations that users write on a workload.
+pub fn user_annotations() -> impl Iterator<Item = &'static str> {
+    let target = TargetAnnotation::ALL.iter().map(|one| one.as_str());
+    target
+        .chain(RolloutAnnotation::ALL.iter().map(|one| one.as_str()))
+        .chain(GroupAnnotation::ALL.iter().map(|one| one.as_str()))
 }
 
 /// The target name of a workload that is followed, whatever else is wrong with its annotations.
@@ -225,6 +235,15 @@ impl<'a> Reader<'a> {
         let take_over = self.with(Key::TakeOver, managers::take_over).unwrap_or_default();
         let adopt = self.with(Key::Adopt, managers::adopt);
         let fail_fast = self.bool(RolloutAnnotation::FailFast);
+        let group = self.with(GroupAnnotation::Group, |text| {
+            let is_label = is_dns1123_subdomain(text) && text.len() <= 63 && !text.contains('.');
+            let problem = "expected at most 63 lower-case letters, digits and '-'";
+            is_label.then(|| text.to_owned()).ok_or_else(|| problem.to_owned())
+        });
+        let before = self.with(GroupAnnotation::Before, |text| {
+            let problem = "expected the name of a CronJob in the same namespace";
+            is_dns1123_subdomain(text).then(|| text.to_owned()).ok_or_else(|| problem.to_owned())
+        });
         let Followed { containers, left_out } = followed?;
         Some(TargetSettings {
             repo: repo?,
@@ -251,6 +270,8 @@ impl<'a> Reader<'a> {
             allow,
             take_over,
             adopt,
+            group,
+            before,
         })
     }
 
@@ -277,7 +298,7 @@ impl<'a> Reader<'a> {
 
     fn scaled_object(&mut self, support: Support) -> Option<String> {
         self.with(TargetAnnotation::ScaledObject, |text| {
-            if !belay_api::names::is_dns1123_subdomain(text) {
+            if !is_dns1123_subdomain(text) {
                 return Err("expected the name of a ScaledObject".to_owned());
             }
             if support.scaled_objects {
@@ -318,8 +339,7 @@ impl<'a> Reader<'a> {
 
     fn unknown(&self) -> Vec<String> {
         let is_known = |name: &str| {
-            TargetAnnotation::ALL.iter().any(|one| one.as_str() == name)
-                || RolloutAnnotation::ALL.iter().any(|one| one.as_str() == name)
+            user_annotations().any(|one| one == name)
                 || OwnAnnotation::ALL.iter().any(|one| one.as_str() == name)
         };
         self.ours

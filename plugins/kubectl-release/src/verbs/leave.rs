@@ -6,10 +6,10 @@
 //! field that Helm owns.
 
 use belay_api::{
-    AnnotationPrefix, NamedValue as _, ReleaseTarget,
-    annotations::{OwnAnnotation, RolloutAnnotation, TargetAnnotation},
+    AnnotationPrefix, ReleaseTarget,
+    annotations::{OwnAnnotation, TargetAnnotation},
 };
-use belay_engine::post_render::is_helm;
+use belay_engine::{annotations::user_annotations, post_render::is_helm};
 use belay_ownership::{FieldPath, Ownership};
 use json_patch::{PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf};
 use kube::{
@@ -96,8 +96,8 @@ async fn read(name: &str, namespace: &str, session: &mut Session<'_>) -> Result<
 
 /// The keys of Belay on a workload.
 fn keys(live: &Live, prefix: &AnnotationPrefix) -> Vec<String> {
-    let own = [prefix.key(RolloutAnnotation::FailFast), prefix.key(OwnAnnotation::Release)];
-    let all = TargetAnnotation::ALL.iter().map(|one| prefix.key(*one)).chain(own);
+    let written = user_annotations().map(|name| format!("{prefix}/{name}"));
+    let all = written.chain([prefix.key(OwnAnnotation::Release)]);
     all.filter(|key| live.annotations.contains_key(key)).collect()
 }
 
