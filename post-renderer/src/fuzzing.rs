@@ -1,4 +1,4 @@
-//! The fuzz target of this crate: bytes in, a panic if an invariant is broken.
+//! This crate's fuzz target.
 
 use belay_ownership::FieldPath;
 
@@ -9,20 +9,21 @@ use crate::{
     verify::{self, VerifyError},
 };
 
-/// More edits would only make an input slow.
+/// More edits per input would only slow the fuzzer down.
 const MOST_EDITS: usize = 32;
 
-/// Drives the crate with a manifest.
+/// Splits, scans, edits and verifies `data` as a manifest.
 ///
 /// # Panics
-/// When an invariant is broken: joining the documents does not give the input, bytes change
-/// without a decision, an edit that was checked loses a document or misses its image, or an edit of
-/// an ordinary image breaks what both parsers could read.
+///
+/// Panics if the documents do not add up to the input, if bytes change without an edit, if a
+/// verified edit loses a document or misses its image, or if editing an ordinary image breaks a
+/// document that both parsers could read.
 pub fn fuzz(data: &[u8]) {
     check_split(data);
     let Ok(manifest) = scan::read(data, "belay.dev") else { return };
     check_untouched(&manifest);
-    // Other fields may be refused, but must not panic: a number, and collections.
+    // Editing other fields (a number and two collections) may fail, but must not panic.
     for target in manifest.targets.iter().take(MOST_EDITS) {
         for key in ["replicas", "selector", "template"] {
             let path = target.in_document(&FieldPath::of_fields(["spec", key]));
@@ -75,8 +76,8 @@ fn check_edits(manifest: &Manifest<'_>, edits: &[Edit]) {
     let Ok(spliced) = splice::apply(manifest, edits) else { return };
     match verify::check(manifest, edits, &spliced) {
         Ok(()) => check_verified(manifest, edits, &spliced),
-        // What only one of the two parsers reads, or what they read differently, may fail; but
-        // where a document was read, its ordinary images can be edited.
+        // An edit may fail if only one parser can read the document, or if the two disagree.
+        // Otherwise ordinary images must be editable.
         Err(VerifyError::Unreadable { when: "before", .. }) => {}
         Err(error) => assert!(
             !edits.iter().all(|edit| is_ordinary(manifest, edit)),
@@ -86,10 +87,10 @@ fn check_edits(manifest: &Manifest<'_>, edits: &[Edit]) {
     }
 }
 
-/// A scalar on one line with ordinary characters only, in a document that has no others either.
+/// Whether the edit preserves a plain or quoted scalar in a document of ordinary ASCII characters.
 fn is_ordinary(manifest: &Manifest<'_>, edit: &Edit) -> bool {
     let document = &manifest.documents[edit.field.document];
-    // Where an anchor or a tag ends is a matter on which parsers differ.
+    // Parsers disagree about where an anchor or a tag ends.
     let printable = |byte: &u8| matches!(byte, b' '..=b'~' | b'\n') && !b"&*!%@`".contains(byte);
     matches!(edit.action, Action::Preserve(..))
         && document.body(manifest.input).iter().all(printable)

@@ -1,19 +1,21 @@
-//! Belay's Helm post-renderer: bytes in, bytes out, and between them one look at each workload.
+//! Belay's Helm post-renderer. It reads manifests, looks up each workload once, and writes the
+//! edited manifests.
 //!
 //! ```text
 //! stdin ─► split ─► scan ─► one GET per target ─► decide ─► splice ─► verify ─► stdout
 //! ```
 //!
-//! The core is pure: no I/O, no cluster, no clock.
+//! The core does no I/O and reads no clock.
 //!
-//! [`split`] cuts the input into documents as Helm does, [`scan`] finds the workloads in it and
-//! where their images stand, the engine's `post_render` is the decision table, [`splice`] edits nothing but the
-//! bytes of an image, and [`verify`] reads the result again with an independent parser before
-//! anybody may write it. Around it, [`helm`] reads the command line of the Helm that runs us,
-//! [`locate`] settles where Helm applies, [`cluster`] asks there, [`report`] tells what happened, and
-//! [`program`] puts them together as the binary `belay`. [`install_plugin`] registers it with Helm 4.
+//! [`split`] cuts the input into documents as Helm does. [`scan`] finds the workloads and the byte
+//! ranges of their images. The engine's `post_render` decides what to keep. [`splice`] edits only
+//! those bytes, and [`verify`] checks the result with an independent parser before it is written.
 //!
-//! This crate is the inside of that program. Its items may change in any version.
+//! Around the core, [`helm`] parses the command line of the parent Helm, [`locate`] works out where
+//! Helm applies, [`cluster`] reads from there, and [`report`] describes the run. [`program`]
+//! combines them into the `belay` binary, and [`install_plugin`] registers it with Helm 4.
+//!
+//! This crate is internal to that program. Its items may change in any version.
 //!
 //! ```
 //! use belay_post_renderer::{scan, splice::{self, Action, Edit}, verify};
@@ -47,8 +49,8 @@ pub mod splice;
 pub mod split;
 pub mod verify;
 
-/// The largest input that is read, in bytes.
+/// Size limit of the input, in bytes.
 pub const MAX_INPUT: usize = 256 << 20;
 
-/// The deepest nesting of a document that is read.
+/// Nesting limit of a document.
 pub const MAX_NESTING: usize = 512;

@@ -1,4 +1,4 @@
-//! `belay`: a post-renderer for Helm 3 and Helm 4 that leaves an operator its image.
+//! `belay` is a post-renderer for Helm 3 and Helm 4 that keeps the image an operator has set.
 
 use std::process::ExitCode;
 

@@ -1,20 +1,20 @@
-//! Work on many documents, shared among the cores.
+//! Spreads work on many documents across the CPU cores.
 
 use std::{num::NonZero, thread};
 
-/// Below so many documents, starting a thread takes longer than it saves.
+/// With fewer documents, starting threads costs more than it saves.
 const WORTH_THREADS: usize = 16;
 
-/// Calls `work` with all of `items`, or with a share of them on each core, and returns what each gave
-/// in the order of the shares.
+/// Calls `work` on all of `items`, or on one chunk per core, and returns the results in order.
 ///
 /// # Errors
-/// The first error in that order.
+///
+/// Returns the error of the first chunk that failed.
 pub(crate) fn in_shares<T: Sync, R: Send, E: Send>(
     items: &[T],
     work: impl Fn(&[T]) -> Result<R, E> + Sync,
 ) -> Result<Vec<R>, E> {
-    // To count the cores, files of the control groups are read: some 20 system calls.
+    // Counting the cores reads cgroup files, which takes about 20 system calls.
     let threads = match items.len() {
         ..WORTH_THREADS => 1,
         _ => thread::available_parallelism().map_or(1, NonZero::get),

@@ -1,34 +1,33 @@
-//! Cuts a stream into documents exactly as Helm and the Kubernetes decoders do: at each line that
-//! starts with `---` at column 0.
+//! Splits a stream into documents as Helm and the Kubernetes decoders do: at each line that starts
+//! with `---`.
 //!
-//! No YAML is parsed here. A block scalar cannot hold such a line: its text is indented, and at
+//! No YAML is parsed here. A block scalar cannot contain such a line: its text is indented, and at
 //! the top level YAML itself ends the scalar there.
 
 use std::ops::Range;
 
 use memchr::memmem::Finder;
 
-/// A UTF-8 byte order mark; only at the very start of the input is it no content.
+/// The UTF-8 byte order mark. It is skipped only at the very start of the input.
 pub(crate) const BOM: &[u8] = b"\xef\xbb\xbf";
 
 const SEPARATOR: &[u8] = b"---";
 
-/// One document of the input, as offsets into it.
+/// One document, as offsets into the input.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Document {
-    /// All of its bytes, with the separator line that opens it. The ranges of all documents follow
-    /// one another without a gap.
+    /// All its bytes, including the opening separator. The ranges of consecutive documents are
+    /// contiguous.
     pub range: Range<usize>,
-    /// Where its YAML starts: after the separator and the blanks that follow it on the line, so
-    /// that `--- {a: b}` and Helm's glued `---apiVersion: v1` are read as Helm reads them.
+    /// The start of its YAML, after the separator and any spaces. `--- {a: b}` and
+    /// `---apiVersion: v1` are thus read as Helm reads them.
     pub body: usize,
-    /// Whether it holds more than blanks, comments, directives and document ends. Output without a
-    /// document where the input had one deletes the release.
+    /// Whether it has more than whitespace, comments, directives and end markers. Losing all such
+    /// documents deletes the release.
     pub has_content: bool,
 }
 
 impl Document {
-    /// The YAML of the document.
     pub fn body<'a>(&self, input: &'a [u8]) -> &'a [u8] {
         input.get(self.body..self.range.end).unwrap_or_default()
     }
@@ -48,8 +47,7 @@ impl Document {
     }
 }
 
-/// Cuts `input` into its documents. Joining their ranges gives the input again; no bytes, no
-/// documents.
+/// Splits `input` into documents whose ranges cover it exactly. Empty input has no documents.
 pub fn split(input: &[u8]) -> Vec<Document> {
     let mut documents = Vec::new();
     let mut start = 0;
@@ -63,13 +61,13 @@ pub fn split(input: &[u8]) -> Vec<Document> {
     documents
 }
 
-/// How many documents hold content.
+/// Counts the documents that have content.
 pub fn count(documents: &[Document]) -> usize {
     documents.iter().filter(|document| document.has_content).count()
 }
 
 fn has_content(body: &[u8]) -> bool {
-    // A lone CR ends a line in YAML, and so a comment.
+    // In YAML, a lone CR ends a line, and therefore a comment.
     body.split(|byte| matches!(byte, b'\n' | b'\r')).any(|line| {
         let text = line.trim_ascii_start();
         match text.first() {

@@ -1,4 +1,4 @@
-//! The kinds of Kubernetes that charts render, for which no discovery request is needed.
+//! Built-in kinds that charts commonly render. These need no discovery request.
 
 use k8s_openapi::{
     ClusterResourceScope, NamespaceResourceScope, Resource,
@@ -51,7 +51,7 @@ const KINDS: &[(&str, &str, &str, bool)] = kinds! {
     scheduling::PriorityClass storage::CSIDriver storage::StorageClass
 };
 
-/// The plural of a kind, and whether it is namespaced.
+/// Returns the resource name of a kind, and whether it is namespaced.
 pub(super) fn resource(api_version: &str, kind: &str) -> Option<(&'static str, bool)> {
     let found = KINDS.iter().find(|known| (known.0, known.1) == (api_version, kind));
     found.map(|&(.., resource, is_namespaced)| (resource, is_namespaced))

@@ -1,4 +1,4 @@
-//! Requests to one API server, with statuses and bodies as they come.
+//! Sends requests to one API server and returns the raw status and body.
 
 use std::time::Duration;
 
@@ -15,11 +15,11 @@ use crate::cluster::{ConfigError, Destination};
 
 const USER_AGENT: &str = concat!("belay/", env!("CARGO_PKG_VERSION"));
 
-/// The largest answer that is read, in bytes. etcd holds objects of at most 1.5 MiB by default, and
-/// their JSON is not much larger.
+/// Size limit of a response, in bytes. By default etcd stores objects of at most 1.5 MiB, and their
+/// JSON is not much larger.
 const MAX_ANSWER: usize = 8 << 20;
 
-/// An API server, as one identity.
+/// A client for one API server and one identity.
 #[derive(Clone)]
 pub struct Cluster {
     service: Transport,
@@ -28,11 +28,12 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// Prepares the connection; nothing is sent yet. A credential plugin of the
-    /// kubeconfig runs here. A request is repeated within `patience`.
+    /// Builds the client without sending a request. This runs the kubeconfig's credential plugin,
+    /// if there is one. Requests are retried for up to `retry_for`.
     ///
     /// # Errors
-    /// The credentials, certificates or proxy of the configuration cannot be used.
+    ///
+    /// Fails if the configured credentials, certificates or proxy are unusable.
     pub fn new(destination: &Destination, patience: Duration) -> Result<Self, ConfigError> {
         let server = destination.server.value.clone();
         let failed = |cause| ConfigError::Client { server: server.clone(), cause };
@@ -45,7 +46,7 @@ impl Cluster {
         Ok(Self { service, server, token: destination.config.auth_info.token.clone() })
     }
 
-    /// One GET. The status and the whole body; any status is an answer.
+    /// Returns the status and the whole body. An HTTP error status is not an `Err`.
     pub(super) async fn get(
         &self,
         path: &str,
@@ -54,7 +55,6 @@ impl Cluster {
         self.send(Request::get(path).header(header::ACCEPT, accept), Body::empty()).await
     }
 
-    /// The same for any request.
     pub(super) async fn send(
         &self,
         request: http::request::Builder,
@@ -75,7 +75,7 @@ impl Cluster {
             self.unreachable(error.as_ref())
         })?;
         let body = body.to_bytes();
-        // The words of a refusal are shown.
+        // Error responses are shown to the user, and may quote the token.
         Ok((status, if status == StatusCode::OK { body } else { self.without_token(body) }))
     }
 

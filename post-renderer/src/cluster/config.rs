@@ -1,4 +1,4 @@
-//! The cluster that the options lead to, and the check that Helm applies to the same one.
+//! Resolves the cluster to read from, and checks that Helm applies to the same one.
 
 use belay_connect::Overrides;
 use http::Uri;
@@ -9,24 +9,24 @@ use crate::{
     locate::{Access, Place, Source, Sourced},
 };
 
-/// A cluster that is about to be asked.
+/// The resolved cluster, with the source of each setting.
 #[derive(Debug)]
 pub struct Destination {
-    /// kube's configuration.
     pub config: Config,
     /// The API server's URL, without credentials.
     pub server: Sourced<String>,
-    /// The context, or `in-cluster`; `None` where only a URL was given.
+    /// The context's name, or `in-cluster`. `None` if only a URL was given.
     pub context: Option<Sourced<String>>,
-    /// The namespace for documents that name none.
+    /// The namespace for documents that do not set one.
     pub namespace: Sourced<String>,
 }
 
-/// Finds the cluster; `expected` is `--expect-server`.
+/// Resolves the cluster. `expected` is the value of `--expect-server`.
 ///
 /// # Errors
-/// The configuration cannot be read or used, leads to another server than expected, or elsewhere
-/// than Helm's own.
+///
+/// Fails if the configuration is unusable, or points to a different server than `expected` or than
+/// Helm uses.
 pub fn resolve(place: &Place, expected: Option<&str>) -> Result<Destination, ConfigError> {
     let mut destination = load(&place.access)?;
     let mut default = destination.namespace.value.clone();
@@ -61,7 +61,7 @@ fn same(what: &'static str, ours: &str, helms: &str) -> Result<(), ConfigError> 
     Err(ConfigError::Elsewhere { what, ours: ours.to_owned(), helms: helms.to_owned() })
 }
 
-/// A URL as it is compared: `https://Host:443/` is `https://host`.
+/// Normalizes a URL for comparison, so that `https://Host:443/` equals `https://host`.
 fn normal(url: &str) -> String {
     let Ok(uri) = url.trim().parse::<Uri>() else { return url.trim().to_owned() };
     let (Some(scheme), Some(host)) = (uri.scheme_str(), uri.host()) else {

@@ -1,4 +1,4 @@
-//! What can go wrong on the way to a live object, in words that a person can act on.
+//! Errors in reading live objects, worded so that the user can act on them.
 
 use belay_connect::{ProxyError, error_chain};
 use belay_engine::post_render::Unread;
@@ -6,43 +6,32 @@ use http::StatusCode;
 
 use crate::cluster::{Cluster, status::Status};
 
-/// A cluster that cannot be reached because of how it is configured.
+/// The configuration does not allow a connection to the cluster.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum ConfigError {
-    /// Options, kubeconfigs and the pod lead to no server.
+    /// Neither the options, a kubeconfig nor the in-cluster configuration give a server.
     #[error("{0}{hint}", hint = hint(.0))]
     Resolve(belay_connect::ConfigError),
-    /// The API server is not the one that `--expect-server` names.
     #[error(
         "use the API server {server}: --expect-server allows {expected} only; nothing was asked of \
          it"
     )]
-    UnexpectedServer {
-        /// The server.
-        server: String,
-        /// The expected one.
-        expected: String,
-    },
-    /// An option of belay's leads to another server than Helm's defaults.
+    UnexpectedServer { server: String, expected: String },
+    /// One of belay's options points to a different server or namespace than Helm's default.
     #[error(
         "use {what} {ours}: Helm, which has no such option on its command line, applies to \
          {helms}; leave the option out, or give it to Helm too"
     )]
     Elsewhere {
-        /// What differs: the API server, the namespace.
+        /// "the API server" or "the namespace".
         what: &'static str,
-        /// Ours.
         ours: String,
-        /// Helm's.
         helms: String,
     },
-    /// The client cannot be made of the configuration.
     #[error("prepare the connection to {server}")]
     Client {
-        /// The server.
         server: String,
-        /// Why not.
         #[source]
         cause: Box<dyn std::error::Error + Send + Sync>,
     },
@@ -63,7 +52,8 @@ impl Cluster {
         Unread::Failed(format!("{} {what}", self.server))
     }
 
-    /// No answer. It names the whole chain of causes: a reader of Helm's output sees no other.
+    /// The error for a request that got no response. It includes all causes, because Helm shows the
+    /// user nothing else.
     pub(super) fn unreachable(&self, error: &(dyn std::error::Error + 'static)) -> Unread {
         let why = ProxyError::within(error)
             .map_or_else(|| error_chain(error), |proxy| format!("{proxy}; {}", proxy.hint));
@@ -77,7 +67,7 @@ impl Cluster {
         self.failed(&format!("gave an answer that is not {wanted}: {why}"))
     }
 
-    /// What a status other than 200 and 404 means; `rule` is the RBAC rule to add.
+    /// The error for a status other than 200 or 404. `rule` is the RBAC rule to suggest on a 403.
     pub(super) fn refused(&self, status: StatusCode, body: &[u8], rule: &str) -> Unread {
         let message = Status::of(body).message;
         match status.as_u16() {

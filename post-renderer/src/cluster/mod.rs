@@ -1,5 +1,5 @@
-//! The cluster: one GET per object, and Helm's records where a decision needs them. Changes nothing, and
-//! decides nothing.
+//! Reads from the cluster: one GET per object, and Helm's release records if a decision needs them.
+//! This module changes nothing and makes no decisions.
 
 mod built_in;
 mod client;

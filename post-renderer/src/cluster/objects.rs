@@ -1,4 +1,4 @@
-//! Objects of any kind: discovery, reads, lists and dry runs.
+//! Discovery, GET, LIST and dry runs for objects of any kind.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,21 +17,21 @@ use crate::cluster::{
 
 pub(super) const JSON: &str = "application/json";
 
-/// Requests that are under way at once.
+/// Limit on concurrent requests.
 const IN_FLIGHT: usize = 16;
 
-/// Which object.
+/// Identifies an object of any kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Reference<'o> {
     pub(crate) api_version: &'o str,
     pub(crate) kind: &'o str,
-    /// Ignored for a kind that has none.
+    /// Ignored for cluster-scoped kinds.
     pub(crate) namespace: &'o str,
     pub(crate) name: &'o str,
 }
 
 impl<'o> Reference<'o> {
-    /// `namespace` is for an object that names none.
+    /// `namespace` is the default for an object that does not set one.
     pub(crate) fn of(object: &'o Value, namespace: &'o str) -> Self {
         let text = |at| object.pointer(at).and_then(Value::as_str).unwrap_or_default();
         let own = text("/metadata/namespace");
@@ -44,20 +44,21 @@ impl<'o> Reference<'o> {
     }
 }
 
-/// A live object, and its path on the API server; none if it is from a file.
+/// A live object and its API path. The path is `None` if the object came from a file.
 #[derive(Debug, Clone)]
 pub(crate) struct Located {
     pub(crate) value: Value,
     pub(crate) path: Option<String>,
 }
 
-/// Awaits requests, several at a time, in their order.
+/// Runs requests concurrently and returns the results in order.
 pub(crate) async fn together<T>(all: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {
     stream::iter(all).buffered(IN_FLIGHT).collect().await
 }
 
 impl Cluster {
-    /// Reads objects: one GET each, and one for each API version with a kind that is not built in.
+    /// Reads each object with one GET, plus one discovery request per API version that has a custom
+    /// kind.
     pub(crate) async fn objects(
         &self,
         wanted: &[Reference<'_>],
@@ -84,7 +85,7 @@ impl Cluster {
             }
         };
         let Some((first, others)) = wanted.split_first() else { return Vec::new() };
-        // Alone, so that the others find a connection to share.
+        // Send the first request alone, so that the others can share its connection.
         let mut all = vec![read(first).await];
         all.extend(together(others.iter().map(read)).await);
         all
@@ -118,7 +119,7 @@ impl Cluster {
         }
     }
 
-    /// The objects of a kind in a namespace; none if the kind is not served.
+    /// Lists a kind in a namespace. The list is empty if the API server does not serve the kind.
     pub(crate) async fn list(
         &self,
         (api_version, kind, resource): (&str, &str, &str),
@@ -141,7 +142,7 @@ impl Cluster {
         Ok(all)
     }
 
-    /// The array under `key` of an answer, and the token of the next page.
+    /// Returns the array under `key` in the response, and the `continue` token.
     async fn page(
         &self,
         path: &str,
@@ -150,7 +151,8 @@ impl Cluster {
     ) -> Result<(Vec<Value>, Option<String>), Unread> {
         let (status, body) = self.get(path, JSON).await?;
         let mut list: Value = serde_json::from_slice(&body).unwrap_or_default();
-        // The API server's two ways to say so; the 404 of a proxy is neither.
+        // The API server reports an unserved kind in one of these two ways. A proxy's 404 matches
+        // neither.
         let is_unserved = list["reason"] == "NotFound" || body.starts_with(b"404 page not found");
         match (status, list.get_mut(key).map(Value::take)) {
             (StatusCode::OK, Some(Value::Array(items))) => {
@@ -163,7 +165,7 @@ impl Cluster {
         }
     }
 
-    /// The conflicts that a server-side apply of `object` as `manager` would meet. Nothing is written.
+    /// Dry-runs a server-side apply of `object` as `manager`, and returns the conflicts.
     pub(crate) async fn dry_run(
         &self,
         path: &str,
@@ -180,7 +182,7 @@ impl Cluster {
         if status.is_success() && answer["kind"] == object["kind"] || !conflicts.is_empty() {
             return Ok(conflicts);
         }
-        // A refusal may quote what it refuses.
+        // The error response may quote the Secret's data.
         let hides = object["kind"].as_str().is_some_and(is_secret);
         let words = if hides { b"(hidden)" } else { &body[..] };
         Err(self.refused(status, words, &format!("\"patch\" on {path}")))

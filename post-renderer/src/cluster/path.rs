@@ -1,15 +1,15 @@
-//! The paths of objects on the API server, and the permissions that they need.
+//! API paths of objects, and the RBAC rules needed to access them.
 
 use belay_engine::post_render::Unread;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
-/// What must not stand bare in a path.
+/// Characters to percent-encode in a path segment.
 const SEGMENT: &AsciiSet =
     &CONTROLS.add(b' ').add(b'"').add(b'#').add(b'%').add(b'/').add(b'<').add(b'>').add(b'?');
 
-/// A name as a path segment.
+/// Validates and encodes a name as a path segment.
 pub(super) fn segment(text: &str) -> Result<String, Unread> {
-    // The rule of client-go.
+    // The same rule as in client-go.
     if text.is_empty() || text == "." || text == ".." || text.contains(['/', '%']) {
         return Err(Unread::Failed(format!("{text:?} is no name of an object")));
     }
@@ -35,7 +35,7 @@ pub(super) fn collection(
     })
 }
 
-/// What RBAC would have to say.
+/// Formats the RBAC rule that would allow a request.
 pub(super) fn rule(version: &str, resource: &str, verb: &str, namespace: Option<&str>) -> String {
     let group = version.split_once('/').map_or("", |(group, _)| group);
     let role = namespace

@@ -1,4 +1,5 @@
-//! Helm's records of a release. They tell how Helm 4 applies, and what the chart rendered last time.
+//! Reads Helm's release records, which show how Helm 4 applies and what the chart rendered last
+//! time.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +23,7 @@ const METADATA_LIST: &str = "application/json;as=PartialObjectMetadataList;g=met
 #[derive(Debug, Deserialize)]
 struct List {
     kind: String,
-    /// The API server says `null` for an empty list of metadata.
+    /// The API server returns `null` for an empty metadata list.
     items: Option<Vec<Item>>,
 }
 
@@ -39,7 +40,8 @@ struct Metadata {
 }
 
 impl Cluster {
-    /// The newest record and the deployed one, with their names: one list of metadata, and a GET each.
+    /// Returns the newest record and the deployed one, with their names. This takes one metadata
+    /// LIST and one GET per record.
     pub(crate) async fn records(
         &self,
         driver: Driver,

@@ -1,4 +1,4 @@
-//! The `Status` with which the API server refuses a request.
+//! The `Status` object in the API server's error responses.
 
 use belay_connect::redact::one_line;
 use serde::Deserialize;
@@ -19,7 +19,8 @@ struct Details {
 }
 
 impl Status {
-    /// The API server's own words about a refusal; those of something else are cut short.
+    /// Parses an error response. If it is not a `Status`, the start of the body becomes the
+    /// message.
     pub(super) fn of(body: &[u8]) -> Self {
         let status: Self = serde_json::from_slice(body).unwrap_or_default();
         if status.kind == "Status" && !status.message.is_empty() {
@@ -30,8 +31,8 @@ impl Status {
     }
 }
 
-/// Whether a 404 says that the object does not exist. Only the API server's own word counts: the
-/// 404 page of a proxy would look like a first install.
+/// Checks that a 404 is the API server's `NotFound` for this object. Otherwise a proxy's 404 page
+/// would look like a first install.
 pub(super) fn absent(name: &str, body: &[u8]) -> Result<(), String> {
     let said = Status::of(body);
     let of_it = said.details.as_ref().is_some_and(|details| details.name == name);

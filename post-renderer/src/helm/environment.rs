@@ -1,4 +1,5 @@
-//! The variables that Helm takes as defaults of its flags, and those it sets for a plugin.
+//! The environment variables that give Helm's flags their defaults, and those that Helm sets for a
+//! plugin.
 
 use std::path::PathBuf;
 
@@ -6,32 +7,32 @@ use belay_connect::helm_record::Driver;
 
 use super::{KubeFlags, Secret, parse_bool};
 
-/// What Helm's variables say; the same in both majors. Helm takes an empty one for unset.
+/// Helm's environment variables, which are the same in Helm 3 and 4. An empty one counts as unset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Environment {
-    /// `HELM_NAMESPACE` and `HELM_KUBE…`. A path starts at the folder that Helm runs in, which is ours.
+    /// `HELM_NAMESPACE` and `HELM_KUBE…`. Paths are relative to Helm's working directory, which is
+    /// also ours.
     pub kube: KubeFlags,
-    /// `HELM_DRIVER`, or why its records cannot be read.
+    /// `HELM_DRIVER`, or the reason why that driver's records cannot be read.
     pub driver: Result<Driver, &'static str>,
-    /// `HELM_PLUGIN_NAME`. Helm 4 sets it for a post-renderer; under Helm 3 it is there when a
-    /// plugin ran that Helm.
+    /// `HELM_PLUGIN_NAME`. Helm 4 sets it for a post-renderer. Under Helm 3 it is set only if a
+    /// plugin started Helm.
     pub plugin_name: Option<String>,
 }
 
-/// Reads the variables, each through `variable`.
 pub fn read(variable: &dyn Fn(&str) -> Option<String>) -> Environment {
     let said = |name| variable(name).filter(|value| !value.is_empty());
     let groups = variable("HELM_KUBEASGROUPS").unwrap_or_default();
     let groups = groups.trim_matches([',', ' ']);
     let kube = KubeFlags {
-        // `KUBECONFIG` is a list, which is read where no file is named.
+        // `KUBECONFIG` is a list of files. It is read later, unless a flag names a file.
         kubeconfig: None,
         namespace: said("HELM_NAMESPACE"),
         kube_context: said("HELM_KUBECONTEXT"),
         kube_apiserver: said("HELM_KUBEAPISERVER"),
         kube_ca_file: said("HELM_KUBECAFILE").map(PathBuf::from),
         kube_as_user: said("HELM_KUBEASUSER"),
-        // Blanks between the commas stay, as in Helm.
+        // Like Helm, keep spaces around the inner commas.
         kube_as_group: match groups {
             "" => Vec::new(),
             groups => groups.split(',').map(str::to_owned).collect(),

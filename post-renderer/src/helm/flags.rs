@@ -1,97 +1,73 @@
-//! The flags of the commands that run a post-renderer, in Helm 3 and Helm 4.
+//! The flags of the Helm 3 and Helm 4 commands that run a post-renderer.
 //!
-//! One table for both: where they differ, both are in it. A flag of one major that Helm of the
-//! other refuses does no harm here, for that Helm does not get as far as running us.
+//! One table covers both versions. Accepting the other version's flags is harmless: Helm rejects
+//! them before it starts the post-renderer.
 
 use std::sync::LazyLock;
 
-/// Where a flag is declared.
+/// The command that declares a flag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// Helm itself, so before and after any command.
+    /// A global flag, valid before and after any command.
     Root,
-    /// `helm install`.
     Install,
-    /// `helm upgrade`.
     Upgrade,
-    /// `helm template`.
     Template,
 }
 
-/// Whether a flag takes a value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Arity {
     /// A boolean: `--flag` or `--flag=false`.
     Switch,
     /// `--flag=value` or `--flag value`.
     Value,
-    /// `--flag` or `--flag=value`; a word after it is not its value.
+    /// `--flag` or `--flag=value`. The next argument is never its value.
     OptionalValue,
 }
 
-/// What a flag is to us.
+/// What a flag means to belay.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Meaning {
-    /// Nothing but a word, or two, that are no names.
+    /// Irrelevant, except that the flag and its value are not positional arguments.
     Nothing,
-    /// Nothing but an integer: Helm's first reading ends at one that is none.
+    /// Irrelevant, except that a value that is not an integer ends Helm's first pass.
     Integer,
-    /// Helm runs a post-renderer.
     PostRenderer,
-    /// The namespace.
     Namespace,
-    /// The context of the kubeconfig.
     KubeContext,
-    /// The kubeconfig.
     Kubeconfig,
-    /// The server's address.
     KubeApiserver,
-    /// The bearer token.
     KubeToken,
-    /// The server's certificate authority.
     KubeCaFile,
-    /// The user to impersonate.
     KubeAsUser,
-    /// A group to impersonate.
     KubeAsGroup,
-    /// The name in the server's certificate.
     KubeTlsServerName,
-    /// Whether any certificate will do.
     KubeInsecureSkipTlsVerify,
-    /// How Helm applies.
     ServerSide,
-    /// Whether Helm only pretends.
     DryRun,
-    /// `helm template` that asks the cluster.
+    /// `helm template` contacts the cluster.
     Validate,
-    /// PUT instead of a patch.
+    /// Helm sends a PUT instead of a patch.
     ForceReplace,
-    /// Objects of other releases are taken.
+    /// Helm adopts objects of other releases.
     TakeOwnership,
-    /// A failed upgrade is rolled back.
+    /// Helm rolls back a failed upgrade.
     RollbackOnFailure,
-    /// Helm makes the release's name up.
     GenerateName,
-    /// Helm makes the release's name from a template.
     NameTemplate,
 }
 
-/// One row of the table.
 #[derive(Debug, Clone, Copy)]
 pub struct Flag {
     /// The long name, without dashes.
     pub name: &'static str,
-    /// The short name.
     pub short: Option<char>,
-    /// Whether it takes a value.
     pub arity: Arity,
-    /// Where it is declared.
     pub on: &'static [Scope],
-    /// The majors of Helm that have it so.
+    /// The major versions of Helm that declare the flag this way.
     pub majors: &'static [u8],
-    /// Why `--help` does not print it, where it does not.
+    /// If `--help` hides the flag, the reason.
     pub hidden: Option<&'static str>,
-    /// What it is to us.
     pub meaning: Meaning,
 }
 
@@ -117,7 +93,7 @@ impl Flag {
         Self { meaning, ..self }
     }
 
-    /// Whether a reader of this scope knows it.
+    /// Whether the flag is valid in this scope.
     fn known_to(&self, scope: Scope) -> bool {
         self.on.contains(&Scope::Root) || self.on.contains(&scope)
     }
@@ -149,10 +125,10 @@ const KLOG: &str = "a flag of the logging library, hidden so as not to pollute t
 const RENAMED: &str = "deprecated: the name it had in Helm 3";
 const NO_EFFECT: &str = "deprecated: without effect in `helm template`";
 
-/// Every flag. Of two rows with the same name and scope the first is the one that readers take;
-/// either none or both of such rows take the next word as their value.
+/// All flags. If two rows share a name and a scope, lookups return the first. Such rows must agree
+/// on whether the next argument is the flag's value.
 pub const FLAGS: &[Flag] = &[
-    // Helm itself.
+    // Global flags.
     value("burst-limit", ROOT).means(Meaning::Integer),
     value("color", ROOT).only_in(HELM_4),
     value("colour", ROOT).only_in(HELM_4),
@@ -172,7 +148,7 @@ pub const FLAGS: &[Flag] = &[
     value("registry-config", ROOT),
     value("repository-cache", ROOT),
     value("repository-config", ROOT),
-    // Helm itself, hidden.
+    // Hidden global flags.
     switch("add-dir-header", ROOT).hidden(KLOG),
     switch("alsologtostderr", ROOT).hidden(KLOG),
     value("alsologtostderrthreshold", ROOT).hidden(KLOG),
@@ -188,7 +164,7 @@ pub const FLAGS: &[Flag] = &[
     value("stderrthreshold", ROOT).hidden(KLOG),
     value("v", ROOT).short('v').hidden(KLOG).means(Meaning::Integer),
     value("vmodule", ROOT).hidden(KLOG),
-    // The three commands.
+    // Flags of all three commands.
     value("ca-file", ALL),
     value("cert-file", ALL),
     switch("create-namespace", ALL),
@@ -233,7 +209,7 @@ pub const FLAGS: &[Flag] = &[
     optional("wait", ALL).only_in(HELM_4),
     switch("wait", ALL).only_in(HELM_3),
     switch("wait-for-jobs", ALL),
-    // Some of them.
+    // Flags of only some commands.
     switch("hide-notes", APPLYING),
     switch("hide-notes", TEMPLATE).only_in(HELM_3),
     switch("hide-notes", TEMPLATE).only_in(HELM_4).hidden(NO_EFFECT),
@@ -271,14 +247,14 @@ pub const FLAGS: &[Flag] = &[
         .means(Meaning::Validate),
 ];
 
-/// The flag of this long name, as a reader of this scope knows it.
+/// Looks up a flag by its long name.
 pub fn long(name: &str, scope: Scope) -> Option<&'static Flag> {
     FLAGS.iter().find(|flag| flag.name == name && flag.known_to(scope))
 }
 
-/// The flag of this short name, as a reader of this scope knows it.
+/// Looks up a flag by its short name.
 pub fn short(name: u8, scope: Scope) -> Option<&'static Flag> {
-    // Each letter of a command line may be looked up.
+    // Cached, because this may run for every letter of the command line.
     static SHORT: LazyLock<Vec<&Flag>> =
         LazyLock::new(|| FLAGS.iter().filter(|flag| flag.short.is_some()).collect());
     SHORT.iter().find(|flag| flag.short == Some(name.into()) && flag.known_to(scope)).copied()

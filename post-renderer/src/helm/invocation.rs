@@ -1,27 +1,24 @@
-//! The meaning of a Helm command line.
+//! A parsed Helm command line.
 
 use std::path::Path;
 
 use crate::helm::KubeFlags;
 
-/// One of Helm's own commands.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum Command {
-    /// `helm install`.
     Install,
-    /// `helm upgrade`.
     Upgrade,
-    /// `helm template`.
     Template,
-    /// Another one of Helm's own, as it was typed; none of these runs a post-renderer.
+    /// Another built-in command, as typed. None of these runs a post-renderer.
     Other(String),
-    /// A word that is none of Helm's own commands, so that of a plugin, or no word at all. It is
-    /// not kept: after a flag that is not known here it might be that flag's value.
+    /// A plugin's command, or no command. The word is not stored: it might be the secret value of
+    /// an unknown flag.
     #[default]
     Foreign,
 }
 
-/// `--server-side`, of Helm and of belay. Helm's `auto` applies as the previous revision was applied.
+/// The value of `--server-side`, for Helm and for belay. With `auto`, Helm applies the same way as
+/// for the previous revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum ServerSide {
     /// Find out.
@@ -32,126 +29,105 @@ pub enum ServerSide {
     False,
 }
 
-/// What `--dry-run` came to.
+/// The effective value of `--dry-run`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DryRun {
-    /// Nothing is written, and Helm itself need not reach the cluster.
+    /// Helm writes nothing and may not contact the cluster.
     Client,
-    /// Nothing is written, but Helm asks the cluster.
+    /// Helm writes nothing but contacts the cluster.
     Server,
-    /// Said to be no dry run.
+    /// Explicitly not a dry run.
     None,
 }
 
-/// Why an [`Invocation`] is not certain; prints as part of a sentence about Helm's command line.
+/// Why an [`Invocation`] may be incomplete. Displays as part of a sentence about Helm's command
+/// line.
 ///
-/// It holds places, counts and flags that are known, never an argument: that might be a token.
+/// It holds positions, counts and known flag names, but never an argument, which might be a token.
+/// Positions start at 1, after `helm` itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum Doubt {
-    /// A flag that neither Helm 3 nor Helm 4 is known to have, at this place (from 1, `helm`
-    /// itself not counted).
+    /// A flag that is not known for Helm 3 or Helm 4.
     #[error("argument {argument} is a flag that is not known here")]
-    UnknownFlag {
-        /// Its place.
-        argument: usize,
-    },
-    /// A flag without the value it needs.
+    UnknownFlag { argument: usize },
     #[error("--{flag} lacks its value")]
-    MissingValue {
-        /// Its long name.
-        flag: &'static str,
-    },
-    /// An argument such as `--=x`, which is no flag for Helm.
+    MissingValue { flag: &'static str },
+    /// A malformed flag, such as `--=x`.
     #[error("argument {argument} is no flag")]
-    Syntax {
-        /// Its place.
-        argument: usize,
-    },
-    /// A value that Helm would have refused for its flag.
+    Syntax { argument: usize },
     #[error("--{flag} has a value that Helm would refuse")]
-    Value {
-        /// Its long name.
-        flag: &'static str,
-    },
-    /// More or fewer names than the command takes.
+    Value { flag: &'static str },
+    /// The wrong number of positional arguments for the command.
     #[error("{count} of the arguments are neither flags nor values of flags")]
-    Names {
-        /// How many there are.
-        count: usize,
-    },
-    /// A name, and a flag that makes one up.
+    Names { count: usize },
+    /// Both a release name and a flag that generates one.
     #[error("the release is both named and to be named")]
     NamedTwice,
-    /// Bytes that are no UTF-8 text.
     #[error("an argument is no UTF-8 text")]
     Encoding,
-    /// A command that runs no post-renderer.
     #[error("its command runs no post-renderer")]
     Command,
 }
 
 impl Doubt {
-    /// Whether it leaves open which arguments are names.
+    /// Whether the positional arguments can no longer be identified.
     pub(super) fn hides_names(self) -> bool {
         !matches!(self, Self::Value { .. } | Self::Encoding)
     }
 }
 
-/// What a Helm command line says.
+/// A parsed Helm command line.
 ///
-/// `None` and `false` mean "not said here": Helm then takes its environment and its own defaults. A
-/// text that is said to be empty is not said either, as Helm sees it, but does hide the variable:
-/// `-n ""` means the kubeconfig's namespace even where `HELM_NAMESPACE` is set, see
-/// [`Invocation::given`].
+/// `None` and `false` mean that the flag is unset, so Helm falls back to its environment and
+/// defaults. An empty value is also unset, but overrides the variable: `-n ""` selects the
+/// kubeconfig's namespace even if `HELM_NAMESPACE` is set. See [`Invocation::given`].
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Invocation {
-    /// The command.
     pub command: Command,
-    /// Why not every argument was understood. What is read here was still written there, but there
-    /// may be more.
+    /// Set if an argument was not understood. The other fields are still correct, but may be
+    /// incomplete.
     pub doubt: Option<Doubt>,
-    /// The release, where it is named: not with `--generate-name` or `--name-template`, not in
-    /// `helm template CHART`, and not where a [`Doubt`] leaves open what the names are.
+    /// The release name. `None` with `--generate-name` or `--name-template`, for
+    /// `helm template CHART`, and if a [`Doubt`] makes the positional arguments ambiguous.
     pub release: Option<String>,
-    /// The flags for the cluster: each group once, and paths absolute after [`Invocation::resolve`].
+    /// The connection flags, without duplicate groups. Paths are absolute after
+    /// [`Invocation::resolve`].
     pub kube: KubeFlags,
-    /// Those among them that were said at all, by their long names, in order; they
-    /// hide the variables of the same settings even where their value is empty or `false`.
+    /// The long names of the connection flags that appeared, in order. Each overrides its
+    /// environment variable, even with an empty or `false` value.
     pub given: Vec<&'static str>,
-    /// Those of [`Invocation::given`] that Helm took out of another argument, which its user
-    /// cannot have meant: Helm reads its command line twice, the first time without knowing the
-    /// flags of its commands, so that `--post-renderer-args -n` and `-fnope.yaml` set the
-    /// namespace. Written with `=` (`--post-renderer-args=-n`, `--values=nope.yaml`) they do not.
+    /// The flags in [`Invocation::given`] that Helm found by accident in another argument. Helm's
+    /// first pass does not know the command's flags, so `--post-renderer-args -n` and `-fnope.yaml`
+    /// set the namespace. The forms `--post-renderer-args=-n` and `--values=nope.yaml` do not.
     pub strays: Vec<&'static str>,
-    /// `--server-side`; `None` also for a value that Helm refuses.
+    /// `--server-side`. Also `None` for a value that Helm rejects.
     pub server_side: Option<ServerSide>,
-    /// `--dry-run`; in `helm template`, which is always one, [`DryRun::Server`] is also what
-    /// `--validate` and Helm 3's `--dry-run=none` come to.
+    /// `--dry-run`. `helm template` is always a dry run, so there `--validate` and Helm 3's
+    /// `--dry-run=none` give [`DryRun::Server`].
     pub dry_run: Option<DryRun>,
-    /// `--force-replace`, or `--force`, its name in Helm 3.
+    /// `--force-replace`, or `--force` in Helm 3.
     pub force_replace: bool,
-    /// `--take-ownership`.
     pub take_ownership: bool,
-    /// `--rollback-on-failure`, or `--atomic`, its name in Helm 3.
+    /// `--rollback-on-failure`, or `--atomic` in Helm 3.
     pub rollback_on_failure: bool,
     /// Whether `--post-renderer` names a program.
     pub post_renderer: bool,
-    /// Whether other processes stand between Helm and this one.
+    /// Whether Helm started this process indirectly, for example through a shell script.
     pub behind_script: bool,
 }
 
 impl Invocation {
-    /// Makes the paths absolute, from the folder that Helm runs in.
+    /// Makes paths absolute, given Helm's working directory.
     #[must_use]
     pub fn resolve(mut self, folder: &Path) -> Self {
         for path in [&mut self.kube.kubeconfig, &mut self.kube.kube_ca_file].into_iter().flatten() {
-            // An absolute path replaces the folder.
+            // `join` keeps a path that is already absolute.
             *path = folder.join(&*path);
         }
         self
     }
 
-    /// The same with one more doubt; the first one stays the one that is named.
+    /// Records a doubt. Only the first one is reported.
     pub(super) fn doubted(mut self, doubt: Doubt) -> Self {
         if doubt.hides_names() {
             self.release = None;

@@ -1,4 +1,4 @@
-//! Where Helm applies, and as which user.
+//! The flags that select a cluster, a namespace and a user.
 
 use std::path::PathBuf;
 
@@ -6,7 +6,8 @@ use clap::{Args, builder::BoolishValueParser};
 
 use super::Secret;
 
-/// Helm's flags for the cluster. Helm's variables and belay's own options have the same settings.
+/// Helm's connection flags. Helm's environment variables and belay's options have the same
+/// settings.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Args)]
 #[group(skip)]
 pub struct KubeFlags {

@@ -1,13 +1,11 @@
-//! What can be known about the Helm that runs this program.
+//! Finds out how the Helm that started this program was invoked.
 //!
-//! Helm passes a post-renderer neither the release nor the namespace nor the cluster, and looking
-//! for live objects in the wrong place makes an upgrade look like a first install. All of it
-//! stands on Helm's own command line, though, and in the variables
-//! that Helm takes as defaults of its flags.
+//! Helm does not tell a post-renderer the release, the namespace or the cluster, and reading live
+//! objects from the wrong place makes an upgrade look like a first install. All three can be
+//! derived from Helm's command line and environment variables.
 //!
-//! [`parent`] finds Helm among this process's ancestors, [`command_line`] reads its
-//! arguments exactly as Helm does, [`environment`] the variables, and [`flags`] is the one table
-//! of flags that Helm 3 and Helm 4 have where they run a post-renderer.
+//! [`parent`] finds Helm among this process's ancestors. [`command_line`] parses its arguments,
+//! using the table in [`flags`], and [`environment`] reads its variables.
 
 pub mod command_line;
 pub mod environment;
@@ -27,7 +25,7 @@ pub use self::{
     secret::Secret,
 };
 
-/// A boolean as Go's `strconv.ParseBool` reads it.
+/// Parses a boolean like Go's `strconv.ParseBool`.
 fn parse_bool(text: &str) -> Option<bool> {
     match text {
         "1" | "t" | "T" | "TRUE" | "true" | "True" => Some(true),

@@ -1,35 +1,32 @@
-//! pflag's rules for telling flags, their values and other arguments apart.
+//! Splits arguments into flags, values and positional arguments, as pflag does.
 //!
-//! As in version 1.0.10, which both majors of Helm have, with its oddities: `-n=` is the value
-//! `=`, a group such as `-fnope.yaml` whose first letter is not known is read on letter by letter,
-//! and `-test.…` is passed over.
+//! This follows pflag 1.0.10, which Helm 3 and 4 both use, including its quirks: `-n=` has the
+//! value `=`; a group that starts with an unknown letter, such as `-fnope.yaml`, is read letter by
+//! letter; and `-test.…` is skipped.
 
 use super::{
     flags::{self, Arity, Flag, Scope},
     invocation::Doubt,
 };
 
-/// A value that its flag does not take.
+/// A flag's value is invalid.
 pub(super) struct BadValue;
 
-/// What is done with each flag, and with the value where one is written.
+/// Called for each flag, with its value if it has one.
 pub(super) type Take<'t, 'a> =
     dyn FnMut(&'static Flag, Option<&'a str>) -> Result<(), BadValue> + 't;
 
-/// What is left beside the flags.
 #[derive(Default)]
 pub(super) struct Reading<'a> {
-    /// The arguments that are neither flags nor values.
+    /// The positional arguments.
     pub(super) names: Vec<&'a str>,
-    /// The first doubt.
     pub(super) doubt: Option<Doubt>,
 }
 
-/// Reads arguments, all but the one at `skip`, as a command of this scope does.
+/// Parses all arguments but the one at index `skip`, as the command of this scope does.
 ///
-/// In [`Scope::Root`] it reads as Helm does before it looks for the command: flags that are not
-/// known are passed over, together with a value as far as one can be guessed, and the first error
-/// ends it without a word.
+/// [`Scope::Root`] gives Helm's first pass: it skips unknown flags and what looks like their
+/// values, and stops silently at the first error.
 pub(super) fn read<'a>(
     args: &'a [String],
     skip: Option<usize>,
@@ -72,7 +69,7 @@ struct Reader<'r, 'a> {
     skip: Option<usize>,
     /// The index of the next argument.
     next: usize,
-    /// The place, from 1, of the argument that is being read.
+    /// The position of the current argument, counted from 1.
     at: usize,
     scope: Scope,
     take: &'r mut Take<'r, 'a>,
@@ -97,13 +94,13 @@ impl<'a> Reader<'_, 'a> {
         (self.take)(flag, value).map_err(|BadValue| Doubt::Value { flag: flag.name })
     }
 
-    /// Gives the flag the next word.
+    /// Uses the next argument as the flag's value.
     fn give_next(&mut self, flag: &'static Flag) -> Result<(), Doubt> {
         let value = self.word().ok_or(Doubt::MissingValue { flag: flag.name })?;
         self.give(flag, Some(value))
     }
 
-    /// An unknown flag that may have the next word for its value.
+    /// Handles an unknown flag, whose value may be the next argument.
     fn unknown(&mut self) -> Result<(), Doubt> {
         if self.scope != Scope::Root {
             return Err(Doubt::UnknownFlag { argument: self.at });
@@ -114,7 +111,7 @@ impl<'a> Reader<'_, 'a> {
         Ok(())
     }
 
-    /// `--flag…`, without the dashes.
+    /// Parses `--flag…`. `text` has no leading dashes.
     fn long(&mut self, text: &'a str) -> Result<(), Doubt> {
         if text.starts_with(['-', '=']) {
             return Err(Doubt::Syntax { argument: self.at });
@@ -128,7 +125,7 @@ impl<'a> Reader<'_, 'a> {
                 _ if self.scope == Scope::Root && name == "help" => {
                     Err(Doubt::UnknownFlag { argument: self.at })
                 }
-                // Its value cannot be mistaken for a name.
+                // With `=`, the value cannot be mistaken for a positional argument.
                 Some(_) => Ok(()),
                 None => self.unknown(),
             };
@@ -139,11 +136,11 @@ impl<'a> Reader<'_, 'a> {
         }
     }
 
-    /// `-abc…`, without the dash.
+    /// Parses `-abc…`. `text` has no leading dash.
     fn group(&mut self, text: &'a str) -> Result<(), Doubt> {
         let after = self.next;
         for (at, letter) in text.bytes().enumerate() {
-            // Each letter begins at the same next word, whatever the one before took.
+            // Each letter sees the same next argument, even if the previous letter consumed it.
             self.next = after;
             let rest = &text.as_bytes()[at..];
             if rest.starts_with(b"test.") {
@@ -160,7 +157,7 @@ impl<'a> Reader<'_, 'a> {
                 self.unknown()?;
                 continue;
             };
-            // A known letter is ASCII, so that the text can be cut after it.
+            // Known letters are ASCII, so this is a character boundary.
             let written = |from: usize| text.get(at + from..).unwrap_or_default();
             if with_value {
                 return self.give(flag, Some(written(2)));

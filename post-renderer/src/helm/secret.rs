@@ -2,12 +2,12 @@
 
 use std::{convert::Infallible, fmt, str::FromStr};
 
-/// A token. It has no `Display`, and its `Debug` says nothing about it, not even its length.
+/// A token. It has no `Display`, and `Debug` reveals nothing, not even its length.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(String);
 
 impl Secret {
-    /// The text itself, for the request that needs it and for nothing that is printed.
+    /// Returns the token. Never print it.
     pub fn expose(&self) -> &str {
         &self.0
     }

@@ -1,6 +1,6 @@
-//! The plugin's folder: `plugin.yaml`, and the program beside it.
+//! Writes the plugin's folder, which holds `plugin.yaml` and the program.
 //!
-//! `helm plugin install` cannot create it: that links to a source folder, which would have to stay, and
+//! `helm plugin install` is not used: it links to a source folder that would have to remain, and it
 //! ignores `HELM_PLUGINS`.
 
 use std::{
@@ -14,11 +14,11 @@ use super::helm::Helm;
 const NAME: &str = "belay";
 const MANIFEST: &str = "plugin.yaml";
 
-/// The first line of a manifest that may be replaced.
+/// The first line of a manifest that belay wrote and may therefore replace.
 const MARK: &str = "# Written by `belay install-plugin`.\n";
 
-/// `plugin.yaml` of a plugin that has the program in its own folder. An absolute path would not do:
-/// Helm splits a command at blanks.
+/// Returns a `plugin.yaml` that runs the program from the plugin's folder. An absolute path would
+/// not work, because Helm splits the command at spaces.
 pub fn manifest() -> String {
     include_str!("../../../plugins/helm/plugin.yaml")
         .split_inclusive('\n')
@@ -46,15 +46,15 @@ pub(super) fn install(helm: &Helm, program: &Path) -> Result<PathBuf, String> {
     }
     let filled = fill(&folder, program);
     if filled.is_err() && is_new {
-        // The first error is the one to report.
+        // Report the original error, not a failed cleanup.
         let _ = fs::remove_dir_all(&folder);
     }
     filled.map_err(failed)?;
     Ok(folder)
 }
 
-/// The folder of an earlier run. Any other plugin of this name is an error, whatever its folder is called:
-/// Helm refuses two.
+/// Finds the folder of an earlier installation. Fails if any folder holds another plugin with this
+/// name, because Helm rejects duplicates.
 fn installed(helm: &Helm) -> Result<Option<PathBuf>, String> {
     let mut own = None;
     for plugins in &helm.plugins {
@@ -86,22 +86,22 @@ fn if_present<T>(path: &Path, read: io::Result<T>) -> Result<Option<T>, String> 
     })
 }
 
-/// The manifest comes last: until then Helm sees no plugin.
+/// Writes the manifest last, so that Helm never sees an incomplete plugin.
 fn fill(folder: &Path, program: &Path) -> io::Result<()> {
     let link = folder.join(NAME).with_extension(env::consts::EXE_EXTENSION);
-    // The program may have been started through that very link.
+    // The program may have been started through this same link.
     let program = program.canonicalize()?;
     if !link.canonicalize().is_ok_and(|target| target == program) {
         #[cfg(unix)]
         replace(&link, |new| std::os::unix::fs::symlink(&program, new))?;
-        // Links need a privilege on Windows.
+        // Creating symlinks requires a privilege on Windows.
         #[cfg(not(unix))]
         replace(&link, |new| fs::copy(&program, new).map(drop))?;
     }
     replace(&folder.join(MANIFEST), |new| fs::write(new, format!("{MARK}{}", manifest())))
 }
 
-/// A Helm that runs meanwhile sees the old file or the new one.
+/// Replaces a file atomically, in case Helm is running.
 fn replace(file: &Path, create: impl FnOnce(&Path) -> io::Result<()>) -> io::Result<()> {
     let new = file.with_extension(format!("{}.new", std::process::id()));
     create(&new).and_then(|()| fs::rename(&new, file)).inspect_err(|_| drop(fs::remove_file(&new)))

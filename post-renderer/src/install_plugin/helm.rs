@@ -6,17 +6,16 @@ use std::{
     process::Command,
 };
 
-/// An installed Helm.
 #[derive(Debug)]
 pub(super) struct Helm {
     pub(super) program: PathBuf,
-    /// Where it looks for plugins.
+    /// The folders in `HELM_PLUGINS`.
     pub(super) plugins: Vec<PathBuf>,
     major: u32,
 }
 
 impl Helm {
-    /// The Helms on `PATH` under their usual names: at least one.
+    /// Finds Helm on `PATH` under its usual names. Fails if there is none.
     pub(super) fn on_path() -> Result<Vec<Self>, String> {
         let (mut found, mut failure) = (Vec::new(), None);
         for name in ["helm", "helm4", "helm3"] {
@@ -27,7 +26,7 @@ impl Helm {
             }
         }
         match failure {
-            // The one that failed may be the Helm 4.
+            // The one that failed might be Helm 4.
             Some(error) if !found.iter().any(Self::needs_plugin) => Err(error.to_string()),
             _ if found.is_empty() => {
                 Err("there is no helm on PATH; install Helm, or name it with --helm".to_owned())

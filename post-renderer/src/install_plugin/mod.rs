@@ -1,4 +1,5 @@
-//! `belay install-plugin`: registers this program with Helm 4, which takes only plugins as post-renderers.
+//! `belay install-plugin` registers this program with Helm 4, which only accepts plugins as
+//! post-renderers.
 
 mod folder;
 mod helm;
@@ -31,15 +32,15 @@ pub struct Cli {
     helm: Option<PathBuf>,
 }
 
-/// Whether the command line asks for this. Never under Helm, which would take the output for manifests.
+/// Whether the command line is `belay install-plugin`. Always false under Helm, which would treat
+/// the output as manifests.
 pub fn is_requested() -> bool {
     env::args_os().nth(1).is_some_and(|word| word == "install-plugin")
         && !matches!(parent::look(), Parent::Helm(_))
 }
 
-/// Runs with the process's arguments and environment.
 pub fn main() -> ExitCode {
-    // A closed stream does not change what was installed, so errors of printing are ignored.
+    // Ignore errors from printing: a closed stream does not change what was installed.
     match run(Cli::parse_from(env::args_os().skip(1))) {
         Ok(()) => Exit::Done.into(),
         Err(why) => {

@@ -1,10 +1,8 @@
-//! Where Helm is about to apply the manifests: which cluster, as whom, which namespace, which
-//! release.
+//! Works out where Helm will apply the manifests: the cluster, user, namespace and release.
 //!
-//! Looking in the wrong place is the worst that can happen: the object is not found, that looks like
-//! a first install, and Helm resets the image. So whatever contradicts Helm's own command line is an
-//! error, and where nothing tells the place, it is one too. Pure: what the options, the environment
-//! and the parent process say comes in as values.
+//! Reading from the wrong place is the worst failure: the object is not found, the run looks like a
+//! first install, and Helm resets the image. So it is an error if a setting contradicts Helm's
+//! command line, or if no source gives the place. This module does no I/O.
 
 mod options;
 mod resolve;
@@ -15,20 +13,18 @@ pub use self::options::Options;
 use crate::helm::{Environment, Parent, Secret};
 use resolve::{Sources, agreed};
 
-/// Where a value comes from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Source {
-    /// An option of belay's, by its long name.
+    /// One of belay's options, by its long name.
     Belay(&'static str),
-    /// The variable that stands for such an option.
+    /// The environment variable for that option.
     BelayVariable(&'static str),
-    /// A variable that Helm reads.
+    /// One of Helm's environment variables.
     HelmVariable(&'static str),
-    /// Helm's own command line.
     HelmCommandLine,
-    /// Nothing was said, so Helm's own default holds.
+    /// The setting is unset, so Helm's default applies.
     HelmDefault,
-    /// The live objects agree on it.
+    /// All live objects have this value.
     LiveObjects,
 }
 
@@ -47,17 +43,13 @@ impl fmt::Display for Source {
     }
 }
 
-/// A value, and where it comes from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sourced<T> {
-    /// The value.
     pub value: T,
-    /// Where it comes from.
     pub from: Source,
 }
 
 impl<T> Sourced<T> {
-    /// A value of that source.
     pub fn new(value: T, from: Source) -> Self {
         Self { value, from }
     }
@@ -67,81 +59,68 @@ impl<T> Sourced<T> {
     }
 }
 
-/// What decides which API server is asked, and as whom. `None`: as the kubeconfig says.
+/// The settings that select the API server and the user. `None` leaves a setting to the kubeconfig.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Access {
-    /// The one kubeconfig file; `None`: those of `KUBECONFIG`, else the one in the home folder.
+    /// `None` means the files in `KUBECONFIG`, or else the one in the home folder.
     pub kubeconfig: Option<Sourced<PathBuf>>,
-    /// The context; `None`: the current one.
+    /// `None` means the current context.
     pub context: Option<Sourced<String>>,
-    /// The API server's URL.
     pub server: Option<Sourced<String>>,
-    /// A bearer token.
     pub token: Option<Sourced<Secret>>,
-    /// The file with the server's certificate authority.
     pub ca_file: Option<Sourced<PathBuf>>,
-    /// The user to act as.
     pub as_user: Option<Sourced<String>>,
-    /// The groups to act as.
     pub as_groups: Option<Sourced<Vec<String>>>,
-    /// The name that the server's certificate must carry.
     pub tls_server_name: Option<Sourced<String>>,
-    /// Whether the server's certificate is not looked at.
     pub insecure_skip_tls_verify: bool,
 }
 
-/// The place.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Place {
-    /// How the API server is reached.
     pub access: Access,
-    /// How Helm reaches it, where an option of belay's stands in for a default of Helm's: both must
-    /// lead to one server.
+    /// Helm's own settings, if one of belay's options overrides a Helm default. Both must resolve
+    /// to the same server.
     pub helm_access: Option<Access>,
-    /// The namespace for documents that name none; `None`: that of the context.
+    /// The namespace for documents that do not set one. `None` means the context's namespace.
     pub namespace: Option<Sourced<String>>,
-    /// Whether a Helm that says nothing of the namespace is our parent: then an option that names
-    /// another one than the context's is a contradiction.
+    /// Set if belay was given a namespace and the parent Helm was not. The namespace must then be
+    /// the context's.
     pub namespace_must_be_default: bool,
 }
 
-/// Why the place is not known.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum LocateError {
-    /// Two sources differ.
+    /// Two sources disagree about a setting.
     #[error(
         "{what}: {one} says {one_value}, but {other} says {other_value}; belay must look where \
          Helm applies, so make them agree or leave {one} out"
     )]
     Contradiction {
-        /// The setting, in words.
+        /// The setting, as the message names it.
         what: &'static str,
-        /// Whose value was refused.
         one: Source,
-        /// Its value; `[redacted]` for a secret.
+        /// `[redacted]` for a secret.
         one_value: String,
-        /// What it contradicts.
         other: Source,
-        /// The other value.
         other_value: String,
     },
-    /// Nothing tells the setting.
+    /// No source gives the setting.
     #[error("{what} is unknown: {why}; add `{add}` to belay's arguments")]
     Unknown {
-        /// The setting, in words.
         what: &'static str,
-        /// Why nothing tells it.
         why: String,
-        /// The option to add.
+        /// The option that the user should add.
         add: &'static str,
     },
 }
 
-/// Finds the place. `named_by_documents` says that every target names its own namespace.
+/// Works out where Helm applies. `named_by_documents` means that every target sets its own
+/// namespace.
 ///
 /// # Errors
-/// Sources contradict each other, or none tells.
+///
+/// Fails if sources disagree, or if none gives a required setting.
 pub fn locate(
     given: &Options,
     environment: &Environment,
@@ -161,15 +140,15 @@ pub fn locate(
             return Err(LocateError::Unknown { what: "the namespace", why, add });
         }
     }
-    // `--kube-context ''` says that the current one is meant.
+    // `--kube-context ''` selects the current context.
     access.context.take_if(|told| told.value.is_empty());
     let helm_access = helm.and_then(|_| helm_access(&access));
-    // Then Helm says nothing of it, or the two would have been compared.
+    // If the namespace is belay's, Helm has none. Otherwise the two were already compared.
     let ours = namespace.as_ref().is_some_and(Sourced::is_belays);
     Ok(Place { access, helm_access, namespace_must_be_default: helm.is_some() && ours, namespace })
 }
 
-/// The namespace that an option, a variable or Helm's command line names.
+/// Returns the namespace from belay's options, the environment or Helm's command line.
 pub(crate) fn namespace(
     given: &Options,
     environment: &Environment,
@@ -179,7 +158,7 @@ pub(crate) fn namespace(
     sources.get("the namespace", "namespace", "HELM_NAMESPACE", |it| it.namespace.as_ref())
 }
 
-/// The release that an option or Helm's command line names.
+/// Returns the release name from belay's options or Helm's command line.
 pub(crate) fn release(
     given: &Options,
     parent: &Parent,
@@ -189,7 +168,7 @@ pub(crate) fn release(
     agreed("the release", given.sourced("release", given.release.clone()), helms)
 }
 
-/// Why Helm's defaults cannot be assumed, if they cannot.
+/// Returns the reason why Helm's defaults cannot be assumed, if there is one.
 fn silence(parent: &Parent) -> Option<String> {
     Some(match parent {
         Parent::Helm(helm) => {
@@ -203,7 +182,7 @@ fn silence(parent: &Parent) -> Option<String> {
 }
 
 fn access(from: &Sources<'_>) -> Result<Access, LocateError> {
-    // Helm's flag counts, also as `=false`, before the variable.
+    // Helm's flag overrides the variable, even as `=false`.
     let tls_flag = from.helm.filter(|helm| helm.given.contains(&"kube-insecure-skip-tls-verify"));
     let helms_tls = tls_flag.map_or(&from.environment.kube, |helm| &helm.kube);
     Ok(Access {
@@ -243,7 +222,7 @@ fn access(from: &Sources<'_>) -> Result<Access, LocateError> {
     })
 }
 
-/// What Helm uses, where options of belay's replace a default of Helm's and may lead elsewhere.
+/// Returns the settings that Helm uses, if belay's options could select a different server.
 fn helm_access(access: &Access) -> Option<Access> {
     let mut helms = access.clone();
     helms.kubeconfig.take_if(|told| told.is_belays());

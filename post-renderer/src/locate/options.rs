@@ -1,18 +1,16 @@
-//! What belay's own options say.
-
 use crate::{
     helm::KubeFlags,
     locate::{Source, Sourced},
 };
 
-/// The options that name a place.
+/// belay's options that select a cluster, a namespace and a release.
 #[derive(Debug, Clone, Default)]
 pub struct Options {
-    /// Those that Helm has too. Paths are absolute, and an empty context means the current one.
+    /// The options shared with Helm. Paths are absolute, and an empty context means the current
+    /// one.
     pub kube: KubeFlags,
-    /// `--release`
     pub release: Option<String>,
-    /// The long names of the options whose value comes from their variable.
+    /// The long names of the options that were set through environment variables.
     pub variables: Vec<String>,
 }
 

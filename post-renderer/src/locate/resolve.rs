@@ -1,4 +1,4 @@
-//! One setting out of up to three sources.
+//! Resolves one setting from up to three sources.
 
 use std::path::PathBuf;
 
@@ -7,7 +7,7 @@ use crate::{
     locate::{LocateError, Options, Source, Sourced},
 };
 
-/// belay's options, Helm's variables, and Helm's command line if Helm is our parent.
+/// belay's options, Helm's environment variables, and Helm's command line if Helm was found.
 pub(super) struct Sources<'s> {
     pub(super) given: &'s Options,
     pub(super) environment: &'s Environment,
@@ -15,7 +15,7 @@ pub(super) struct Sources<'s> {
 }
 
 impl Sources<'_> {
-    /// The setting that errors call `what`, by the names of its flag and of Helm's variable.
+    /// Resolves the setting with this flag and Helm variable. Errors call it `what`.
     pub(super) fn get<T: Setting>(
         &self,
         what: &'static str,
@@ -26,15 +26,15 @@ impl Sources<'_> {
         let ours = self.given.sourced(flag, field(&self.given.kube).cloned());
         let told = |flags, from| Some(Sourced::new(field(flags)?.clone(), from));
         let variable = told(&self.environment.kube, Source::HelmVariable(variable));
-        // Helm itself is not seen: an option of belay's is the last word.
+        // Without a visible Helm, belay's option wins.
         let Some(helm) = self.helm else { return Ok(ours.or(variable)) };
-        // A flag with an empty value says nothing, but hides the variable.
+        // A flag with an empty value is unset, but still overrides the variable.
         let variable = variable.filter(|_| !helm.given.contains(&flag));
         agreed(what, ours, told(&helm.kube, Source::HelmCommandLine).or(variable))
     }
 }
 
-/// Helm's value, else belay's. They must not differ.
+/// Returns Helm's value, or else belay's. Fails if they differ.
 pub(super) fn agreed<T: Setting>(
     what: &'static str,
     ours: Option<Sourced<T>>,
@@ -52,9 +52,8 @@ pub(super) fn agreed<T: Setting>(
     }
 }
 
-/// The value of a setting.
 pub(super) trait Setting: Clone + PartialEq + std::fmt::Debug {
-    /// As an error shows it.
+    /// Formats the value for an error message.
     fn shown(&self) -> String {
         format!("{self:?}")
     }

@@ -81,8 +81,7 @@ fn the_namespace_is_told_by(
     let parent = helm(|helm| helm.kube.namespace = flag.map(str::to_owned));
     let place = locate(&given, &environment, &parent, false).unwrap();
     assert_eq!(place.namespace, Some(Sourced::new(value.to_owned(), from)));
-    // Helm said nothing of it: then it must be what Helm takes by default, which only the
-    // kubeconfig tells.
+    // If Helm has no namespace, belay's must match Helm's default, which is in the kubeconfig.
     assert_eq!(place.namespace_must_be_default, from == OPTION);
 }
 

@@ -1,4 +1,4 @@
-//! Whether Helm will apply on the client side or on the server side.
+//! Works out whether Helm will use client-side or server-side apply.
 
 use belay_engine::post_render::Apply;
 
@@ -10,13 +10,14 @@ use crate::{
     scan::{FILENAME_ANNOTATION, Manifest},
 };
 
-/// How Helm applies, as far as no cluster need be asked.
+/// Returns the apply method and its source, if they are known without contacting the cluster.
 pub(super) fn stated(
     setting: &Setting,
     manifest: &Manifest<'_>,
 ) -> Result<Option<(Apply, String)>, String> {
-    // Helm 4 marks each document with its template; Helm 3 knows no server-side apply. What
-    // `helm template` printed is marked by neither, so there the release's record has to tell.
+    // Helm 4 annotates each document with its template's name, so input without that annotation is
+    // from Helm 3, which has no server-side apply. But `helm template` output never has it, so
+    // `--explain` needs the release record.
     let is_marked = match &manifest.targets[..] {
         [] => memchr::memmem::find(manifest.input, FILENAME_ANNOTATION.as_bytes()).is_some(),
         targets => targets.iter().any(|target| target.filename.is_some()),
@@ -50,7 +51,7 @@ pub(super) fn stated(
     }
 }
 
-/// How Helm applied last time, by the release's newest record; and where that answer comes from.
+/// Returns the apply method in the release's newest record, and a description of that source.
 pub(super) fn recorded(setting: &Setting, observed: &Observed) -> (Apply, String) {
     match observed.newest_record(setting) {
         Ok((name, apply)) => (apply, format!("the record {name}")),

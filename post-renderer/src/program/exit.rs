@@ -1,23 +1,19 @@
-//! How a run ends: the one table of exit codes, from which the reference is generated too.
+//! Exit codes. The reference is generated from this table.
 
 use std::process::ExitCode;
 
-/// How a run ended. Helm takes anything but [`Done`](Self::Done) for a failure, and applies nothing.
+/// On anything but [`Done`](Self::Done), Helm fails and applies nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
-    /// The output is written.
     Done,
-    /// Refused, failed, or ended from outside.
     Failed,
-    /// Wrong usage.
     Usage,
 }
 
 impl Exit {
-    /// All of them, in the order of their numbers.
+    /// In the order of their codes.
     pub const ALL: [Self; 3] = [Self::Done, Self::Failed, Self::Usage];
 
-    /// The number.
     pub const fn code(self) -> u8 {
         match self {
             Self::Done => 0,
@@ -26,7 +22,7 @@ impl Exit {
         }
     }
 
-    /// What it means, in words of the reference.
+    /// The description in the reference.
     pub const fn describe(self) -> &'static str {
         match self {
             Self::Done => "the manifests are written; with `--explain`, the report",

@@ -1,4 +1,4 @@
-//! The fields beside a workload's image: reads what their rules need, and asks the engine.
+//! Handles fields other than a workload's image: reads what their rules need, and calls the engine.
 
 use std::collections::BTreeMap;
 
@@ -23,10 +23,10 @@ use crate::{
     splice::{Action, Edit},
 };
 
-/// A verdict, and where its field stands.
+/// A verdict and the location of its field.
 #[derive(Clone)]
 pub(super) struct Decided {
-    /// The document, and the path from its top.
+    /// The document's index, and the path from its root.
     pub(super) at: (usize, FieldPath),
     pub(super) verdict: FieldVerdict,
     pub(super) line: FieldLine,
@@ -54,7 +54,7 @@ impl Decided {
         Self::new(reference, (object.document, object.in_document(&verdict.path)), verdict)
     }
 
-    /// Says that a change of the chart may not arrive.
+    /// Warns that a change in the chart may not be applied.
     pub(super) fn warning(&self) -> Option<String> {
         let (FieldLine { path, kind, name, .. }, why) =
             (&self.line, self.verdict.no_memory.as_ref()?);
@@ -86,19 +86,19 @@ struct Scaled<'m> {
     autoscaler: Search,
 }
 
-/// An object with fields that the chart renders and a kept owner has.
+/// An object in which a rendered field is owned by a manager that `--keep-owner` selects.
 struct Shared<'m> {
     object: &'m Object,
-    /// Where to send a dry run, if one can find anything.
+    /// The API path for a dry run, if one could find a conflict.
     path: Option<&'m str>,
     comparison: Comparison,
     conflicts: Option<Vec<ReportedConflict>>,
 }
 
-/// All that was read for the rules.
+/// Everything that was read for the rules.
 #[derive(Default)]
 pub(super) struct Facts<'m> {
-    /// Decided at once: how Helm applies makes no difference to them.
+    /// Already decided, since these do not depend on how Helm applies.
     jobs: Vec<Decided>,
     scaled: Vec<Scaled<'m>>,
     shared: Vec<Shared<'m>>,
@@ -106,7 +106,7 @@ pub(super) struct Facts<'m> {
 }
 
 impl<'m> Facts<'m> {
-    /// Reads what the rules of `--fields` need, and no more.
+    /// Reads only what the rules selected by `--fields` need.
     pub(super) fn read(
         setting: &Setting,
         manifest: &'m Manifest<'_>,
@@ -233,12 +233,12 @@ impl<'m> Facts<'m> {
         Ok(())
     }
 
-    /// Whether the rule for any field has work, which depends on how Helm applies.
+    /// Whether `--fields all` has anything to decide. If so, the apply method must be known.
     pub(super) fn has_shared_fields(&self) -> bool {
         !self.shared.is_empty()
     }
 
-    /// At most one verdict for each field. The rule for any field comes last.
+    /// Returns at most one verdict per field. The rule of `--fields all` runs last.
     pub(super) fn decide(
         &self,
         setting: &Setting,
@@ -271,7 +271,7 @@ impl<'m> Facts<'m> {
     }
 }
 
-/// An object with nothing but what names it.
+/// Builds an object that has only its type, namespace and name.
 fn named(Reference { api_version, kind, namespace, name }: Reference<'_>) -> Value {
     json!({ "apiVersion": api_version, "kind": kind, "metadata": { "namespace": namespace, "name": name } })
 }

@@ -1,5 +1,5 @@
-//! Ends a run on a signal, at the deadline, or when its parent is gone. Helm waits for a post-renderer
-//! without limit, and leaves it running when Helm itself is killed.
+//! Aborts the run on a signal, at the timeout, or when the parent exits. Helm waits for a
+//! post-renderer indefinitely, and leaves it running if Helm itself is killed.
 
 use std::{
     ffi::c_int,
@@ -25,7 +25,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// These end the run with [`Exit::Failed`].
 const STOP_SIGNALS: [c_int; 2] = [signal::SIGINT, signal::SIGTERM];
 
-/// These kill the process as usual, once the failure is reported.
+/// These kill the process as usual, after the failure is reported.
 #[cfg(unix)]
 const FATAL_SIGNALS: &[c_int] = &[
     signal::SIGHUP,
@@ -47,7 +47,7 @@ impl Signals {
         let signals = Self::default();
         for &signal in FATAL_SIGNALS.iter().chain(&STOP_SIGNALS) {
             let number = usize::try_from(signal).unwrap_or_default();
-            // Without the handler the signal still ends the process.
+            // If registration fails, the signal still terminates the process.
             let _ = signal_hook::flag::register_usize(signal, Arc::clone(&signals.0), number);
         }
         signals
@@ -58,7 +58,7 @@ impl Signals {
     }
 }
 
-/// A thread that can end the process, because the run may block in a read or a write for ever.
+/// A thread that can exit the process, since the main thread may block forever on a read or write.
 #[derive(Debug)]
 pub(super) struct Guard {
     running: mpsc::Sender<()>,
@@ -92,7 +92,7 @@ impl Guard {
         Self { running, thread }
     }
 
-    /// Does not return if the guard has begun to end the process, so only one thread reports.
+    /// Never returns if the guard is already exiting the process, so only one thread reports.
     pub(super) fn stop(self) {
         drop(self.running);
         let _ = self.thread.join();

@@ -1,10 +1,10 @@
-//! Standard input, whole and bounded.
+//! Reads standard input, up to a size limit.
 
 use std::io::Read;
 
 use crate::MAX_INPUT;
 
-/// Reads everything; more than [`MAX_INPUT`] is an error.
+/// Reads to the end. Fails if there is more than [`MAX_INPUT`].
 pub(super) fn read(from: impl Read) -> Result<Vec<u8>, String> {
     let mut input = Vec::new();
     let limit = u64::try_from(MAX_INPUT).unwrap_or(u64::MAX).saturating_add(1);

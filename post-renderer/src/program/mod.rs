@@ -28,7 +28,7 @@ use crate::{
     report::Report,
 };
 
-/// What a run knows before it reads its input.
+/// Everything that is known before the input is read.
 #[derive(Debug)]
 pub(crate) struct Setting {
     cli: Cli,
@@ -37,7 +37,6 @@ pub(crate) struct Setting {
     reporter: Reporter,
 }
 
-/// Runs with the process's arguments, environment, parent and standard streams.
 pub fn main() -> ExitCode {
     let (parent_id, signals) = (parent::id(), Signals::catch());
     let environment = environment::read(&|name| env::var(name).ok());
@@ -67,7 +66,7 @@ pub fn main() -> ExitCode {
     Exit::Done.into()
 }
 
-/// Prints the help, the version, or why the options are refused.
+/// Prints the help, the version, or a usage error.
 fn usage(error: &clap::Error, under_helm: bool) -> Exit {
     let mut exit = Exit::Done;
     if error.use_stderr() {
@@ -82,7 +81,7 @@ fn usage(error: &clap::Error, under_helm: bool) -> Exit {
 }
 
 fn run(setting: &Setting, report: &mut Report) -> Result<(), String> {
-    // A script under Helm 3 may send the report elsewhere.
+    // Under Helm 3, a wrapper script may redirect the report, so `--explain` is allowed there.
     let is_direct = setting.parent.helm().is_some_and(|helm| !helm.behind_script);
     if setting.cli.explain && (is_direct || setting.environment.plugin_name.is_some()) {
         return Err("--explain writes no manifests, and Helm would take the report for them; run \

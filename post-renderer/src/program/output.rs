@@ -1,7 +1,7 @@
-//! Standard output: the manifests, or a line that no YAML parser accepts.
+//! Writes the manifests to standard output or, on failure, a line that no YAML parser accepts.
 //!
-//! A script such as `cat | belay | cat` loses the exit code. If a failure left the output empty or cut
-//! short, Helm would take it for the chart and delete every object that it lacks.
+//! A script such as `cat | belay | cat` loses the exit code. If a failure left the output empty or
+//! truncated, Helm would accept it and delete every object missing from it.
 
 use std::{
     io::{self, Write as _},
@@ -17,10 +17,10 @@ use std::{
 pub const FAILURE_LINE: &str =
     "@belay failed. This line is not YAML, so that Helm stops. The report of belay says why.\n";
 
-/// The most bytes that are still written after a failure.
+/// At most this many more bytes of the manifests are written after a failure.
 const CHUNK: usize = 64 << 10;
 
-/// How long a failure waits for a reader that has stopped reading.
+/// How long to wait for a stalled reader to accept the failure line.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
 
 static FAILED: AtomicBool = AtomicBool::new(false);
@@ -40,12 +40,12 @@ pub(super) fn write(manifests: &[u8]) -> io::Result<()> {
     })
 }
 
-/// Ends the output with [`FAILURE_LINE`], once.
+/// Ends the output with [`FAILURE_LINE`]. Later calls do nothing.
 pub(super) fn write_failure() {
     fn write_line() {
         let mut stdout = io::stdout().lock();
         let start = if IN_A_LINE.load(SeqCst) { "\n" } else { "" };
-        // A reader that is gone cannot be misled.
+        // Ignore errors: a reader that has exited cannot be misled.
         let _ = write!(stdout, "{start}{FAILURE_LINE}").and_then(|()| stdout.flush());
     }
     if FAILED.swap(true, SeqCst) {
@@ -63,7 +63,7 @@ pub(super) fn write_failure() {
     }
 }
 
-/// Makes room in a full pipe, so that a slow reader still finds the line after `belay` has exited.
+/// Enlarges a full pipe, so that a slow reader still gets the line after `belay` exits.
 #[cfg(target_os = "linux")]
 fn grow_pipe() {
     use rustix::pipe::{fcntl_getpipe_size, fcntl_setpipe_size};

@@ -1,4 +1,4 @@
-//! Tells how a run ended: in the report file, on standard error, and on the terminal.
+//! Reports the outcome in the report file, on standard error, and on the terminal.
 
 use std::{
     env, fs,
@@ -23,7 +23,7 @@ use crate::{
 pub(super) struct Reporter {
     log_file: Option<PathBuf>,
     format: Format,
-    /// False only for `--explain` outside Helm, where nobody takes the output for manifests.
+    /// False only for `--explain` outside Helm, where nothing treats the output as manifests.
     writes_manifests: bool,
     quiet: bool,
     progress: Arc<Mutex<Report>>,
@@ -42,7 +42,7 @@ impl Reporter {
         }
     }
 
-    /// Saves what is known before the run waits, in case it is interrupted.
+    /// Saves the report so far, in case the run is aborted while it waits.
     pub(super) fn save_progress(&self, report: &Report) {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner).clone_from(report);
     }
@@ -51,7 +51,7 @@ impl Reporter {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Makes a panic a failure like any other, but for its exit code.
+    /// Reports a panic like any other failure. Only the exit code differs.
     pub(super) fn catch_panics(&self) {
         let (reporter, default) = (self.clone(), panic::take_hook());
         panic::set_hook(Box::new(move |info| {
@@ -70,7 +70,8 @@ impl Reporter {
         text
     }
 
-    /// Reports a failure everywhere. The error comes last, because Helm 3 shows the end best.
+    /// Reports a failure on all outputs. The error comes last, because Helm 3 shows the end most
+    /// visibly.
     pub(super) fn fail(&self, report: Report, why: String) {
         let error = self.fail_without_stderr(&report, why);
         let shown = match self.format {
@@ -86,7 +87,7 @@ impl Reporter {
         let _ = io::stderr().write_all(shown.as_bytes());
     }
 
-    /// Returns the error with the place of the report.
+    /// Returns the error with the report's path appended.
     pub(super) fn fail_without_stderr(&self, report: &Report, why: String) -> String {
         if self.writes_manifests {
             output::write_failure();
@@ -111,7 +112,8 @@ impl Reporter {
         }
     }
 
-    /// Helm 4 hides a post-renderer's standard error, and Helm 3 shows it only after a failure.
+    /// Writes to the terminal directly. Helm 4 hides a post-renderer's standard error, and Helm 3
+    /// shows it only after a failure.
     fn tell_terminal(&self, line: &str) {
         if self.quiet || io::stderr().is_terminal() {
             return;
@@ -129,7 +131,8 @@ mod tests {
 
     use super::*;
 
-    /// No input makes `belay` panic, so this test runs itself again and panics there.
+    /// No input makes `belay` panic, so this test starts itself as a child process and panics
+    /// there.
     #[test]
     fn a_panic_ends_the_output_with_the_failure_line() {
         const LOG_FILE: &str = "PANIC_TEST_LOG_FILE";

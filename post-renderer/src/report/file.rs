@@ -1,18 +1,18 @@
-//! Where the report of the last run is kept: Helm swallows what a post-renderer prints.
+//! Saves the last run's report to a file, because Helm hides what a post-renderer prints.
 
 use std::{
     fs, io,
     path::{Path, PathBuf},
 };
 
-/// The file of the report unless `--log-file` names one: below `$XDG_STATE_HOME`, else
-/// `~/.local/state`; on Windows below `%LOCALAPPDATA%`. `None` where there is no such folder.
+/// Returns the report's path when `--log-file` is not set: under `$XDG_STATE_HOME` or
+/// `~/.local/state`, or `%LOCALAPPDATA%` on Windows. `None` if those variables are unset.
 pub fn default_path(variable: impl Fn(&str) -> Option<PathBuf>) -> Option<PathBuf> {
     let absolute = |path: PathBuf| path.is_absolute().then_some(path);
     let state = if cfg!(windows) {
         variable("LOCALAPPDATA")
     } else {
-        // The XDG specification: a relative path is not valid.
+        // The XDG specification says to ignore a relative path.
         variable("XDG_STATE_HOME")
             .and_then(absolute)
             .or_else(|| Some(variable("HOME").and_then(absolute)?.join(".local/state")))
@@ -20,17 +20,16 @@ pub fn default_path(variable: impl Fn(&str) -> Option<PathBuf>) -> Option<PathBu
     Some(state?.join("belay").join("last-run.log"))
 }
 
-/// Replaces the report; readable by its owner alone. Whoever reads it meanwhile finds a whole one, or
-/// for a moment none.
+/// Replaces the report with a file that only its owner can read. A concurrent reader sees a
+/// complete report or, briefly, none.
 ///
-/// # Errors
-/// The file cannot be written; never a reason to fail a run.
+/// An error here must not fail the run.
 pub fn write(path: &Path, text: &str) -> io::Result<()> {
     if let Ok(known) = fs::symlink_metadata(path) {
         if misleads(path) {
             return Err(io::Error::other("it is a pipe, or standard output"));
         }
-        // Something that is no regular file (a terminal) is written to, not replaced.
+        // Write to a special file, such as a terminal, instead of replacing it.
         if !known.is_file() {
             return fs::write(path, text);
         }
@@ -41,19 +40,19 @@ pub fn write(path: &Path, text: &str) -> io::Result<()> {
     name.push(format!(".{}", std::process::id()));
     let beside = path.with_file_name(name);
     let written = write_private(&beside, text).and_then(|()| {
-        // Some file systems write a file to the disk when it is renamed over another one, which
-        // takes as long as all the rest; a report is not worth it.
+        // Some file systems flush a file that is renamed over another, which would take as long as
+        // the rest of the run.
         let _ = fs::remove_file(path);
         fs::rename(&beside, path)
     });
     if written.is_err() {
-        // What is left of the attempt; the first error is the one to tell.
+        // Clean up, but report the original error.
         let _ = fs::remove_file(&beside);
     }
     written
 }
 
-/// Whether a report there would end up among the manifests, or wait for a reader for ever.
+/// Whether writing to `path` would mix the report into the manifests, or block on a pipe.
 #[cfg(unix)]
 fn misleads(path: &Path) -> bool {
     use std::os::{

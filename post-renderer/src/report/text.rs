@@ -1,5 +1,3 @@
-//! The report as lines of text.
-
 use std::fmt::Write as _;
 
 use belay_engine::post_render::one_line;

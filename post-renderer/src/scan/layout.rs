@@ -1,4 +1,4 @@
-//! How a field is written: the spans that an edit needs, and what makes it hard.
+//! The source layout of a field: the spans that an edit needs, and any obstacle to editing.
 
 use std::ops::Range;
 
@@ -24,16 +24,16 @@ pub enum Form {
     Empty,
     /// A mapping or sequence.
     Collection,
-    /// A scalar with a tag that makes it no string.
+    /// A scalar whose tag makes it something other than a string.
     Unusable,
 }
 
 /// Why a field cannot be edited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Hindrance {
-    /// Where, as an offset into the input.
+    /// An offset into the input.
     pub at: usize,
-    /// What, as part of a sentence.
+    /// The reason, as part of a sentence.
     pub what: &'static str,
 }
 
@@ -41,51 +41,51 @@ pub struct Hindrance {
 #[derive(Debug, Clone)]
 pub(crate) struct Entry {
     pub(crate) key: Range<usize>,
-    /// Exact for scalars, aliases and flow collections, but for block scalars: there the end may
-    /// be in the indentation of the next line.
+    /// Exact for aliases, flow collections and scalars, except that a block scalar's span may end
+    /// in the next line's indentation.
     pub(crate) value: Range<usize>,
     pub(crate) form: Form,
-    /// 0: none. That of the alias, where the value is one.
+    /// The value's anchor or, for an alias, the anchor it refers to. 0 means none.
     pub(crate) anchor: AnchorId,
-    /// How many aliases in the document read that anchor.
+    /// How many aliases in the document refer to that anchor.
     pub(crate) uses: usize,
-    /// As decoded; `None` for null and for what is no scalar. Aliases are followed.
+    /// The decoded scalar, following aliases. `None` for null and for collections.
     pub(crate) text: Option<String>,
 }
 
-/// Where a merge key brings the field from.
+/// The merge key that supplies the field.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Merge {
-    /// Which entry, the last if there are several.
+    /// The index of the merge key's entry. The last one, if several supply the field.
     pub(crate) entry: usize,
     pub(crate) text: Option<String>,
 }
 
-/// A field in its mapping, as it is written.
+/// The source layout of a field and of the mapping that contains it.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Layout {
-    /// Where the mapping starts.
+    /// The offset of the mapping.
     pub(crate) at: usize,
     pub(crate) flow: bool,
     pub(crate) entries: Vec<Entry>,
-    /// Which entries have the field's key, in order.
+    /// The indices of the entries with the field's key, in order.
     pub(crate) own: Vec<usize>,
     pub(crate) merge: Option<Merge>,
     pub(crate) hindrance: Option<Hindrance>,
 }
 
 impl Layout {
-    /// The entry whose value counts: the last.
+    /// Returns the effective entry, which is the last with the field's key.
     pub(crate) fn entry(&self) -> Option<&Entry> {
         self.own.last().and_then(|&index| self.entries.get(index))
     }
 
-    /// Whether the field is written, be it empty, or comes from a merge key.
+    /// Whether the field has an entry, even an empty one, or comes from a merge key.
     pub(crate) fn is_present(&self) -> bool {
         !self.own.is_empty() || self.merge.is_some()
     }
 
-    /// The scalar that a Go reader sees.
+    /// Returns the scalar as a Go parser would see it.
     pub(crate) fn text(&self) -> Option<&str> {
         match self.entry() {
             Some(entry) => entry.text.as_deref(),
@@ -96,7 +96,7 @@ impl Layout {
 
 const NULLS: [&str; 5] = ["", "~", "null", "Null", "NULL"];
 
-/// The text of a scalar; `None` for null and for collections.
+/// Returns the text of a scalar, or `None` for null and for collections.
 pub(crate) fn text_of<'n>(node: &'n Node<'_>) -> Option<&'n str> {
     match &node.kind {
         Kind::Scalar { text, style: ScalarStyle::Plain, tag }
@@ -132,7 +132,6 @@ pub(crate) fn form_of(node: &Node<'_>) -> Form {
     }
 }
 
-/// The entries of a mapping, in order.
 pub(crate) fn entries_of(tree: &Tree<'_>, pairs: &[(NodeId, NodeId)]) -> Vec<Entry> {
     let entry = |&(key, value): &(NodeId, NodeId)| {
         let node = &tree.nodes[value];

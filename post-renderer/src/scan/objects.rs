@@ -1,4 +1,4 @@
-//! Whole objects of a stream, for the rules that need more than a workload's containers.
+//! Parses whole objects, for the rules that need more than a workload's containers.
 
 use belay_connect::{
     dialect::{Keep, respelled},
@@ -12,16 +12,17 @@ use crate::scan::{FILENAME_ANNOTATION, Manifest, field::index, libyaml};
 /// An object of any kind.
 #[derive(Debug, Clone)]
 pub struct Object {
-    /// Which document it stands in.
+    /// The document's index.
     pub document: usize,
-    /// Its content, as Helm will apply it.
+    /// The content, as Helm will apply it.
     pub value: Value,
-    /// The way to it through Lists.
+    /// The path to the object through any enclosing Lists.
     root: FieldPath,
 }
 
 impl Object {
-    /// A path within the object as one from the top of its document, with positions for list keys.
+    /// Converts a path within the object to a path from its document's root, replacing list keys
+    /// with indices.
     pub fn in_document(&self, path: &FieldPath) -> FieldPath {
         let mut value = &self.value;
         path.elements().iter().fold(self.root.clone(), |path, element| {
@@ -34,7 +35,8 @@ impl Object {
 }
 
 impl Manifest<'_> {
-    /// The objects of the documents whose bytes are `wanted`, and why some cannot be read.
+    /// Parses the documents whose bytes `wanted` accepts. Returns their objects, and an error for
+    /// each unreadable document.
     pub fn objects(&self, wanted: impl Fn(&[u8]) -> bool) -> (Vec<Object>, Vec<String>) {
         let (mut objects, mut unreadable) = (Vec::new(), Vec::new());
         for (index, document) in self.documents.iter().enumerate() {

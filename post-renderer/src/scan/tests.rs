@@ -1,4 +1,4 @@
-//! What is read of a manifest, and what is refused.
+//! Tests which manifests the scanner reads and which it rejects.
 
 use std::error::Error;
 
@@ -40,8 +40,7 @@ fn error(input: &[u8]) -> String {
     format!("{error}{}", cause.unwrap_or_default())
 }
 
-/// A Deployment, in flow style on one line, with this text between the braces of its first
-/// container.
+/// Returns a one-line Deployment in flow style, with `text` inside its first container's braces.
 fn with_container(text: &str) -> String {
     format!(
         "{{apiVersion: apps/v1, kind: Deployment, spec: {{template: {{spec: {{containers: \
@@ -204,7 +203,7 @@ fn nesting_is_limited(#[case] depth: usize, #[case] fits: bool) {
 
 #[test]
 fn aliases_are_never_expanded() {
-    // Each level merges the one before ten times: 10 to the 11th visits, if all were made.
+    // Each level merges the previous one ten times, so full expansion would take 10^11 visits.
     let mut input = "m0: &m0 {a: 1}\n".to_owned();
     for level in 1..12 {
         let ten = vec![format!("*m{}", level - 1); 10].join(", ");

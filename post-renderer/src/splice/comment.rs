@@ -5,14 +5,14 @@ use crate::{
     split::{Document, split},
 };
 
-/// Writes each line into the document of that index, below the comments that it starts with. Helm 4
-/// keeps comments there, and helm-diff still finds Helm's `# Source:` line first.
+/// Inserts each line into the document with that index, below its leading comments. Helm 4 keeps
+/// comments there, and helm-diff still finds Helm's `# Source:` line first.
 pub fn add_comments(input: &[u8], lines: &[(usize, String)]) -> Vec<u8> {
     let documents = split(input);
     let change = |(index, line): &(usize, String)| {
         let at = content_start(input, documents.get(*index)?);
         let end = text::line_break(input, at);
-        // The content may follow the separator on its line.
+        // The content may be on the same line as the separator.
         let follows_separator = input[..at].trim_ascii_end().ends_with(b"---")
             && !matches!(input[..at].last(), Some(b'\n' | b'\r'));
         let start = if follows_separator { end } else { "" };

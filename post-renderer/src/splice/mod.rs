@@ -1,7 +1,7 @@
-//! Edits the bytes of the named fields and no others.
+//! Edits the bytes of the given fields and nothing else.
 //!
-//! Nothing is serialised: each edit is a few replaced byte ranges. What comes out is to be checked
-//! with [`crate::verify`] before it is written anywhere.
+//! Nothing is serialized again: each edit replaces a few byte ranges. Check the result with
+//! [`crate::verify`] before writing it.
 
 mod comment;
 mod preserve;
@@ -22,34 +22,31 @@ use serde_json::Value;
 pub use self::comment::add_comments;
 use crate::scan::{Entry, Field, Form, Hindrance, Layout, Manifest, Position};
 
-/// What to do with a field, and its live value.
+/// What to do with a field. Both variants carry the live value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action<V = Value> {
     /// Write the live value.
     Preserve(V),
-    /// Take the field out; where that cannot be done cleanly, write the live value.
+    /// Remove the field. If that cannot be done cleanly, write the live value.
     Strip(V),
 }
 
 impl<V> Action<V> {
-    /// The live value.
     pub fn value(&self) -> &V {
         let (Self::Preserve(value) | Self::Strip(value)) = self;
         value
     }
 }
 
-/// An edit of one field.
 #[derive(Debug, Clone)]
 pub struct Edit {
-    /// The field, of the manifest that is edited.
+    /// Must come from the manifest that is being edited.
     pub field: Field,
-    /// What to do.
     pub action: Action,
 }
 
 impl Edit {
-    /// An edit of the image of a container, by its place in [`Manifest::targets`].
+    /// Builds an image edit. `target` is an index into [`Manifest::targets`].
     pub fn image(
         manifest: &Manifest<'_>,
         target: usize,
@@ -73,56 +70,45 @@ impl Edit {
     }
 }
 
-/// What became of an edit.
+/// The result of an edit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// The live value is written.
     Preserved,
-    /// The field is gone.
     Stripped,
-    /// The field could not be taken out, so the live value is written; why, as part of a sentence.
+    /// The field could not be removed, so the live value was written. Holds the reason, as part of
+    /// a sentence.
     PreservedInstead(&'static str),
-    /// There was nothing to change: the live value is there already, or the field stays absent.
+    /// The field already has the live value, or stays absent.
     Unchanged,
 }
 
-/// Edited bytes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Spliced<'a> {
-    /// Borrowed where nothing changed.
+    /// Borrowed if nothing changed.
     pub bytes: Cow<'a, [u8]>,
-    /// One for each edit, in their order.
+    /// One per edit, in order.
     pub outcomes: Vec<Outcome>,
 }
 
-/// An edit that cannot be made.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum SpliceError {
-    /// The way the manifest is written rules the edit out.
+    /// The manifest is written in a way that prevents the edit.
     #[error("edit {subject} at {position}: {what}")]
     Impossible {
-        /// The field.
         subject: String,
-        /// Where the hindrance is, in the whole input.
+        /// Relative to the whole input.
         position: Position,
-        /// The hindrance.
         what: &'static str,
     },
-    /// The live image is empty or has characters that no image has.
+    /// The live image is empty or contains invalid characters.
     #[error("edit {subject}: the live image {image:?} is no image reference")]
-    Unwritable {
-        /// The field.
-        subject: String,
-        /// The live image.
-        image: String,
-    },
-    /// Two edits name one field.
+    Unwritable { subject: String, image: String },
     #[error("edit {0}: it is named twice")]
     Twice(String),
 }
 
-/// A replaced range of the input.
+/// A replacement for a range of the input.
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Change {
     range: Range<usize>,
@@ -135,18 +121,18 @@ impl Change {
     }
 }
 
-/// An anchor of a document, and how many of its aliases are replaced.
+/// For each document and anchor, how many of its aliases are replaced.
 type Replaced = BTreeMap<(usize, usize), usize>;
 
-/// By the start of a mapping: the entries that go, and the changes for all of them. Commas and dashes
-/// depend on which entries stay.
+/// For each mapping, by offset: the entries to remove, and the combined changes. They are computed
+/// together because commas and dashes depend on which entries remain.
 type Strips = BTreeMap<usize, (Vec<usize>, Vec<Change>)>;
 
-/// Applies `edits` to the manifest. Without any, or where none changes anything, the bytes are
-/// those of the input.
+/// Applies `edits` to the manifest. If nothing changes, the result borrows the input.
 ///
 /// # Errors
-/// An edit is impossible; nothing is edited then.
+///
+/// Fails if any edit is impossible.
 pub fn apply<'a>(manifest: &Manifest<'a>, edits: &[Edit]) -> Result<Spliced<'a>, SpliceError> {
     let replaced = replaced_aliases(edits)?;
     let mut strips = Strips::new();
@@ -178,7 +164,8 @@ pub fn apply<'a>(manifest: &Manifest<'a>, edits: &[Edit]) -> Result<Spliced<'a>,
     Ok(Spliced { bytes, outcomes })
 }
 
-/// Counts the aliases that the edits replace: an anchor that only these read may be edited.
+/// Counts the aliases that the edits replace. An anchored value may be edited if all its aliases
+/// are replaced too.
 fn replaced_aliases(edits: &[Edit]) -> Result<Replaced, SpliceError> {
     let mut seen = BTreeSet::new();
     let mut replaced = Replaced::new();
@@ -247,7 +234,7 @@ fn replace(input: &[u8], mut changes: Vec<Change>) -> Vec<u8> {
     let mut output = Vec::with_capacity(input.len() + added);
     let mut done = 0;
     for change in changes {
-        // Two changes that overlap would be a mistake of this module; `verify` finds it.
+        // Overlapping changes would be a bug in this module, which `verify` would catch.
         let start = change.range.start.max(done);
         output.extend_from_slice(&input[done..start]);
         output.extend_from_slice(change.text.as_bytes());

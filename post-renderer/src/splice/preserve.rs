@@ -1,4 +1,4 @@
-//! Puts a value where a field stands, or adds the field.
+//! Replaces a field's value, or adds the field.
 
 use serde_json::Value;
 
@@ -11,7 +11,7 @@ use crate::{
     },
 };
 
-/// What a Preserve does to the bytes; `None`: the value is there already.
+/// Returns the changes that write `value`, or `None` if the field already has it.
 pub(super) fn preserve(
     input: &[u8],
     layout: &Layout,
@@ -52,7 +52,7 @@ pub(super) fn preserve(
     Ok(Some(changes))
 }
 
-/// Where a block scalar ends, without the line breaks that follow its last line.
+/// Returns the end of a block scalar, excluding trailing line breaks.
 pub(super) fn block_end(input: &[u8], entry: &Entry) -> Option<usize> {
     let indicator = text::block_indicator(input, entry.key.end)?;
     let content = input.get(entry.value.clone())?.trim_ascii_end().len();
@@ -61,14 +61,15 @@ pub(super) fn block_end(input: &[u8], entry: &Entry) -> Option<usize> {
 }
 
 fn is_flow(input: &[u8], entry: &Entry) -> bool {
-    // A list whose dashes stand in the key's column starts at its first item, which may be in flow style.
+    // If a list's dashes are in the key's column, its span starts at the first item, which may be
+    // in flow style.
     let before = &input[text::line_start(input, entry.value.start)..entry.value.start];
     let is_item = before.iter().all(|byte| matches!(byte, b' ' | b'-')) && before.contains(&b'-');
     !is_item && matches!(input.get(entry.value.start), Some(b'[' | b'{'))
 }
 
-/// Where a mapping or sequence ends. In block style that is the last line which is indented below its
-/// key, or has a dash in the key's column.
+/// Returns the end of a mapping or sequence. In block style, that is the last line that is indented
+/// more than the key or has a dash in the key's column.
 pub(super) fn collection_end(input: &[u8], entry: &Entry) -> usize {
     if is_flow(input, entry) {
         return entry.value.end;
@@ -89,7 +90,7 @@ pub(super) fn collection_end(input: &[u8], entry: &Entry) -> usize {
     end
 }
 
-/// Writes a new entry before all others.
+/// Inserts a new first entry.
 fn add(input: &[u8], layout: &Layout, key: &str, value: &Value) -> Result<Change, Hindrance> {
     let entry = |style| format!("{}: {}", write(&key.into(), style), write(value, style));
     if layout.flow {
@@ -123,7 +124,8 @@ fn empty(input: &[u8], layout: &Layout, entry: &Entry, value: &str) -> Result<Ch
     }
 }
 
-/// Writes an entry of its own after the merge key that brings one.
+/// Overrides a merged field with an explicit entry after the merge key. Adds the field if there is
+/// no merge key.
 fn merged(
     input: &[u8],
     layout: &Layout,

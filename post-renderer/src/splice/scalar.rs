@@ -1,13 +1,13 @@
-//! Writes a value in one line of YAML that every reader takes for that value.
+//! Formats a value as one line of YAML that all parsers read the same way.
 
 use std::fmt::Write as _;
 
 use serde_json::Value;
 
-/// The quotes of a scalar.
+/// How a scalar is quoted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Style {
-    /// None where the value allows it, else double quotes.
+    /// Unquoted if that is safe, otherwise double-quoted.
     Plain,
     Single,
     Double,
@@ -19,7 +19,7 @@ pub(super) fn write(value: &Value, style: Style) -> String {
         (Some(text), Style::Single) if !text.contains(needs_escape) => {
             format!("'{}'", text.replace('\'', "''"))
         }
-        // JSON's escapes are YAML's too, so a JSON document stays one.
+        // JSON's escapes are valid YAML, and keep a JSON document valid.
         _ => value.to_string().chars().fold(String::new(), |mut json, character| {
             if needs_escape(character) {
                 // Writing to a String cannot fail.
@@ -37,12 +37,12 @@ fn needs_escape(character: char) -> bool {
         || matches!(character, '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}')
 }
 
-/// Words that some YAML reader takes for something else than a string.
+/// Words that some YAML parser does not read as a string.
 const WORDS: [&str; 13] =
     ["y", "n", "yes", "no", "on", "off", "true", "false", "null", "nan", "inf", "infinity", "none"];
 
-/// Whether any YAML reader, in block and in flow style, reads `value` back as that string without
-/// quotes. Errs on the side of quotes.
+/// Whether every YAML parser reads `value` unquoted as the same string, in block and flow style.
+/// Errs on the side of quoting.
 pub(super) fn is_plain(value: &str) -> bool {
     let safe = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/:@".contains(&byte);
     if value.is_empty() || value.ends_with(':') || !value.bytes().all(safe) {
@@ -50,8 +50,8 @@ pub(super) fn is_plain(value: &str) -> bool {
     }
     match value.as_bytes()[0] {
         b'a'..=b'z' | b'A'..=b'Z' => !WORDS.iter().any(|word| word.eq_ignore_ascii_case(value)),
-        // A number or a time may be made of digits, of these letters (hexadecimal, octal, binary,
-        // an exponent, a time's T and Z) and of `.:-_`, but of nothing else.
+        // Numbers and timestamps contain only digits, `.:-_`, and these letters (for hex, octal,
+        // binary, exponents, and a timestamp's T and Z).
         b'0'..=b'9' => value.bytes().any(|byte| {
             matches!(byte, b'/' | b'@')
                 || byte.is_ascii_alphabetic() && !b"abcdefotxzABCDEFOTXZ".contains(&byte)

@@ -1,4 +1,4 @@
-//! Takes entries out of their mapping.
+//! Removes entries from a mapping.
 
 use std::ops::Range;
 
@@ -11,7 +11,7 @@ use crate::{
     },
 };
 
-/// What a Strip does to the bytes. A hindrance here still leaves Preserve.
+/// Returns the changes that remove the field. After an error, the field may still be preserved.
 pub(super) fn strip(
     input: &[u8],
     layout: &Layout,
@@ -36,7 +36,7 @@ fn goes(layout: &Layout, index: usize) -> bool {
     layout.own.binary_search(&index).is_ok()
 }
 
-/// Where an entry's value ends.
+/// Returns the end of an entry's value.
 fn entry_end(input: &[u8], entry: &Entry, flow: bool) -> Option<usize> {
     match entry.form {
         Form::Block => block_end(input, entry),
@@ -49,10 +49,10 @@ fn entry_end(input: &[u8], entry: &Entry, flow: bool) -> Option<usize> {
     }
 }
 
-/// What stands before a key on its line in block style.
+/// The text before a key on its line, in block style.
 struct Lead {
     line_start: usize,
-    /// The indentation and the dashes, as long as the column of the mapping.
+    /// The width of the indentation and dashes, which is the mapping's column.
     column: usize,
     dashed: bool,
 }
@@ -61,7 +61,7 @@ fn lead(input: &[u8], entry: &Entry) -> Option<Lead> {
     let line_start = text::line_start(input, entry.key.start);
     let before = &input[line_start..entry.key.start];
     let column = before.iter().take_while(|byte| matches!(byte, b' ' | b'-')).count();
-    // `? image`, the explicit form of a key, is part of the entry; anything else is a surprise.
+    // The `?` of an explicit key (`? image`) belongs to the entry. Anything else is unexpected.
     let explicit =
         matches!(before[column..], [b'?', ..] if before[column + 1..].iter().all(|b| *b == b' '));
     (column == before.len() || explicit).then(|| Lead {
@@ -84,7 +84,7 @@ fn block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Hindrance> {
             return Err(odd);
         };
         if index == 0 && layout.own.len() == layout.entries.len() && !lead.dashed {
-            // Without any entry the mapping would be null.
+            // A block mapping without entries would be null.
             changes.push(Change::new(lead.line_start + lead.column..line_end, "{}".to_owned()));
             continue;
         }
@@ -92,8 +92,8 @@ fn block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Hindrance> {
             dash = Some(lead.line_start..lead.line_start + lead.column);
         }
         let end = text::after_break(input, line_end);
-        // The last line of a file without a line break at its end: the break before goes instead,
-        // so that there is none at the end again; but it may be part of a block scalar's text.
+        // If the file has no final line break, remove the preceding break to keep it that way,
+        // unless that break belongs to a block scalar.
         let after_block = index > 0 && layout.entries[index - 1].form == Form::Block;
         let start = if end == line_end && !lead.dashed && !after_block {
             text::before_break(input, lead.line_start)
@@ -108,7 +108,7 @@ fn block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Hindrance> {
     Ok(changes)
 }
 
-/// Puts the dash that stood before the field before the first entry that stays.
+/// Moves the list item's dash from the removed entry to the first remaining one.
 fn move_dash(input: &[u8], layout: &Layout, dash: &Range<usize>) -> Result<Change, Hindrance> {
     let hindrance = |at| Hindrance { at, what: "there is no key to move the dash to" };
     let next = (0..layout.entries.len())
@@ -124,9 +124,9 @@ fn move_dash(input: &[u8], layout: &Layout, dash: &Range<usize>) -> Result<Chang
 
 fn flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Hindrance> {
     let mut changes = Vec::new();
-    // After the opening brace, or after the comma before the entry.
+    // The entry starts after the opening brace or the preceding comma.
     let mut start = text::skip_trivia(input, layout.at + 1);
-    // The comma after the last entry that stays.
+    // The comma after the last remaining entry.
     let mut kept_comma = None;
     let last = layout.entries.len().saturating_sub(1);
     for (index, entry) in layout.entries.iter().enumerate() {
@@ -153,13 +153,13 @@ fn flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Hindrance> {
     Ok(changes)
 }
 
-/// Removes an entry with its comma; a line of its own goes whole.
+/// Removes an entry and its comma, or the whole line if the entry is alone on it.
 fn remove(input: &[u8], start: usize, end: usize, comma: bool) -> Change {
     let before = text::skip_blanks_back(input, start);
     let starts_line = before > 0 && matches!(input[before - 1], b'\n' | b'\r');
     let range = match text::rest_is_trivia(input, end) {
         Some(line_end) if starts_line => before..text::after_break(input, line_end),
-        // Others stand on the line before it: the comment and the blanks before go too.
+        // The entry ends a shared line: also remove its comment and the spaces before it.
         Some(line_end) => before..line_end,
         None if comma => start..text::skip_blanks(input, end),
         None => start..end,
@@ -167,7 +167,7 @@ fn remove(input: &[u8], start: usize, end: usize, comma: bool) -> Change {
     Change::new(range, String::new())
 }
 
-/// Removes the last entry, which has no comma after it, and the comma before it.
+/// Removes the last entry, which has no trailing comma, and the comma before it.
 fn remove_last(input: &[u8], comma: usize, start: usize, end: usize) -> Vec<Change> {
     if input[comma + 1..start].iter().all(|byte| matches!(byte, b' ' | b'\t')) {
         let line_end = text::rest_is_trivia(input, end).filter(|&line_end| line_end > end);
@@ -180,8 +180,7 @@ fn remove_last(input: &[u8], comma: usize, start: usize, end: usize) -> Vec<Chan
     };
     let mut changes = vec![Change::new(comma..comma_end, String::new())];
     let entry = remove(input, start, end, false);
-    // Where others stood between the comma and the entry, that is another entry, which is removed
-    // on its own.
+    // Anything between the comma and this entry is another entry, which is removed separately.
     changes.push(Change::new(entry.range.start.max(comma_end)..entry.range.end, entry.text));
     changes
 }

@@ -1,4 +1,4 @@
-//! Edits of other fields than an image, whose traps are in the goldens.
+//! Tests edits of fields other than images. The golden tests cover images.
 
 use belay_ownership::FieldPath;
 use rstest::rstest;

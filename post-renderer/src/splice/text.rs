@@ -1,20 +1,19 @@
-//! Finds the characters around a node that belong to no node: colons, commas, comments, line ends.
+//! Finds the syntax between nodes: colons, commas, comments and line breaks.
 //!
-//! All offsets are into the whole input, and all functions stop at its end.
+//! Offsets refer to the whole input, and no function reads past its end.
 
 use std::ops::Range;
 
-/// Where the line of `at` starts.
 pub(super) fn line_start(input: &[u8], at: usize) -> usize {
     memchr::memrchr2(b'\n', b'\r', &input[..at]).map_or(0, |end| end + 1)
 }
 
-/// Where the line of `at` ends, before its line break.
+/// Returns the end of the line that contains `at`, before its line break.
 pub(super) fn line_end(input: &[u8], at: usize) -> usize {
     memchr::memchr2(b'\n', b'\r', &input[at..]).map_or(input.len(), |end| at + end)
 }
 
-/// The first byte after the line break at `at`, if one is there.
+/// Skips forward over a line break at `at`, if there is one.
 pub(super) fn after_break(input: &[u8], at: usize) -> usize {
     match input.get(at..) {
         Some([b'\r', b'\n', ..]) => at + 2,
@@ -23,7 +22,7 @@ pub(super) fn after_break(input: &[u8], at: usize) -> usize {
     }
 }
 
-/// Where the line break before `at` starts, if `at` starts a line.
+/// Skips backward over a line break before `at`, if there is one.
 pub(super) fn before_break(input: &[u8], at: usize) -> usize {
     match &input[..at] {
         [.., b'\r', b'\n'] => at - 2,
@@ -32,7 +31,7 @@ pub(super) fn before_break(input: &[u8], at: usize) -> usize {
     }
 }
 
-/// The line break that the document uses at the line of `at`.
+/// Returns the style of line break (LF or CRLF) used at `at`.
 pub(super) fn line_break(input: &[u8], at: usize) -> &'static str {
     let end = line_end(input, at);
     match (&input[end..after_break(input, end)], &input[..line_start(input, at)]) {
@@ -41,7 +40,6 @@ pub(super) fn line_break(input: &[u8], at: usize) -> &'static str {
     }
 }
 
-/// Skips blanks on the line.
 pub(super) fn skip_blanks(input: &[u8], mut at: usize) -> usize {
     while matches!(input.get(at), Some(b' ' | b'\t')) {
         at += 1;
@@ -49,7 +47,7 @@ pub(super) fn skip_blanks(input: &[u8], mut at: usize) -> usize {
     at
 }
 
-/// Skips blanks, line breaks and comments.
+/// Skips spaces, tabs, line breaks and comments.
 pub(super) fn skip_trivia(input: &[u8], mut at: usize) -> usize {
     loop {
         match input.get(at) {
@@ -62,13 +60,13 @@ pub(super) fn skip_trivia(input: &[u8], mut at: usize) -> usize {
     }
 }
 
-/// Where `at` is followed by nothing but blanks and a comment on its line: the end of that line.
-/// Looks no further than it must: a document may be one long line.
+/// Returns the end of the line, if only whitespace and a comment follow `at`. Stops at the first
+/// other byte, because a document may be one long line.
 pub(super) fn rest_is_trivia(input: &[u8], at: usize) -> Option<usize> {
     let end = skip_blanks(input, at);
     match input.get(end) {
         None | Some(b'\n' | b'\r') => Some(end),
-        // Helm needs no blank between a closing quote and a comment.
+        // Helm accepts a comment directly after a closing quote.
         Some(b'#') if end > at || matches!(input[..at], [.., b'"' | b'\'']) => {
             Some(line_end(input, end))
         }
@@ -76,7 +74,6 @@ pub(super) fn rest_is_trivia(input: &[u8], at: usize) -> Option<usize> {
     }
 }
 
-/// Where the blanks before `at` start on its line.
 pub(super) fn skip_blanks_back(input: &[u8], mut at: usize) -> usize {
     while at > 0 && matches!(input[at - 1], b' ' | b'\t') {
         at -= 1;
@@ -84,14 +81,13 @@ pub(super) fn skip_blanks_back(input: &[u8], mut at: usize) -> usize {
     at
 }
 
-/// The colon after a key that ends at `key_end`.
+/// Finds the colon after a key.
 pub(super) fn colon_after(input: &[u8], key_end: usize) -> Option<usize> {
     let at = skip_trivia(input, key_end);
     (input.get(at) == Some(&b':')).then_some(at)
 }
 
-/// The indicator of a block scalar, such as `|-`, whose key ends at `key_end`; anchors and tags
-/// before it are skipped.
+/// Finds the indicator of a block scalar, such as `|-`, after a key. Skips anchors and tags.
 pub(super) fn block_indicator(input: &[u8], key_end: usize) -> Option<Range<usize>> {
     let mut at = skip_trivia(input, colon_after(input, key_end)? + 1);
     while matches!(input.get(at), Some(b'&' | b'!')) {

@@ -1,8 +1,8 @@
-//! Checks edited bytes before anybody writes them.
+//! Checks the edited bytes before they are written.
 //!
-//! Each edited document is scanned again, and read before and after by a second parser that shares no
-//! code with the scanner: only the intended fields may differ. All other documents must be the same
-//! bytes, and as many as before.
+//! Each edited document is scanned again. A second parser, which shares no code with the scanner,
+//! also reads it before and after the edit, and only the intended fields may differ. The number of
+//! documents and the bytes of all other documents must be unchanged.
 
 mod node;
 
@@ -20,66 +20,44 @@ use crate::{
     split::{self, Document},
 };
 
-/// Output that must not be written.
+/// Why the output must not be written. Documents are counted from 1.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum VerifyError {
-    /// Bytes differ where nothing was to be changed.
     #[error("compare the output with the input: bytes differ outside of the edits")]
     OtherBytes,
-    /// A document was lost or made.
     #[error("count the documents of the output: {output} with content, {input} in the input")]
-    Count {
-        /// Documents with content in the input.
-        input: usize,
-        /// Documents with content in the output.
-        output: usize,
-    },
-    /// An edited document cannot be read.
+    Count { input: usize, output: usize },
     #[error("read document {document} of the manifest again after its edit")]
     Scan {
-        /// The document, counted from 1.
         document: usize,
-        /// Why not.
         #[source]
         cause: ScanError,
     },
-    /// An edited document, or the one it was made from, cannot be read by the second parser.
+    /// The second parser cannot read a document, before or after its edit.
     #[error("read document {document} of the manifest with the second reader, {when} its edit")]
     Unreadable {
-        /// The document, counted from 1.
         document: usize,
         /// `before` or `after`.
         when: &'static str,
-        /// Why not.
         #[source]
         cause: serde_yaml::Error,
     },
-    /// The value of a field is not the intended one.
     #[error("read {subject} again: it is not what it was meant to be ({reader})")]
-    Value {
-        /// The field.
-        subject: String,
-        /// Which reader says so.
-        reader: &'static str,
-    },
-    /// Something else in an edited document differs.
+    Value { subject: String, reader: &'static str },
+    /// An edited document differs in more than the intended fields.
     #[error("compare document {document} of the manifest: more than the edits differs ({reader})")]
-    More {
-        /// The document, counted from 1.
-        document: usize,
-        /// Which reader says so.
-        reader: &'static str,
-    },
+    More { document: usize, reader: &'static str },
 }
 
-/// The edited fields of one document: what errors call each, and the value that it must have.
+/// The edited fields of one document, each with its name for errors and its expected value.
 type Intended<'e> = BTreeMap<&'e FieldPath, (&'e str, Option<&'e Value>)>;
 
-/// Checks what [`crate::splice::apply`] made of `edits`.
+/// Checks the result of [`crate::splice::apply`] against `edits`.
 ///
 /// # Errors
-/// The bytes are not what was intended, or cannot be checked: they must not be written.
+///
+/// Fails if the bytes are wrong or cannot be checked. They must then not be written.
 pub fn check(
     manifest: &Manifest<'_>,
     edits: &[Edit],
@@ -115,10 +93,7 @@ pub fn check(
         .map(drop)
 }
 
-/// Checks that added comments changed no value.
-///
-/// # Errors
-/// As [`check`].
+/// Checks that adding comments changed no value.
 pub fn same_values(input: &[u8], output: &[u8]) -> Result<(), VerifyError> {
     let (before, after) = (split::split(input), split::split(output));
     if before.len() != after.len() {
@@ -148,7 +123,7 @@ fn check_documents(
     Ok(())
 }
 
-/// The scanner finds the same containers again, with the intended images.
+/// Checks that the scanner finds the same containers again, with the intended images.
 fn check_targets(
     manifest: &Manifest<'_>,
     document: usize,
@@ -156,7 +131,7 @@ fn check_targets(
     scanned: &[Target],
 ) -> Result<(), VerifyError> {
     let more = || VerifyError::More { document: document + 1, reader: "scan" };
-    // Targets are in the order of their documents.
+    // Targets are sorted by document.
     let first = manifest.targets.partition_point(|target| target.document < document);
     let old = manifest.targets[first..].iter().take_while(|old| old.document == document);
     let mut new = scanned.iter();
@@ -169,7 +144,7 @@ fn check_targets(
             if (old.list, &old.name) != (new.list, &new.name) {
                 return Err(more());
             }
-            // The second parser ignores tags such as `!!binary`.
+            // Check the image here too, because the second parser ignores tags such as `!!binary`.
             let is_spoilt = new.form() == Some(Form::Unusable) && new.form() != old.form();
             if new.image.as_deref() != expected || is_spoilt {
                 let subject = target.image(old).subject;
@@ -185,7 +160,7 @@ fn same_target(old: &Target, new: &Target) -> bool {
         == (new.kind, &new.name, &new.namespace, &new.items, new.hook, new.containers.len())
 }
 
-/// The second parser sees the intended values, and everything else as it was.
+/// Checks that the second parser sees the intended values, and no other change.
 fn check_values(
     index: usize,
     fields: &Intended<'_>,
@@ -204,7 +179,7 @@ fn check_values(
     for (path, &(subject, value)) in fields {
         let wrong = || VerifyError::Value { subject: subject.to_owned(), reader };
         let mut expected = before.take(path).ok_or_else(wrong)?;
-        // Of repeated keys a preserve replaces the last, and a strip removes all.
+        // If a key is repeated, a preserve replaces the last entry and a strip removes them all.
         expected.truncate(value.map_or(0, |_| expected.len().saturating_sub(1)));
         expected.extend(value.map(Node::deserialize).transpose().map_err(|_| wrong())?);
         if after.take(path) != Some(expected) {

@@ -1,6 +1,7 @@
-//! A document as libyaml reads it, of which Helm's reader is a port: aliases expanded, scalars typed.
+//! A document as libyaml parses it, with aliases expanded and scalars typed. Helm's parser is a
+//! port of libyaml.
 //!
-//! `serde_yaml::Value` does not serve: it refuses a repeated key, which Helm accepts.
+//! `serde_yaml::Value` would not work here: it rejects repeated keys, which Helm accepts.
 
 use std::{
     fmt,
@@ -15,7 +16,7 @@ use serde::de::{
 
 #[derive(Debug, PartialEq)]
 pub(super) enum Node {
-    /// A hash of type and value, so that aliases of a long text take no memory.
+    /// A hash of the type and value, so that aliases of a long string use no extra memory.
     Scalar(u64),
     Sequence(Vec<Self>),
     Mapping(Vec<(Self, Self)>),
@@ -23,13 +24,13 @@ pub(super) enum Node {
 }
 
 impl Node {
-    /// The first document of `text`.
+    /// Parses the first document in `text`.
     pub(super) fn read(text: &str) -> Result<Self, serde_yaml::Error> {
         let read = |text: &str| {
             let first = serde_yaml::Deserializer::from_str(text).next();
             first.map_or_else(|| Ok(Self::scalar(())), Self::deserialize)
         };
-        // In joined files, a byte order mark may follow a separator.
+        // In concatenated files, a byte order mark may follow a separator.
         let text = text.trim_start_matches(['\r', '\n']).strip_prefix('\u{feff}').unwrap_or(text);
         read(text).or_else(|_| read(&respelled(text, Keep::Spans)))
     }
@@ -52,12 +53,12 @@ impl Node {
         Some(entries.extract_if(.., |(key, _)| key.is(name)).map(|(_, value)| value).collect())
     }
 
-    /// A key may be written as a number, such as a port.
+    /// Whether this key is `name`. A key such as a port may be written as a number.
     fn is(&self, name: &str) -> bool {
         *self == Self::scalar(name) || name.parse().is_ok_and(|n: u64| *self == Self::scalar(n))
     }
 
-    /// Of a repeated key the last one counts.
+    /// If a key is repeated, the last entry wins.
     fn key(&mut self, name: &str) -> Option<&mut Self> {
         let Self::Mapping(entries) = self.untagged() else { return None };
         entries.iter_mut().rfind(|(key, _)| key.is(name)).map(|(_, value)| value)
@@ -118,7 +119,7 @@ impl<'de> Visitor<'de> for NodeVisitor {
     fn visit_enum<A: EnumAccess<'de>>(self, tagged: A) -> Result<Node, A::Error> {
         let (tag, value) = tagged.variant::<String>()?;
         let value = value.newtype_variant()?;
-        // A lone `!` only says that a scalar is a string.
+        // The non-specific tag `!` only marks a scalar as a string.
         Ok(if tag == "!" { value } else { Node::Tagged(tag, Box::new(value)) })
     }
 }

@@ -1,4 +1,4 @@
-//! Wrong outputs that must be found.
+//! Tests that wrong output is detected.
 
 use std::borrow::Cow;
 
@@ -42,7 +42,7 @@ fn preserved(from: &str, to: &str) -> Result<(), VerifyError> {
     verdict(Action::Preserve("web:2"), Outcome::Preserved, &output.replacen(from, to, 1))
 }
 
-/// Enough edited documents that each core gets a share of them.
+/// Edits enough documents that the work is split across cores.
 #[test]
 fn many_edited_documents_are_all_checked() {
     let one = |index: usize| INPUT.replace("name: web}", &format!("name: web-{index}}}"));

@@ -20,7 +20,7 @@ users:
 - {name: reader, user: {token: def}}
 ";
 
-/// A kubeconfig file, and the access that Helm's `--kubeconfig` of it tells.
+/// A temporary kubeconfig, and the `Access` that results from passing it to Helm's `--kubeconfig`.
 struct Bed {
     _folder: tempfile::TempDir,
     access: Access,

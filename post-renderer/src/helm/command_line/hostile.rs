@@ -1,4 +1,4 @@
-//! Arguments that nobody would write.
+//! Tests with extreme and random arguments.
 
 use proptest::{collection::vec, prelude::*, sample::select};
 use rstest::rstest;
@@ -31,7 +31,7 @@ fn hostile_arguments_are_read_to_their_end(#[case] hostile: Vec<String>) {
     }
 }
 
-/// Text as it stands in command lines: flags, halves of flags, values.
+/// Generates one argument: a flag, part of a flag, or a value.
 fn argument() -> impl Strategy<Value = String> {
     prop_oneof![
         Just("upgrade".to_owned()),
@@ -46,12 +46,12 @@ fn argument() -> impl Strategy<Value = String> {
     ]
 }
 
-/// A flag of the table that any command of this scope knows, in one of its spellings.
+/// Generates a flag that is valid in this scope, in any of its spellings.
 fn spelled(scope: Scope) -> impl Strategy<Value = Vec<String>> {
     let rows: Vec<&Flag> = FLAGS
         .iter()
         .filter(|flag| flag.on.contains(&scope) || flag.on.contains(&Scope::Root))
-        // These two say that there is no name.
+        // These two replace the release name.
         .filter(|flag| !matches!(flag.meaning, Meaning::GenerateName | Meaning::NameTemplate))
         .collect();
     let switches: Vec<char> = rows
@@ -89,7 +89,7 @@ proptest! {
         install in vec(spelled(Scope::Install), 4),
         upgrade in vec(spelled(Scope::Upgrade), 4),
         template in vec(spelled(Scope::Template), 4),
-        // Where each of the flags stands: after the command, the name, or the chart.
+        // The position of each flag: after the command, the release name, or the chart.
         places in vec(0..3_usize, 4),
     ) {
         let (word, flags) =

@@ -1,8 +1,8 @@
-//! Reads Helm's arguments as Helm does.
+//! Parses Helm's arguments the way Helm does.
 //!
-//! Helm reads them three times: once for its own flags, not yet knowing those of its commands;
-//! once to find the command; and once with everything known. All three are followed, with what
-//! each gets wrong, for what counts here is where Helm really goes.
+//! Helm makes three passes: one for its global flags, before it knows any command's flags; one to
+//! find the command; and one with all flags known. This module reproduces all three, including
+//! their mistakes, because it must know where Helm will really apply.
 
 #[cfg(test)]
 mod hostile;
@@ -20,9 +20,9 @@ use super::{
     pflag::{self, BadValue, Reading},
 };
 
-/// Reads a command line, without the program's name.
+/// Parses the arguments that follow the program name.
 ///
-/// Paths stay as they are written, see [`Invocation::resolve`].
+/// Relative paths are left for [`Invocation::resolve`].
 pub fn parse(args: &[String]) -> Invocation {
     let word = command_word(args);
     let command = word.and_then(|at| args.get(at)).map_or(Command::Foreign, |word| named(word));
@@ -54,8 +54,8 @@ pub fn parse(args: &[String]) -> Invocation {
     invocation
 }
 
-/// The index of the word that names the command, as cobra finds it: the first that is neither a
-/// flag nor, for all that Helm's own flags say, the value of one.
+/// Finds the command as cobra does: the first argument that is neither a flag nor, judging by the
+/// global flags alone, a flag's value.
 fn command_word(args: &[String]) -> Option<usize> {
     let mut at = 0;
     while let Some(word) = args.get(at) {
@@ -93,11 +93,11 @@ fn named(word: &str) -> Command {
     }
 }
 
-/// What the flags have said so far.
+/// Accumulates flags during parsing.
 #[derive(Default)]
 struct Draft<'a> {
     invocation: Invocation,
-    /// Helm's own flags that the first reading saw.
+    /// The global flags seen in the first pass.
     early: Vec<&'static str>,
     server_side: Option<&'a str>,
     dry_run: Option<&'a str>,
@@ -113,7 +113,7 @@ impl<'a> Draft<'a> {
             Arity::Switch => parse_bool(value.unwrap_or("true")).ok_or(BadValue)?,
             Arity::Value | Arity::OptionalValue => true,
         };
-        // What is empty is not said.
+        // An empty value counts as unset.
         let said = || Some(text.to_owned()).filter(|text| !text.is_empty());
         let invocation = &mut self.invocation;
         let kube = &mut invocation.kube;
@@ -153,7 +153,7 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    /// The release that the names name.
+    /// Picks the release name from the positional arguments.
     fn release(&self, names: &[&str], scope: Scope) -> Result<Option<String>, Doubt> {
         let made_up = self.generate_name || self.name_template;
         match names {
@@ -175,11 +175,11 @@ impl<'a> Draft<'a> {
         let template = self.invocation.command == Command::Template;
         let read = |text| dry_run(text, template).ok_or(Doubt::Value { flag: "dry-run" });
         let dry_run = self.dry_run.map(read).transpose()?;
-        // The flag is there in `helm template` alone.
+        // Only `helm template` has `--validate`.
         Ok(if self.validate { Some(DryRun::Server) } else { dry_run })
     }
 
-    /// A value that Helm refuses only once it has read all of them.
+    /// Finds an invalid value that Helm rejects only after parsing all flags.
     fn malformed(&self) -> Option<Doubt> {
         self.server_side().err().or(self.dry_run().err())
     }
@@ -192,7 +192,7 @@ impl<'a> Draft<'a> {
         invocation.strays =
             self.early.iter().copied().filter(|flag| !late.contains(flag)).collect();
         invocation.given = once_each(self.early.into_iter().chain(late).collect());
-        // Each reading adds its groups to those of the one before.
+        // Each pass appends the groups again.
         invocation.kube.kube_as_group = once_each(mem::take(&mut invocation.kube.kube_as_group));
         invocation
     }
@@ -204,11 +204,11 @@ fn once_each<T: Clone + Eq + std::hash::Hash>(mut items: Vec<T>) -> Vec<T> {
     items
 }
 
-/// What a value of `--dry-run` comes to in either major; what both take means the same to both.
+/// Parses a `--dry-run` value. A value that both Helm 3 and Helm 4 accept means the same in both.
 fn dry_run(text: &str, template: bool) -> Option<DryRun> {
     let none = if template { DryRun::Server } else { DryRun::None };
     match text {
-        // `unset` is Helm 4's own spelling of a flag without a value.
+        // Helm 4 uses `unset` internally for the flag without a value.
         "client" | "unset" => Some(DryRun::Client),
         "server" => Some(DryRun::Server),
         "none" | "false" => Some(none),

@@ -9,7 +9,7 @@ fn parse_all(args: &[&str]) -> Invocation {
     parse(&args.iter().map(|arg| (*arg).to_owned()).collect::<Vec<_>>())
 }
 
-/// Arguments written with a blank between them.
+/// Parses space-separated arguments.
 fn line(text: &str) -> Invocation {
     parse_all(&text.split(' ').collect::<Vec<_>>())
 }
@@ -82,7 +82,7 @@ fn every_flag_ends_in_its_own_field() {
 #[case("-n shop upgrade web ./c", Command::Upgrade)]
 #[case("--debug upgrade web ./c", Command::Upgrade)]
 #[case("-v 4 upgrade web ./c", Command::Upgrade)]
-// For want of knowing better, the word after an unknown flag is its value.
+// Helm assumes that the word after an unknown flag is its value.
 #[case("-f values.yaml upgrade web ./c", Command::Upgrade)]
 #[case("--post-renderer-args template upgrade web ./c", Command::Upgrade)]
 #[case("--version", Command::Foreign)]
@@ -117,7 +117,7 @@ fn the_command_is_the_first_word_that_is_no_flags_value(
 #[case("upgrade web ./c -n -x", Some("-x"))]
 #[case("upgrade web ./c -n --", Some("--"))]
 #[case("upgrade web ./c --namespace=a=b", Some("a=b"))]
-// An oddity of pflag's.
+// A quirk of pflag.
 #[case("upgrade web ./c -n=", Some("="))]
 #[case("upgrade web ./c -n= -n=", Some("="))]
 #[case("upgrade web ./c --namespace=", None)]
@@ -196,7 +196,7 @@ fn a_name_that_helm_makes_up_is_not_known(
 #[case("-n shop upgrade web ./c -X", Doubt::UnknownFlag { argument: 6 })]
 #[case("upgrade web ./c -iX", Doubt::UnknownFlag { argument: 4 })]
 #[case("upgrade web ./c -Xn shop", Doubt::UnknownFlag { argument: 4 })]
-// Another command's flag, an abbreviation, one dash too few, another case.
+// Another command's flag, an abbreviation, a missing dash, and the wrong case.
 #[case("template web ./c --install", Doubt::UnknownFlag { argument: 4 })]
 #[case("upgrade web ./c --namesp shop", Doubt::UnknownFlag { argument: 4 })]
 #[case("upgrade web ./c -wait", Doubt::UnknownFlag { argument: 4 })]
@@ -317,7 +317,7 @@ fn groups_add_up_and_each_is_kept_once() {
 }
 
 #[rstest]
-// What a user means for the post-renderer, Helm's first reading takes for itself.
+// Helm's first pass consumes arguments that were meant for the post-renderer.
 #[case("--post-renderer-args -n --post-renderer-args shop", Some("--post-renderer-args"))]
 #[case("--post-renderer-args --namespace=shop", Some("shop"))]
 #[case("--description -note", Some("ote"))]
@@ -348,7 +348,8 @@ fn a_flag_of_its_own_goes_before_one_out_of_another_argument() {
 
 #[test]
 fn helms_first_reading_ends_at_its_first_error() {
-    // -v takes no text, so that what follows is for the second reading alone.
+    // `-v` rejects a value that is not a number. That ends the first pass, so only the last one
+    // sees the rest.
     let invocation = line("upgrade web ./c -fvalues.yaml --description -note");
     assert_eq!(invocation.kube.namespace, None);
     let invocation = line("upgrade web ./c -h --description -note");

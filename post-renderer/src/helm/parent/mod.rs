@@ -1,4 +1,4 @@
-//! Finds the Helm that runs this program, also behind shells and pipes.
+//! Finds the Helm process that started this program, even through shells and pipes.
 
 mod name;
 #[cfg(any(not(target_os = "linux"), test))]
@@ -18,29 +18,28 @@ use procfs as platform;
 
 use super::{Command, Doubt, Invocation, command_line};
 
-/// Ends the search where reused process IDs form a loop.
+/// Ends the search if reused process IDs form a loop.
 const MAX_ANCESTORS: usize = 64;
 
-/// Who runs this program.
+/// The program that started this one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[expect(clippy::large_enum_variant, reason = "a process has one parent")]
 pub enum Parent {
     /// The nearest Helm that runs a post-renderer.
     Helm(Invocation),
-    /// No such Helm is visible, and the parent process is another program.
+    /// No such Helm was found, and the parent process is another program.
     Other {
-        /// The base name of its executable. Its arguments may hold secrets and are not kept.
+        /// The base name of its executable. Its arguments may contain secrets and are not stored.
         program: String,
     },
     /// The process tree cannot be read.
     Hidden {
-        /// Why not, as part of a sentence.
+        /// The reason, as part of a sentence.
         why: String,
     },
 }
 
 impl Parent {
-    /// Helm's command line, if Helm was found.
     pub fn helm(&self) -> Option<&Invocation> {
         match self {
             Self::Helm(invocation) => Some(invocation),
@@ -49,19 +48,19 @@ impl Parent {
     }
 }
 
-/// The parent's process ID, which changes when the parent ends.
+/// The parent's process ID. It changes when the parent exits.
 #[cfg(unix)]
 pub fn id() -> Option<u32> {
     Some(std::os::unix::process::parent_id())
 }
 
-/// Windows keeps the ID of a parent that has ended, so there is nothing to watch.
+/// Windows keeps reporting the ID of a parent that has exited, so there is nothing to watch.
 #[cfg(not(unix))]
 pub fn id() -> Option<u32> {
     None
 }
 
-/// Searches the ancestors of this process.
+/// Searches this process's ancestors for Helm.
 pub fn look() -> Parent {
     let watched = id();
     let found = match watched.or_else(|| platform::process(std::process::id()).ok()?.parent) {
@@ -69,7 +68,7 @@ pub fn look() -> Parent {
         Some(0) => Parent::Hidden { why: "it runs in another PID namespace".to_owned() },
         Some(parent) => search(parent, platform::process),
     };
-    // Another process may have taken the ID of a parent that ended.
+    // If the parent exited meanwhile, another process may have reused its ID.
     if id() == watched { found } else { Parent::Hidden { why: "it has ended".to_owned() } }
 }
 
@@ -77,7 +76,7 @@ pub fn look() -> Parent {
 struct Process {
     parent: Option<u32>,
     executable: Option<PathBuf>,
-    /// The program's name comes first.
+    /// Starts with the program name.
     arguments: Vec<OsString>,
     folder: Option<PathBuf>,
 }
@@ -121,7 +120,7 @@ fn identify(process: &Process) -> Parent {
     if invocation.command == Command::Foreign {
         return Parent::Other { program: format!("{program} (a plugin's command)") };
     }
-    // Helm starts a post-renderer in its own folder.
+    // Helm starts a post-renderer in Helm's own working directory.
     if let Some(folder) = folder.clone().or_else(|| std::env::current_dir().ok()) {
         invocation = invocation.resolve(&folder);
     }

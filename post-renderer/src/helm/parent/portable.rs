@@ -22,8 +22,9 @@ pub(super) fn process(id: u32) -> Result<Process, String> {
     })
 }
 
-/// On macOS `sysinfo` skips each empty argument, and reads on into the environment to make up the count.
-/// Flags would then get the wrong values. This process has inherited that environment.
+/// On macOS, `sysinfo` skips empty arguments and then reads environment variables to make up the
+/// count, which would give flags the wrong values. This process inherited that environment, so it
+/// can recognize them.
 pub(super) fn ends_in_a_variable(arguments: &[OsString]) -> bool {
     let variable = arguments.last().and_then(|last| last.to_str()?.split_once('='));
     variable.is_some_and(|(name, value)| env::var_os(name).is_some_and(|own| own == value))

@@ -21,7 +21,8 @@ pub(super) fn process(id: u32) -> Result<Process, String> {
     })
 }
 
-/// `stat` reads `PID (NAME) STATE PARENT …`, and the name may hold spaces and parentheses.
+/// `stat` has the form `PID (NAME) STATE PARENT …`, and the name may contain spaces and
+/// parentheses.
 fn parent(stat: &str) -> Option<u32> {
     stat.rsplit_once(") ")?.1.split(' ').nth(1)?.parse().ok()
 }

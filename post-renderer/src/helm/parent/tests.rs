@@ -88,7 +88,7 @@ fn paths_on_the_command_line_start_at_the_folder_helm_runs_in() {
     assert_eq!(helm(identify(&nowhere)).kube.kubeconfig, Some(here));
 }
 
-/// What a process is taken for, in a word.
+/// Summarizes how a process was identified.
 fn kind(parent: &Parent) -> String {
     match parent {
         Parent::Helm(invocation) => format!("helm {:?}", invocation.command),
@@ -100,7 +100,7 @@ fn kind(parent: &Parent) -> String {
 #[rstest]
 #[case(Some("/usr/bin/helm"), &["helm", "upgrade", "a", "b"], "helm Upgrade")]
 #[case(Some("/usr/bin/helm3"), &["helm", "install", "a", "b"], "helm Install")]
-// The link says what runs; a program can call itself anything.
+// The executable decides, because a program can set any `argv[0]`.
 #[case(Some("/usr/bin/bash"), &["helm", "upgrade", "a", "b"], "other bash")]
 #[case(None, &["/opt/helm", "template", "a"], "helm Template")]
 #[case(None, &["/opt/helmfile", "apply"], "other helmfile")]
@@ -129,7 +129,7 @@ fn nothing_of_another_programs_arguments_is_kept() {
     assert!(!format!("{plugin:?}").contains("hunter2"));
 }
 
-/// The first line is the parent, and `?` is a process that cannot be read.
+/// The first entry is the parent. `?` is a process that cannot be read.
 #[rstest]
 #[case::direct(&["helm upgrade a c"], "a")]
 #[case::a_pipe(&["sh", "sh", "helm upgrade a c --post-renderer x"], "a behind a script")]
@@ -188,7 +188,7 @@ fn a_running_process_is_read_exactly(
         .spawn()
         .unwrap();
     let (mut input, mut output) = (child.stdin.take().unwrap(), child.stdout.take().unwrap());
-    // The command line is the child's own only once it runs.
+    // Wait until the child runs. Before that, it still has this process's command line.
     input.write_all(b"x").unwrap();
     output.read_exact(&mut [0]).unwrap();
     let seen = read(child.id());
@@ -198,7 +198,7 @@ fn a_running_process_is_read_exactly(
     assert_eq!(seen.arguments[1..], *arguments);
     assert_eq!((seen.parent, seen.folder), (Some(std::process::id()), Some(folder)));
     assert!(seen.executable.unwrap().is_file());
-    // Above the largest ID that Linux gives.
+    // Larger than any Linux process ID.
     assert!(read(1 << 30).unwrap_err().contains("could not be read"));
 }
 
