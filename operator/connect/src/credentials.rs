@@ -11,14 +11,16 @@ use tower::BoxError;
 
 use crate::plugin::Plugin;
 
-/// Leaves in `login` only what kube uses as Go does. A credential plugin runs here.
+/// Rewrites `login` so that kube authenticates as client-go would. Runs the credential plugin, if
+/// it is needed.
 pub(crate) fn settle(login: &mut AuthInfo) -> Result<Option<Plugin>, BoxError> {
     settle_token(login)?;
     let exec = login.exec.take().filter(|_| !has_credential(login));
     exec.map(|exec| Plugin::start(exec, login)).transpose()
 }
 
-/// Go does not run the plugin of a user who has one, and the plugin may name somebody else.
+/// client-go skips the plugin if the user has another credential. The plugin might authenticate as
+/// somebody else.
 fn has_credential(login: &AuthInfo) -> bool {
     let has_certificate = (login.client_certificate.is_some()
         || login.client_certificate_data.is_some())
@@ -30,11 +32,13 @@ fn has_credential(login: &AuthInfo) -> bool {
 }
 
 fn settle_token(login: &mut AuthInfo) -> Result<(), BoxError> {
-    // Go prefers the file, and trims it. kube does neither, but follows a file that is rotated.
+    // client-go prefers the token file to the token, and trims it. kube does neither, but reloads a
+    // rotated file.
     if let Some(text) = login.token_file.as_ref().and_then(|path| fs::read_to_string(path).ok()) {
         login.token = (text.trim() != text).then(|| text.trim().into());
     }
-    // Renewing would use up a refresh token that only kubectl writes back to the kubeconfig.
+    // Do not refresh the token: that would consume the refresh token, and only kubectl saves the
+    // new one.
     if let Some(provider) = login.auth_provider.take_if(|provider| provider.name == "oidc") {
         let token = provider.config.get("id-token").filter(|token| has_expired(token) != Some(true)).ok_or(
             "the kubeconfig's OIDC id-token is missing or has expired, and Belay does not renew it: run any kubectl \
@@ -42,7 +46,7 @@ fn settle_token(login: &mut AuthInfo) -> Result<(), BoxError> {
         )?;
         login.token = Some(token.as_str().into());
     }
-    // kube panics on such a token.
+    // kube panics on a token that is not a valid header value.
     if login
         .token
         .as_ref()

@@ -1,26 +1,27 @@
-//! Where Go's YAML reader, which Helm and kubectl use, takes more than the YAML specification allows.
+//! Handles YAML that the specification forbids but Go's parser, used by Helm and kubectl, accepts.
 
 use std::{borrow::Cow, ops::Range};
 
 use granit_parser::{ErrorKind, Parser, ScalarStyle, ScanError, Scanner, StrInput, TokenType};
 
-/// Each respelling reads the text again, so their number is bounded, and so is all that they read.
+/// Each rewrite parses the text again, so both the number of rewrites and the bytes parsed are
+/// limited.
 const MOST_RESPELLINGS: usize = 256;
 const MOST_BYTES: usize = 16 << 20;
 
 const AFTER_AN_ITEM: [char; 3] = [',', ']', '}'];
 
-/// What stays as it is when a text is respelled.
+/// What a rewrite must preserve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Keep {
-    /// Every value, and the lines.
+    /// All values and line numbers.
     Values,
-    /// The place of every node. A lone `-`, a `:` at the end and `\'` change their value; no valid image
-    /// or name has these.
+    /// The offset of every node. Scalars that are a lone `-`, end in `:` or contain `\'` change
+    /// their value, but no valid image or name is like that.
     Spans,
 }
 
-/// The text in standard YAML.
+/// Rewrites the text as standard YAML.
 pub fn respelled(text: &str, keep: Keep) -> Cow<'_, str> {
     let mut text = Cow::Borrowed(text);
     for _ in 0..MOST_RESPELLINGS.min(MOST_BYTES / text.len().max(1)) {
@@ -30,7 +31,7 @@ pub fn respelled(text: &str, keep: Keep) -> Cow<'_, str> {
     text
 }
 
-/// What to replace next, and with what.
+/// Finds the next range to replace, and its replacement.
 fn respelling(text: &str, keep: Keep) -> Option<(Range<usize>, String)> {
     let plain = |old: Range<usize>| {
         let new = match keep {
@@ -73,8 +74,8 @@ fn first_error(text: &str) -> Option<ScanError> {
     Parser::new_from_str(text).find_map(Result::err)
 }
 
-/// Whether a standard reader may accept the text and read something else. To Go, `[echo, Status:]` holds
-/// two strings. The specification makes a key of the second.
+/// Whether a standard parser might accept the text but read it differently. Go reads
+/// `[echo, Status:]` as two strings, whereas the specification makes the second a key.
 pub(crate) fn may_be_misread(text: &str) -> bool {
     text.split(':').skip(1).any(|after| after.starts_with(AFTER_AN_ITEM))
 }
@@ -91,13 +92,14 @@ fn ending_in_a_colon(text: &str) -> Option<Range<usize>> {
     })
 }
 
-/// Whether a text ends inside a flow collection, where indentation means nothing.
+/// Whether the text ends inside a flow collection, where indentation does not matter.
 fn in_flow(text: &str) -> bool {
     first_error(text.trim_end())
         .is_some_and(|error| matches!(error.kind(), ErrorKind::UnclosedFlowCollection { .. }))
 }
 
-/// The length of the double-quoted scalar that `text` begins with, and that scalar without `\'`.
+/// Returns the length of the double-quoted scalar at the start of `text`, and the scalar with each
+/// `\'` replaced.
 fn without_escaped_apostrophes(text: &str, keep: Keep) -> (usize, String) {
     let (mut scalar, mut is_escaped) = (String::new(), false);
     for (at, character) in text.char_indices() {

@@ -1,4 +1,5 @@
-//! Which API server, namespace and user: overrides first, then the kubeconfig's context, then the pod.
+//! Resolves the API server, namespace and user: from flags, then the kubeconfig's context, then the
+//! in-cluster configuration.
 
 use kube::{
     Config,
@@ -7,14 +8,14 @@ use kube::{
 
 use crate::{ConfigError, Environment, Overrides, error_chain, kubeconfig, nonempty, pod, redact};
 
-/// An API server, and how to speak to it.
+/// An API server and the configuration for connecting to it.
 #[derive(Debug, Clone)]
 pub struct Endpoint {
-    /// kube's configuration, with the namespace for objects that name none.
+    /// Includes the default namespace.
     pub config: Config,
-    /// The context of the kubeconfig, if one is used.
+    /// The kubeconfig context, if one is used.
     pub context: Option<String>,
-    /// Whether server and credentials are those of the pod.
+    /// Whether the server and credentials come from the pod's service account.
     pub in_cluster: bool,
 }
 
@@ -25,10 +26,11 @@ impl Endpoint {
     }
 }
 
-/// Finds the API server that Helm and kubectl would use. Nothing is sent, and no plugin runs.
+/// Finds the API server that Helm and kubectl would use. Sends no request and runs no plugin.
 ///
 /// # Errors
-/// The configuration cannot be read, or names no server.
+///
+/// Fails if the configuration cannot be read or names no server.
 pub fn resolve(overrides: &Overrides, environment: &Environment) -> Result<Endpoint, ConfigError> {
     let file = kubeconfig::load(overrides.kubeconfig.as_deref(), environment)?;
     let contexts =
@@ -39,7 +41,7 @@ pub fn resolve(overrides: &Overrides, environment: &Environment) -> Result<Endpo
         |name| find("user", name, file.auth_infos.iter().map(|one| (&one.name, &one.auth_info)));
     let name = nonempty(overrides.context.as_ref()).or(file.current_context.as_deref());
     let context = name.map(contexts).transpose()?.unwrap_or_default();
-    // A name on the command line must exist. One in the context need not.
+    // A cluster or user named by a flag must exist. One named by the context may be missing.
     let mut cluster = match nonempty(overrides.cluster.as_ref()) {
         Some(name) => clusters(name)?,
         None => clusters(&context.cluster).unwrap_or_default(),
@@ -73,7 +75,7 @@ pub fn resolve(overrides: &Overrides, environment: &Environment) -> Result<Endpo
         (true, None) => return Err(ConfigError::NoCurrentContext),
     };
     overrides.apply(&mut config)?;
-    // The pod's namespace counts even where the kubeconfig leads to another cluster.
+    // The pod's namespace applies even if the kubeconfig points to another cluster.
     let namespace =
         nonempty(overrides.namespace.as_ref()).or(context.namespace.as_deref()).or(pod.as_deref());
     namespace.unwrap_or("default").clone_into(&mut config.default_namespace);
@@ -100,7 +102,7 @@ fn config(mut cluster: Cluster, mut user: AuthInfo) -> Result<Config, String> {
     if let Some(plugin) = user.exec.as_mut().filter(|plugin| plugin.provide_cluster_info) {
         plugin.cluster = Some((&cluster).try_into().map_err(|error| error_chain(&error))?);
     }
-    // Without a proxy here kube would take HTTPS_PROXY, whatever the host and NO_PROXY are.
+    // Without a placeholder, kube would use HTTPS_PROXY regardless of the host and NO_PROXY.
     let has_proxy = cluster.proxy_url.is_some();
     cluster.proxy_url.get_or_insert_with(|| "http://unset.invalid".to_owned());
     let only = Kubeconfig {

@@ -1,43 +1,38 @@
-//! Why no API server is known. Each program adds the option that helps.
+//! Errors in resolving an API server. Each program appends a hint about its own options.
 
 use std::{error::Error, iter, path::PathBuf};
 
-/// A configuration that leads to no API server.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
-    /// A kubeconfig, and why it cannot be read.
+    /// The kubeconfig's path, and why it cannot be read.
     #[error("read the kubeconfig {path}: {1}", path = .0.display())]
     Kubeconfig(PathBuf, String),
-    /// A certificate authority, and why it cannot be read.
+    /// The CA file's path, and why it cannot be read.
     #[error("read the certificate authority {path}: {1}", path = .0.display())]
     Authority(PathBuf, String),
-    /// Nothing names a cluster.
     #[error(
         "no cluster is configured: there is no kubeconfig in KUBECONFIG or the home folder, and this is no pod"
     )]
     NoCluster,
-    /// There are contexts, and nothing picks one.
     #[error("the kubeconfig has no current context")]
     NoCurrentContext,
-    /// A name that the kubeconfig lacks.
     #[error("{kind} {name:?} does not exist in the kubeconfig, which has {known}")]
     Missing {
         /// `context`, `cluster` or `user`.
         kind: &'static str,
-        /// The name.
         name: String,
-        /// The names that it has.
+        /// The names that do exist.
         known: String,
     },
-    /// Overrides that are malformed or contradict each other.
+    /// The flags are malformed or contradict each other.
     #[error("{0}")]
     Usage(String),
-    /// What kube does not take, and why.
+    /// The configuration that kube rejected, and the reason.
     #[error("use {0}: {1}")]
     Unusable(String, String),
 }
 
-/// An error and its causes in one line. Some libraries repeat their causes; this does not.
+/// Formats an error and its causes as one line. Skips causes that the message already includes.
 pub fn error_chain(error: &dyn Error) -> String {
     let causes = iter::successors(error.source(), |&cause| cause.source()).map(ToString::to_string);
     causes.fold(error.to_string(), |text, cause| {

@@ -1,4 +1,4 @@
-//! Objects in a file, read as kubectl reads them: YAML documents or JSON, in UTF-8 or UTF-16.
+//! Reads objects from a file as kubectl does: YAML documents or JSON, in UTF-8 or UTF-16.
 
 use std::{
     borrow::Cow,
@@ -12,61 +12,50 @@ use serde_saphyr::options::DuplicateKeyPolicy;
 
 use crate::dialect::{self, Keep};
 
-/// The largest file that is read, in bytes.
+/// Size limit of a file, in bytes.
 pub const MAX_BYTES: u64 = 64 << 20;
-/// The deepest nesting that is read.
 const MAX_DEPTH: usize = 64;
-/// The most nodes that aliases may add to a document.
+/// Limit on the nodes that aliases may add to a document.
 const MAX_ALIASED: usize = 100_000;
 
-/// Why a file gives no objects. No variant quotes the file, which may hold a Secret.
+/// Why a file cannot be read. No variant quotes the content, which may be a Secret.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    /// It cannot be opened or read.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// It is over [`MAX_BYTES`].
     #[error("it is over {} MiB", MAX_BYTES >> 20)]
     TooLarge,
-    /// It is not text.
     #[error("it is neither UTF-8 nor UTF-16 with a byte order mark")]
     Encoding,
-    /// It is nested too deeply.
     #[error("it is nested more than {MAX_DEPTH} levels deep")]
     TooDeep,
-    /// Its aliases stand for too much.
     #[error("its aliases expand to more than {MAX_ALIASED} nodes")]
     Aliases,
-    /// It is neither YAML nor JSON.
     #[error("it is not valid YAML or JSON at line {line}, column {column}")]
     Syntax {
-        /// From 1.
+        /// Counted from 1.
         line: u64,
-        /// From 1.
+        /// Counted from 1.
         column: u64,
     },
-    /// A document is something else than objects.
     #[error("document {0} is not an object")]
     NotAnObject(usize),
-    /// It has no document.
     #[error("there is no object in it")]
     Empty,
 }
 
-/// The bytes of a file.
-///
-/// # Errors
-/// It cannot be read, or is too large.
+/// Reads a file, up to the size limit.
 pub fn read(path: &Path) -> Result<Vec<u8>, FileError> {
     let mut bytes = Vec::new();
     let length = File::open(path)?.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
     if length as u64 > MAX_BYTES { Err(FileError::TooLarge) } else { Ok(bytes) }
 }
 
-/// The objects of a file, those of Lists and arrays one by one.
+/// Parses the objects in a file, flattening Lists and arrays.
 ///
 /// # Errors
-/// It is malformed, past a limit, or has no document. An empty List is no error.
+///
+/// Fails if the file is malformed, exceeds a limit, or has no document. An empty List is valid.
 pub fn objects(bytes: &[u8]) -> Result<Vec<Value>, FileError> {
     let mut documents = documents(&text(bytes)?)?;
     documents.retain(|document| !document.is_null());
@@ -95,7 +84,7 @@ fn flatten(mut value: Value, into: &mut Vec<Value>) -> Option<()> {
     Some(())
 }
 
-/// PowerShell's `>` writes UTF-16, and Notepad a byte order mark.
+/// Decodes UTF-8 or UTF-16. PowerShell's `>` writes UTF-16, and Notepad adds a byte order mark.
 fn text(bytes: &[u8]) -> Result<Cow<'_, str>, FileError> {
     let utf16 = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
         let (pairs, []) = bytes.as_chunks() else { return None };
@@ -109,10 +98,11 @@ fn text(bytes: &[u8]) -> Result<Cow<'_, str>, FileError> {
     text.filter(|text| !text.contains('\0')).ok_or(FileError::Encoding)
 }
 
-/// The documents of a text, Lists as they are.
+/// Parses YAML or JSON documents, without flattening Lists.
 ///
 /// # Errors
-/// It is malformed, or past a limit.
+///
+/// Fails if the text is malformed or exceeds a limit.
 pub fn documents(text: &str) -> Result<Vec<Value>, FileError> {
     // JSON may be indented with tabs, which YAML does not allow.
     if let Ok(values) = serde_json::Deserializer::from_str(text).into_iter().collect() {
@@ -121,7 +111,8 @@ pub fn documents(text: &str) -> Result<Vec<Value>, FileError> {
     match standard(text) {
         Ok(values) if !dialect::may_be_misread(text) => Ok(values),
         Ok(_) | Err(FileError::Syntax { .. }) => {
-            // Joined files keep their byte order marks, and kubectl reads each document by itself.
+            // Concatenated files keep their byte order marks. kubectl accepts that, since it parses
+            // each document separately.
             let text = text.replace("---\n\u{feff}", "---\n").replace("---\r\n\u{feff}", "---\r\n");
             standard(&dialect::respelled(&text, Keep::Values))
         }
@@ -130,7 +121,7 @@ pub fn documents(text: &str) -> Result<Vec<Value>, FileError> {
 }
 
 fn standard(text: &str) -> Result<Vec<Value>, FileError> {
-    // The size of the file bounds everything but depth and aliases.
+    // The file's size already limits everything but depth and alias expansion.
     let options = serde_saphyr::options! {
         duplicate_keys: DuplicateKeyPolicy::LastWins,
         non_finite_float_policy: serde_saphyr::options::NonFiniteFloatPolicy::AsString,
@@ -146,7 +137,7 @@ fn standard(text: &str) -> Result<Vec<Value>, FileError> {
         },
     };
     serde_saphyr::from_multiple_with_options(text, options).map_err(|error| {
-        // The parser wraps errors that it meets inside an alias, so only their text tells them apart.
+        // The parser wraps errors that occur inside an alias, so only the message identifies them.
         let cause = error.to_string().to_lowercase();
         if cause.contains("depth") || cause.contains("recursion limit") {
             FileError::TooDeep

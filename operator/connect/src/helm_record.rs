@@ -1,4 +1,4 @@
-//! Helm's release records: where they are, which of them count, and how they are encoded.
+//! Helm's release records: their storage, their encoding, and which revisions matter.
 
 use std::{collections::BTreeMap, io::Read as _};
 
@@ -6,10 +6,10 @@ use base64::{Engine as _, prelude::BASE64_STANDARD};
 use flate2::bufread::GzDecoder;
 use serde::de::DeserializeOwned;
 
-/// The most bytes that are unpacked. A Secret holds 1 MiB, compressed.
+/// Size limit of a decompressed record. A Secret holds at most 1 MiB of compressed data.
 const MAX_BYTES: u64 = 64 << 20;
 
-/// The kind of object that holds a record.
+/// The kind of object that stores records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Driver {
     /// Helm's default.
@@ -19,10 +19,11 @@ pub enum Driver {
 }
 
 impl Driver {
-    /// Reads the value of `HELM_DRIVER`.
+    /// Parses the value of `HELM_DRIVER`.
     ///
     /// # Errors
-    /// The records are not in the cluster.
+    ///
+    /// Fails for drivers that do not store records in the cluster.
     pub fn of(variable: Option<&str>) -> Result<Self, &'static str> {
         match variable {
             None | Some("" | "secret" | "secrets") => Ok(Self::Secret),
@@ -31,7 +32,7 @@ impl Driver {
         }
     }
 
-    /// The plural of the kind.
+    /// The resource name in the API.
     pub fn resource(self) -> &'static str {
         match self {
             Self::Secret => "secrets",
@@ -40,8 +41,8 @@ impl Driver {
     }
 }
 
-/// Of records with their labels: the newest, then the deployed one if that is another. Helm takes the
-/// apply method from the first, and compares the next manifest with the last.
+/// Picks the newest record, followed by the deployed one if that is different. Helm takes the apply
+/// method from the first, and diffs the next manifest against the last.
 pub fn newest_and_deployed<'l, T>(
     records: impl IntoIterator<Item = (T, &'l BTreeMap<String, String>)>,
 ) -> Vec<T> {
@@ -56,10 +57,11 @@ pub fn newest_and_deployed<'l, T>(
     [Some(newest), deployed.map(|(.., record)| record)].into_iter().flatten().collect()
 }
 
-/// Reads the key `release` of a record: base64 of gzip of JSON.
+/// Decodes a record's `release` key, which is JSON, gzipped and then base64-encoded.
 ///
 /// # Errors
-/// Why it is none, as part of a sentence. The content may be secret and is never quoted.
+///
+/// Returns the reason as part of a sentence. It never quotes the content, which may be secret.
 pub fn decode<T: DeserializeOwned>(release: &[u8]) -> Result<T, &'static str> {
     let packed = BASE64_STANDARD.decode(release).map_err(|_| "it is not base64")?;
     // Early versions of Helm 3 did not compress.

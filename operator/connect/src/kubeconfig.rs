@@ -14,11 +14,13 @@ use crate::{
     nonempty,
 };
 
-/// The file that a flag names, else the files of `KUBECONFIG` merged, else the one in the home folder.
-/// The first file that sets something wins. Without any file the result is empty.
+/// Loads the file that `flag` names, or else merges the files in `KUBECONFIG`, or else loads the
+/// one in the home folder. The first file to set a value wins. If there is no file, the result is
+/// empty.
 ///
 /// # Errors
-/// A file is malformed, or the one that the flag names is missing.
+///
+/// Fails if a file is malformed, or if the one that `flag` names is missing.
 pub fn load(flag: Option<&Path>, environment: &Environment) -> Result<Kubeconfig, ConfigError> {
     let flag = flag.filter(|path| !path.as_os_str().is_empty());
     let paths = match (flag, nonempty(environment.get("KUBECONFIG"))) {
@@ -33,7 +35,7 @@ pub fn load(flag: Option<&Path>, environment: &Environment) -> Result<Kubeconfig
     })
 }
 
-/// `.kube/config` in the home folder. On Windows client-go takes the first of three homes that has it.
+/// Finds `.kube/config` in the home folder. On Windows, client-go tries three home folders in turn.
 fn in_home(environment: &Environment, is_windows: bool) -> PathBuf {
     let variable = |name: &str| nonempty(environment.get(name)).map(str::to_owned);
     let mut homes = vec![variable("HOME")];
@@ -43,18 +45,19 @@ fn in_home(environment: &Environment, is_windows: bool) -> PathBuf {
     }
     let config = |home: &str| Path::new(home).join(".kube").join("config");
     let files: Vec<_> = homes.iter().flatten().map(|home| config(home)).collect();
-    // Without a home, Go looks in the current folder and not in the user database.
+    // Without a home folder, client-go looks in the working directory, not in the user database.
     files.iter().find(|file| file.exists()).or(files.first()).cloned().unwrap_or_else(|| config(""))
 }
 
-/// kube's own reader refuses files that Go takes: a key that stands twice, a context without a cluster.
+/// Avoids kube's parser, which rejects duplicate keys and contexts without a cluster. client-go
+/// accepts both.
 fn merge(merged: Kubeconfig, path: &Path) -> Result<Kubeconfig, String> {
     let bytes = file::read(path).map_err(|error| error.to_string())?;
     let documents = match file::objects(&bytes) {
         Err(FileError::Empty) => return Ok(merged),
         read => read.map_err(|error| error.to_string())?,
     };
-    // Go reads only the first document.
+    // client-go reads only the first document.
     let Some(mut document) = documents.into_iter().next() else { return Ok(merged) };
     complete(&mut document, path.parent().unwrap_or(path));
     let mut next: Kubeconfig = serde_json::from_value(document).map_err(|_| wrong_at(&bytes))?;
@@ -62,7 +65,8 @@ fn merge(merged: Kubeconfig, path: &Path) -> Result<Kubeconfig, String> {
     merged.merge(next).map_err(|error| error_chain(&error))
 }
 
-/// Drops empty texts, gives each context a cluster name, and makes paths relative to the file's folder.
+/// Drops empty strings, gives each context a cluster name, and resolves paths against the file's
+/// folder.
 fn complete(document: &mut Value, folder: &Path) {
     for kind in ["cluster", "user", "context"] {
         let entries = document
@@ -94,7 +98,8 @@ fn complete(document: &mut Value, folder: &Path) {
     }
 }
 
-/// Where a file has a value of the wrong type. The parser's own message would quote the value.
+/// Says where a value has the wrong type. The parser's own message would quote the value, which may
+/// be secret.
 fn wrong_at(bytes: &[u8]) -> String {
     if let Err(KubeconfigError::Parse(error)) =
         Kubeconfig::from_yaml(&String::from_utf8_lossy(bytes))

@@ -1,9 +1,9 @@
-//! Reads files and reaches an API server as Helm and kubectl do, by the rules of client-go.
+//! Reads files and connects to an API server as Helm and kubectl do, following client-go's rules.
 //!
-//! [`resolve`] turns flags, variables, kubeconfigs and the pod around the program into an [`Endpoint`].
-//! [`transport`] sends requests there. No error quotes a secret.
+//! [`resolve`] turns flags, environment variables, kubeconfigs and the in-cluster configuration
+//! into an [`Endpoint`]. [`transport`] sends requests to it. No error quotes a secret.
 //!
-//! This crate is the inside of Belay's programs. Its items may change in any version.
+//! This crate is internal to Belay's programs. Its items may change in any version.
 
 #![allow(missing_docs, reason = "not a public library")]
 
@@ -37,14 +37,14 @@ pub use self::{
 /// Environment variables by name.
 pub type Environment = std::collections::BTreeMap<String, String>;
 
-/// The variables of this process. Windows ignores the case of names, so there they are upper case.
+/// Returns this process's environment. Names are upper-cased on Windows, which ignores their case.
 pub fn environment() -> Environment {
     let text = |text: std::ffi::OsString| text.to_string_lossy().into_owned();
     let name = |name| if cfg!(windows) { text(name).to_ascii_uppercase() } else { text(name) };
     std::env::vars_os().map(|(key, value)| (name(key), text(value))).collect()
 }
 
-/// To Go's clients an empty value is one that is not set.
+/// client-go treats an empty value as unset.
 fn nonempty(value: Option<&String>) -> Option<&str> {
     value.map(String::as_str).filter(|text| !text.is_empty())
 }

@@ -1,10 +1,10 @@
-//! How host names are looked up.
+//! Host name resolution in statically linked builds.
 
-/// Makes a statically linked glibc look up hosts in `/etc/hosts` and then in DNS, as kubectl and
-/// Helm do. Call it first in `main`. In any other build it does nothing.
+/// Makes a statically linked glibc resolve hosts through `/etc/hosts` and then DNS, as kubectl and
+/// Helm do. Call it first in `main`. It does nothing in other builds.
 ///
-/// Otherwise glibc loads the modules that `nsswitch.conf` names, and with them the machine's own
-/// C library, which crashes the program unless it has the same version.
+/// Otherwise glibc loads the modules listed in `nsswitch.conf`. They load the machine's own C
+/// library, which crashes the program unless the versions match.
 pub fn use_built_in_name_lookup() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
     if cfg!(target_feature = "crt-static") {
@@ -23,8 +23,8 @@ mod glibc {
     }
 
     pub(super) fn look_up_hosts_in(services: &'static CStr) {
-        // SAFETY: both strings end in NUL and live for ever. The call fails only for an unknown
-        // database or for lack of memory, and then changes nothing.
+        // SAFETY: both strings are NUL-terminated and `'static`. The call fails only for an unknown
+        // database or when out of memory, and then changes nothing.
         unsafe { __nss_configure_lookup(c"hosts".as_ptr(), services.as_ptr()) };
     }
 }

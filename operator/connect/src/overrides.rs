@@ -1,4 +1,4 @@
-//! What a command line says in place of the kubeconfig.
+//! Command-line flags that override the kubeconfig.
 
 use std::{
     fs,
@@ -11,42 +11,33 @@ use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 
 use crate::{ConfigError, nonempty, redact};
 
-/// The flags that Helm and kubectl share, as client-go's `ConfigOverrides`.
+/// The flags that Helm and kubectl share, like client-go's `ConfigOverrides`.
 #[derive(Debug, Clone, Default)]
 pub struct Overrides {
-    /// The only kubeconfig to read.
+    /// If set, no other kubeconfig is read.
     pub kubeconfig: Option<PathBuf>,
-    /// In place of the current context.
     pub context: Option<String>,
-    /// In place of the context's cluster.
     pub cluster: Option<String>,
-    /// In place of the context's user.
     pub user: Option<String>,
-    /// In place of the context's namespace.
     pub namespace: Option<String>,
-    /// The API server's URL.
     pub server: Option<String>,
-    /// The proxy's URL.
     pub proxy_url: Option<String>,
-    /// The file of the server's certificate authority.
     pub certificate_authority: Option<PathBuf>,
-    /// The name that the server's certificate must carry.
     pub tls_server_name: Option<String>,
-    /// Whether the server's certificate goes unchecked.
     pub insecure_skip_tls_verify: Option<bool>,
     /// Token, password, certificate files and impersonation.
     pub login: AuthInfo,
 }
 
 impl Overrides {
-    /// `host:port` without a scheme is HTTPS.
+    /// Parses the server's URL. The scheme defaults to HTTPS.
     pub(crate) fn server_url(&self) -> Result<Option<Uri>, ConfigError> {
         let Some(text) = nonempty(self.server.as_ref()).map(str::trim) else { return Ok(None) };
         let scheme = if text.contains("://") { "" } else { "https://" };
         url("the API server", &format!("{scheme}{text}")).map(Some)
     }
 
-    /// Whether the kubeconfig's certificate authority is not used.
+    /// Whether the flags override the kubeconfig's certificate authority.
     pub(crate) fn replaces_trust(&self) -> bool {
         self.certificate_authority.is_some() || self.insecure_skip_tls_verify == Some(true)
     }

@@ -1,5 +1,5 @@
-//! Credential plugins. kube runs one once for a token and again for a certificate, which makes a person
-//! log in twice, and its errors quote the plugin's output.
+//! Runs exec credential plugins. kube's implementation runs a plugin once for a token and again for
+//! a certificate, so the user logs in twice. Its errors also quote the plugin's output.
 
 use std::{
     env,
@@ -22,7 +22,7 @@ use tower::BoxError;
 
 use crate::{Environment, environment, nonempty, redact::one_line};
 
-/// A plugin, and what it printed last.
+/// A credential plugin and its latest credential.
 #[derive(Clone)]
 pub(crate) struct Plugin {
     exec: Arc<ExecConfig>,
@@ -40,7 +40,7 @@ struct Credential {
 }
 
 impl Plugin {
-    /// Runs the plugin. A certificate that it prints goes into `login`.
+    /// Runs the plugin, and stores its client certificate in `login` if it returns one.
     pub(crate) fn start(exec: ExecConfig, login: &mut AuthInfo) -> Result<Self, BoxError> {
         let credential = run(&exec)?;
         if let (Some(certificate), Some(key)) =
@@ -53,7 +53,7 @@ impl Plugin {
         Ok(Self { exec: Arc::new(exec), credential: Arc::new(Mutex::new(credential)) })
     }
 
-    /// Adds the token to a request. The plugin runs again only once that has expired.
+    /// Adds the token to a request. Runs the plugin again only if the token has expired.
     pub(crate) async fn sign(self, mut request: Request<Body>) -> Result<Request<Body>, BoxError> {
         let mut credential = self.credential.lock().await;
         if credential.token.is_some()
@@ -71,7 +71,8 @@ impl Plugin {
     }
 }
 
-/// A plugin's standard error is for people. Its standard output and its arguments may hold secrets.
+/// Errors may quote the plugin's standard error, but not its output or arguments, which may be
+/// secret.
 fn run(exec: &ExecConfig) -> Result<Credential, BoxError> {
     let interactive = exec.interactive_mode != Some(ExecInteractiveMode::Never);
     let spec = json!({ "interactive": interactive, "cluster": exec.cluster });
@@ -98,7 +99,7 @@ fn run(exec: &ExecConfig) -> Result<Credential, BoxError> {
         .ok_or_else(|| "the credential plugin printed no ExecCredential with a status".into())
 }
 
-/// Finds a program as Go does on Windows. Rust only tries `.exe`, and so misses `aws.cmd`.
+/// Finds a program as Go does on Windows. Rust only tries `.exe`, and would miss `aws.cmd`.
 fn find_by_pathext(program: &str, environment: &Environment) -> Option<PathBuf> {
     let listed = nonempty(environment.get("PATHEXT")).unwrap_or(".com;.exe;.bat;.cmd");
     let listed = listed.to_ascii_lowercase();

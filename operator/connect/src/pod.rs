@@ -1,4 +1,4 @@
-//! The pod that the program may run in.
+//! Detects whether the program runs in a pod.
 
 use std::{fs, path::Path};
 
@@ -6,7 +6,7 @@ use crate::{Environment, nonempty};
 
 const ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// The pod's namespace. `None` outside of a pod, and in one that has no token mounted.
+/// Returns the pod's namespace, or `None` outside a pod or without a mounted token.
 pub(crate) fn namespace(environment: &Environment) -> Option<String> {
     let (account, variable) = (Path::new(ACCOUNT), |name: &str| nonempty(environment.get(name)));
     variable("KUBERNETES_SERVICE_HOST").and(variable("KUBERNETES_SERVICE_PORT"))?;

@@ -1,5 +1,5 @@
-//! The proxy of the kubeconfig or of the environment, chosen as kubectl does, and the way through it:
-//! `http` and `https` proxies open a tunnel on CONNECT, a `socks5` proxy on its own handshake.
+//! Chooses a proxy from the kubeconfig or the environment as kubectl does, and connects through it:
+//! with CONNECT for `http` and `https` proxies, or with the SOCKS5 handshake.
 
 use std::{
     future::Future,
@@ -26,30 +26,29 @@ use tower::{BoxError, Service, ServiceExt as _, service_fn};
 
 use crate::{Environment, Overrides, error_chain, nonempty, redact};
 
-/// A connection to the API server, or to the proxy before it.
+/// A connection to the API server or its proxy.
 pub(crate) type Wire = MaybeHttpsStream<TokioIo<TcpStream>>;
 
-/// A proxy, and who named it.
+/// A proxy, and the setting that configured it.
 #[derive(Clone)]
 pub struct Proxy {
     uri: Uri,
-    /// Holds the user and the password of its URL.
+    /// Holds the user and password from the proxy's URL.
     login: Intercept,
     origin: String,
 }
 
-/// Why there is no way through a proxy.
+/// A proxy is misconfigured or cannot be used.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{why}")]
 pub struct ProxyError {
-    /// What went wrong.
     pub why: String,
-    /// What to do.
+    /// What the user can do about it.
     pub hint: String,
 }
 
 impl ProxyError {
-    /// The proxy's part in a failure.
+    /// Finds a proxy error among an error and its causes.
     pub fn within<'e>(error: &'e (dyn std::error::Error + 'static)) -> Option<&'e Self> {
         std::iter::successors(Some(error), |&error| error.source())
             .find_map(|cause| cause.downcast_ref())
@@ -57,11 +56,11 @@ impl ProxyError {
 }
 
 impl Proxy {
-    /// The proxy of the configuration or, as in kubectl, that of the
-    /// environment for this host.
+    /// Returns the configured proxy or, like kubectl, the environment's proxy for this host.
     ///
     /// # Errors
-    /// One is named that cannot be used: never is the API server then asked without it.
+    ///
+    /// Fails if the proxy is unusable. There is no fallback to a direct connection.
     pub fn of(
         config: &Config,
         overrides: &Overrides,
@@ -109,7 +108,7 @@ impl Proxy {
         Ok(Self { uri, login: intercept, origin: origin.to_owned() })
     }
 
-    /// Its URL without user and password.
+    /// Returns the URL without user and password.
     pub fn shown(&self) -> String {
         redact::url(&self.uri)
     }
@@ -125,7 +124,7 @@ impl Proxy {
         Box::new(ProxyError { why: format!("the proxy {} {why}", self.shown()), hint })
     }
 
-    /// What went wrong between the proxy and the API server, in words that do not blame the latter.
+    /// Describes a failed handshake with the proxy, without blaming the API server.
     fn refused(&self, server: &Uri, error: &dyn std::error::Error) -> BoxError {
         let said = error.to_string();
         let login = ["authorization", "authentication", "credentials"];
@@ -157,11 +156,11 @@ pub(crate) struct Route {
 }
 
 impl Route {
-    /// Through that proxy, if any. As in kubectl, an `https` proxy is trusted as the API server is.
+    /// Like kubectl, verifies an `https` proxy with the API server's TLS settings.
     pub(crate) fn new(tcp: HttpConnector, proxy: Option<Proxy>, trust: &ClientConfig) -> Self {
         let through = proxy.map(|proxy| {
             let mut trust = trust.clone();
-            // What is spoken inside the tunnel is agreed on there.
+            // The application protocol is negotiated inside the tunnel.
             trust.alpn_protocols = Vec::new();
             let door = HttpsConnectorBuilder::new().with_tls_config(trust).https_or_http();
             (proxy, door.enable_http1().wrap_connector(tcp.clone()))
@@ -205,7 +204,7 @@ async fn through(
     };
     let server = with_port(&server, if server.scheme_str() == Some("http") { 80 } else { 443 })
         .unwrap_or(server);
-    // Both handshakes open their connection themselves; here it is open already.
+    // Both handshakes expect to open the connection themselves, so hand them the open one.
     let mut wire = Some(wire);
     let open = service_fn(move |_: Uri| {
         let wire = wire.take().ok_or_else(|| std::io::Error::other("the connection is used up"));
@@ -226,7 +225,7 @@ async fn through(
     tunnel.call(server.clone()).await.map_err(|error| refused(&error))
 }
 
-/// The URL with the port that it has, or else with this one.
+/// Adds the default port if the URL has none.
 fn with_port(uri: &Uri, default: u16) -> Option<Uri> {
     if uri.port().is_some() {
         return Some(uri.clone());
@@ -235,14 +234,15 @@ fn with_port(uri: &Uri, default: u16) -> Option<Uri> {
     format!("{scheme}://{}:{default}/", uri.host()?).parse().ok()
 }
 
-/// Go's clients never use a proxy of the environment for these.
+/// Go never uses the environment's proxy for loopback hosts.
 fn is_loopback(uri: &Uri) -> bool {
     let host = uri.host().unwrap_or_default().trim_matches(['[', ']']);
     host == "localhost"
         || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 
-/// Whether a `NO_PROXY` list names a server, by Go's rules: they include `HOST:PORT` and `*.DOMAIN`.
+/// Whether a `NO_PROXY` list matches a server by Go's rules, which include `HOST:PORT` and
+/// `*.DOMAIN`.
 pub fn matches_no_proxy(server: &Uri, list: &str) -> bool {
     let list = list.to_ascii_lowercase();
     let host = server.host().unwrap_or_default().to_ascii_lowercase();
@@ -259,7 +259,7 @@ pub fn matches_no_proxy(server: &Uri, list: &str) -> bool {
             _ => Some(entry.trim_matches(['[', ']'])),
         }
     });
-    // To Go a leading dot means subdomains only, and `*` also means addresses.
+    // In Go, a leading dot matches only subdomains, and `*` also matches IP addresses.
     let entries: Vec<_> = entries.filter(|entry| entry.strip_prefix('.') != Some(&host)).collect();
     if entries.contains(&"*") {
         return true;

@@ -1,14 +1,15 @@
-//! Texts of others without their secrets: URLs may hold passwords, and some servers repeat the request.
+//! Removes secrets from external text. URLs may contain passwords, and some servers echo the
+//! request.
 
 use http::Uri;
 
-/// A URL without user, password and query.
+/// Formats a URL without user, password and query.
 pub(crate) fn url(uri: &Uri) -> String {
     let host = without_user(uri.authority().map_or("", |authority| authority.as_str()));
     format!("{}://{host}{}", uri.scheme_str().unwrap_or("https"), uri.path().trim_end_matches('/'))
 }
 
-/// The beginning of a text, in one line, without credentials of HTTP.
+/// Truncates text to one line of 500 characters, and redacts HTTP credentials.
 pub fn one_line(text: &str) -> String {
     let line: String =
         text.chars().take(500).map(|c| if c.is_control() { ' ' } else { c }).collect();
@@ -22,7 +23,7 @@ pub fn one_line(text: &str) -> String {
     words.collect::<Vec<_>>().join(" ")
 }
 
-/// A URL, or what was meant to be one, without user and password.
+/// Removes the user and password from a URL, even a malformed one.
 pub(crate) fn without_user(url: &str) -> String {
     match (url.split_once("://"), url.rsplit_once('@')) {
         (Some((scheme, _)), Some((_, host))) => format!("{scheme}://{host}"),

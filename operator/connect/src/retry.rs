@@ -1,6 +1,6 @@
-//! Repeats a GET that the server could not answer just now. Writes are never repeated.
+//! Retries GETs after transient failures. Writes are never retried.
 //!
-//! kube's own policy repeats writes too, knows no deadline, and gives up on 500 and 502.
+//! kube's own policy retries writes too, has no deadline, and gives up on 500 and 502.
 
 use std::{
     error::Error,
@@ -12,12 +12,12 @@ use http::{Method, Request, Response, StatusCode, header::RETRY_AFTER};
 use kube::client::Body;
 use tower::{BoxError, retry::Policy};
 
-/// Retries where the server says when: as many as client-go makes.
+/// Limit on retries when the server sends `Retry-After`. client-go has the same limit.
 const MOST_INVITED: usize = 10;
-/// The waits before the retries where it does not, in milliseconds.
+/// Delays between retries when there is no `Retry-After`, in milliseconds.
 const BACKOFF: [u64; 3] = [100, 200, 400];
 
-/// The retries of one request.
+/// The retry state of one request.
 #[derive(Debug, Clone)]
 pub(crate) struct Retries {
     patience: Duration,
@@ -26,7 +26,7 @@ pub(crate) struct Retries {
 }
 
 impl Retries {
-    /// No retry begins later than `patience` after the request.
+    /// No retry starts later than `retry_for` after the first attempt.
     pub(crate) fn within(patience: Duration) -> Self {
         Self { patience, first_sent: None, made: 0 }
     }
@@ -75,7 +75,8 @@ impl<B> Policy<Request<Body>, Response<B>, BoxError> for Retries {
     }
 
     fn clone_request(&mut self, request: &Request<Body>) -> Option<Request<Body>> {
-        // Called on the shared policy for each new request, then on that request's own copy.
+        // tower calls this on the shared policy for each new request, and then on that request's
+        // own copy.
         if self.made == 0 {
             self.first_sent = Some(Instant::now());
         }

@@ -1,6 +1,6 @@
-//! kube's credentials and TLS over a stack of our own: kube's connector leaves small packets waiting
-//! (no TCP_NODELAY, 44 ms for each connection), speaks HTTP/1.1 alone, hence one handshake for each
-//! request under way, and takes the environment's proxy whatever the host is.
+//! Combines kube's credentials and TLS with a custom connector. kube's own connector does not set
+//! TCP_NODELAY (44 ms per connection), speaks only HTTP/1.1 (one handshake per concurrent request),
+//! and uses the environment's proxy for every host.
 
 use std::{sync::Arc, time::Duration};
 
@@ -25,30 +25,29 @@ use crate::{
     trust::Trust,
 };
 
-/// A connection that nobody answers any more is noticed after that.
+/// Keep-alive interval for detecting dead connections.
 const KEEP_ALIVE: Duration = Duration::from_secs(30);
 
-/// Sends requests that have a path. It follows no redirect.
+/// Sends requests whose URI is only a path. Does not follow redirects.
 pub type Transport =
     BoxCloneService<Request<Body>, http::Response<hyper::body::Incoming>, BoxError>;
 
-/// How a program uses its connection.
 pub struct TransportOptions<'a> {
-    /// What audit logs show.
+    /// The User-Agent, which appears in audit logs.
     pub agent: &'a str,
-    /// The proxy in front of the API server.
     pub proxy: Option<Proxy>,
-    /// A GET that meets 429, 5xx or a reset is repeated within this time.
+    /// How long to retry a GET after a 429, a 5xx or a connection reset.
     pub patience: Duration,
-    /// Whether requests share one HTTP/2 connection. The API server allows 100 at a time on it,
-    /// watches included.
+    /// Whether requests share one HTTP/2 connection. The API server allows 100 concurrent requests
+    /// on it, including watches.
     pub multiplex: bool,
 }
 
-/// Prepares the connection; nothing is sent yet, but a credential plugin runs here.
+/// Builds the transport without sending a request. This may run a credential plugin.
 ///
 /// # Errors
-/// The credentials or certificates cannot be used.
+///
+/// Fails if the credentials or certificates are unusable.
 pub fn transport(config: &Config, options: TransportOptions<'_>) -> Result<Transport, BoxError> {
     let TransportOptions { agent, proxy, patience, multiplex } = options;
     let mut config = config.clone();
@@ -68,7 +67,7 @@ pub fn transport(config: &Config, options: TransportOptions<'_>) -> Result<Trans
     connector.set_connect_timeout(config.connect_timeout);
     connector.set_read_timeout(config.read_timeout);
     connector.set_write_timeout(config.write_timeout);
-    // Else the time that a connection was idle would count for the next answer on it.
+    // Otherwise a connection's idle time would count towards the next response's timeout.
     connector.set_reset_reader_on_write(true);
     let hyper: HyperClient<_, Body> = HyperClient::builder(TokioExecutor::new())
         .timer(TokioTimer::new())

@@ -1,7 +1,7 @@
-//! Which server certificates are trusted.
+//! Verifies server certificates as Go does.
 //!
-//! Go accepts a server certificate that is itself in the CA file. rustls refuses the usual
-//! self-signed one, because `openssl req -x509` marks it as an authority.
+//! Go accepts a server certificate that is itself in the CA file. rustls rejects the usual
+//! self-signed certificate, because `openssl req -x509` marks it as a CA.
 
 use std::{path::PathBuf, sync::Arc};
 
@@ -17,18 +17,19 @@ use rustls::{
 };
 use tower::BoxError;
 
-/// Trusts a server that presents one of the configured certificates, if its name and dates are
-/// right. Any other certificate needs a chain that `chains` accepts.
+/// Accepts a server that presents one of the configured certificates, if the name and dates are
+/// valid. Any other certificate is verified by `chains`.
 #[derive(Debug)]
 pub struct Trust {
     certificates: Vec<CertificateDer<'static>>,
     chains: Arc<dyn ServerCertVerifier>,
-    /// Read again for each handshake, because the kubelet replaces it when the CA rotates.
+    /// The CA file. It is read on each handshake, because the kubelet replaces it when the CA
+    /// rotates.
     file: Option<PathBuf>,
 }
 
 impl Trust {
-    /// `chains` should have `certificates` among its authorities.
+    /// `chains` should include `certificates` among its roots.
     pub fn new(
         certificates: Vec<CertificateDer<'static>>,
         chains: Arc<dyn ServerCertVerifier>,
@@ -36,7 +37,7 @@ impl Trust {
         Self { certificates, chains, file: None }
     }
 
-    /// The trust of a kubeconfig or a pod; `None` if it names no CA or skips verification.
+    /// Returns `None` if the configuration has no CA or skips verification.
     pub(crate) fn of(config: &kube::Config) -> Result<Option<Self>, BoxError> {
         let Some(ca) = config.root_cert.as_ref().filter(|_| !config.accept_invalid_certs) else {
             return Ok(None);
@@ -57,8 +58,8 @@ impl Trust {
     }
 }
 
-/// Checks everything but the issuer. webpki checks the dates before it makes either objection that
-/// is overruled here.
+/// Checks everything but the issuer. webpki checks the dates before it raises either of the errors
+/// that are ignored here.
 fn verify_configured(
     certificate: &CertificateDer<'_>,
     name: &ServerName<'_>,

@@ -1,5 +1,5 @@
-//! What an apply of a body would own: what to compare an entry with after the write, and what to
-//! predict conflicts from.
+//! Computes the fields that a server-side apply would own. Use them to predict conflicts, or to
+//! check the applier's entry after the write.
 
 use serde_json::{Map, Value};
 
@@ -8,45 +8,45 @@ use crate::{
     schema::Type,
 };
 
-/// A field that an applier wants.
+/// A field that an apply sets.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Wanted<'b> {
-    /// The field.
+    /// The field's path.
     pub path: FieldPath,
-    /// The value it shall have; `None` where only its presence is wanted (a list item as such, an
-    /// empty map).
+    /// The applied value. `None` if the apply only claims that the field exists, as for a list item
+    /// or an empty map.
     pub value: Option<&'b Value>,
 }
 
-/// Why a body cannot be applied.
+/// Why an apply body is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BodyError {
-    /// Nesting over [`MAX_DEPTH`].
+    /// The body is nested deeper than [`MAX_DEPTH`].
     #[error("list the fields of an apply: nested deeper than {MAX_DEPTH} levels")]
     TooDeep,
-    /// A list item without the fields that name it.
+    /// An item of an associative list lacks its key fields.
     #[error("list the fields of an apply: an item of {list} lacks its key")]
     NoKey {
-        /// The list.
+        /// The list's path.
         list: FieldPath,
     },
 }
 
-/// The fields of a body, as the API server puts them into the applier's entry: the leaves, atomic
-/// wholes, and list items as such. What it does not track is left out.
+/// Returns the fields that the API server would record in the applier's entry: leaves, atomic
+/// values and list items. Untracked fields are omitted.
 ///
-/// It knows what [`Schema`] knows: of other kinds, and of lists that are not in the table, lists
-/// are taken for atomic.
+/// Lists that [`Schema`] does not describe are treated as atomic.
 ///
 /// # Errors
-/// [`BodyError`].
+///
+/// Returns a [`BodyError`] if the body is invalid.
 pub fn fields_of(body: &Value, schema: Schema) -> Result<Vec<Wanted<'_>>, BodyError> {
     let mut walk = Walk { wanted: Vec::new(), path: Vec::new() };
     if let Some(fields) = body.as_object() {
         walk.map(fields, Some(schema.root()))?;
     }
     walk.wanted.sort_by(|one, other| one.path.cmp(&other.path));
-    // Duplicate items; the API server refuses the body.
+    // Drop duplicate items. The API server would reject such a body.
     walk.wanted.dedup_by(|later, first| later.path == first.path);
     Ok(walk.wanted)
 }

@@ -1,5 +1,4 @@
-//! Conflicts of an apply without force: predicted from what is known, and read from the API
-//! server's answer.
+//! Predicts the conflicts of an apply without force, and parses those that the API server reports.
 
 use serde_json::Value;
 
@@ -8,26 +7,26 @@ use crate::{
     literal::same_value,
 };
 
-/// A conflict that is to be expected.
+/// A predicted conflict.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conflict {
-    /// The field; the atomic whole where the field is part of one.
+    /// The field or, if it is part of an atomic value, that value.
     pub path: FieldPath,
-    /// Who owns it.
+    /// The field's current owner.
     pub owner: Identity,
 }
 
 impl Ownership {
-    /// The conflicts that an apply without force would meet: fields that another identity owns and
+    /// Predicts the conflicts of an apply without force: fields that another identity owns and
     /// whose value would change.
     ///
-    /// On an object without entries the API server first makes [`BEFORE_FIRST_APPLY`] the owner of
-    /// all there is, so that any change of a value conflicts with that.
+    /// If the object has no entries, the API server first assigns all fields to
+    /// [`BEFORE_FIRST_APPLY`], so every changed value conflicts with that manager.
     ///
-    /// A prediction from one reading of the object. The authority is the API server: an apply with
-    /// `dryRun=All` and without force. What this does not know: defaults and normal forms of
-    /// values (`1000m` for `1`), and that the API server lets an applier named `kubectl` have what
-    /// the last-applied annotation names.
+    /// This is only a prediction from one snapshot. For a definite answer, apply with `dryRun=All`
+    /// and without force. The prediction ignores defaulting and normalization (`1000m` equals `1`).
+    /// It also ignores that an applier named `kubectl` may take the fields in the last-applied
+    /// annotation.
     pub fn predict(
         &self,
         applier: &Identity,
@@ -37,7 +36,7 @@ impl Ownership {
         let mut conflicts = Vec::new();
         let mut add = |path: FieldPath, owner: &Identity| {
             let conflict = Conflict { path, owner: owner.clone() };
-            // Two fields of one atomic whole are one conflict.
+            // Two fields of the same atomic value are one conflict.
             if owner != applier && !conflicts.contains(&conflict) {
                 conflicts.push(conflict);
             }
@@ -68,29 +67,29 @@ fn would_change(field: &Wanted<'_>, live: &Value) -> bool {
     }
 }
 
-/// The type of a cause that names a conflict between managers. A stale `resourceVersion` is a
-/// conflict (409) without any such cause.
+/// The cause type of a conflict between field managers. A 409 for a stale `resourceVersion` has no
+/// such cause.
 pub const FIELD_MANAGER_CONFLICT: &str = "FieldManagerConflict";
 
 /// A conflict that the API server reported.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReportedConflict {
-    /// The manager's name.
+    /// The field manager's name.
     pub manager: String,
-    /// How the manager wrote.
+    /// Whether the manager applied or updated.
     pub operation: Operation,
-    /// The subresource it wrote to; empty for the main resource.
+    /// The subresource that it wrote to. Empty for the main resource.
     pub subresource: String,
-    /// The version it wrote in; empty for appliers.
+    /// The API version that it used. Empty for appliers.
     pub api_version: String,
-    /// The field as the API server spells it; compare with [`FieldPath::api_spelling`].
+    /// The field in the API server's notation. Compare it with [`FieldPath::api_spelling`].
     pub field: String,
 }
 
 impl ReportedConflict {
-    /// Reads one of `details.causes`: its reason, message and field.
+    /// Parses one item of `details.causes`.
     ///
-    /// `None` if it is of another type, or the message is not one that is known.
+    /// Returns `None` for another cause type or an unrecognized message.
     pub fn of_cause(reason: &str, message: &str, field: &str) -> Option<Self> {
         if reason != FIELD_MANAGER_CONFLICT {
             return None;
@@ -105,7 +104,7 @@ impl ReportedConflict {
             None if rest.is_empty() => None,
             None => return None,
         };
-        // An updater is printed with its version, and its time where the API server knows it.
+        // The message gives an updater's API version and, if known, its time.
         let version =
             using.map(|using| using.split_once(" at ").map_or(using, |(version, _)| version));
         Some(Self {
@@ -117,7 +116,7 @@ impl ReportedConflict {
         })
     }
 
-    /// Reads all conflicts of a `Status` as JSON. Empty if it is of another kind.
+    /// Parses all conflicts in a `Status`. Returns none for other objects.
     pub fn of_status(status: &Value) -> Vec<Self> {
         let causes = status.pointer("/details/causes").and_then(Value::as_array);
         let text = |cause: &Value, field: &str| {
@@ -136,18 +135,18 @@ impl ReportedConflict {
             .collect()
     }
 
-    /// Who it is.
+    /// The identity of the conflicting owner.
     pub fn identity(&self) -> Identity {
         Identity::new(&self.manager, self.operation, &self.subresource, &self.api_version)
     }
 
-    /// Whether it is this predicted one.
+    /// Whether this is the predicted conflict.
     pub fn is(&self, predicted: &Conflict) -> bool {
         self.identity() == predicted.owner && self.field == predicted.path.api_spelling()
     }
 }
 
-/// A text in quotes as Go's `%q` prints it, and what follows.
+/// Parses a string quoted by Go's `%q`. Returns it and the remaining text.
 fn unquoted(text: &str) -> Option<(String, &str)> {
     let inner = text.strip_prefix('"')?;
     let mut out = String::new();

@@ -1,8 +1,8 @@
-//! Reading of `managedFields`, entry by entry, with bounds on everything.
+//! Decodes `managedFields` entry by entry, with a limit on every size.
 //!
-//! One reader serves typed entries, JSON values and JSON bytes: it visits a deserializer and never
-//! returns an error of its own, so a bad entry cannot end the reading of the others. What is too
-//! deep is skipped by serde_json's loop for ignored values, which does not recurse.
+//! One serde visitor handles typed entries, JSON values and JSON bytes. It never returns an error
+//! of its own, so a bad entry does not prevent decoding the others. Values that are too deep are
+//! skipped as ignored values, which serde_json does without recursion.
 
 use std::{borrow::Cow, fmt};
 
@@ -15,31 +15,29 @@ use serde_json::Value;
 
 use crate::{Element, Identity, Operation, Problem, ReadError, Undecodable, element::Step};
 
-/// The longest JSON text that is read, in bytes. The API server refuses a request over 3 MiB, and
-/// etcd by default one over 1.5 MiB.
+/// Size limit of the JSON text, in bytes. The API server rejects requests over 3 MiB, and etcd by
+/// default over 1.5 MiB.
 pub const MAX_JSON_BYTES: usize = 4 * 1024 * 1024;
 
-/// The deepest nesting of `fieldsV1` that is read. Below the limit of serde_json (128, with the
-/// list and the entry around it), and several times the depth of a pod template.
+/// Nesting limit of `fieldsV1`. It is several times the depth of a pod template, and below
+/// serde_json's limit of 128, which also counts the list and the entry.
 pub const MAX_DEPTH: usize = 100;
 
-/// The most path elements that are read from one object.
+/// Limit on the path elements of one object.
 pub const MAX_ELEMENTS: usize = 200_000;
 
-/// The most entries that are read from one object. The API server keeps ten for updates, and one
-/// for each manager that applies.
+/// Limit on the entries of one object. The API server keeps ten for updates, plus one per applier.
 pub const MAX_ENTRIES: usize = 1_000;
 
-/// One node of an entry's tree, in the order of the text: a parent stands before its children.
+/// A node of an entry's tree. Nodes are stored in source order, so parents precede their children.
 #[derive(Debug)]
 pub(crate) struct Flat {
     pub(crate) element: Element,
-    /// Index of the parent; `None` below the object itself.
+    /// The parent's index, or `None` for a top-level field.
     pub(crate) parent: Option<usize>,
     pub(crate) member: bool,
 }
 
-/// An entry that could be read.
 #[derive(Debug)]
 pub(crate) struct Decoded {
     pub(crate) identity: Identity,
@@ -48,7 +46,7 @@ pub(crate) struct Decoded {
     pub(crate) nodes: Vec<Flat>,
 }
 
-/// What reading gave: never an error, since every entry is one or the other.
+/// The result of decoding. Each entry is either decoded or undecodable.
 #[derive(Debug, Default)]
 pub(crate) struct Entries {
     pub(crate) decoded: Vec<Decoded>,
@@ -93,7 +91,7 @@ impl Entries {
         Ok(entries)
     }
 
-    /// The entries as a part of something larger that is being read.
+    /// Decodes the entries while deserializing an enclosing object.
     pub(crate) fn within<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let mut all = Self::default();
         deserializer.deserialize_any(ListVisitor(&mut all))?;
@@ -158,9 +156,9 @@ struct RawEntry {
 
 impl RawEntry {
     fn read_fields(&mut self, fields: &Value) {
-        // A second `fieldsV1` replaces the first, as in every other JSON reader.
+        // A repeated `fieldsV1` replaces the first, as in other JSON parsers.
         self.fields = Tree::default();
-        // A value cannot be malformed, and the visitor has no errors of its own.
+        // This cannot fail: a `Value` is well-formed, and the visitor returns no errors.
         let _: Result<bool, _> =
             NodeSeed { tree: &mut self.fields, parent: None, depth: 0 }.deserialize(fields);
     }
@@ -215,7 +213,7 @@ impl RawEntry {
     }
 }
 
-/// The tree of one entry, flat.
+/// The flattened tree of one entry.
 #[derive(Debug, Default)]
 struct Tree {
     nodes: Vec<Flat>,
@@ -223,14 +221,15 @@ struct Tree {
 }
 
 impl Tree {
-    /// Keeps the first problem and forgets what was read: a tree in part would tell lies.
+    /// Records the first problem and discards the nodes, since a partial tree would give wrong
+    /// answers.
     fn fail(&mut self, problem: Problem) {
         self.nodes = Vec::new();
         self.problem.get_or_insert(problem);
     }
 }
 
-/// What a visitor makes of any scalar but a text.
+/// Implements the visitor methods for all scalars except strings.
 macro_rules! scalars {
     ($self:ident => $answer:expr) => {
         fn visit_bool<E>($self, _: bool) -> Result<Self::Value, E> {
@@ -277,7 +276,7 @@ impl<'de> Visitor<'de> for ListVisitor<'_> {
     }
 }
 
-/// Reads any value: what is no object becomes an entry that says so.
+/// Accepts any value. One that is not an object becomes an undecodable entry.
 struct EntrySeed;
 
 impl<'de> DeserializeSeed<'de> for EntrySeed {
@@ -310,7 +309,7 @@ impl<'de> Visitor<'de> for EntrySeed {
                 "subresource" => entry.subresource = map.next_value_seed(TextSeed)?,
                 "apiVersion" => entry.api_version = map.next_value_seed(TextSeed)?,
                 "fieldsType" => entry.fields_type = map.next_value_seed(TextSeed)?,
-                // A time that cannot be read is unknown, no reason to lose the fields.
+                // An invalid time counts as unknown. The fields are still usable.
                 "time" => {
                     let time = map.next_value_seed(TextSeed)?.into_string();
                     entry.time = time.parse().ok();
@@ -354,7 +353,7 @@ fn skip_map<'de, A: MapAccess<'de>>(mut map: A) -> Result<(), A::Error> {
     Ok(())
 }
 
-/// Reads a text; anything else is remembered as such.
+/// Reads a string, and records any other type as `Text::Other`.
 struct TextSeed;
 
 impl<'de> DeserializeSeed<'de> for TextSeed {
@@ -393,7 +392,7 @@ impl<'de> Visitor<'de> for TextSeed {
     }
 }
 
-/// Reads one node and what is below it; the value says whether the node is a member.
+/// Reads a node and its descendants. Returns whether the node itself is in the field set.
 struct NodeSeed<'a> {
     tree: &'a mut Tree,
     parent: Option<usize>,
@@ -450,7 +449,7 @@ impl<'de> Visitor<'de> for NodeSeed<'_> {
                         depth: self.depth + 1,
                     };
                     let child = map.next_value_seed(seed)?;
-                    // Gone if a problem was met below.
+                    // The node was discarded if a descendant had a problem.
                     if let Some(node) = self.tree.nodes.get_mut(index) {
                         node.member = child;
                     }

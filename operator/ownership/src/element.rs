@@ -1,32 +1,32 @@
-//! One step of a path, as it stands as a key in `fieldsV1`.
+//! Path elements, which are the keys in `fieldsV1`.
 
 use serde_json::Value;
 
 use crate::{Literal, Problem};
 
-/// The longest key in `fieldsV1` that is read, in bytes. A label or annotation key has at most 317.
+/// Size limit of a key in `fieldsV1`, in bytes. A label or annotation key has at most 317.
 pub const MAX_KEY_BYTES: usize = 64 * 1024;
 
 /// One step of a path.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Element {
-    /// `f:NAME`: a field or the key of a map. Any text, also with dots, slashes or empty.
+    /// `f:NAME`: a field or map key. It may be empty or contain dots and slashes.
     Field(Box<str>),
-    /// `k:{…}`: the item of an associative list.
+    /// `k:{…}`: an item of an associative list.
     Key(Key),
     /// `v:…`: a member of a set.
     Value(Literal),
-    /// `i:N`: a position in a list.
+    /// `i:N`: an index into a list.
     Index(i64),
 }
 
 impl Element {
-    /// A field or map key.
+    /// Creates a field or map key.
     pub fn field(name: &str) -> Self {
         Self::Field(name.into())
     }
 
-    /// The item of an associative list that has one key field.
+    /// Creates an item of an associative list that has one key field.
     pub fn item(name: &str, value: impl Into<Literal>) -> Self {
         Self::Key(Key::new([(name.into(), value.into())]))
     }
@@ -37,7 +37,7 @@ impl Element {
 pub struct Key(Box<[(Box<str>, Literal)]>);
 
 impl Key {
-    /// Sorts the fields. Of two with one name the first stays.
+    /// Creates a key. If a field name is repeated, the first wins.
     pub fn new(fields: impl IntoIterator<Item = (Box<str>, Literal)>) -> Self {
         let mut fields: Vec<_> = fields.into_iter().collect();
         fields.sort_by(|(one, _), (other, _)| one.cmp(other));
@@ -61,14 +61,13 @@ impl Key {
     }
 }
 
-/// What a key in `fieldsV1` says.
+/// A parsed key of `fieldsV1`.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// `.`: the node that holds it is itself a member.
+    /// `.`: the enclosing node is itself in the field set.
     Member,
-    /// A child.
     Child(Element),
-    /// A prefix that is not known: a later version of the format may know it. Skipped whole.
+    /// An unknown prefix, perhaps from a later version of the format. Its subtree is skipped.
     Unknown,
 }
 
@@ -110,7 +109,7 @@ fn key_fields(json: &str) -> Option<Key> {
                 .map(|(name, value)| (name.as_str().into(), Literal::of_parsed(value)));
             Some(Key::new(fields))
         }
-        // The API server's own decoder takes this for a key without fields.
+        // The API server's decoder reads `null` as a key without fields.
         Value::Null => Some(Key::new([])),
         _ => None,
     }

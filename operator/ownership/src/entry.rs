@@ -1,4 +1,4 @@
-//! What one owner has.
+//! One owner's entry in `managedFields`.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -23,7 +23,7 @@ impl Record {
     }
 
     pub(crate) fn merge(&mut self, entry: &Decoded) {
-        // Of two versions the one that was written last, whichever came first in the list.
+        // Keep the latest API version, regardless of the order in the list.
         if (entry.time, &entry.api_version) > (self.time, &self.api_version) {
             self.time = entry.time;
             self.api_version.clone_from(&entry.api_version);
@@ -31,7 +31,7 @@ impl Record {
     }
 }
 
-/// One owner and the fields it has.
+/// One owner and its fields.
 #[derive(Clone, Copy)]
 pub struct Entry<'a> {
     ownership: &'a Ownership,
@@ -47,54 +47,53 @@ impl<'a> Entry<'a> {
         &self.ownership.records[self.index]
     }
 
-    /// Who it is.
+    /// The owner's identity.
     pub fn identity(self) -> &'a Identity {
         &self.record().identity
     }
 
-    /// The manager's name.
+    /// The field manager's name.
     pub fn manager(self) -> &'a str {
         self.identity().manager()
     }
 
-    /// How it writes.
+    /// Whether the manager applied or updated.
     pub fn operation(self) -> Operation {
         self.identity().operation()
     }
 
-    /// The subresource it writes to; empty for the main resource.
+    /// The subresource that it wrote to. Empty for the main resource.
     pub fn subresource(self) -> &'a str {
         self.identity().subresource()
     }
 
-    /// The version the fields are named in.
+    /// The API version that the field paths refer to.
     pub fn api_version(self) -> &'a str {
         &self.record().api_version
     }
 
-    /// When the manager last added, changed or removed a field; `None` is unknown. Not when others
-    /// took fields away, and not when it applied what was there already: the writing is at most as
-    /// old as this, never newer.
+    /// When the manager last added, changed or removed a field, if known. The time does not change
+    /// when others take fields away, or when the manager applies identical values.
     pub fn time(self) -> Option<Timestamp> {
         self.record().time
     }
 
-    /// The fields it has, sorted.
+    /// The owned fields, sorted.
     pub fn paths(self) -> Vec<FieldPath> {
         self.ownership.tree.paths_of(self.index)
     }
 
-    /// How many fields it has.
+    /// The number of owned fields.
     pub fn len(self) -> usize {
         self.ownership.tree.count_of(self.index)
     }
 
-    /// Whether it has none: an applier of an empty body.
+    /// Whether it owns no fields, as after applying an empty body.
     pub fn is_empty(self) -> bool {
         self.len() == 0
     }
 
-    /// Whether this field itself is in its set.
+    /// Whether exactly this field is in the entry's field set.
     pub fn has(self, path: &FieldPath) -> bool {
         let tree = &self.ownership.tree;
         path.elements()
@@ -104,7 +103,7 @@ impl<'a> Entry<'a> {
             .is_some_and(|mark| mark.member)
     }
 
-    /// Compares its fields with those it should have: the check after a write.
+    /// Compares the owned fields with the expected ones, for example after a write.
     pub fn compare<'p>(self, wanted: impl IntoIterator<Item = &'p FieldPath>) -> Difference {
         let wanted: BTreeSet<&FieldPath> = wanted.into_iter().collect();
         let own = self.paths();
@@ -122,24 +121,24 @@ impl fmt::Debug for Entry<'_> {
     }
 }
 
-/// The same identity; the fields may differ when the two are of different objects.
+/// Compares identities only. Equal entries of different objects may own different fields.
 impl PartialEq for Entry<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.identity() == other.identity()
     }
 }
 
-/// How an entry's fields differ from those wanted, sorted.
+/// How an entry's fields differ from the expected ones. Both lists are sorted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Difference {
-    /// Wanted, not there.
+    /// Expected but not owned.
     pub missing: Vec<FieldPath>,
-    /// There, not wanted.
+    /// Owned but not expected.
     pub extra: Vec<FieldPath>,
 }
 
 impl Difference {
-    /// Whether there is none.
+    /// Whether the fields are exactly as expected.
     pub fn is_empty(&self) -> bool {
         self.missing.is_empty() && self.extra.is_empty()
     }

@@ -1,4 +1,4 @@
-//! The fuzz target of this crate: bytes in, a panic if an invariant is broken.
+//! This crate's fuzz target.
 
 use std::collections::BTreeSet;
 
@@ -9,18 +9,19 @@ use crate::{
     conflict::ReportedConflict,
 };
 
-/// How many paths of an input are looked up again; more would only make it slow.
+/// How many of an input's paths are looked up again. More would only slow the fuzzer down.
 const MOST_PATHS: usize = 64;
 
 /// Separates `managedFields` from the live object.
 const SEPARATOR: &[u8] = b"\n---\n";
 
-/// Drives the crate with an input of three parts: the first line is a query, then the JSON of
-/// `managedFields`, then, after a line of `---`, a live object.
+/// Decodes and queries `data`, which has three parts: a query on the first line, `managedFields` as
+/// JSON, and, after a `---` line, a live object.
 ///
 /// # Panics
-/// When an invariant is broken: what is printed is not read back, an owner is in two classes, the
-/// order of entries changes an answer, or a field of an entry is not found as its own.
+///
+/// Panics if a printed path does not parse back, an owner appears in two classes, the order of
+/// entries changes an answer, or a lookup misses an entry's own field.
 pub fn fuzz(data: &[u8]) {
     let newline = data.iter().position(|byte| *byte == b'\n').unwrap_or(data.len());
     let (line, rest) = data.split_at(newline);
@@ -55,7 +56,7 @@ fn check_query(line: &str) -> Option<Query> {
     let query: Query = line.parse().ok()?;
     assert!(!query.segments().is_empty(), "an empty query");
     let printed = query.to_string();
-    // Printing can make a query longer than what is read.
+    // The printed query may exceed the parser's size limit.
     if printed.len() <= crate::MAX_PATH_BYTES {
         assert_eq!(printed.parse().as_ref(), Ok(&query), "{printed}");
     }
@@ -78,7 +79,7 @@ fn check_lookup(ownership: &Ownership, lookup: &Lookup<'_>) {
     }
 }
 
-/// Compares an answer with what the set of one owner says, path by path.
+/// Checks an answer against one owner's list of paths.
 fn check_claim(answer: &Answer<'_>, entry: Entry<'_>, set: &[FieldPath]) {
     let asked = answer.path.elements();
     let has = |prefix: &[Element]| set.iter().any(|path| path.elements() == prefix);
@@ -165,7 +166,7 @@ fn check_same(
     let Some(query) = query else { return };
     let lookup = ownership.lookup(query, live);
     let other = reversed.lookup(query, live);
-    // Entries of two objects are equal when their identities are.
+    // Entries of different objects compare by identity.
     for (one, other) in lookup.answers.iter().zip(&other.answers) {
         assert_eq!(one.path, other.path, "the order changes the paths");
         assert_eq!(one.owners, other.owners, "the order changes the owners of {}", one.path);

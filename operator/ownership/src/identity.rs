@@ -1,8 +1,8 @@
-//! Who an entry of `managedFields` speaks for.
+//! The identity of a `managedFields` entry.
 
 use std::{fmt, str::FromStr};
 
-/// How a manager writes.
+/// How a field manager wrote.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Operation {
     /// Server-side apply.
@@ -12,7 +12,7 @@ pub enum Operation {
 }
 
 impl Operation {
-    /// The word in `managedFields`.
+    /// The value as it appears in `managedFields`.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Apply => "Apply",
@@ -44,17 +44,17 @@ impl FromStr for Operation {
 #[error("an operation is Apply or Update")]
 pub struct NotAnOperation;
 
-/// The name that the API server gives a writer without one.
+/// The name that the API server gives a field manager that has none.
 pub const UNKNOWN_MANAGER: &str = "unknown";
 
-/// The updater that the API server makes the owner of all there is, at the first apply to an object
-/// that has no `managedFields`.
+/// The updater to which the API server assigns all existing fields at the first apply to an object
+/// without `managedFields`.
 pub const BEFORE_FIRST_APPLY: &str = "before-first-apply";
 
-/// What tells one owner from another: the API server keeps one set of fields per identity.
+/// Identifies an owner. The API server keeps one field set per identity.
 ///
-/// One manager name may stand for several owners: `helm` that applies and `helm` that updates
-/// conflict with each other.
+/// One manager name can have several identities: `helm` applying and `helm` updating conflict with
+/// each other.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Identity {
     manager: Box<str>,
@@ -64,7 +64,7 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// An identity. The version counts for updates only; an empty manager is
+    /// Creates an identity. `api_version` matters only for updates. An empty `manager` becomes
     /// [`UNKNOWN_MANAGER`].
     pub fn new(manager: &str, operation: Operation, subresource: &str, api_version: &str) -> Self {
         let manager = if manager.is_empty() { UNKNOWN_MANAGER } else { manager };
@@ -76,27 +76,27 @@ impl Identity {
         }
     }
 
-    /// A manager that applies to the main resource.
+    /// The identity of a manager that applies to the main resource.
     pub fn applier(manager: &str) -> Self {
         Self::new(manager, Operation::Apply, "", "")
     }
 
-    /// The manager's name.
+    /// The field manager's name.
     pub fn manager(&self) -> &str {
         &self.manager
     }
 
-    /// How it writes.
+    /// Whether the manager applies or updates.
     pub fn operation(&self) -> Operation {
         self.operation
     }
 
-    /// The subresource it writes to; empty for the main resource.
+    /// The subresource that it writes to. Empty for the main resource.
     pub fn subresource(&self) -> &str {
         &self.subresource
     }
 
-    /// The version it writes in, for updates.
+    /// The API version of an updater.
     pub fn api_version(&self) -> Option<&str> {
         self.api_version.as_deref()
     }
@@ -113,20 +113,21 @@ impl fmt::Display for Identity {
     }
 }
 
-/// What a known name says about an owner.
+/// Explains a field manager with a special name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Note {
-    /// [`BEFORE_FIRST_APPLY`].
+    /// The manager is [`BEFORE_FIRST_APPLY`].
     BeforeFirstApply,
-    /// `ancient-changes`: the API server merges the oldest of more than ten updaters.
+    /// `ancient-changes`: the API server merged the oldest entries because there were more than ten
+    /// updaters.
     AncientChanges,
-    /// `kubectl-client-side-apply` beside an applier: the field stays even when that applier
-    /// leaves it out, until this entry is gone.
+    /// `kubectl-client-side-apply` shares the field with an applier. Until this entry is gone, the
+    /// field remains even if the applier drops it.
     ClientSideApplyLeftover,
 }
 
 impl Note {
-    /// The note on an owner; `co_owned_by_apply`: another owner of the field applies.
+    /// `co_owned_by_apply` means that an applier also owns the field.
     pub(crate) fn on(owner: &Identity, co_owned_by_apply: bool) -> Option<Self> {
         if owner.operation != Operation::Update {
             return None;
@@ -152,12 +153,12 @@ impl fmt::Display for Note {
     }
 }
 
-/// The owner that is expected of a field: `helm`, or `helm/Apply` for one operation alone.
+/// The expected owner of a field: `helm`, or `helm/Apply` to require one operation.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ExpectedOwner {
-    /// The manager's name.
+    /// The field manager's name.
     pub manager: String,
-    /// Its operation; `None` for either.
+    /// The required operation, or `None` for either.
     pub operation: Option<Operation>,
 }
 
@@ -182,7 +183,7 @@ impl FromStr for ExpectedOwner {
     type Err = NoManager;
 
     fn from_str(text: &str) -> Result<Self, NoManager> {
-        // Any other slash belongs to the name: `manager/v1`.
+        // Any other slash is part of the name, as in `manager/v1`.
         let (manager, operation) = match text.rsplit_once('/') {
             Some((manager, word)) => match word.parse() {
                 Ok(operation) => (manager, Some(operation)),

@@ -1,5 +1,5 @@
-//! Field ownership of Kubernetes objects: decodes `metadata.managedFields`, looks a path up, and
-//! predicts the conflicts of an apply. Pure: no I/O, no clock.
+//! Field ownership of Kubernetes objects. This crate decodes `metadata.managedFields`, looks up
+//! paths, and predicts the conflicts of an apply. It does no I/O and reads no clock.
 //!
 //! ```
 //! use belay_ownership::{Ownership, State};
@@ -20,9 +20,9 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 //!
-//! The format is that of structured-merge-diff (`fieldpath/serialize.go`, KEP-555). Rules that are
-//! not obvious from it stand where they are implemented. Nothing here panics on input; every size
-//! is bounded, see the `MAX_` constants.
+//! The format is that of structured-merge-diff (`fieldpath/serialize.go`, KEP-555). Its less
+//! obvious rules are documented where they are implemented. No input causes a panic, and the `MAX_`
+//! constants limit every size.
 
 pub mod claim;
 pub mod conflict;
@@ -62,26 +62,26 @@ pub use crate::{
 };
 
 impl Default for Ownership {
-    /// Of an object without entries.
+    /// The ownership of an object without entries.
     fn default() -> Self {
         Self::of(Entries::default())
     }
 }
 
-/// As part of an object: the value of `metadata.managedFields`, without a detour over [`Value`].
+/// Deserializes `metadata.managedFields` directly, without an intermediate [`Value`].
 ///
 /// # Errors
-/// It is no list; what else is wrong is in [`Ownership::undecodable`].
+///
+/// Fails if the value is not a list. Other problems are in [`Ownership::undecodable`].
 impl<'de> Deserialize<'de> for Ownership {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         Entries::within(deserializer).map(Self::of)
     }
 }
 
-/// Who owns what in one object. Decoded once, asked often.
+/// The decoded `managedFields` of one object, ready for lookups.
 ///
-/// The order of the entries does not matter: the API server sorts them its own way, and nothing
-/// may depend on it.
+/// No result depends on the order of the entries, which the API server sorts in its own way.
 #[derive(Debug)]
 pub struct Ownership {
     records: Vec<Record>,
@@ -92,29 +92,31 @@ pub struct Ownership {
 }
 
 impl Ownership {
-    /// Decodes the entries of an object. Never fails: see [`Self::undecodable`].
+    /// Decodes an object's entries. Invalid ones are listed in [`Self::undecodable`].
     pub fn decode(entries: &[ManagedFieldsEntry]) -> Self {
         Self::of(Entries::of_typed(entries))
     }
 
-    /// Decodes the value of `metadata.managedFields`; null is no entries.
+    /// Decodes the value of `metadata.managedFields`. Null means no entries.
     ///
     /// # Errors
-    /// [`ReadError::NotAList`].
+    ///
+    /// Returns [`ReadError::NotAList`] for any other value than a list or null.
     pub fn from_value(managed_fields: &Value) -> Result<Self, ReadError> {
         Entries::of_value(managed_fields).map(Self::of)
     }
 
-    /// Decodes the JSON text of `metadata.managedFields`. Unlike a reader into [`Value`] it does
-    /// not fail when one entry is nested too deep.
+    /// Decodes the JSON text of `metadata.managedFields`. Unlike parsing into a [`Value`], this
+    /// succeeds even if one entry is nested too deeply.
     ///
     /// # Errors
-    /// The text is too large, no JSON, or no list.
+    ///
+    /// Fails if the text is too large, is not JSON, or is not a list.
     pub fn from_json(managed_fields: &[u8]) -> Result<Self, ReadError> {
         Entries::of_json(managed_fields).map(Self::of)
     }
 
-    /// The same with another table of the schema; [`Schema::Deployment`] otherwise.
+    /// Selects a schema. The default is [`Schema::Deployment`].
     #[must_use]
     pub fn with_schema(self, schema: Schema) -> Self {
         Self { schema, ..self }
@@ -122,7 +124,7 @@ impl Ownership {
 
     fn of(entries: Entries) -> Self {
         let Entries { mut decoded, mut undecodable, seen } = entries;
-        // Sorted by who, not by place or time, so that an answer depends on nothing else.
+        // Sort by identity, so that answers do not depend on order or time.
         decoded.sort_by(|one, other| one.identity.cmp(&other.identity));
         let mut records: Vec<Record> = Vec::new();
         let mut tree = Tree::new();
@@ -140,8 +142,8 @@ impl Ownership {
                 continue;
             }
             match records.last_mut() {
-                // The API server never writes two entries of one identity; were there two, the
-                // identity would own what stands in either.
+                // The API server never writes two entries for one identity. If there are two, the
+                // identity owns the fields of both.
                 Some(last) if last.identity == entry.identity => last.merge(&entry),
                 _ => records.push(Record::of(&entry)),
             }
@@ -162,14 +164,14 @@ impl Ownership {
         Some(Entry::new(self, index))
     }
 
-    /// The entries that could not be decoded. While there are any, a field without an owner may
-    /// still have one.
+    /// The entries that could not be decoded. If there are any, a field that appears unowned may
+    /// have an owner.
     pub fn undecodable(&self) -> &[Undecodable] {
         &self.undecodable
     }
 
-    /// Whether the object has any entries at all. Without them, ownership is not tracked (or was
-    /// cut off by `kubectl get` without `--show-managed-fields`).
+    /// Whether the object has any entries. If not, ownership is untracked, or `kubectl get` was run
+    /// without `--show-managed-fields`.
     pub fn has_entries(&self) -> bool {
         self.has_entries
     }

@@ -1,4 +1,4 @@
-//! Values inside a path: those of the key fields of a list item, and of a set's members.
+//! Values inside a path: the key fields of list items, and set members.
 
 use std::{cmp::Ordering, fmt};
 
@@ -6,8 +6,8 @@ use serde_json::Value;
 
 /// A JSON value that can be compared, ordered and printed.
 ///
-/// Numbers are compared by value (`3` equals `3.0`), a text never equals a number (`"80"` is not
-/// `80`), and an object does not depend on the order of its keys.
+/// Numbers are compared by value (`3` equals `3.0`). A string never equals a number (`"80"` is not
+/// `80`). The order of an object's keys does not matter.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Literal {
     /// `null`.
@@ -20,17 +20,17 @@ pub enum Literal {
     Float(Float),
     /// A string.
     Text(Box<str>),
-    /// A list or an object, as JSON without spaces and with sorted keys. Sets of atomic objects
-    /// exist in custom resources.
+    /// A list or an object, as compact JSON with sorted keys. Custom resources can have sets of
+    /// atomic objects.
     Json(Box<str>),
 }
 
-/// A finite number that is no [`Literal::Integer`].
+/// A finite number that is not a [`Literal::Integer`].
 #[derive(Debug, Clone, Copy)]
 pub struct Float(f64);
 
 impl Float {
-    /// The number.
+    /// Returns the number.
     pub fn get(self) -> f64 {
         self.0
     }
@@ -63,7 +63,7 @@ impl std::hash::Hash for Float {
 }
 
 impl Literal {
-    /// The literal of a scalar; `None` for a list or an object.
+    /// Converts a scalar. Returns `None` for a list or an object.
     pub fn scalar(value: &Value) -> Option<Self> {
         Some(match value {
             Value::Null => Self::Null,
@@ -74,12 +74,12 @@ impl Literal {
         })
     }
 
-    /// Reads JSON text; trailing bytes are an error.
+    /// Parses JSON text. Trailing bytes are an error.
     pub(crate) fn from_json(text: &str) -> Option<Self> {
         serde_json::from_str(text).ok().map(|value| Self::of_parsed(&value))
     }
 
-    /// The literal of a value that a JSON parser returned, which bounds its depth.
+    /// Converts a value from a JSON parser. This recurses, and relies on the parser's depth limit.
     pub(crate) fn of_parsed(value: &Value) -> Self {
         Self::scalar(value).unwrap_or_else(|| {
             let mut text = String::new();
@@ -89,7 +89,7 @@ impl Literal {
     }
 
     fn number(number: &serde_json::Number) -> Self {
-        // Two to the 63rd: the first whole number that an i64 cannot hold.
+        // 2^63, the first integer that does not fit in an i64.
         const END: f64 = 9_223_372_036_854_775_808.0;
         if let Some(integer) = number.as_i64() {
             return Self::Integer(integer);
@@ -129,7 +129,7 @@ impl fmt::Display for Literal {
     }
 }
 
-/// A text as a JSON string.
+/// Quotes text as a JSON string.
 pub(crate) fn quoted(text: &str) -> String {
     Value::from(text).to_string()
 }
@@ -164,7 +164,7 @@ fn write_sorted(value: &Value, out: &mut String) {
     }
 }
 
-/// Whether two values are the same, numbers by value, whatever their depth.
+/// Compares two values without recursion. Numbers are compared by value.
 pub(crate) fn same_value(one: &Value, other: &Value) -> bool {
     let mut left = vec![(one, other)];
     while let Some((one, other)) = left.pop() {

@@ -1,4 +1,4 @@
-//! Who owns one field.
+//! Looks up the owners of one field.
 
 use std::fmt;
 
@@ -9,12 +9,12 @@ use crate::{
     Structure, schema, tree::NodeId,
 };
 
-/// What is known of a field's ownership.
+/// The ownership state of a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// At least one entry has the field, or a whole that it is part of.
+    /// At least one entry owns the field, or an atomic value that contains it.
     Owned,
-    /// Tracked, and nobody's: a default of the API server, or let go by its last owner.
+    /// Nobody owns the field: the API server defaulted it, or its last owner released it.
     Unowned,
     /// A field that the API server never tracks, such as `metadata.name`.
     Untracked,
@@ -33,61 +33,61 @@ impl fmt::Display for State {
     }
 }
 
-/// How an owner holds a field.
+/// How an owner owns a field.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Via {
-    /// The field itself is in its set.
+    /// The field itself is in the owner's field set.
     Field,
-    /// It owns, as a whole, what is at this path above the field.
+    /// The owner owns the atomic value at this path, which contains the field.
     Atomic(FieldPath),
 }
 
 /// An owner of a field.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Owner<'a> {
-    /// Its entry.
+    /// The owner's entry.
     pub entry: Entry<'a>,
-    /// How it holds the field.
+    /// Whether it owns the field directly or through an atomic value.
     pub via: Via,
-    /// What its name says.
+    /// An explanation, if the manager has a special name.
     pub note: Option<Note>,
 }
 
-/// The answer for one path.
+/// The ownership of one path.
 #[derive(Debug, Clone)]
 pub struct Answer<'a> {
-    /// The path.
+    /// The resolved path.
     pub path: FieldPath,
-    /// Its value, where a live object was given and has it.
+    /// The field's value, if a live object was given and has the field.
     pub value: Option<&'a Value>,
-    /// What is known.
+    /// Whether the field is owned.
     pub state: State,
     /// The owners, sorted by identity.
     pub owners: Vec<Owner<'a>>,
-    /// Those that claim something above the path (the container, an emptied map) without owning
+    /// Entries that own an ancestor of the path (such as the container, or an empty map) but not
     /// the field.
     pub parents: Vec<Entry<'a>>,
-    /// Those that own something below the path only.
+    /// Entries that own only descendants of the path.
     pub below: Vec<Entry<'a>>,
-    /// What to tell the person who asked.
+    /// Hints for the user about the query.
     pub hints: Vec<Hint>,
 }
 
-/// Whether the owners of a field are those expected.
+/// Whether a field has the expected owner.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Expectation {
-    /// Exactly these.
+    /// Only the expected owner owns the field.
     Met,
-    /// Others, or none.
+    /// The field has other owners, or none.
     Differs {
         /// Owners that were not expected.
         unexpected: Vec<Identity>,
         /// Whether the expected owner is missing.
         missing: bool,
     },
-    /// As expected as far as can be seen, but some entries could not be decoded.
+    /// No unexpected owner was found, but some entries could not be decoded.
     Undecided {
-        /// How many.
+        /// The number of undecodable entries.
         undecodable: usize,
     },
 }
@@ -100,7 +100,7 @@ impl Answer<'_> {
             owners.partition(|owner| expected.is(owner));
         let undecodable = ownership.undecodable().len();
         match (met.is_empty(), unexpected.is_empty()) {
-            // A missing owner may be in an entry that could not be read; one too many is certain.
+            // An undecodable entry could hide an owner, but cannot excuse an unexpected one.
             (_, true) if undecodable > 0 => Expectation::Undecided { undecodable },
             (false, true) => Expectation::Met,
             (missing, _) => Expectation::Differs {
@@ -112,8 +112,8 @@ impl Answer<'_> {
 }
 
 impl Ownership {
-    /// Who owns the field at exactly this path. [`Self::lookup`] also resolves positions, partial
-    /// keys and stars.
+    /// Looks up exactly this path. [`Self::lookup`] also resolves indices, partial keys and
+    /// wildcards.
     pub fn at(&self, path: &FieldPath) -> Answer<'_> {
         self.answer(path.clone(), None, Vec::new())
     }
@@ -162,7 +162,7 @@ impl Ownership {
         }
         nodes.extend(node);
 
-        // From the deepest node up: the first mark of an owner is where its own tree ends.
+        // Walk up from the deepest node. An owner's first mark is where its own tree ends.
         let mut seen = vec![false; self.records.len()];
         let mut unseen = self.records.len();
         let mut claims: Vec<(usize, Claim)> = Vec::new();
@@ -208,8 +208,8 @@ impl Ownership {
         }
     }
 
-    /// Whether who owns this node owns all below it. The schema says so, or, where it is silent,
-    /// the fact that nobody owns anything below: what can be owned in parts usually is.
+    /// Whether owning this node means owning everything below it. If the schema does not say,
+    /// assume so when nobody owns a descendant: granular values usually have owned parts.
     fn is_whole(&self, path: &[Element], node: NodeId) -> bool {
         match self.schema.structure_at(path) {
             Some(Structure::Atomic) => true,
@@ -222,7 +222,7 @@ impl Ownership {
 enum Claim {
     Exact,
     Below,
-    /// By the node at this depth.
+    /// Through the atomic node at this depth.
     Inherited(usize),
     Parent,
 }

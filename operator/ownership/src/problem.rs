@@ -1,83 +1,84 @@
-//! What can be wrong with `managedFields`.
+//! Errors in decoding `managedFields`.
 
 use std::fmt;
 
 /// Why one entry could not be decoded.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, thiserror::Error)]
 pub enum Problem {
-    /// A key in `fieldsV1` of less than two bytes.
+    /// A key in `fieldsV1` is shorter than two bytes.
     #[error("the key {key:?} is too short")]
     ShortKey {
         /// The key.
         key: String,
     },
-    /// A key in `fieldsV1` without a kind before it.
+    /// A key in `fieldsV1` has no prefix such as `f:`.
     #[error("missing colon in the key {key:?}")]
     MissingColon {
-        /// The key, cut off when it is long.
+        /// The key, truncated if it is long.
         key: String,
     },
-    /// A `k:` or `v:` key that does not hold JSON, or more than JSON.
+    /// A `k:` or `v:` key is not exactly one JSON value.
     #[error("invalid JSON in the key {key:?}")]
     BadJson {
-        /// The key, cut off when it is long.
+        /// The key, truncated if it is long.
         key: String,
     },
-    /// An `i:` key without a number.
+    /// An `i:` key is not a number.
     #[error("no number in the key {key:?}")]
     BadIndex {
-        /// The key, cut off when it is long.
+        /// The key, truncated if it is long.
         key: String,
     },
-    /// A key over [`crate::MAX_KEY_BYTES`].
+    /// A key is longer than [`crate::MAX_KEY_BYTES`].
     #[error("a key of {bytes} bytes, over the limit of {}", crate::MAX_KEY_BYTES)]
     LongKey {
-        /// Its length.
+        /// The key's length.
         bytes: usize,
     },
-    /// A list or a scalar where an object belongs.
+    /// A list or a scalar appears where an object is required.
     #[error("{what} is not an object")]
     NotAnObject {
-        /// What is not.
+        /// The part of the entry that is wrong.
         what: &'static str,
     },
-    /// A field of the entry that holds something else than a text.
+    /// A field of the entry is not a string.
     #[error("{field} is not a text")]
     NotText {
-        /// Its name.
+        /// The field's name.
         field: &'static str,
     },
-    /// Neither Apply nor Update.
+    /// The operation is neither `Apply` nor `Update`.
     #[error("the operation {operation:?} is neither Apply nor Update")]
     Operation {
-        /// What it is, cut off when it is long.
+        /// The operation, truncated if it is long.
         operation: String,
     },
-    /// No `fieldsType`.
+    /// The entry has no `fieldsType`.
     #[error("fieldsType is missing")]
     NoFieldsType,
-    /// A format that is not known.
+    /// The `fieldsType` is unknown.
     #[error("the fieldsType {fields_type:?} is not FieldsV1")]
     FieldsType {
-        /// What it is, cut off when it is long.
+        /// The `fieldsType`, truncated if it is long.
         fields_type: String,
     },
-    /// Nesting over [`crate::MAX_DEPTH`].
+    /// The entry is nested deeper than [`crate::MAX_DEPTH`].
     #[error("nested deeper than {} levels", crate::MAX_DEPTH)]
     TooDeep,
-    /// More than [`crate::MAX_ELEMENTS`] in the object.
+    /// The object has more than [`crate::MAX_ELEMENTS`] path elements.
     #[error("the object has more than {} path elements", crate::MAX_ELEMENTS)]
     TooManyElements,
-    /// More than [`crate::MAX_ENTRIES`].
+    /// The object has more than [`crate::MAX_ENTRIES`] entries.
     #[error("{ignored} entries over the limit of {}", crate::MAX_ENTRIES)]
     TooManyEntries {
-        /// How many were not read.
+        /// The number of ignored entries.
         ignored: usize,
     },
 }
 
 impl Problem {
-    /// Whether it is about the object as a whole, so that which entry has it is a matter of order.
+    /// Whether the problem concerns the whole object, so that the order of entries decides which
+    /// one reports it.
     pub(crate) fn depends_on_order(&self) -> bool {
         matches!(self, Self::TooManyElements | Self::TooManyEntries { .. })
     }
@@ -106,18 +107,18 @@ impl Problem {
 /// An entry that could not be decoded. The others are not affected.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Undecodable {
-    /// The manager as it stands there; may be empty.
+    /// The entry's `manager`, which may be empty.
     pub manager: String,
-    /// The operation as it stands there.
+    /// The entry's `operation`, unparsed.
     pub operation: String,
-    /// The subresource as it stands there.
+    /// The entry's `subresource`.
     pub subresource: String,
-    /// Why.
+    /// Why decoding failed.
     pub problem: Problem,
 }
 
 impl Undecodable {
-    /// One that has no name.
+    /// Creates a problem that belongs to no particular manager.
     pub(crate) fn new(problem: Problem) -> Self {
         Self {
             manager: String::new(),
@@ -135,26 +136,26 @@ impl fmt::Display for Undecodable {
     }
 }
 
-/// Why nothing at all could be read.
+/// Why `managedFields` could not be read at all.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// Over [`crate::MAX_JSON_BYTES`].
+    /// The text is longer than [`crate::MAX_JSON_BYTES`].
     #[error("read managedFields of {bytes} bytes: the limit is {limit}")]
     TooLarge {
         /// The length of the text.
         bytes: usize,
-        /// The most that is read.
+        /// The limit, in bytes.
         limit: usize,
     },
-    /// The text is no JSON.
+    /// The text is not JSON.
     #[error("read managedFields as JSON")]
     Json(#[source] serde_json::Error),
-    /// It is JSON, but no list.
+    /// The value is not a list.
     #[error("read managedFields, which is not a list")]
     NotAList,
 }
 
-/// A text for an error message: long ones are cut off at 80 characters.
+/// Truncates text to 80 characters for an error message.
 pub(crate) fn shortened(text: &str) -> String {
     const MOST: usize = 80;
     match text.char_indices().nth(MOST) {

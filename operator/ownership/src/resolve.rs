@@ -1,5 +1,5 @@
-//! From what was asked to the paths it stands for: positions, partial keys, stars, and names with
-//! dots that were not quoted.
+//! Resolves a query to paths. Handles indices, partial keys, wildcards, and unquoted names with
+//! dots.
 
 use std::{collections::BTreeSet, fmt};
 
@@ -13,38 +13,38 @@ use crate::{
     tree::NodeId,
 };
 
-/// The most answers to one query.
+/// Limit on the answers to one query.
 pub const MAX_ANSWERS: usize = 5_000;
 
-/// The answers to a query: one for each path it stands for.
+/// The result of a query, with one answer per matching path.
 #[derive(Debug, Clone)]
 pub struct Lookup<'a> {
-    /// At least one. After a star in the order of the live object, otherwise sorted.
+    /// Never empty. Matches of a wildcard are in the live object's order, and others are sorted.
     pub answers: Vec<Answer<'a>>,
-    /// There were more than [`MAX_ANSWERS`].
+    /// Whether more than [`MAX_ANSWERS`] paths matched.
     pub truncated: bool,
 }
 
-/// What to tell the person who asked.
+/// A hint for the user about a query.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Hint {
-    /// The name has dots and was found although it was not quoted.
+    /// The name contains dots. It was found, but should be quoted.
     QuoteName {
         /// The whole name.
         name: String,
     },
-    /// A position in a list whose items are known by key: without the live object nobody can say
-    /// which item it is.
+    /// The list's items are identified by key, so an index cannot be resolved without the live
+    /// object.
     PositionNeedsObject {
-        /// The position.
+        /// The index in the query.
         index: i64,
     },
-    /// The live list is shorter.
+    /// The index is out of range in the live list.
     NoSuchPosition {
-        /// The position.
+        /// The index in the query.
         index: i64,
     },
-    /// `[*]` stands for nothing here; the answer is for what holds it.
+    /// `[*]` matched nothing, so the answer is for its parent.
     NothingBelow,
 }
 
@@ -69,10 +69,10 @@ impl fmt::Display for Hint {
     }
 }
 
-/// One path under construction.
+/// A partly resolved path.
 struct Cursor<'a> {
     elements: Vec<Element>,
-    /// The next segment.
+    /// The index of the query's next segment.
     at: usize,
     node: Option<NodeId>,
     live: Option<&'a Value>,
@@ -81,10 +81,10 @@ struct Cursor<'a> {
 }
 
 impl Ownership {
-    /// Who owns what a query stands for.
+    /// Looks up the owners of every path that a query matches.
     ///
-    /// With the live object (whole, or no more than the fields asked for) positions can be
-    /// resolved, items without owner are seen, and answers carry values.
+    /// With `live` (the whole object, or only the queried fields), indices are resolved, unowned
+    /// items are found, and answers include values.
     pub fn lookup<'a>(&'a self, query: &Query, live: Option<&'a Value>) -> Lookup<'a> {
         let segments = query.segments();
         let mut answers = Vec::new();
@@ -121,18 +121,18 @@ impl Ownership {
                 }
                 Segment::All => self.descend_all(cursor, segments.len(), &mut open),
             }
-            // Their own limit, so that no list of cursors grows past the answers it may give.
+            // Limit the cursors too, so that they cannot outgrow the answers.
             if open.len() - start > MAX_ANSWERS {
                 open.truncate(start + MAX_ANSWERS);
                 truncated = true;
             }
-            // The last is taken first.
+            // `open` is a stack, so reverse the new cursors to keep their order.
             open[start..].reverse();
         }
         Lookup { answers, truncated }
     }
 
-    /// One step down, for `segments` segments of the query.
+    /// Descends by one element, consuming `segments` segments of the query.
     fn descend<'a>(&self, mut cursor: Cursor<'a>, element: Element, segments: usize) -> Cursor<'a> {
         cursor.node = cursor.node.and_then(|node| self.tree.child(node, &element));
         cursor.live = cursor.live.and_then(|live| step(live, &element));
@@ -142,10 +142,11 @@ impl Ownership {
         cursor
     }
 
-    /// A field; or, when it is not there, a name with dots of which it is the first part.
+    /// Descends into a field or, if it does not exist, into a dotted name that starts with it.
     ///
-    /// `labels.app.kubernetes.io/name` must work beside a label `app`, which Helm charts have
-    /// both: so the next part is looked for too before the first is taken for the whole name.
+    /// Helm charts set both the labels `app` and `app.kubernetes.io/name`. For
+    /// `labels.app.kubernetes.io/name` to work, `app` is only accepted if the next segment exists
+    /// below it.
     fn descend_field<'a>(
         &self,
         cursor: Cursor<'a>,
@@ -186,7 +187,7 @@ impl Ownership {
                 .is_some_and(|live| step(live, &next).is_some())
     }
 
-    /// The items with these key fields: one if all are named.
+    /// Descends into every item that matches the key. A complete key matches at most one.
     fn descend_items<'a>(&self, cursor: &Cursor<'a>, key: &Key, open: &mut Vec<Cursor<'a>>) {
         let names = self.key_names(cursor);
         let is_whole = match cursor.known.map(|known| known.structure) {
@@ -256,14 +257,14 @@ impl Ownership {
         }
     }
 
-    /// One cursor for each element; a live value that is known already need not be looked for.
+    /// Adds one cursor per element, reusing live values that the caller has already found.
     fn descend_each<'a>(
         &self,
         cursor: &Cursor<'a>,
         found: Vec<(Element, Option<&'a Value>)>,
         open: &mut Vec<Cursor<'a>>,
     ) {
-        // One more than may be answered, so that the caller sees that it is too much.
+        // Take one more than the limit, so that the caller notices the truncation.
         for (element, live) in found.into_iter().take(MAX_ANSWERS + 1) {
             let mut elements = Vec::with_capacity(cursor.elements.capacity());
             elements.extend_from_slice(&cursor.elements);
@@ -280,7 +281,7 @@ impl Ownership {
         cursor.node.into_iter().flat_map(|node| self.tree.node(node).children.keys())
     }
 
-    /// How the items of a list are named: as the schema says, or as they are in some entry.
+    /// Finds out how a list's items are identified, from the schema or else from the entries.
     fn list_kind(&self, cursor: &Cursor<'_>) -> ListKind {
         match cursor.known.map(|known| known.structure) {
             Some(Structure::Associative(_)) => return ListKind::Keys,
@@ -318,7 +319,7 @@ impl Ownership {
     }
 }
 
-/// How many parts of a name with dots are tried together.
+/// Limit on the parts of an unquoted dotted name.
 const MAX_JOINED: usize = 16;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -332,7 +333,7 @@ fn live_items<'a>(cursor: &Cursor<'a>) -> impl Iterator<Item = &'a Value> + use<
     cursor.live.and_then(Value::as_array).into_iter().flatten()
 }
 
-/// The key of a live item; a field that it lacks is left out unless it has a default.
+/// Returns the key of a live item. A missing key field gets its default, or is omitted.
 pub(crate) fn key_of<'n>(item: &Value, names: impl Iterator<Item = &'n str>) -> Option<Key> {
     let item = item.as_object()?;
     let fields = names.filter_map(|name| {

@@ -1,36 +1,34 @@
-//! What the API server's schema says about the lists and maps of a Deployment, as far as
-//! ownership depends on it (`x-kubernetes-list-type`, `x-kubernetes-map-type`, Kubernetes 1.37).
+//! The parts of a Deployment's schema that affect ownership: `x-kubernetes-list-type` and
+//! `x-kubernetes-map-type`, as of Kubernetes 1.37.
 //!
-//! `managedFields` alone does not tell an atomic list, which has one owner as a whole, from a map
-//! that was empty when it was written. Where this table is silent, the other entries decide.
+//! In `managedFields`, an atomic list looks the same as a map that was empty when it was written.
+//! For fields missing from this table, the other entries decide.
 
 use crate::Element;
 
-/// Which table to use.
+/// The schema to assume for an object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Schema {
-    /// A Deployment. It also fits other workloads where they have the same fields at the same
-    /// place.
+    /// A Deployment. This also suits other workloads, for the fields that they share with it.
     #[default]
     Deployment,
-    /// Any object: only `metadata` is known.
+    /// Any object. Only `metadata` is described.
     Metadata,
 }
 
 /// How ownership works below a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Structure {
-    /// Every field or map key has owners of its own.
+    /// Each field or map key has its own owners.
     Granular,
-    /// One owner for the whole.
+    /// The value is owned as a whole.
     Atomic,
-    /// A list whose items are named by these fields; each item has owners.
+    /// A list whose items are identified by these key fields. Each item has its own owners.
     Associative(&'static [&'static str]),
-    /// A list of distinct scalars; each has owners.
+    /// A list of distinct scalars, each with its own owners.
     Set,
 }
 
-/// The type of a field.
 #[derive(Debug)]
 pub(crate) struct Type {
     pub(crate) structure: Structure,
@@ -39,7 +37,7 @@ pub(crate) struct Type {
 }
 
 impl Type {
-    /// The type one step below; `None` where nothing is known.
+    /// Returns a child's type, if the table has it.
     pub(crate) fn step(&self, element: &Element) -> Option<&'static Self> {
         match element {
             Element::Field(name) => self.field(name),
@@ -68,13 +66,13 @@ impl Schema {
         path.iter().try_fold(self.root(), Type::step)
     }
 
-    /// What is known of the field at a path.
+    /// Returns the structure of the field at a path, if the schema describes it.
     pub fn structure_at(self, path: &[Element]) -> Option<Structure> {
         self.type_at(path).map(|found| found.structure)
     }
 }
 
-/// Fields that the API server never tracks: it removes them before it compares.
+/// Whether the API server never tracks this field's ownership.
 pub(crate) fn is_untracked(path: &[Element]) -> bool {
     let [Element::Field(first), rest @ ..] = path else { return false };
     match (first.as_ref(), rest) {
@@ -96,7 +94,7 @@ const UNTRACKED_METADATA: [&str; 9] = [
     "resourceVersion",
 ];
 
-/// The value that the API server gives a key field that is left out.
+/// Returns the API server's default for an omitted key field.
 pub(crate) fn default_of_key(name: &str) -> Option<&'static str> {
     (name == "protocol").then_some("TCP")
 }
@@ -111,7 +109,7 @@ const fn list(keys: &'static [&'static str], item: &'static Type) -> Type {
     Type { structure: Structure::Associative(keys), fields: &[], item: Some(item) }
 }
 
-/// A granular map or a struct of which nothing more is known.
+/// A granular map, or a struct whose fields the table does not describe.
 static MAP: Type = granular(&[]);
 static ATOMIC: Type = Type { structure: Structure::Atomic, fields: &[], item: None };
 static SET: Type = Type { structure: Structure::Set, fields: &[], item: None };

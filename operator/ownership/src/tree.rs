@@ -1,16 +1,17 @@
-//! All entries of an object in one tree, so that a look-up walks once for all managers.
+//! Merges all entries of an object into one tree, so that one walk answers a lookup for all
+//! managers.
 
 use std::collections::BTreeMap;
 
 use crate::{Element, FieldPath, decode::Decoded};
 
-/// Index of a node; the root is 0.
+/// A node's index. The root is 0.
 pub(crate) type NodeId = usize;
 
 #[derive(Debug, Default)]
 pub(crate) struct Node {
     pub(crate) children: BTreeMap<Element, NodeId>,
-    /// Who has this node or something below it, sorted by owner.
+    /// The owners of this node or of a descendant, sorted by owner.
     pub(crate) marks: Vec<Mark>,
 }
 
@@ -21,7 +22,7 @@ pub(crate) struct Mark {
     pub(crate) member: bool,
 }
 
-/// Kept in one vector: neither building nor dropping it recurses.
+/// Nodes are stored in one vector, so that building and dropping the tree need no recursion.
 #[derive(Debug)]
 pub(crate) struct Tree {
     nodes: Vec<Node>,
@@ -40,9 +41,9 @@ impl Tree {
         self.nodes[id].children.get(element).copied()
     }
 
-    /// Adds what an owner has. Owners come in ascending order; one may come more than once.
+    /// Adds an owner's fields. Owners must be added in ascending order, and may repeat.
     pub(crate) fn add(&mut self, owner: usize, entry: Decoded) {
-        // Nobody owns the object as a whole, whatever stands under the dot of its root.
+        // Nobody owns the whole object, even if an entry has `.` at its root.
         self.mark(0, owner, false);
         let mut places: Vec<NodeId> = Vec::with_capacity(entry.nodes.len());
         for flat in entry.nodes {
@@ -70,7 +71,7 @@ impl Tree {
         marks.binary_search_by_key(&owner, |mark| mark.owner).ok().map(|index| marks[index])
     }
 
-    /// The paths that an owner has, sorted.
+    /// Returns an owner's paths, sorted.
     pub(crate) fn paths_of(&self, owner: usize) -> Vec<FieldPath> {
         let mut paths = Vec::new();
         let mut open = vec![(self.nodes[0].children.iter(), FieldPath::root())];

@@ -1,4 +1,4 @@
-//! Paths: of one field, and queries that may stand for several.
+//! Field paths, and queries that may match several.
 
 mod parse;
 mod print;
@@ -13,52 +13,52 @@ use crate::{Element, Literal, element::Key};
 
 /// The path of one field.
 ///
-/// Printed as the API server prints it in a conflict, except that a name which would not be read
-/// back is quoted: `.metadata.annotations['example.com/x']`.
+/// Displays as in the API server's conflict messages, except that ambiguous names are quoted:
+/// `.metadata.annotations['example.com/x']`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct FieldPath(Vec<Element>);
 
 impl FieldPath {
-    /// The object itself.
+    /// The path of the object itself.
     pub fn root() -> Self {
         Self::default()
     }
 
-    /// A path of elements.
+    /// Creates a path from its elements.
     pub fn new(elements: Vec<Element>) -> Self {
         Self(elements)
     }
 
-    /// A path of fields.
+    /// Creates a path from field names.
     pub fn of_fields<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
         Self(names.into_iter().map(Element::field).collect())
     }
 
-    /// The image of a container in a pod template. `list` is `containers`, `initContainers` or
-    /// `ephemeralContainers`.
+    /// The path of a container's image in a pod template. `list` is `containers`, `initContainers`
+    /// or `ephemeralContainers`.
     pub fn image(list: &str, container: &str) -> Self {
         Self::container(list, container).join(Element::field("image"))
     }
 
-    /// A container in a pod template.
+    /// The path of a container in a pod template.
     pub fn container(list: &str, container: &str) -> Self {
         Self::of_fields(["spec", "template", "spec", list]).join(Element::item("name", container))
     }
 
-    /// The path of a child.
+    /// Appends an element.
     #[must_use]
     pub fn join(mut self, element: Element) -> Self {
         self.0.push(element);
         self
     }
 
-    /// The elements from the object down.
+    /// The elements, starting at the object's root.
     pub fn elements(&self) -> &[Element] {
         &self.0
     }
 
-    /// The spelling of the API server in a conflict, names unquoted: for comparison only, since
-    /// `.a.b` may be one field with a dot in its name, or two.
+    /// Formats the path exactly as the API server does in a conflict, without quoting names. Use it
+    /// only for comparison: `.a.b` could be two fields, or one with a dot in its name.
     pub fn api_spelling(&self) -> String {
         let mut out = String::new();
         // Writing to a String cannot fail.
@@ -72,7 +72,7 @@ impl FieldPath {
     }
 }
 
-/// The value one step below.
+/// Follows one path element.
 pub(crate) fn step<'v>(value: &'v Value, element: &Element) -> Option<&'v Value> {
     match element {
         Element::Field(name) => value.as_object()?.get(name.as_ref()),
@@ -84,8 +84,8 @@ pub(crate) fn step<'v>(value: &'v Value, element: &Element) -> Option<&'v Value>
     }
 }
 
-/// Whether a list item has these key fields. A key field that the item lacks may be a default that
-/// a file does not spell out (`protocol: TCP`).
+/// Whether a list item matches this key. A missing key field matches its default, since a manifest
+/// may omit it (`protocol: TCP`).
 pub(crate) fn has_key(item: &Value, key: &Key) -> bool {
     let Some(item) = item.as_object() else { return false };
     let mut named = false;
@@ -109,21 +109,21 @@ impl fmt::Display for FieldPath {
 /// One step of a [`Query`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Segment {
-    /// One element. A key may name some of the key fields only.
+    /// One element. A key may give only some of the key fields.
     One(Element),
     /// `[*]`: all children.
     All,
 }
 
-/// What is asked for: a path that may stand for several, as a person types it.
+/// A path as a user types it, which may match several fields.
 ///
-/// `a.b`, `.a.b`, `{.a.b}`, `a['k/x.y']`, `a.k/x\.y`, `list[name=app]`, `list[a=1,b="2"]`,
-/// `set[="v"]`, `list[0]`, `list[*]`.
+/// Examples: `a.b`, `.a.b`, `{.a.b}`, `a['k/x.y']`, `a.k/x\.y`, `list[name=app]`,
+/// `list[a=1,b="2"]`, `set[="v"]`, `list[0]`, `list[*]`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Query(Vec<Segment>);
 
 impl Query {
-    /// The segments from the object down; never empty.
+    /// The segments, starting at the object's root. Never empty.
     pub fn segments(&self) -> &[Segment] {
         &self.0
     }
@@ -139,7 +139,8 @@ impl FromStr for Query {
     type Err = PathError;
 
     /// # Errors
-    /// Where and why the text is no path.
+    ///
+    /// Returns the position and cause of the syntax error.
     fn from_str(text: &str) -> Result<Self, PathError> {
         parse::query(text).map(Self)
     }

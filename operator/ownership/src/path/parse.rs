@@ -1,4 +1,4 @@
-//! Reading of queries.
+//! Parses queries.
 
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -6,73 +6,73 @@ use serde_json::Value;
 use super::{Segment, print::ends_name};
 use crate::{Element, Literal, element::Key};
 
-/// The longest query that is read, in bytes.
+/// Size limit of a query, in bytes.
 pub const MAX_PATH_BYTES: usize = 64 * 1024;
 
-/// The most segments a query may have; no object that the API server accepts is nested as deep.
+/// Limit on the segments of a query. The API server accepts no object that is nested this deeply.
 pub const MAX_SEGMENTS: usize = 128;
 
-/// Where and why a text is no path.
+/// A syntax error in a path.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("read the field path {path:?} at byte {at}")]
 pub struct PathError {
-    /// The text, cut off when it is long.
+    /// The path, truncated if it is long.
     pub path: String,
-    /// The place, in bytes from the start.
+    /// The byte offset of the error.
     pub at: usize,
-    /// What is wrong there.
+    /// The cause.
     #[source]
     pub problem: PathProblem,
 }
 
-/// What is wrong with a path.
+/// The cause of a syntax error in a path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PathProblem {
-    /// Nothing is named.
+    /// The path is empty.
     #[error("the path is empty")]
     Empty,
-    /// More than [`MAX_PATH_BYTES`].
+    /// The path is longer than [`MAX_PATH_BYTES`].
     #[error("the path is longer than {MAX_PATH_BYTES} bytes")]
     TooLong,
-    /// More than [`MAX_SEGMENTS`].
+    /// The path has more than [`MAX_SEGMENTS`] segments.
     #[error("the path has more than {MAX_SEGMENTS} segments")]
     TooManySegments,
-    /// `{` without `}` or the other way round.
+    /// Unbalanced `{` and `}`.
     #[error("the braces around the path do not match")]
     Braces,
     /// A dot without a name after it.
     #[error("a name is missing")]
     NoName,
-    /// `..`.
+    /// `..`, which is not supported.
     #[error("recursive descent (..) is not supported: name each field, or use [*]")]
     RecursiveDescent,
-    /// `[?(…)]`.
+    /// `[?(…)]`, which is not supported.
     #[error("filters are not supported: write [name=app] for the item whose name is app")]
     Filter,
-    /// A bracket or quote that does not end.
+    /// An unclosed bracket or quote.
     #[error("a bracket or quote is not closed")]
     Unclosed,
-    /// `[app]`.
+    /// A bare word in brackets, such as `[app]`.
     #[error(
         "this is no item: write ['key'] for a field, [name=app] or [0] for an item, [=\"v\"] for a \
          member of a set, [*] for all"
     )]
     NoItem,
-    /// `[name=]`.
+    /// A key field without a value, such as `[name=]`.
     #[error("a value is missing")]
     NoValue,
-    /// A value in quotes, brackets or braces that is no JSON.
+    /// A value in quotes, brackets or braces is not valid JSON.
     #[error("the value is not valid JSON")]
     BadValue,
-    /// `[a=1,a=2]`.
+    /// A repeated key field, such as `[a=1,a=2]`.
     #[error("a key field is named twice")]
     DuplicateKey,
-    /// Anything else.
+    /// Any other unexpected character.
     #[error("a dot or a bracket is expected here")]
     Unexpected,
 }
 
-/// Reads a query; the result has at least one segment.
+/// Parses a query. The result has at least one segment.
 pub(super) fn query(text: &str) -> Result<Vec<Segment>, PathError> {
     let error = |at, problem| PathError { path: crate::shortened(text), at, problem };
     if text.len() > MAX_PATH_BYTES {
@@ -151,8 +151,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// A name without quotes. A backslash takes the next character as it is, as kubectl's
-    /// JSONPath does: `annotations.example\.com/x`.
+    /// Parses an unquoted name. A backslash escapes the next character, as in kubectl's JSONPath:
+    /// `annotations.example\.com/x`.
     fn name(&mut self) -> Result<Segment, PathProblem> {
         let start = self.at;
         let mut name = String::new();
@@ -224,7 +224,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// What stands before `=` without quotes: also a number or a star that turns out to be alone.
+    /// Parses the unquoted name before `=`. If no `=` follows, it may be an index or `*`.
     fn key_name(&mut self) -> Result<String, PathProblem> {
         if self.peek() == Some('?') {
             return Err(PathProblem::Filter);
@@ -243,8 +243,8 @@ impl<'a> Parser<'a> {
         Ok(name.to_owned())
     }
 
-    /// What stands after `=`: JSON, a text in single quotes, or a bare word, which is a number,
-    /// true, false or null if it looks like one and a text otherwise.
+    /// Parses the value after `=`: JSON, a single-quoted string, or a bare word. A bare word is a
+    /// string unless it is a number, `true`, `false` or `null`.
     fn value(&mut self) -> Result<Literal, PathProblem> {
         self.skip_spaces();
         let value = match self.peek() {
@@ -288,7 +288,7 @@ impl<'a> Parser<'a> {
         Err(PathProblem::Unclosed)
     }
 
-    /// One JSON value from here on.
+    /// Parses one JSON value.
     fn json<T: DeserializeOwned>(&mut self) -> Result<T, PathProblem> {
         let mut values = serde_json::Deserializer::from_str(self.rest()).into_iter::<T>();
         match values.next() {

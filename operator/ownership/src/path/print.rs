@@ -1,10 +1,10 @@
-//! Printing of paths: ours, which can be read back, and the API server's.
+//! Prints paths in this crate's notation, which can be parsed back, and in the API server's.
 
 use std::fmt::{self, Write};
 
 use crate::{Element, Literal};
 
-/// Prints what [`super::parse`] reads back as the same element.
+/// Prints an element so that [`super::parse`] reads it back unchanged.
 pub(super) fn element(f: &mut impl Write, element: &Element) -> fmt::Result {
     match element {
         Element::Field(name) if is_plain(name) => write!(f, ".{name}"),
@@ -33,14 +33,14 @@ pub(super) fn element(f: &mut impl Write, element: &Element) -> fmt::Result {
     }
 }
 
-/// Whether a character ends a name that is not quoted.
+/// Whether a character ends an unquoted name.
 pub(super) fn ends_name(char: char) -> bool {
     matches!(char, '.' | '[' | ']' | '{' | '}' | '\'' | '"' | '\\')
         || char.is_whitespace()
         || char.is_control()
 }
 
-/// Whether a name stands for itself without quotes.
+/// Whether a name needs no quotes.
 pub(crate) fn is_plain(name: &str) -> bool {
     !name.is_empty() && name != "*" && !name.chars().any(ends_name)
 }
@@ -60,7 +60,7 @@ fn quoted_name(f: &mut impl Write, name: &str) -> fmt::Result {
     f.write_char('\'')
 }
 
-/// Prints the element as `details.causes[].field` of a conflict has it.
+/// Prints an element as in `details.causes[].field` of a conflict.
 pub(super) fn api_element(f: &mut impl Write, element: &Element) -> fmt::Result {
     match element {
         Element::Field(name) => write!(f, ".{name}"),
@@ -82,7 +82,7 @@ pub(super) fn api_element(f: &mut impl Write, element: &Element) -> fmt::Result 
     }
 }
 
-/// Texts as Go's `%q` prints them: like JSON, with other words for control characters.
+/// Prints strings like Go's `%q`, which differs from JSON in its escapes for control characters.
 fn api_literal(f: &mut impl Write, literal: &Literal) -> fmt::Result {
     let Literal::Text(text) = literal else { return write!(f, "{literal}") };
     f.write_char('"')?;

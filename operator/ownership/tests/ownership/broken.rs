@@ -1,4 +1,4 @@
-//! managedFields of every broken kind: what is broken is named, and the rest is read.
+//! Tests that a malformed entry is reported, and that the others are still decoded.
 
 use belay_ownership::{
     FieldPath, MAX_DEPTH, MAX_ENTRIES, MAX_JSON_BYTES, MAX_KEY_BYTES, Ownership, ReadError, State,
@@ -13,7 +13,7 @@ fn good() -> Value {
     entry("helm/U", c(leaves(". name image")))
 }
 
-/// Reads broken entries beside a good one, in all ways there are, and returns what is said.
+/// Decodes a broken entry beside a good one through every constructor, and returns the problem.
 #[track_caller]
 fn said(broken: &Value) -> String {
     let entries = json!([broken, good()]);
@@ -119,7 +119,7 @@ fn what_is_no_json_is_refused(#[case] json: &[u8]) {
     assert!(matches!(Ownership::from_json(json), Err(ReadError::Json(_))));
 }
 
-/// `{"f:a":{"f:a":…}}` as text: a reader that recurses would not survive it.
+/// Returns `{"f:a":{"f:a":…}}` as text, which would overflow a recursive parser's stack.
 fn nested(levels: usize) -> String {
     format!("{}{{}}{}", r#"{"f:a":"#.repeat(levels), "}".repeat(levels))
 }
@@ -174,7 +174,7 @@ fn a_value_nested_ten_thousand_levels_is_undecodable() {
     let ownership = owned(&entries);
     assert_eq!(ownership.undecodable().len(), 1);
     assert_eq!(ownership.at(&FieldPath::image("containers", "app")).owners.len(), 1);
-    // Dropping such a value recurses, so it is taken apart.
+    // Take the value apart, because dropping it would recurse.
     let mut left = entries[0]["fieldsV1"].take();
     while let Some(inner) = left.get_mut("f:a").map(Value::take) {
         left = inner;
@@ -200,7 +200,7 @@ fn ten_megabytes_of_text_are_refused() {
     assert_eq!(error.to_string(), expected);
 }
 
-/// Ten megabytes in one entry, as a list of typed entries or a value, where nobody counts bytes.
+/// A 10 MB entry, passed as typed entries or as a value, where the JSON size limit does not apply.
 #[rstest]
 #[case::of_fields((0..1_200_000).map(|index| format!("f:{index}")), "the object has more than 200000 path elements")]
 #[case::in_one_key([format!("f:{}", "x".repeat(10_000_000))], "a key of 10000002 bytes, over the limit of 65536")]

@@ -1,4 +1,4 @@
-//! What an apply of a body owns. The real API server's word on the same bodies is in the suite.
+//! Tests which fields an apply owns. The suite checks the same bodies against a real API server.
 
 use belay_ownership::{
     Schema,

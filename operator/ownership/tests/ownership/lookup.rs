@@ -1,4 +1,4 @@
-//! Who owns a path, case by case.
+//! Table tests for lookups.
 
 use belay_ownership::{Expectation, ExpectedOwner, Hint, Problem, State};
 use rstest::rstest;
@@ -387,7 +387,7 @@ fn a_default_of_a_key_field_need_not_stand_in_the_file() {
 
 #[test]
 fn a_container_that_nobody_holds_in_part_is_still_no_whole() {
-    // Others took its fields; the API server leaves the item alone.
+    // Others took the item's fields, but the API server keeps the item in this entry.
     let entries = json!([entry("helm/U", c(json!({ ".": {} })))]);
     assert_eq!(ask(&entries, IMG, None), ["P.image unowned; parent helm/U"]);
 }

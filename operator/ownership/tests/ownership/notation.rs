@@ -1,15 +1,15 @@
-//! A short notation for entries, and answers as one line each.
+//! A short notation for entries, and a one-line format for answers.
 
 use belay_ownership::{Answer, Entry, Lookup, Ownership, Via};
 use serde_json::{Map, Value, json};
 
-/// The container `app` of a pod template.
+/// The path of the container `app`.
 pub(crate) const APP: &str = "spec.template.spec.containers[name=app]";
 
-/// Its image.
+/// The path of that container's image.
 pub(crate) const IMG: &str = "spec.template.spec.containers[name=app].image";
 
-/// An entry: `who` is `manager/A`, `manager/U` or `manager/U/subresource`.
+/// Builds an entry. `who` is `manager/A`, `manager/U` or `manager/U/subresource`.
 pub(crate) fn entry(who: &str, fields: Value) -> Value {
     let mut parts = who.split('/');
     let mut part = || parts.next().unwrap_or_default();
@@ -25,7 +25,7 @@ pub(crate) fn entry(who: &str, fields: Value) -> Value {
     entry
 }
 
-/// Wraps fields in the fields above them: `under("spec template", …)`.
+/// Nests `fields` under a path, as in `under("spec template", …)`.
 pub(crate) fn under(path: &str, fields: Value) -> Value {
     path.split(' ').rev().fold(fields, |fields, name| {
         let key = if name.starts_with("k:") { name.to_owned() } else { format!("f:{name}") };
@@ -33,7 +33,7 @@ pub(crate) fn under(path: &str, fields: Value) -> Value {
     })
 }
 
-/// `{…}` of names: `.` the member itself, a name its field.
+/// Builds a field set from names. `.` stands for the enclosing node.
 pub(crate) fn leaves(names: &str) -> Value {
     names
         .split_whitespace()
@@ -42,12 +42,12 @@ pub(crate) fn leaves(names: &str) -> Value {
         .into()
 }
 
-/// `C{…}`: the container `app` with these fields.
+/// Nests `fields` under the container `app`.
 pub(crate) fn c(fields: Value) -> Value {
     under(r#"spec template spec containers k:{"name":"app"}"#, fields)
 }
 
-/// Adds a field that holds others.
+/// Adds a field with children.
 pub(crate) fn with(mut fields: Value, name: &str, below: Value) -> Value {
     fields[name] = below;
     fields
@@ -57,7 +57,7 @@ pub(crate) fn owned(entries: &Value) -> Ownership {
     Ownership::from_value(entries).unwrap()
 }
 
-/// Who an entry is, as in [`entry`].
+/// Formats an entry's identity in the notation of [`entry`].
 pub(crate) fn who(entry: Entry<'_>) -> String {
     let operation = &entry.operation().as_str()[..1];
     match entry.subresource() {
@@ -66,7 +66,8 @@ pub(crate) fn who(entry: Entry<'_>) -> String {
     }
 }
 
-/// `owned: exact a/A + via P.args b/U (note); parent c/U; below d/U; hint`, with IMG and P short.
+/// Formats an answer as `owned: exact a/A + via P.args b/U (note); parent c/U; below d/U; hint`,
+/// where P is the container's path.
 pub(crate) fn line(answer: &Answer<'_>) -> String {
     let owner = |owner: &belay_ownership::Owner<'_>| {
         let via = match &owner.via {
@@ -93,7 +94,7 @@ pub(crate) fn line(answer: &Answer<'_>) -> String {
     line
 }
 
-/// One line per path, after the path.
+/// Formats each answer, prefixed with its path.
 pub(crate) fn lines(lookup: &Lookup<'_>) -> Vec<String> {
     let line =
         |answer: &Answer<'_>| format!("{} {}", short(&answer.path.to_string()), line(answer));
@@ -104,7 +105,6 @@ fn short(path: &str) -> String {
     path.replace(".spec.template.spec.containers[name=\"app\"]", "P")
 }
 
-/// The answers to a query.
 pub(crate) fn ask(entries: &Value, query: &str, live: Option<&Value>) -> Vec<String> {
     lines(&owned(entries).lookup(&query.parse().unwrap(), live))
 }

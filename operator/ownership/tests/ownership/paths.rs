@@ -1,4 +1,4 @@
-//! Reading and printing of paths.
+//! Tests parsing and printing of paths.
 
 use belay_ownership::{Element, FieldPath, Key, Literal, PathProblem, Query, Segment};
 use rstest::rstest;

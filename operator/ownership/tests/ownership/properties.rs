@@ -1,4 +1,4 @@
-//! What holds for any input.
+//! Property tests.
 
 use belay_ownership::{Element, FieldPath, Key, Literal, Ownership, Query, fuzzing};
 use proptest::prelude::*;
@@ -23,7 +23,7 @@ fn any_json() -> impl Strategy<Value = Value> {
     })
 }
 
-/// Keys as they stand in fieldsV1, good and bad.
+/// Generates valid and invalid keys of fieldsV1.
 fn key() -> impl Strategy<Value = String> {
     prop_oneof![
         Just(".".to_owned()),
@@ -47,7 +47,7 @@ fn any_scalar() -> impl Strategy<Value = Value> {
     ]
 }
 
-/// Trees of fieldsV1 that can be decoded.
+/// Generates valid fieldsV1 trees.
 fn fields() -> impl Strategy<Value = Value> {
     let leaf = prop_oneof![Just(json!({})), Just(json!({ ".": {} })), Just(Value::Null)];
     leaf.prop_recursive(5, 40, 5, |inner| {
@@ -77,7 +77,7 @@ fn literal() -> impl Strategy<Value = Literal> {
         prop::collection::vec(any::<f64>(), 0..3).prop_map(Value::from),
     ]
     .prop_map(|value| {
-        // By way of a path, the one public door to compound literals.
+        // Parsing a path is the only public way to build a compound literal.
         let query: Query = format!("a[={value}]").parse().unwrap();
         match &query.segments()[1] {
             belay_ownership::Segment::One(Element::Value(literal)) => literal.clone(),
@@ -114,7 +114,7 @@ fn query() -> impl Strategy<Value = String> {
     prop::collection::vec(segment, 1..5).prop_map(|segments| segments.concat())
 }
 
-/// Every answer to every query, as text.
+/// Formats the answers to all queries.
 fn answers(entries: &[Value], queries: &[String], live: Option<&Value>) -> Vec<String> {
     let ownership = Ownership::from_value(&json!(entries)).unwrap();
     let mut all: Vec<String> = ownership.undecodable().iter().map(ToString::to_string).collect();
@@ -124,7 +124,7 @@ fn answers(entries: &[Value], queries: &[String], live: Option<&Value>) -> Vec<S
     all
 }
 
-/// The same JSON with all objects in reverse order, inside `k:` keys too.
+/// Reverses the keys of all objects, including those inside `k:` keys.
 fn reversed(value: &Value) -> Value {
     let key = |key: &str| match key.strip_prefix("k:").map(serde_json::from_str::<Value>) {
         Some(Ok(fields)) => format!("k:{}", reversed(&fields)),
