@@ -1,4 +1,5 @@
-//! Argo Rollouts' analysis: which templates apply to a Release, and the AnalysisRun that each becomes.
+//! Analysis with Argo Rollouts: selects the templates for a Release and builds an AnalysisRun from
+//! each.
 
 mod template;
 
@@ -11,30 +12,32 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// The labels of a template that say which condition its result feeds.
+/// The template labels that select which condition a result affects.
 const PURPOSES: [&str; 2] = ["health", "rollback"];
-/// A controller that was started with an instance id ignores runs without this label.
+/// An Argo Rollouts controller with an instance ID ignores runs that lack this label.
 const INSTANCE_LABEL: &str = "argo-rollouts.argoproj.io/controller-instance-id";
 
-/// The label that marks Belay's runs. Its value is the ordinal of the activation.
+/// The label on Belay's AnalysisRuns. Its value is the activation's ordinal.
 pub fn activation_label(prefix: &AnnotationPrefix) -> String {
     format!("{prefix}/activation")
 }
 
-/// What is known of a target's analysis.
+/// The observed state of a target's analysis.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AnalysisFacts {
-    /// The runs of its Releases.
+    /// The AnalysisRuns of the target's Releases.
     pub runs: Vec<Run>,
-    /// The instance id of the Argo Rollouts controller.
+    /// The instance ID of the Argo Rollouts controller.
     pub instance_id: Option<String>,
-    /// Why no run can be started, and when to try again.
+    /// If runs cannot be started, the reason and the time to retry.
     pub unavailable: Option<(String, Timestamp)>,
-    /// Whether that is because the cluster has no kinds of templates, so that none can apply.
+    /// Whether the reason is that the template CRDs are not installed, so that no template can
+    /// apply.
     #[serde(default)]
     pub is_not_installed: bool,
-    /// The templates that the last plan asked for. They may hold credentials, so no debug file has them.
+    /// The templates that the last plan requested. They may contain credentials, so debug output
+    /// omits them.
     #[serde(skip)]
     pub templates: Option<Templates>,
 }
@@ -43,38 +46,34 @@ pub struct AnalysisFacts {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Run {
-    /// Its name.
     pub name: String,
-    /// The uid of its Release.
+    /// The UID of its Release.
     pub release: String,
-    /// The activation that it judges.
+    /// The ordinal of the activation that it analyses.
     pub ordinal: i64,
-    /// Whether it feeds `Healthy`.
+    /// Whether it affects the `Healthy` condition.
     pub health: bool,
-    /// Whether it feeds `RollbackRequired`.
+    /// Whether it affects the `RollbackRequired` condition.
     pub rollback: bool,
-    /// What it has come to.
     pub result: RunResult,
-    /// What the controller says about it.
+    /// The message in the run's status.
     pub message: String,
 }
 
-/// What a run has come to. Of several runs the greatest counts.
+/// The result of a run. Several results combine to their maximum.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum RunResult {
-    /// All metrics passed.
     Successful,
-    /// It has not ended.
     #[default]
     InProgress,
-    /// It ended without saying anything about the release.
+    /// The run ended without a verdict on the release.
     Error,
-    /// A metric failed.
     Failed,
 }
 
 impl RunResult {
-    /// The controller calls a run that somebody terminated `Successful`.
+    /// Maps a run's phase. Argo Rollouts reports a terminated run as `Successful`, which proves
+    /// nothing.
     pub fn of(phase: &str, terminated: bool) -> Self {
         match (phase, terminated) {
             ("Failed", _) => Self::Failed,
@@ -85,38 +84,39 @@ impl RunResult {
     }
 }
 
-/// One list of templates.
+/// A LIST request for templates.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TemplateQuery {
-    /// ClusterAnalysisTemplates, not the namespace's AnalysisTemplates.
+    /// Whether to list ClusterAnalysisTemplates instead of the namespace's AnalysisTemplates.
     pub cluster_wide: bool,
     /// A label selector.
     pub selector: String,
 }
 
-/// What some lists found.
+/// The result of some template queries.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Templates {
-    /// The lists.
     pub queries: Vec<TemplateQuery>,
-    /// The templates by `KIND/NAME`.
+    /// Keyed by `KIND/NAME`.
     pub found: BTreeMap<String, Value>,
-    /// Why the API server refused a selector.
+    /// The API server's error, if it rejected a selector.
     pub bad_selector: Option<String>,
 }
 
-/// The templates that apply to one activation. Stored format: the Release's annotation `checks`.
+/// The templates that apply to one activation. This is a stored format: the Release's `checks`
+/// annotation.
 ///
-/// Runs can be deleted and templates skipped, so the runs alone do not tell whether all have passed.
+/// Runs can be deleted and templates skipped, so the runs alone do not show whether all checks
+/// passed.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Checks {
     pub(crate) ordinal: i64,
-    /// By `KIND/NAME`.
+    /// Keyed by `KIND/NAME`.
     pub(crate) templates: BTreeMap<String, Check>,
 }
 
-/// A template that applies.
+/// A template that applies to the activation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Check {
     pub(crate) health: bool,
@@ -130,7 +130,7 @@ pub(crate) struct Check {
 pub(crate) enum CheckState {
     /// The name of its AnalysisRun.
     Run(String),
-    /// Why it has none.
+    /// The reason why it has no run.
     Skipped(String),
 }
 
@@ -143,7 +143,7 @@ impl Check {
     }
 }
 
-/// One activation of a Release, as its runs see it.
+/// The activation of a Release that is being analysed.
 pub(crate) struct Subject<'a> {
     pub(crate) release: &'a Release,
     pub(crate) labels: BTreeMap<String, String>,
@@ -153,7 +153,8 @@ pub(crate) struct Subject<'a> {
 }
 
 impl Subject<'_> {
-    /// The checks that follow from the templates, and the runs that must be created for them first.
+    /// Returns the checks for these templates, and the runs that must be created before the checks
+    /// are stored.
     pub(crate) fn checks(
         &self,
         templates: &Templates,
@@ -161,16 +162,17 @@ impl Subject<'_> {
         runs: &[Run],
     ) -> (Checks, Vec<Value>) {
         let result = |name: &str| runs.iter().find(|run| run.name == name).map(|run| run.result);
-        // A run counts even after its template is deleted.
+        // A run still counts after its template is deleted.
         let mut checks = old.map(|old| old.templates.clone()).unwrap_or_default();
         checks.retain(|_, check| check.run().is_some());
         let mut missing = Vec::new();
         for (id, template) in &templates.found {
             let name = self.run_name(id, template, &template["spec"].to_string());
             let stored = checks.get(id).and_then(Check::run).map(str::to_owned);
-            // Earlier versions stored no checks, and left the spec out of the name.
+            // Earlier versions of Belay stored no checks, and did not hash the spec into the name.
             let earlier = Some(self.run_name(id, template, "")).filter(|_| old.is_none());
-            // After an error, a changed spec has another name and so gets a new run.
+            // If the run ended in an error and the spec has changed since, the new name starts a
+            // new run.
             let kept = stored
                 .filter(|run| *run == name || result(run).is_some_and(|is| is != RunResult::Error))
                 .or(earlier.filter(|run| result(run).is_some_and(|is| is != RunResult::Error)))
@@ -193,7 +195,7 @@ impl Subject<'_> {
             checks.insert(id.clone(), Check { health, rollback, state });
         }
         if let Some(why) = &templates.bad_selector {
-            // Nobody knows what it was meant to select.
+            // An invalid selector might have been meant to select either kind of check.
             let state = CheckState::Skipped(clip(why, 500));
             checks.insert("selector".to_owned(), Check { health: true, rollback: true, state });
         }
@@ -209,7 +211,7 @@ impl Subject<'_> {
         format!("{stem:.55}-{}", hash.short())
     }
 
-    /// The AnalysisRun of a template, or why it cannot have one.
+    /// Builds the AnalysisRun for a template, or returns why that is impossible.
     fn run(&self, name: &str, template: &Value) -> Result<Value, String> {
         let metadata = &self.release.metadata;
         let mut labels = self.labels.clone();
@@ -220,7 +222,7 @@ impl Subject<'_> {
         }
         labels.insert(activation_label(self.prefix), self.activation.ordinal.to_string());
         labels.extend(self.instance_id.map(|id| (INSTANCE_LABEL.to_owned(), id.to_owned())));
-        // `blockOwnerDeletion` would need a permission on the Release's finalizers.
+        // Setting `blockOwnerDeletion` would require permission to update the Release's finalizers.
         let owner = json!({
             "apiVersion": format!("{GROUP}/{VERSION}"), "kind": "Release",
             "name": metadata.name, "uid": metadata.uid, "controller": true,
@@ -233,7 +235,7 @@ impl Subject<'_> {
         }))
     }
 
-    /// The value of an argument that Belay fills in.
+    /// Returns the value of an argument that Belay supplies.
     fn argument(&self, name: &str) -> Option<String> {
         match name {
             "pre-release-timestamp" => {

@@ -1,7 +1,7 @@
-//! Blocks: versions that Belay refuses because it left them.
+//! Blocks: versions that Belay refuses because they failed or were rolled back.
 //!
-//! A block is kept as JSON in the annotation `blocked` of the Release that was left, F, and so
-//! lives as long as F, which is never culled while the block counts.
+//! A block is stored as JSON in the `blocked` annotation of the Release that was abandoned. That
+//! Release is never culled while the block is in effect.
 
 use belay_api::reasons::BlockedReason;
 use jiff::Timestamp;
@@ -9,76 +9,75 @@ use serde::{Deserialize, Serialize};
 
 use crate::version::{Rank, TagPattern};
 
-/// The longest annotation that is read.
+/// Size limit of the annotation.
 const MAX_LENGTH: usize = 4096;
 
-/// How often a failure that was not the release's own fault blocks for a while only.
+/// How many times a failure that is not the release's fault gives only a temporary block.
 pub const MAX_TEMPORARY: i32 = 2;
 
-/// Refused versions: those above `to`, up to `from`, that existed when `from` was left.
+/// Refuses the versions above `to`, up to and including `from`, that existed when `from` was
+/// abandoned.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Block {
-    /// The release tag that was left, F.
+    /// The abandoned version.
     pub from: Mark,
-    /// What was gone to, T, which is not refused itself; absent if F alone is refused.
+    /// The version that replaced it, which is not refused. If absent, only `from` is refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Mark>,
-    /// Why.
     pub reason: BlockedReason,
-    /// When it ends by itself.
+    /// When a temporary block expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Timestamp>,
-    /// How often F was left.
+    /// How many times `from` has been abandoned.
     pub count: i32,
-    /// The ordinal of F's activation that ended in this block.
+    /// The ordinal of the activation that ended in this block.
     pub ordinal: i64,
-    /// The use that was made of `allow`.
+    /// Set once the `allow` annotation has been used on this block.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub allowed: Option<Allowed>,
-    /// When F was left. It is read from F's activation, so older annotations have it too.
+    /// When `from` was abandoned. This is taken from the activation, so it also works for
+    /// annotations that older versions wrote.
     #[serde(skip)]
     pub left: Option<Timestamp>,
 }
 
-/// An end of the interval.
+/// One end of a blocked range.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Mark {
-    /// The release tag, or the image tag where no release is known.
+    /// The release tag, or the image tag if no release is known.
     pub tag: String,
-    /// When the release was published, to compare those without a version.
+    /// The publication time, which orders releases that have no version number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub published: Option<Timestamp>,
 }
 
-/// A value of `allow` that an activation has used up.
+/// A value of the `allow` annotation that an activation has consumed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Allowed {
-    /// The annotation's value.
     pub value: String,
-    /// The ordinal of the activation that it permits, of the Release that it names.
+    /// The ordinal of the permitted activation, within the Release that the value names.
     pub ordinal: i64,
 }
 
-/// An annotation that cannot be read as a block.
 #[derive(Debug, thiserror::Error)]
 #[error("read the annotation of a blocked Release")]
 pub struct InvalidBlock(#[source] Option<serde_json::Error>);
 
 impl Mark {
-    /// What it is compared by.
     pub fn rank(&self, pattern: &TagPattern) -> Rank {
         Rank::of(&self.tag, pattern, self.published)
     }
 }
 
 impl Block {
-    /// Reads the annotation.
+    /// Parses the annotation.
     ///
     /// # Errors
-    /// [`InvalidBlock`]. The Release must count as blocked all the same: damage frees nothing.
+    ///
+    /// If this fails, the caller must still treat the Release as blocked.
     pub fn parse(text: &str) -> Result<Self, InvalidBlock> {
         if text.len() > MAX_LENGTH {
             return Err(InvalidBlock(None));
@@ -86,19 +85,19 @@ impl Block {
         serde_json::from_str(text).map_err(|error| InvalidBlock(Some(error)))
     }
 
-    /// The annotation's value.
     pub fn to_annotation(&self) -> String {
-        // A struct of strings and numbers always has a JSON form.
+        // Serializing strings and numbers cannot fail.
         serde_json::to_string(self).unwrap_or_default()
     }
 
-    /// Whether it still refuses anything.
+    /// Whether the block is still in effect.
     pub fn counts_at(&self, now: Timestamp) -> bool {
         self.until.is_none_or(|until| now < until)
     }
 
-    /// Whether it refuses the release `tag` of this rank. Above F is free; what cannot be compared
-    /// with F is not known to be above it. A hotfix that was published after F was left is free.
+    /// Whether the block refuses this release. Versions above `from` are allowed, as is a hotfix
+    /// published after `from` was abandoned. A version that cannot be compared with `from` does not
+    /// count as above it.
     pub fn covers(&self, tag: &str, rank: &Rank, pattern: &TagPattern) -> bool {
         if tag == self.from.tag {
             return true;

@@ -1,4 +1,4 @@
-//! Which nodes the pods of a workload can run on.
+//! Works out which nodes a workload's pods can run on.
 
 use std::collections::BTreeMap;
 
@@ -6,10 +6,10 @@ use k8s_openapi::api::core::v1::{
     Node, NodeSelectorRequirement, NodeSelectorTerm, PodSpec, Taint, Toleration,
 };
 
-/// What the scheduler looks at in a node.
+/// The parts of a node that affect scheduling.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct NodeFacts {
-    /// Its operating system and architecture; absent until its kubelet reports them.
+    /// The operating system and architecture. Absent until the kubelet reports them.
     pub platform: Option<(String, String)>,
     name: String,
     labels: BTreeMap<String, String>,
@@ -19,7 +19,7 @@ pub struct NodeFacts {
 impl From<Node> for NodeFacts {
     fn from(node: Node) -> Self {
         let mut taints = node.spec.and_then(|spec| spec.taints).unwrap_or_default();
-        // A node that is cordoned or not ready may be back before the rollout ends.
+        // A node that is cordoned or not ready may come back before the rollout ends.
         taints.retain(|taint| {
             let condition = taint.key.strip_prefix("node.kubernetes.io/");
             taint.effect != "PreferNoSchedule"
@@ -37,7 +37,7 @@ impl From<Node> for NodeFacts {
     }
 }
 
-/// What a pod template requires of a node.
+/// A pod template's scheduling constraints.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Placement {
     node_name: Option<String>,
@@ -85,7 +85,7 @@ impl Placement {
     }
 }
 
-/// An empty term selects nothing. The only field that a term can name is `metadata.name`.
+/// An empty term matches nothing. `matchFields` only supports `metadata.name`.
 fn selects(term: &NodeSelectorTerm, node: &NodeFacts) -> bool {
     let labels =
         term.match_expressions.iter().flatten().map(|rule| holds(rule, node.labels.get(&rule.key)));
@@ -104,7 +104,7 @@ fn holds(rule: &NodeSelectorRequirement, value: Option<&String>) -> bool {
         "DoesNotExist" => value.is_none(),
         "Gt" => numbers.is_some_and(|(value, limit)| value > limit),
         "Lt" => numbers.is_some_and(|(value, limit)| value < limit),
-        // An operator of a later Kubernetes may select the node.
+        // An operator added in a later Kubernetes version might match the node.
         _ => true,
     }
 }

@@ -1,5 +1,5 @@
-//! Whether Helm or a person has put an older image back. Such a target is Ready, so only the
-//! plugin and the metrics can point it out.
+//! Detects that Helm or a person has reverted to an older image. Such a target is Ready, so only
+//! the plugin and the metrics point it out.
 
 use belay_api::{
     Signature,
@@ -8,7 +8,7 @@ use belay_api::{
     target::{BlockStatus, TargetStatus},
 };
 
-/// The block that keeps the target on an image that Helm or a person put back, while that image runs.
+/// Returns the block that resulted from such a revert, while the older image is still running.
 pub fn reverted<'s>(target: &str, status: &'s TargetStatus) -> Option<&'s BlockStatus> {
     let name = target.parse().ok()?;
     let image = status.current.as_ref()?.image.as_deref()?;
@@ -16,10 +16,10 @@ pub fn reverted<'s>(target: &str, status: &'s TargetStatus) -> Option<&'s BlockS
         Some(active) => {
             *active == release_name(&name, &Signature::of(target, [("application", tag)]))
         }
-        // Without a Release, the block has the image's tag or that of its GitHub release.
+        // Without a Release, the block holds either the image's tag or its GitHub release's tag.
         None => image.contains(tag.trim_start_matches('v')),
     };
-    // The highest block comes first, and is the one that led here last.
+    // Blocks are sorted highest first, so the first match is the latest revert to this image.
     let block = status.blocked.iter().find(|one| one.to.as_deref().is_some_and(is_running))?;
     let by_others = [BlockedReason::RolledBackByHelm, BlockedReason::RolledBackByPerson];
     by_others.contains(&block.reason.known()?).then_some(block)

@@ -1,15 +1,15 @@
-//! Bounds on texts that go into a status.
+//! Length limits for text in a status.
 
 use belay_api::limits;
 
-/// `text`, cut to `limit` code points. Hardly any is that long, and hardly any is copied.
+/// Truncates `text` to `limit` code points, without copying in the usual case that it fits.
 pub(crate) fn clipped(text: String, limit: usize) -> String {
-    // No text has more code points than bytes.
+    // The byte length is an upper bound on the code points.
     if text.len() <= limit { text } else { limits::clip(&text, limit) }
 }
 
-/// Text that others wrote, as one line of at most `limit` code points; `None` if nothing is left.
-/// Control characters and bidirectional overrides could rewrite a terminal or a log.
+/// Turns external text into one line of at most `limit` code points, or `None` if nothing remains.
+/// Removes control characters and bidirectional overrides, which could corrupt a terminal or a log.
 pub(crate) fn one_line(text: &str, limit: usize) -> Option<String> {
     let is_gap = |c: char| {
         c.is_whitespace()

@@ -1,4 +1,4 @@
-//! The spec of a template's AnalysisRun, checked as Argo Rollouts would read it.
+//! Builds an AnalysisRun's spec from a template, and validates it as Argo Rollouts would.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::text;
 
-/// The spec, or why the run would never give a result. `supplied` gives the arguments that Belay fills in.
+/// Fails if the run would never produce a result. `supplied` returns the arguments that Belay fills
+/// in.
 pub(super) fn run_spec(
     template: &Value,
     supplied: impl Fn(&str) -> Option<String>,
@@ -29,7 +30,7 @@ pub(super) fn run_spec(
         }
     });
     let args = args.collect::<Result<Vec<_>, _>>()?;
-    // Argo Rollouts, too, judges the limits of a metric without the values of Secrets.
+    // Argo Rollouts also validates a metric's limits without reading Secrets.
     let values =
         args.iter().map(|one| (text(&one["name"]), one["value"].as_str().unwrap_or("secret")));
     let values = values.collect();
@@ -50,7 +51,7 @@ pub(super) fn run_spec(
     }))
 }
 
-/// Replaces each `{{args.NAME}}`. The error is the first tag that is no argument.
+/// Replaces each `{{args.NAME}}`. The error is the first placeholder that matches no argument.
 fn resolve(value: &Value, args: &BTreeMap<&str, &str>) -> Result<Value, String> {
     Ok(match value {
         Value::String(all) => {
@@ -72,8 +73,8 @@ fn resolve(value: &Value, args: &BTreeMap<&str, &str>) -> Result<Value, String> 
     })
 }
 
-/// Without a count, a repeated metric ends at its `consecutiveSuccessLimit`. For a bad release that
-/// takes a `failureLimit`, which -1 switches off.
+/// Without a `count`, a repeated metric ends only at `consecutiveSuccessLimit` for a good release,
+/// or at `failureLimit` for a bad one. A `failureLimit` of -1 disables that limit.
 fn is_endless(metric: &Value) -> bool {
     let number = |field: &str| {
         metric[field].as_i64().or_else(|| text(&metric[field]).parse().ok()).unwrap_or_default()

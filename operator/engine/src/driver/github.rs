@@ -1,4 +1,4 @@
-//! GitHub Deployments: a workflow that listens for them does the work, and reports statuses.
+//! The GitHub driver: creates a GitHub deployment. A workflow carries it out and reports statuses.
 
 use belay_api::limits::clip;
 use serde::{Deserialize, Serialize};
@@ -14,7 +14,7 @@ const NO_STATUS: &str = "no workflow has reported a status; GitHub runs only the
 pub struct Deployment {
     /// `OWNER/NAME`.
     pub repo: String,
-    /// What is posted.
+    /// The request body.
     pub body: Value,
 }
 
@@ -39,7 +39,8 @@ impl Deployment {
         ];
         payload.extend(own.map(|(key, value)| (key.to_owned(), value)));
         let to = wish.to.metadata.name.as_deref().unwrap_or_default();
-        // An old commit is behind its branch and may have red checks; neither is a reason to refuse.
+        // An old commit is behind its branch and may have failed checks. Neither should stop a
+        // rollback.
         let mut body = json!({
             "ref": revision.id, "auto_merge": false, "required_contexts": [], "payload": payload,
             "description": clip(&format!("Roll back to {to}: {}", spec.reason), 140),
@@ -50,14 +51,15 @@ impl Deployment {
         Ok(Self { repo, body })
     }
 
-    /// Whether a deployment that GitHub lists is this one.
+    /// Whether an entry in GitHub's list of deployments is this one.
     pub fn is(&self, listed: &Value) -> bool {
         ["rollback_uid", "attempt"]
             .iter()
             .all(|key| listed["payload"][key] == self.body["payload"][key])
     }
 
-    /// What to answer instead of creating the deployment, which GitHub does not list.
+    /// For a deployment that does not exist yet, returns the answer to give if it must not be
+    /// created now.
     pub fn instead_of_creating(&self, request: &Request) -> Option<Answer> {
         let (repo, reference) = (&self.repo, text(&self.body["ref"]));
         if request.withdraw {
@@ -77,8 +79,8 @@ impl Deployment {
         request.journal.is_none().then_some(Answer { journal: Some(journal), ..ready })
     }
 
-    /// What the statuses of the deployment `id` say, the newest first. A later deployment makes it
-    /// `inactive`, which must not hide that it had succeeded.
+    /// Interprets a deployment's statuses, given newest first. A later deployment marks it
+    /// `inactive`, which must not hide an earlier success.
     pub fn answer(&self, id: u64, statuses: &[Value]) -> Answer {
         let is_final =
             |one: &&Value| matches!(text(&one["state"]), "success" | "failure" | "error");

@@ -1,7 +1,8 @@
-//! What the drivers `github` and `argocd` are asked to deploy, and what their servers' answers mean.
+//! Builds the requests for the `github` and `argocd` drivers, and interprets their servers'
+//! responses.
 //!
-//! A driver only reads until it is handed a [`Journal`]. Its first answer proposes one, and the plan
-//! stores it on the Rollback. So whatever a driver changes is on record before it happens.
+//! A driver only reads until it is given a [`Journal`]. Its first answer proposes one, which the
+//! plan stores on the Rollback. Every change is therefore recorded before it is made.
 
 pub mod argocd;
 pub mod github;
@@ -11,69 +12,69 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// Which drivers a target may use.
+/// The drivers that a target may use.
 #[derive(Debug, Clone, Default)]
 pub struct Drivers {
-    /// The sources of its Releases that may be deployed; `None` if the driver is off.
+    /// The repositories that may be deployed. `None` if the driver is disabled.
     pub github: Option<Vec<String>>,
-    /// Whether an Argo CD is configured.
+    /// Whether an Argo CD server is configured.
     pub argocd: bool,
-    /// The last probe for the target's policy, its answer, and when that came.
+    /// The last probe for the target's policy, with its answer and the time of that answer.
     pub probe: Option<(Request, Answer, Timestamp)>,
 }
 
-/// One attempt of a Rollback. A driver may be given the same request any number of times.
+/// One attempt at a Rollback. Drivers are idempotent: they may get the same request many times.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
-    /// The Rollback's uid; empty for a probe, which checks a policy's Rollback before it exists.
+    /// The Rollback's UID. Empty for a probe, which checks in advance that a policy's Rollback
+    /// would work.
     pub rollback: String,
-    /// The attempt, from 1.
+    /// Counted from 1.
     pub attempt: i32,
-    /// What the driver called the deployment, once it is known to exist.
+    /// The driver's ID for the deployment, once that is known to exist.
     pub id: Option<String>,
-    /// What is deployed.
     pub deployment: Deployment,
-    /// The stored journal. Without one the driver changes nothing.
+    /// The stored journal. Without one, the driver changes nothing.
     pub journal: Option<Journal>,
-    /// Start nothing more, and undo what has not been deployed.
+    /// Tells the driver to start nothing new, and to undo changes that have not been deployed.
     pub withdraw: bool,
-    /// The previous answer would end the Rollback, and this call checks it.
+    /// Set if the previous answer would end the Rollback, and this call is to confirm it.
     pub is_second_opinion: bool,
 }
 
 impl Request {
-    /// Whether it only checks that a policy could roll back.
+    /// Whether this only checks that a policy could roll back.
     pub fn is_probe(&self) -> bool {
         self.rollback.is_empty()
     }
 
-    /// What a refused read means. Once something may have changed, it says nothing about the outcome.
+    /// Classifies a failed read. Once the driver may have changed something, the failure says
+    /// nothing about the outcome, so the read is retried.
     pub fn read_failed(&self, answer: Answer) -> Answer {
         if self.journal.is_some() { answer.retried() } else { answer }
     }
 }
 
-/// What is deployed, in the terms of one driver.
+/// What to deploy, in one driver's terms.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Deployment {
-    /// A deployment on GitHub.
     Github(github::Deployment),
-    /// A sync of an Application.
     Argocd(argocd::Deployment),
 }
 
-/// What a Rollback must remember across a crash. Stored format: the annotation `journal`.
+/// The state of a Rollback that must survive a crash. This is a stored format: the `journal`
+/// annotation.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Journal {
-    /// The Rollback's uid, so that a copy of the object starts afresh.
+    /// The Rollback's UID, so that a copy of the object starts afresh.
     pub rollback: String,
-    /// For people: what is left behind if the Rollback ends without an outcome.
+    /// Tells the user what remains changed if the Rollback ends without an outcome.
     pub left_behind: String,
-    /// The Application before the attempt.
+    /// The Application's state before the attempt.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub application: Option<argocd::Baseline>,
-    /// Set when Belay has decided to withdraw.
+    /// Set once Belay has decided to withdraw.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub gave_up: Option<GaveUp>,
 }
@@ -82,53 +83,49 @@ pub struct Journal {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum GaveUp {
-    /// The last attempt failed, or the server refuses it.
+    /// The last attempt failed, or the server refused it.
     Failed(String),
-    /// `spec.timeout` passed.
+    /// `spec.timeout` expired.
     TimedOut(String),
 }
 
-/// How a deployment goes.
+/// The state of a deployment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum State {
-    /// It has not ended, or the server cannot be asked just now.
+    /// It is in progress, or the server is temporarily unavailable.
     Pending,
-    /// The Release is deployed.
     Succeeded,
-    /// It was made and failed. Another attempt may succeed.
+    /// The deployment ran and failed. Another attempt may succeed.
     Failed,
-    /// Somebody deployed something else.
+    /// Somebody else deployed something different.
     Superseded,
-    /// The server refuses it. Outages look the same at times, so only the second refusal counts.
+    /// The server refused it. An outage can look the same, so only a second refusal counts.
     Refused,
-    /// Nothing is under way, and asking again would not help.
+    /// Nothing is in progress, and retrying would not help.
     Abandoned,
 }
 
-/// What a driver says.
+/// A driver's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer {
-    /// How it goes.
     pub state: State,
-    /// The same for people.
     pub message: String,
-    /// What the driver calls the deployment.
+    /// The driver's ID for the deployment.
     pub id: Option<String>,
-    /// Where it can be seen.
+    /// A link for the user.
     pub url: Option<String>,
-    /// When it ended, by the server's clock.
+    /// When the deployment ended, by the server's clock.
     pub finished: Option<Timestamp>,
     /// A journal to store before the next call.
     pub journal: Option<Journal>,
 }
 
 impl Answer {
-    /// An answer that names no deployment.
     pub fn new(state: State, message: impl Into<String>) -> Self {
         Self { state, message: message.into(), id: None, url: None, finished: None, journal: None }
     }
 
-    /// What an HTTP status other than success means for `attempt`; `body` is what came with it.
+    /// Classifies an HTTP error response. `attempt` describes the request for the message.
     pub fn of_status(attempt: &str, status: u16, body: &Value) -> Self {
         let detail = text(&body["message"]);
         let (state, advice) = match status {
@@ -140,7 +137,7 @@ impl Answer {
         Self::new(state, format!("{attempt}: {status} {detail:.500}{advice}"))
     }
 
-    /// The same error as one that is waited out.
+    /// Turns an error into one that is retried.
     fn retried(self) -> Self {
         match self.state {
             State::Pending => self,
@@ -149,7 +146,7 @@ impl Answer {
     }
 }
 
-/// A Rollback and where it goes.
+/// A Rollback with the Releases that it moves between.
 pub(crate) struct Wish<'a> {
     pub(crate) rollback: &'a Rollback,
     pub(crate) from: Option<&'a Release>,
@@ -159,7 +156,8 @@ pub(crate) struct Wish<'a> {
 }
 
 impl Wish<'_> {
-    /// The first request of the present attempt, or what is wrong with the options.
+    /// Builds the first request of the current attempt. Fails if the deployment options are
+    /// invalid.
     pub(crate) fn request(&self) -> Result<Request, String> {
         let status = self.rollback.status.as_ref();
         let rollback = self.rollback.metadata.uid.clone().unwrap_or_default();
@@ -186,7 +184,7 @@ impl Wish<'_> {
             .transpose()
     }
 
-    /// The revision that `option` names, or the only one, among those of a type.
+    /// Among the revisions of type `kind`, finds the one that `option` names, or else the only one.
     fn revision(&self, option: &str, kind: Option<&str>) -> Result<&Revision, String> {
         let named = self.option(option)?;
         let mut fitting = self.to.config().revisions.iter().filter(|one| {

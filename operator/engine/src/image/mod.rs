@@ -1,8 +1,8 @@
 //! Image references: repository, tag and digest.
 //!
-//! What is written into a workload is spelled as its owner spelled it; only comparisons use normal
-//! forms. `nginx:1.27` stays without host, and is nevertheless known to be of the same repository
-//! as `docker.io/library/nginx:1.28`.
+//! References are written into workloads as the user spelled them, and normalized only for
+//! comparison. `nginx:1.27` gets no host, but has the same repository as
+//! `docker.io/library/nginx:1.28`.
 
 mod reference;
 mod repository;
@@ -12,7 +12,7 @@ pub use self::{
     repository::{Repository, is_tag},
 };
 
-/// Text that is no image reference, or no part of one.
+/// An invalid image reference, or an invalid part of one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("read {text:?} as {what}: {problem}")]
 pub struct InvalidImage {
@@ -26,14 +26,14 @@ impl InvalidImage {
         Self { what, text: belay_api::limits::clip(text, 100), problem }
     }
 
-    /// What is wrong, without the text.
+    /// The problem, without the offending text.
     pub fn problem(&self) -> &'static str {
         self.problem
     }
 }
 
-/// Whether `value` can be written at all: one line of printable text. Anything else is no image,
-/// whoever put it into the live object.
+/// Whether `value` is one line of printable text. Anything else is never written as an image, even
+/// if the live object has it.
 pub fn is_writable(value: &str) -> bool {
     let printable = |character: char| {
         !character.is_control()

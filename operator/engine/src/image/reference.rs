@@ -1,14 +1,12 @@
-//! A whole reference.
-
 use std::{fmt, str::FromStr};
 
 use super::{InvalidImage, Repository, is_tag};
 
 const WHAT: &str = "an image reference";
 
-/// An image reference: a repository with a tag, a digest, both or neither.
+/// An image reference: a repository with an optional tag and an optional digest.
 ///
-/// It prints as it was spelled. Nodes obey the digest where both are there.
+/// Displays as it was spelled. If it has both a tag and a digest, nodes pull the digest.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImageRef {
     repository: Repository,
@@ -17,12 +15,11 @@ pub struct ImageRef {
 }
 
 impl ImageRef {
-    /// The repository.
     pub fn repository(&self) -> &Repository {
         &self.repository
     }
 
-    /// The tag as written: none does not mean `latest` here.
+    /// The tag as written. A missing tag is not replaced by `latest`.
     pub fn tag(&self) -> Option<&str> {
         self.tag.as_deref()
     }
@@ -44,7 +41,7 @@ impl FromStr for ImageRef {
             Some((rest, digest)) => (rest, Some(digest)),
             None => (text, None),
         };
-        // The colon of `localhost:5000/web` is a port's.
+        // In `localhost:5000/web`, the colon introduces a port, not a tag.
         let (name, tag) = match rest.rsplit_once(':') {
             Some((name, tag)) if !tag.contains('/') => (name, Some(tag)),
             _ => (rest, None),

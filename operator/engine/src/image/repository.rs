@@ -1,25 +1,24 @@
-//! The part of a reference before tag and digest.
+//! The part of an image reference before the tag and digest.
 
 use std::{fmt, str::FromStr};
 
 use super::InvalidImage;
 
 const WHAT: &str = "an image repository";
-/// The longest repository, host included, that registries and nodes take.
+/// The length limit that registries and nodes enforce on a repository, including its host.
 const MAX_LENGTH: usize = 255;
-/// The longest tag.
 const MAX_TAG: usize = 128;
 
 const HUB: &str = "docker.io";
 /// Other names of Docker Hub.
 const HUB_ALIASES: [&str; 2] = ["index.docker.io", "registry-1.docker.io"];
-/// Where Docker Hub keeps images that are named without an owner.
+/// Docker Hub's namespace for images that have no owner in their name.
 const HUB_LIBRARY: &str = "library/";
 
 /// An image repository: `ghcr.io/acme/web`, `nginx`, `localhost:5000/web`.
 ///
-/// It prints as it was spelled. Two are equal if they name the same repository, whatever the
-/// spelling: `nginx` and `index.docker.io/library/nginx` are.
+/// Displays as it was spelled, but compares in normalized form: `nginx` equals
+/// `index.docker.io/library/nginx`.
 #[derive(Debug, Clone)]
 pub struct Repository {
     spelled: String,
@@ -28,13 +27,12 @@ pub struct Repository {
 }
 
 impl Repository {
-    /// The registry's host in lower case, with its port if one is written; `docker.io` where none
-    /// is.
+    /// The registry's host in lower case, including any port. Defaults to `docker.io`.
     pub fn host(&self) -> &str {
         &self.host
     }
 
-    /// The path on the registry, with Docker Hub's `library/` written out.
+    /// The path in the registry, including Docker Hub's implicit `library/`.
     pub fn path(&self) -> &str {
         &self.path
     }
@@ -44,15 +42,16 @@ impl Repository {
         &self.spelled
     }
 
-    /// Whether `other` has the same path, on this or on another host: a mirror of it. Docker Hub's
-    /// `library/` may be left out, as it is on many mirrors.
+    /// Whether `other` has the same path, on any host. Docker Hub's `library/` is optional, since
+    /// many mirrors omit it.
     pub fn is_mirror_of(&self, other: &Self) -> bool {
         let short = |path: &str| path.strip_prefix(HUB_LIBRARY).unwrap_or(path).to_owned();
         let hub = self.host == HUB || other.host == HUB;
         self.path == other.path || (hub && short(&self.path) == short(&other.path))
     }
 
-    /// Whether one of the two is the other on a mirror, which may put folders before the path.
+    /// Whether either repository is a mirror of the other, allowing for a mirror that prefixes the
+    /// path.
     pub fn is_copy_of(&self, other: &Self) -> bool {
         let is_below =
             |copy: &Self, origin: &Self| copy.path.ends_with(&format!("/{}", origin.path));
@@ -60,7 +59,7 @@ impl Repository {
             || self.host != other.host && (is_below(self, other) || is_below(other, self))
     }
 
-    /// The image string of `tag` in this repository.
+    /// Formats the reference to `tag` in this repository.
     pub fn with_tag(&self, tag: &str) -> String {
         format!("{}:{tag}", self.spelled)
     }
@@ -101,8 +100,8 @@ impl FromStr for Repository {
     }
 }
 
-/// Whether the first component of a name is a host, by the rule of the container tools: it has a
-/// dot or a port, is `localhost`, or has capitals, which no path has.
+/// Docker's rule for whether a name's first component is a host: it has a dot or a port, is
+/// `localhost`, or has upper-case letters, which a path cannot.
 fn is_host_like(first: &str) -> bool {
     first.contains(['.', ':', '[']) || first == "localhost" || first != first.to_ascii_lowercase()
 }
@@ -147,8 +146,8 @@ fn is_path_component(text: &str) -> bool {
         })
 }
 
-/// Whether `text` can be a tag: at most 128 letters, digits, `_`, `.` and `-`, the first no `.` and
-/// no `-`.
+/// Whether `text` is a valid tag: at most 128 letters, digits, `_`, `.` and `-`, not starting with
+/// `.` or `-`.
 pub fn is_tag(text: &str) -> bool {
     text.len() <= MAX_TAG
         && !text.is_empty()

@@ -1,4 +1,4 @@
-//! An object as the chart renders it, beside the live one.
+//! Compares a rendered object with the live one.
 
 use belay_ownership::{Element, Entry, FieldPath, Identity, Operation, Ownership, Schema};
 use k8s_openapi::ByteString;
@@ -6,25 +6,22 @@ use serde_json::{Value, json};
 
 use super::{Settings, is_secret};
 
-/// The two objects, and who owns the fields of the live one.
+/// A rendered object, the live object, and the live object's field ownership.
 #[derive(Debug)]
 pub struct Comparison {
-    /// What to send in a dry run: the chart's object as Helm applies it.
+    /// The rendered object as Helm would apply it, for use in a dry run.
     pub body: Value,
-    /// The live object.
     pub live: Value,
     pub(super) ownership: Ownership,
-    /// The `stringData` of a Secret, which `body` has as `data`: only that has owners.
+    /// A Secret's `stringData`. `body` has it as `data`, because only `data` appears in
+    /// managedFields.
     string_data: Value,
-    /// Whether `body` differs from what Helm has stored.
+    /// Whether undoing `belay`'s edits made `body` differ from Helm's stored manifest.
     pub(super) is_restored: bool,
 }
 
 impl Comparison {
-    /// Sets the two side by side.
-    ///
-    /// # Errors
-    /// The live object's owners cannot be read.
+    /// Fails if the live object's managedFields cannot be decoded.
     pub fn new(chart: &Value, live: Value) -> Result<Self, String> {
         let ownership = ownership(&live)?;
         let (mut body, string_data) = with_string_data_as_data(chart.clone());
@@ -41,34 +38,35 @@ impl Comparison {
         Ok(Self { body, live, ownership, string_data, is_restored: false })
     }
 
-    /// The field manager for a dry run: the one that Helm has applied the object as. The program that
-    /// runs the post-renderer counts only if it has done so, since it may be a mere wrapper.
+    /// Returns the field manager for a dry run: the one that Helm applied the object with. The
+    /// parent program's name is used only if it has applied the object, since it may be just a
+    /// wrapper.
     pub fn helm_manager(&self, settings: &Settings) -> &str {
         let appliers = self.ownership.entries().filter(|one| one.operation() == Operation::Apply);
         let helms = appliers.filter(|one| settings.is_helm(one.identity())).map(Entry::manager);
         helms.max_by_key(|manager| *manager == settings.helm).unwrap_or("helm")
     }
 
-    /// The managers that own a field.
     pub(super) fn owners(&self, path: &FieldPath) -> Vec<Identity> {
         let entries = self.ownership.entries().filter(|entry| entry.has(path));
         entries.map(|entry| entry.identity().clone()).collect()
     }
 
-    /// Whether a field is one value, and not a map whose entries have owners of their own.
+    /// Whether a field is atomic, rather than a map whose entries have their own owners.
     pub(super) fn is_whole(&self, path: &FieldPath) -> bool {
         let mut all = self.ownership.entries().flat_map(Entry::paths);
         !all.any(|other| other != *path && other.elements().starts_with(path.elements()))
     }
 
-    /// The key of `stringData` that a field of `data` comes from.
+    /// Returns the `stringData` key that a `data` field came from.
     pub(super) fn string_key<'p>(&self, path: &'p FieldPath) -> Option<&'p str> {
         let [Element::Field(map), Element::Field(key)] = path.elements() else { return None };
         (&**map == "data" && self.string_data.get(&**key).is_some()).then_some(key)
     }
 }
 
-/// An object in the form that has owners, and the `stringData` that a Secret had.
+/// Moves a Secret's `stringData` into `data`, as the API server does. Also returns the original
+/// `stringData`.
 pub(super) fn with_string_data_as_data(mut object: Value) -> (Value, Value) {
     let has_it = object["kind"].as_str().is_some_and(is_secret);
     let secret = object.as_object_mut().filter(|_| has_it);
@@ -90,7 +88,7 @@ pub(super) fn ownership(object: &Value) -> Result<Ownership, String> {
     Ok(ownership.with_schema(Schema::Metadata))
 }
 
-/// The fields of an entry that have none of its fields below them.
+/// Returns the leaves of an entry's field set.
 pub(super) fn leaves(entry: Entry<'_>) -> Vec<FieldPath> {
     let mut paths = entry.paths();
     paths.reverse();
@@ -99,7 +97,7 @@ pub(super) fn leaves(entry: Entry<'_>) -> Vec<FieldPath> {
     paths
 }
 
-/// Sets a value, unless something that is no map stands in the way.
+/// Sets a value, creating parent maps. Does nothing if a parent exists and is not a map.
 fn set(object: &mut Value, path: &[&str], value: Value) {
     match path {
         [] => *object = value,

@@ -1,61 +1,58 @@
-//! A decision about one field of any object, and how its values are shown.
+//! Decisions about a field of any object, and the formatting of its values.
 
 use belay_ownership::{FieldPath, Identity};
 use serde_json::Value;
 
 use super::{Apply, Mode, Settings, history::NoMemory, is_helm, memo::Memo, one_line};
 
-/// The most characters of a value in a line.
+/// Values are truncated to this many characters in the report.
 const LONGEST: usize = 120;
 
-/// What is done with a field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldDecision {
-    /// Write the live value, also where the manifest has none.
+    /// Write the live value, even if the manifest lacks the field.
     Preserve,
-    /// Take the field out of the manifest.
+    /// Remove the field from the manifest.
     Strip,
-    /// Leave the manifest as it is.
+    /// Leave the manifest unchanged.
     Pass,
-    /// End the run.
+    /// Fail the run.
     Fail,
 }
 
 impl FieldDecision {
-    /// Whether the live value stays.
+    /// Whether the live value is kept.
     pub fn keeps(self) -> bool {
         matches!(self, Self::Preserve | Self::Strip)
     }
 }
 
-/// Why a read gave nothing.
+/// Why a read failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub enum Unread {
-    /// It is not permitted; the words name the permission.
+    /// RBAC denied it. The message names the missing permission.
     Forbidden(String),
-    /// Anything else.
     Failed(String),
 }
 
-/// A decision with what it was made from.
+/// A decision and its inputs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FieldVerdict {
-    /// The decision.
     pub decision: FieldDecision,
-    /// The field in the manifest.
+    /// The field's path in the manifest.
     pub path: FieldPath,
-    /// The container, where the field is the image of a hook or Job.
+    /// The container's name, if the field is the image of a hook or Job.
     pub container: Option<String>,
-    /// The value in the manifest; null for none.
+    /// The value in the manifest, or null.
     pub chart: Value,
-    /// The value to keep; null where it is unknown.
+    /// The value to keep, or null if it is unknown.
     pub live: Value,
-    /// Whose value that is, or why it is not kept.
+    /// Who set that value, or why it is not kept.
     pub reason: String,
-    /// The chart's value, for the next upgrade.
+    /// Records the chart's value for the next upgrade.
     pub memo: Option<Memo>,
-    /// Set if the live value stays although the chart may have changed the field.
+    /// Set if the live value is kept although the chart may have changed the field.
     pub no_memory: Option<NoMemory>,
 }
 
@@ -69,8 +66,8 @@ impl FieldVerdict {
         Self { decision, path, container: None, chart, live, reason, memo: None, no_memory: None }
     }
 
-    /// The line of the report:
-    /// `preserve Deployment shop/web .spec.replicas 2 -> 5 (HorizontalPodAutoscaler web)`.
+    /// Formats the line in the report, such as `preserve Deployment shop/web .spec.replicas 2 -> 5
+    /// (HorizontalPodAutoscaler web)`.
     pub fn sentence(&self, kind: &str, namespace: &str, name: &str) -> String {
         let word = match self.decision {
             FieldDecision::Preserve => "preserve",
@@ -99,7 +96,7 @@ pub fn is_secret(kind: &str) -> bool {
     kind == "Secret"
 }
 
-/// A value of an object of this kind, as part of a line.
+/// Formats a value for the report, hiding it if `kind` is Secret.
 pub fn shown(kind: &str, value: &Value) -> String {
     let text = match value {
         Value::Null => return "(none)".to_owned(),
@@ -116,7 +113,7 @@ pub fn shown(kind: &str, value: &Value) -> String {
 }
 
 impl Settings {
-    /// How to keep a field that does not vanish when Helm stops applying it.
+    /// Chooses how to keep a field that another manager owns, and that therefore survives a strip.
     pub(super) fn keep(&self) -> FieldDecision {
         match (self.apply, self.mode) {
             (Apply::ServerSide, Mode::Auto | Mode::Strip) if !self.force => FieldDecision::Strip,

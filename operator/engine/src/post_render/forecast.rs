@@ -1,4 +1,4 @@
-//! What an upgrade without a post-renderer does to the fields that others have changed.
+//! Predicts what an upgrade without the post-renderer would do to fields that others have changed.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +11,7 @@ use super::{
     history::{Present, Previous},
 };
 
-/// Kubernetes' own API groups with a dot, without `.k8s.io`, as far as Helm knows their types.
+/// The built-in API groups under `.k8s.io` whose types Helm knows, without that suffix.
 const BUILT_IN: [&str; 12] = [
     "admissionregistration",
     "apiextensions",
@@ -30,22 +30,22 @@ const BUILT_IN: [&str; 12] = [
 /// A field that Helm will conflict on or reset.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Drift {
-    /// The field.
     pub path: FieldPath,
-    /// What Helm applies.
+    /// The value that Helm applies.
     pub chart: Value,
-    /// The live value; null for none.
+    /// The live value, or null.
     pub live: Value,
-    /// Its owners other than Helm.
+    /// The field's owners, other than Helm.
     pub owners: Vec<Identity>,
     /// Whether server-side apply reports a conflict.
     pub conflicts: bool,
-    /// Whether the API server refuses the chart's value, even by force: a volume cannot shrink.
+    /// Whether the API server rejects the chart's value even with force, as when shrinking a
+    /// volume.
     pub is_refused: bool,
 }
 
 impl Drift {
-    /// Whether the chart has changed the field since that revision.
+    /// Whether the chart changed the field between these two revisions.
     pub fn is_changed_since(
         &self,
         older: Previous<'_>,
@@ -53,7 +53,7 @@ impl Drift {
         settings: &Settings,
     ) -> bool {
         let (path, live, owners) = (&self.path, &self.live, &self.owners);
-        // `self.chart` is in the server's normal form.
+        // Do not use `self.chart`, which the API server has normalized.
         let field = Present { path, chart: newest.stored(path), live, owners };
         !newest.memos().contains_key(path)
             && older.rendered(field, settings).is_ok_and(|memo| !memo.is(field.chart))
@@ -61,8 +61,9 @@ impl Drift {
 }
 
 impl Comparison {
-    /// Undoes `belay`'s edits as far as their comments allow. Returns the drift that a dry run cannot
-    /// show, because only a digest is known or the chart has no value.
+    /// Undoes `belay`'s edits, as far as its comments recorded the chart's values. Returns the
+    /// drift that a dry run cannot show, because only a digest was recorded or the chart has no
+    /// value.
     pub fn restore(&mut self, previous: Previous<'_>, settings: &Settings) -> Vec<Drift> {
         let mut hidden = Vec::new();
         let server_side = settings.apply == Apply::ServerSide;
@@ -87,8 +88,8 @@ impl Comparison {
         hidden
     }
 
-    /// Takes the fields that the API server refused out of the next dry run, if others have set them.
-    /// `fields` are spelled as in the causes of its answer.
+    /// Sets fields that the API server rejected to their live values for the next dry run, if other
+    /// managers own them. `fields` uses the notation of the error's causes.
     pub fn excuse(&mut self, fields: &[&str], settings: &Settings) -> Vec<Drift> {
         let others = self.ownership.entries().filter(|entry| !settings.is_helm(entry.identity()));
         let paths: BTreeSet<_> = others.flat_map(leaves).collect();
@@ -117,7 +118,8 @@ impl Comparison {
     pub fn may_drift(&self, settings: &Settings) -> bool {
         let is_changed = !is_part(&self.body, &self.live);
         if settings.apply != Apply::ServerSide {
-            // For a custom resource Helm compares its two manifests, and not the live object.
+            // For a custom resource, Helm diffs its old and new manifests and ignores the live
+            // object.
             let is_built_in = is_built_in(self.body["apiVersion"].as_str().unwrap_or_default());
             return is_changed && (is_built_in || self.is_restored);
         }
@@ -126,11 +128,13 @@ impl Comparison {
             || entries.any(|one| one.subresource() != "status" && !settings.is_helm(one.identity()))
     }
 
-    /// The drift, from the conflicts of a dry run and the object that a forced one gives. That object
-    /// has the server's normal forms, and shows changes without an owner, such as a scale to 0.
+    /// Computes the drift from a dry run's conflicts and the result of a forced dry run. That
+    /// result is normalized by the API server, and reveals changes that have no owner, such as
+    /// scaling to 0.
     ///
     /// # Errors
-    /// The owners of that object cannot be read.
+    ///
+    /// Fails if the managedFields of `applied` cannot be decoded.
     pub fn drift(
         &self,
         reported: &[ReportedConflict],
@@ -150,13 +154,13 @@ impl Comparison {
             };
             let conflicts =
                 server_side && reported.iter().any(is_it) && self.string_key(&path).is_none();
-            // The client merges maps, also those that the server replaces as a whole.
+            // Client-side apply merges all maps, even those that are atomic for server-side apply.
             let is_merged = !server_side && chart.is_object() && is_part(chart, live);
             if !conflicts && (chart == live || is_merged || !self.is_whole(&path)) {
                 continue;
             }
             let found = Drift { conflicts, ..self.drift_of(&path, chart.clone(), settings) };
-            // What Helm alone wrote differs only after an upgrade that failed.
+            // A field that only Helm owns can differ only after a failed upgrade.
             if !found.owners.is_empty() || self.owners(&path).is_empty() {
                 drift.push(found);
             }
@@ -165,7 +169,7 @@ impl Comparison {
         Ok(drift)
     }
 
-    /// The list item above a field, if it was deleted as a whole.
+    /// Returns the list item that contains the field, if the live object lacks the whole item.
     fn missing_item(&self, path: &FieldPath) -> Option<FieldPath> {
         let elements = path.elements();
         (0..elements.len())
@@ -197,7 +201,7 @@ fn put(object: &mut Value, path: &[Element], value: Value) -> Option<()> {
     }
 }
 
-/// Whether `whole` has all that `part` says.
+/// Whether `whole` contains every value in `part`.
 fn is_part(part: &Value, whole: &Value) -> bool {
     match (part, whole) {
         (Value::Object(part), _) => part.iter().all(|(key, part)| is_part(part, &whole[key])),

@@ -1,4 +1,4 @@
-//! What the chart rendered last time, according to Helm's release records.
+//! Finds what the chart rendered last time, from Helm's release records.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ use super::{
 /// Group, kind, namespace and name.
 type Key = [String; 4];
 
-/// The objects of some revisions of a release.
+/// The objects in some revisions of a release.
 #[derive(Debug)]
 pub struct History {
     namespace: String,
@@ -36,42 +36,40 @@ struct Stored {
     has_damaged_memo: bool,
 }
 
-/// An object as a revision has it.
+/// An object as it is stored in a revision.
 #[derive(Debug, Clone, Copy)]
 pub struct Previous<'h> {
     revision: &'h Revision,
     stored: &'h Stored,
 }
 
-/// Why the chart's earlier value is unknown.
+/// Why the chart's previous value is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NoMemory {
-    /// There is no readable record, or the object is not in it.
+    /// No record can be read, or none contains the object.
     #[error("{0}")]
     NoRecord(String),
-    /// A comment of the document cannot be read.
+    /// One of `belay`'s comments in the document cannot be parsed.
     #[error("a comment in revision {0} was edited, or a newer belay wrote it")]
     Damaged(u64),
-    /// Versions of `belay` before the comment edited fields without a trace.
+    /// Older versions of `belay` edited fields without leaving a comment.
     #[error("an earlier belay may have edited revision {0}")]
     Unmarked(u64),
 }
 
-/// A field as it is now.
+/// A field's current state.
 #[derive(Debug, Clone, Copy)]
 pub struct Present<'a> {
-    /// Where it is in the object.
     pub path: &'a FieldPath,
-    /// What the chart renders; null for nothing.
+    /// The value that the chart renders, or null.
     pub chart: &'a Value,
-    /// The live value.
     pub live: &'a Value,
-    /// Its field managers.
     pub owners: &'a [Identity],
 }
 
 impl History {
-    /// The first record that has an object counts for it. `read` parses one YAML document.
+    /// Each object is taken from the first record that contains it. `read` parses one YAML
+    /// document.
     pub fn new(
         namespace: &str,
         records: impl IntoIterator<Item = Record>,
@@ -102,7 +100,6 @@ impl History {
         }
     }
 
-    /// Finds a rendered object.
     pub fn of(&self, object: &Value) -> Result<Previous<'_>, NoMemory> {
         let key = key(object, &self.namespace);
         let absent = || NoMemory::NoRecord("the release's record lacks this object".to_owned());
@@ -122,7 +119,7 @@ fn key(object: &Value, namespace: &str) -> Key {
 }
 
 impl<'h> Previous<'h> {
-    /// The value that Helm compares with, after any edit; null for none.
+    /// Returns the value that Helm diffs against, which includes `belay`'s edits. Null if absent.
     pub fn stored(self, path: &FieldPath) -> &'h Value {
         path.value_in(&self.stored.object).unwrap_or(&Value::Null)
     }
@@ -132,7 +129,7 @@ impl<'h> Previous<'h> {
         &self.stored.memos
     }
 
-    /// What the chart rendered for a field.
+    /// Returns the value that the chart rendered for a field, before any edit.
     pub fn rendered(self, field: Present<'_>, settings: &Settings) -> Result<Memo, NoMemory> {
         let (revision, stored) = (self.revision.record.revision, self.stored(field.path));
         if let Some(memo) = self.stored.memos.get(field.path) {
@@ -146,11 +143,12 @@ impl<'h> Previous<'h> {
         }
     }
 
-    /// Whether a stored value without a comment is an earlier `belay`'s rather than the chart's. The
-    /// record holds the chart's templates and values, which tell in most cases.
+    /// Whether an older `belay`, rather than the chart, may have written a stored value that has no
+    /// comment. The chart's templates and values in the record usually settle this.
     fn may_be_edited(self, field: Present<'_>, settings: &Settings) -> bool {
         let (Revision { record, has_memos, .. }, stored) = (self.revision, self.stored(field.path));
-        // A client-side patch makes Helm an owner only of what it changes, never of a preserved value.
+        // A client-side patch makes Helm the owner only of fields that it changes, so never of a
+        // preserved value.
         let wrote_it =
             |one: &Identity| settings.is_helm(one) && one.operation() == Operation::Update;
         if *has_memos || record.revision == 1 || field.owners.iter().any(wrote_it) {
@@ -183,7 +181,8 @@ mod tests {
         Memo::new("Pool", name, &FieldPath::of_fields(["size"]), &value.into()).comment()
     }
 
-    /// The earlier chart's values hold 2 and 3, and the live value is 5. `Ok` says whether the chart is unchanged.
+    /// The previous chart's values contain 2 and 3, and the live value is 5. `Ok` holds whether the
+    /// chart is unchanged.
     #[rstest]
     #[case::unchanged("csa", json!(2), String::new(), 2, Ok(true))]
     #[case::changed("csa", json!(2), String::new(), 8, Ok(false))]

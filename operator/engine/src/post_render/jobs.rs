@@ -1,53 +1,47 @@
-//! One version for a release: hooks, Jobs and CronJobs run the image that their workload runs.
+//! Gives hooks, Jobs and CronJobs the same image as their workload, so that a release runs one
+//! version.
 
 use belay_ownership::{Element, FieldPath};
 use serde_json::Value;
 
 use super::{FieldDecision, FieldVerdict, Unread, reference, version_of};
 
-/// An image of a workload that is kept against the chart.
+/// A workload's live image that is kept instead of the chart's.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeptImage {
-    /// `Deployment shop/web`
+    /// For example `Deployment shop/web`.
     pub workload: String,
-    /// The workload's namespace.
     pub namespace: String,
-    /// The image as the chart renders it.
     pub chart: String,
-    /// The image that runs.
     pub live: String,
 }
 
 /// The image of a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Image<'o> {
-    /// The field.
     pub path: FieldPath,
     /// `containers` or `initContainers`.
     pub list: &'static str,
-    /// The container's name.
     pub container: &'o str,
-    /// The image.
     pub image: &'o str,
 }
 
-/// Whether an object is a hook of Helm's.
 pub fn is_hook(object: &Value) -> bool {
     object["metadata"]["annotations"].get("helm.sh/hook").is_some()
 }
 
-/// Whether an object takes its version from a workload.
+/// Whether an object takes its image from a workload.
 pub fn follows(object: &Value) -> bool {
     is_hook(object) || object["apiVersion"] == "batch/v1"
 }
 
-/// Whether the decision needs the live object: the template of a Job cannot change, and only a hook
-/// is created anew.
+/// Whether the decision needs the live object. A Job's template is immutable, and Helm recreates
+/// only hooks.
 pub fn is_immutable(object: &Value) -> bool {
     object["kind"] == "Job" && !is_hook(object)
 }
 
-/// The images of an object of one of Kubernetes' own kinds.
+/// Returns the images in an object of a built-in kind.
 pub fn images(object: &Value) -> Vec<Image<'_>> {
     let pod = match (object["apiVersion"].as_str(), object["kind"].as_str()) {
         (Some("v1"), Some("Pod")) => "spec",
@@ -68,8 +62,9 @@ pub fn images(object: &Value) -> Vec<Image<'_>> {
     images
 }
 
-/// Decides about each container whose image is the same string as a kept one. Nothing is stripped:
-/// Helm is the only owner. `live` is the object itself, where it [is immutable](is_immutable).
+/// Decides each container whose rendered image equals that of a kept workload. Images are never
+/// stripped here, since Helm is their only owner. `live` is the live object if it [is
+/// immutable](is_immutable).
 pub fn decide(
     object: &Value,
     namespace: &str,
@@ -98,8 +93,9 @@ pub fn decide(
     images(object).into_iter().filter_map(verdict).collect()
 }
 
-/// The live image for a rendered one, and whose it is. Workloads of the same namespace come first.
-/// Where they differ the lowest version counts, so that no migration runs ahead of any code.
+/// Returns the live image that replaces a rendered one, and the workload that it comes from.
+/// Workloads in the same namespace are preferred. Among those the lowest version wins, so that a
+/// migration never runs ahead of the code.
 fn leader<'k>(image: &str, namespace: &str, kept: &'k [KeptImage]) -> Option<(&'k str, String)> {
     let mut same = kept.iter().filter(|one| one.chart == image);
     let version = |image: &str| version_of(reference(image)?.tag()?);
@@ -113,8 +109,9 @@ fn leader<'k>(image: &str, namespace: &str, kept: &'k [KeptImage]) -> Option<(&'
     Some((&first.live, reason))
 }
 
-/// Whether a hook that no post-renderer sees runs another version than its workload. A release
-/// record may not tell the workload's rendered image; then any version of its repository counts.
+/// Whether a hook that bypasses the post-renderer runs a different version than its workload. If
+/// the release record does not show the workload's rendered image, any version in the same
+/// repository counts.
 pub fn is_skewed(hook: &str, chart: Option<&str>, live: &str) -> bool {
     let is_a_version = || {
         reference(hook).zip(reference(live)).is_some_and(|(hook, live)| {

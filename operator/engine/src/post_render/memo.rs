@@ -1,7 +1,7 @@
-//! The comment in which `belay` keeps the chart's value of a field that it edits.
+//! The comment in which `belay` records the chart's value for a field that it edits.
 //!
-//! Helm stores comments in its release record, keeps them through a rollback, and never sends them to
-//! the cluster. **The line is a stored format:** every later version must read it.
+//! Helm stores comments in its release record, keeps them through a rollback, and never sends them
+//! to the cluster. **The comment is a stored format:** all later versions must be able to read it.
 
 use std::fmt::Write as _;
 
@@ -13,18 +13,18 @@ use sha2::{Digest as _, Sha256};
 
 use super::{field::kind_and_name, is_secret};
 
-/// Starts the line in every version of the format.
+/// The comment's prefix, in all versions of the format.
 pub(super) const MARK: &str = "# belay-chart-value:";
 
 const VERSION: &str = "v1";
 
-/// A value with more bytes of JSON is stored as a digest.
+/// A value whose JSON is longer than this is stored as a digest.
 const MAX_VALUE: usize = 120;
 
-/// What the chart rendered for one field.
+/// The value that the chart rendered for one field.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Memo {
-    /// `KIND/NAME`, because a List holds several objects in one document.
+    /// `KIND/NAME`, needed because a List holds several objects in one document.
     object: String,
     path: String,
     #[serde(flatten)]
@@ -36,13 +36,12 @@ pub struct Memo {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 enum Stored {
-    /// Null where the chart renders nothing.
+    /// Null if the chart does not render the field.
     Value(Value),
     Sha256(String),
 }
 
 impl Memo {
-    /// Remembers `chart` as the value of a field.
     pub fn new(kind: &str, name: &str, path: &FieldPath, chart: &Value) -> Self {
         let (object, path) = (format!("{kind}/{name}"), path.to_string());
         let chart = if is_secret(kind) || chart.to_string().len() > MAX_VALUE {
@@ -75,7 +74,7 @@ impl Memo {
         }
     }
 
-    /// The value, or else its digest.
+    /// Returns the value, or its digest as the error.
     pub(super) fn value(&self) -> Result<&Value, &str> {
         match &self.chart {
             Stored::Value(value) => Ok(value),
@@ -83,7 +82,7 @@ impl Memo {
         }
     }
 
-    /// The field, if the memo is about this object.
+    /// Returns the field's path, if the memo is about this object.
     pub(super) fn path_in(&self, kind: &str, name: &str) -> Option<FieldPath> {
         let query: Query = self.path.parse().ok()?;
         let elements = query.segments().iter().map(|segment| match segment {
@@ -94,7 +93,8 @@ impl Memo {
         (self.object == format!("{kind}/{name}")).then(|| FieldPath::new(elements))
     }
 
-    /// The line, without its end. It is ASCII, because YAML readers differ about other line breaks.
+    /// Formats the comment, without a line break. It is ASCII, because YAML parsers disagree about
+    /// Unicode line breaks.
     pub fn comment(&self) -> String {
         let mut json = String::new();
         for unit in json!(self).to_string().encode_utf16() {
@@ -106,14 +106,14 @@ impl Memo {
         format!("{MARK} {VERSION} {} {json}", checksum(&json))
     }
 
-    /// Reads what follows [`MARK`]. `None`: somebody edited it, or a newer version wrote it.
+    /// Parses the text after [`MARK`]. Returns `None` if it was edited or a newer version wrote it.
     pub(super) fn parse(rest: &str) -> Option<Self> {
         let (sum, json) = rest.trim().strip_prefix(VERSION)?.strip_prefix(' ')?.split_once(' ')?;
         serde_json::from_str(json).ok().filter(|_| sum == checksum(json))
     }
 }
 
-/// The object and path are hashed too, so that equal passwords have different digests.
+/// Also hashes the object and path, so that equal passwords have different digests.
 fn digest(object: &str, path: &str, value: &Value) -> String {
     let mut all = json!([object, path, value]);
     all.sort_all_objects();
@@ -135,7 +135,7 @@ mod tests {
         Memo::parse(line.strip_prefix(MARK)?)
     }
 
-    /// The sums were computed with `sha256sum`.
+    /// The checksums were computed with `sha256sum`.
     #[rstest]
     #[case("Deployment", json!(2), r#"v1 8bd14a13 {"object":"Deployment/web","path":".spec.size","value":2}"#)]
     #[case("Secret", json!({ "b": 1, "a": "" }), r#"v1 18e5dcdd {"object":"Secret/web","path":".spec.size","sha256":"07ce6409806b58498612935d3f83189b1ed596feb2892d94fdd3ea5a11f9306f"}"#)]

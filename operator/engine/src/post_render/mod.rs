@@ -1,11 +1,11 @@
-//! What Helm may write of an image: the table that `belay` acts on and `kubectl release` predicts from.
+//! Decides whether Helm may overwrite an image. `belay` acts on this table, and `kubectl release`
+//! uses it for predictions.
 //!
-//! Preserve never fails for being used in the wrong place, Strip does: without evidence that Helm
-//! applies on the server side, and that a manager other than Helm owns the image, nothing is
-//! stripped.
+//! Preserving an image is always safe, but stripping is not. An image is stripped only if Helm is
+//! known to use server-side apply and another manager owns the image.
 //!
-//! Other fields have rules of their own: [`jobs`], [`replicas`], and [`Comparison::decide`] for any field. The
-//! last two ask [`history`] whether the chart has changed the field.
+//! Other fields have their own rules: [`jobs`], [`replicas`], and [`Comparison::decide`] for any
+//! field. The last two use [`history`] to see whether the chart changed the field.
 
 mod comparison;
 mod field;
@@ -33,8 +33,8 @@ use crate::{
     version::Version,
 };
 
-/// Whether a field manager is Helm. Programs that embed it sign with their own file name, and before
-/// 3.7 Helm signed with the name of Go's HTTP client.
+/// Whether a field manager is Helm. Programs that embed Helm use their own file name, and Helm
+/// before 3.7 used the name of Go's HTTP client.
 pub fn is_helm(manager: &str) -> bool {
     matches!(manager, "helm" | "Go-http-client")
         || ["terraform-provider-helm", "pulumi-resource-kubernetes"]
@@ -42,7 +42,7 @@ pub fn is_helm(manager: &str) -> bool {
             .any(|name| manager.starts_with(name))
 }
 
-/// Decides about one container.
+/// Decides what to do with one container's image.
 pub fn decide(question: &Question<'_>, settings: &Settings) -> Verdict {
     let pass = |reason| Verdict::new(question, Decision::PASS, reason);
     if question.role == Role::Hook {
@@ -72,7 +72,8 @@ pub fn decide(question: &Question<'_>, settings: &Settings) -> Verdict {
     with_container(question, settings, object, container, warnings)
 }
 
-/// Helm itself would refuse to touch the object, or take it over by `--take-ownership`.
+/// Returns a message if the object belongs to another release. Helm would refuse to touch it,
+/// unless given `--take-ownership`.
 fn another_release(object: &LiveObject, settings: &Settings) -> Option<String> {
     let differs = |live: &Option<String>, ours: &Option<String>| {
         live.is_some() && ours.is_some() && live != ours
@@ -102,9 +103,9 @@ fn warn(question: &Question<'_>, mut warnings: Vec<String>, why: &str) -> Verdic
     Verdict::new(question, Decision::Pass { warning: Some(warnings.join("; ")) }, why)
 }
 
-/// Who owns the image, as far as the table asks.
+/// The image's ownership, as the table needs it.
 struct Ownership<'o> {
-    /// The owner to name: a listed one, else any that is not Helm.
+    /// The owner to report: one listed in `--owner`, or else any that is not Helm.
     other: Option<&'o Owner>,
     listed: bool,
 }
@@ -122,7 +123,7 @@ impl<'o> Ownership<'o> {
     }
 }
 
-/// What a row of the table says: a decision and its reason.
+/// A decision and its reason.
 type Row = (Decision, String);
 
 fn with_container(
@@ -145,7 +146,7 @@ fn with_container(
     }
     let keep = || {
         let image = container.image.clone();
-        // Only what a manager other than Helm owns may be stripped.
+        // Strip only if another manager owns the image.
         let strips = ownership.other.is_some() && server_side && !settings.force;
         let reason = ownership.other.map_or("followed by Belay".to_owned(), Owner::to_string);
         (if strips { Decision::Strip { image } } else { Decision::Preserve { image } }, reason)
@@ -179,7 +180,7 @@ fn with_container(
     finish(question, settings, container, row, warnings, overridden)
 }
 
-/// `--mode preserve` and `--mode strip`, where an owner owns the field.
+/// Applies `--mode preserve` or `--mode strip` to an image that an operator owns.
 fn forced(settings: &Settings, owner: &Owner, image: &str) -> Option<Row> {
     let (image, owner) = (image.to_owned(), owner.to_string());
     let refused = |why: &str| (Decision::Fail { why: why.to_owned() }, why.to_owned());
@@ -200,7 +201,7 @@ fn forced(settings: &Settings, owner: &Owner, image: &str) -> Option<Row> {
     }
 }
 
-/// What cannot be done whatever the table says, then the sentence.
+/// Overrides decisions that cannot be carried out, and builds the verdict.
 fn finish(
     question: &Question<'_>,
     settings: &Settings,
@@ -218,7 +219,7 @@ fn finish(
     }
     if edits && !question.has_image {
         let absent = "the chart sets no image, and an absent one is never added";
-        // Under server-side apply that is what Strip would make of it.
+        // Under server-side apply, an absent image is the same as a stripped one.
         return if matches!(decision, Decision::Strip { .. }) && warnings.is_empty() {
             Verdict::new(question, Decision::PASS, "the chart sets no image")
         } else {
@@ -243,8 +244,8 @@ fn finish(
     Verdict { notes, overridden, ..Verdict::new(question, decision, &reason) }
 }
 
-/// A chart that names another repository than both the live image and the annotations:
-/// `Ok(warning)` where that is accepted, `Err(why)` where not.
+/// Detects a chart whose repository differs from both the live image and the annotations. Returns
+/// `Ok(warning)` if the change is accepted, and `Err(why)` if not.
 fn repository_change(
     question: &Question<'_>,
     settings: &Settings,
@@ -252,7 +253,8 @@ fn repository_change(
     container: &LiveContainer,
     chart: &str,
 ) -> Option<Result<String, String>> {
-    // A placeholder that is no reference names no repository, and the live image takes its place.
+    // A placeholder that is not a valid reference has no repository, and is replaced by the live
+    // image.
     let (chart, live) = (reference(chart)?, reference(&container.image)?);
     let (wanted, live) = (chart.repository(), live.repository());
     let annotations = [question.chart_annotation, object.image_annotation.as_deref()];
@@ -275,12 +277,12 @@ fn reference(image: &str) -> Option<ImageRef> {
     image.trim().parse().ok()
 }
 
-/// In a tag, `_` stands for the `+` of build metadata.
+/// In an image tag, `_` stands for the `+` before build metadata.
 fn version_of(tag: &str) -> Option<impl Ord + use<>> {
     Version::parse(tag.split('_').next()?)
 }
 
-/// The line that says that the chart's version is overridden.
+/// Returns a note if the chart's version is higher than the live one that is kept.
 fn overridden_version(chart: &str, live: &str) -> Option<String> {
     let (chart, live) = (reference(chart)?, reference(live)?);
     let (wanted, running) = (chart.tag()?, live.tag()?);

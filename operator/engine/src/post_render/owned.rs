@@ -1,5 +1,5 @@
-//! Any field that the chart renders and a controller owns: if the chart did not change it, the live value
-//! stays. If the chart changed it, Helm delivers it.
+//! The rule for any rendered field that a controller owns. If the chart changed the field, Helm
+//! applies the change. Otherwise the live value is kept.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use super::{
     record::decoded,
 };
 
-/// A field that the chart renders and a kept owner has.
+/// A rendered field that is owned by a manager that `--keep-owner` selects.
 struct Shared<'c> {
     manager: &'c str,
     chart: &'c Value,
@@ -32,7 +32,7 @@ impl Comparison {
         !self.shared(settings).is_empty()
     }
 
-    /// Whether a dry run and Helm's record are worth their requests.
+    /// Whether a conflict is possible, so that a dry run and reading Helm's record are worthwhile.
     pub fn may_conflict(&self, settings: &Settings) -> bool {
         self.shared(settings).values().any(|field| field.chart != field.live)
     }
@@ -50,7 +50,8 @@ impl Comparison {
                     continue;
                 };
                 let is_helms = || self.owners(&path).iter().any(|owner| settings.is_helm(owner));
-                // Images have a table of their own, which only a named owner overrules.
+                // Images have their own table. Only a manager named explicitly in `--keep-owner`
+                // overrides it.
                 let is_image = self.is_workload_image(&path);
                 let counts = if chart == live {
                     !is_image && !is_helms()
@@ -65,7 +66,8 @@ impl Comparison {
         shared
     }
 
-    /// The map above a field, if the chart renders it as null: `data:` and nothing else.
+    /// Returns the map that contains a field, if the chart renders that map as null (a bare
+    /// `data:`).
     fn null_above(&self, path: &FieldPath) -> Option<FieldPath> {
         let mut value = &self.body;
         let depth = path.elements().iter().position(|element| {
@@ -78,8 +80,8 @@ impl Comparison {
             .then_some(above)
     }
 
-    /// Decides about the fields of kept owners that a dry run reported. Without a dry run, each of
-    /// their fields counts that the chart renders differently.
+    /// Decides the shared fields for which a dry run reported a conflict. Without a dry run,
+    /// decides every shared field whose rendered and live values differ.
     pub fn decide<'h>(
         &self,
         reported: Option<&[ReportedConflict]>,
@@ -88,7 +90,8 @@ impl Comparison {
     ) -> Vec<FieldVerdict> {
         let mut verdicts = Vec::new();
         for (path, field) in self.shared(settings) {
-            // The server's spelling of a key with dots is ambiguous; the owner's entry is not.
+            // Match from the owner's entry, because the API server's notation is ambiguous for keys
+            // with dots.
             let conflicts = match reported {
                 Some(reported) => reported.iter().any(|one| one.field == path.api_spelling()),
                 None => self.is_whole(&path),
@@ -103,7 +106,7 @@ impl Comparison {
                 && settings.apply == Apply::ClientSide
                 && self.is_whole(&path)
             {
-                // Without a comment, the next upgrade could take the value for a preserved one.
+                // Without a comment, the next upgrade could mistake the value for a preserved one.
                 let memo = Some(Memo::of(&self.body, &path, field.chart));
                 verdicts.push(FieldVerdict {
                     memo,
@@ -155,8 +158,9 @@ impl Comparison {
         }
     }
 
-    /// What the manifest must say for the live value to stay. Client-side apply later deletes whatever
-    /// is stored and then missing, so this is no more than Helm's patch would touch.
+    /// Returns the smallest value to write that keeps the live one. Client-side apply later deletes
+    /// anything that is stored and then missing, so this includes only what Helm's patch would
+    /// touch.
     fn needed(
         &self,
         path: &FieldPath,
@@ -167,7 +171,7 @@ impl Comparison {
         if settings.apply != Apply::ClientSide || settings.force {
             return field.live.clone();
         }
-        // Helm patches a custom resource with the difference of its two manifests, lists as a whole.
+        // Helm patches a custom resource with the diff of its two manifests, replacing whole lists.
         let ignores_live = !is_built_in(self.body["apiVersion"].as_str().unwrap_or_default())
             && !settings.take_ownership;
         let fields = path.elements().iter().take_while(|one| matches!(one, Element::Field(_)));
@@ -180,7 +184,8 @@ impl Comparison {
         within(field.live, field.chart, previous.map_or(&Value::Null, |it| it.stored(path)))
     }
 
-    /// The object changed between the read and the dry run, or the chart omits a key's default.
+    /// Fails on a conflict whose field is not in the manifest. Either the object changed after it
+    /// was read, or the chart omits a list key that has a default.
     fn not_found(&self, conflict: &ReportedConflict, settings: &Settings) -> Option<FieldVerdict> {
         let paths = self.ownership.entries().flat_map(Entry::paths);
         let mut rendered = paths.filter(|path| path.value_in(&self.body).is_some());
@@ -225,7 +230,7 @@ impl Shared<'_> {
     }
 }
 
-/// `live` without the keys of maps that neither manifest has.
+/// Returns `live` without the map keys that neither manifest has.
 fn within(live: &Value, chart: &Value, stored: &Value) -> Value {
     let (Value::Object(map), Value::Object(_) | Value::Null) = (live, chart) else {
         return live.clone();

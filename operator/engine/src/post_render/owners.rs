@@ -1,4 +1,5 @@
-//! Whose fields `--fields all` keeps, and which fields it always keeps.
+//! Selects the field managers whose fields `--fields all` keeps, and the fields that it always
+//! keeps.
 
 use std::str::FromStr;
 
@@ -7,15 +8,15 @@ use belay_ownership::{Element, FieldPath, Identity, Query, Segment};
 use super::{Settings, is_helm};
 use crate::annotations::is_gitops;
 
-/// In `--keep-owner`: every field manager for which [`is_controller`] holds.
+/// The `--keep-owner` keyword for every field manager that satisfies [`is_controller`].
 pub const CONTROLLERS: &str = "controllers";
 
-/// In `--keep-owner`: every controller that writes through the subresource `scale`.
+/// The `--keep-owner` keyword for every controller that writes through the `scale` subresource.
 pub const AUTOSCALERS: &str = "autoscalers";
 
-/// Field managers of people's tools and of other deployers, in lower case. Each also stands for the
-/// names that continue it with `-`, `_`, `.` or a space. A client that names no manager gets the start
-/// of its user agent, so browsers and HTTP libraries are here too.
+/// Field managers of interactive tools and other deployers, in lower case. Each also matches names
+/// that continue with `-`, `_`, `.` or a space. Browsers and HTTP libraries are listed because the
+/// manager name defaults to the start of the User-Agent.
 #[rustfmt::skip]
 const NOT_CONTROLLERS: &[&str] = &[
     // Desktop programs and dashboards.
@@ -23,21 +24,22 @@ const NOT_CONTROLLERS: &[&str] = &[
     "kubernetes-dashboard", "lens", "mozilla", "node-fetch", "octant", "openlens", "portainer", "rancher",
     // Scripts.
     "curl", "httpie", "microk8s.kubectl", "postmanruntime", "wget",
-    // Deployers. Ansible signs as OpenAPI-Generator.
+    // Deployers. Ansible appears as OpenAPI-Generator.
     "ansible", "fleetagent", "hashicorp", "helmfile", "kapp", "kpt", "nelm", "openapi-generator", "opentofu",
     "pulumi", "skaffold", "spinnaker", "terraform", "tilt", "werf",
-    // The API server's name for whoever wrote before it tracked fields.
+    // The API server's name for whoever wrote the object before its fields were tracked.
     "before-first-apply",
 ];
 
-/// Whether `--keep-owner` may name a manager. A person's forgotten edit would stay for ever.
+/// Whether `--keep-owner` may name this manager. People's tools are excluded, because a forgotten
+/// manual edit would be kept forever.
 pub fn may_be_listed(manager: &str) -> bool {
     !(matches!(manager, "kubectl" | "kubectl.exe" | "oc" | "oc.exe" | "k9s" | "k9s.exe")
         || manager.starts_with("kubectl-")
         || is_helm(manager))
 }
 
-/// Whether a manager is neither a person's tool nor a deployer.
+/// Whether a manager is neither an interactive tool nor a deployer.
 pub fn is_controller(manager: &str) -> bool {
     let name = manager.to_ascii_lowercase();
     let is_it = |tool: &&str| {
@@ -48,7 +50,7 @@ pub fn is_controller(manager: &str) -> bool {
 }
 
 impl Settings {
-    /// Whether `--keep-owner` covers an owner.
+    /// Whether `--keep-owner` selects this owner.
     pub fn keeps(&self, owner: &Identity) -> bool {
         let covers = |word: &String| {
             word == CONTROLLERS || word == AUTOSCALERS && owner.subresource() == "scale"
@@ -64,7 +66,7 @@ impl Settings {
     }
 }
 
-/// A value of `--keep-field`: `KIND/NAME:.PATH`. It covers the fields below the path too.
+/// A value of `--keep-field`: `KIND/NAME:.PATH`. It also covers the fields below the path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeepField {
     kind: String,
@@ -73,7 +75,6 @@ pub struct KeepField {
 }
 
 impl KeepField {
-    /// Names one field.
     pub fn new(kind: &str, name: &str, path: &FieldPath) -> Self {
         Self { kind: kind.to_owned(), name: name.to_owned(), path: path.into() }
     }
@@ -104,7 +105,7 @@ impl FromStr for KeepField {
     fn from_str(text: &str) -> Result<Self, String> {
         let expected = "expected KIND/NAME:.PATH, such as Secret/tls:.data";
         let (kind, rest) = text.split_once('/').ok_or(expected)?;
-        // The name of a role may hold colons.
+        // A Role's name may contain colons.
         let at = rest.find(":.").or_else(|| rest.find(":[")).ok_or(expected)?;
         let path = rest[at + 1..]
             .parse::<Query>()

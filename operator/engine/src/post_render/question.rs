@@ -1,4 +1,4 @@
-//! What a decision is made of.
+//! The inputs to a decision about an image.
 
 use std::fmt;
 
@@ -6,82 +6,73 @@ use belay_ownership::{Identity, Operation};
 
 use super::owners::{CONTROLLERS, KeepField};
 
-/// A container of the manifest, and what the cluster says about it.
+/// A container in the manifest, and its live state.
 #[derive(Debug, Clone)]
 pub struct Question<'a> {
-    /// The kind of the object.
     pub kind: &'a str,
-    /// The namespace that Helm applies it to.
+    /// The namespace that Helm applies the object to.
     pub namespace: &'a str,
-    /// The name of the object.
     pub name: &'a str,
-    /// The name of the container.
     pub container: &'a str,
-    /// What the document is.
     pub role: Role,
-    /// The image in the manifest, N.
+    /// The image in the manifest.
     pub chart_image: Option<&'a str>,
-    /// Whether the manifest has an `image` key at all, be it empty.
+    /// Whether the manifest has an `image` key, even an empty one.
     pub has_image: bool,
-    /// `<prefix>/image` in the manifest.
+    /// The manifest's `<prefix>/image` annotation.
     pub chart_annotation: Option<&'a str>,
-    /// What the read of the live object, L, gave.
     pub live: Live,
 }
 
-/// What a document is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
-    /// A Deployment, StatefulSet or DaemonSet of `apps/v1`.
     Workload,
-    /// A hook of Helm's.
     Hook,
 }
 
-/// The live object. A failed read is never "not found".
+/// The result of reading the live object. A failed read is `Unknown`, never `NotFound`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Live {
-    /// The API server says that there is none.
+    /// The API server confirmed that the object does not exist.
     NotFound,
-    /// It was read.
     Found(LiveObject),
-    /// The manifest gives no name to look for.
+    /// The manifest has no name to look up.
     Unnamed,
-    /// It could not be read: 401, 403, a timeout, TLS, 5xx, an answer that is no object.
+    /// The read failed: 401, 403, 5xx, a timeout, a TLS error, or an invalid response.
     Unknown {
-        /// Why, as part of a sentence.
+        /// The reason, as part of a sentence.
         why: String,
     },
 }
 
-/// What of a live object counts.
+/// The parts of a live object that affect the decision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LiveObject {
-    /// Whether Belay follows it.
     pub followed: Followed,
-    /// `meta.helm.sh/release-name`.
+    /// The `meta.helm.sh/release-name` annotation.
     pub release_name: Option<String>,
-    /// `meta.helm.sh/release-namespace`.
+    /// The `meta.helm.sh/release-namespace` annotation.
     pub release_namespace: Option<String>,
-    /// `<prefix>/image`.
+    /// The `<prefix>/image` annotation.
     pub image_annotation: Option<String>,
-    /// The container of the same name in the same list; `None` where there is none.
+    /// The container with the same name in the same list, if there is one.
     pub container: Option<LiveContainer>,
 }
 
-/// Whether Belay follows an object, by its annotations `<prefix>/release` and `<prefix>/repo`.
+/// Whether Belay follows an object, judging by its `<prefix>/release` and `<prefix>/repo`
+/// annotations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Followed {
-    /// It has both.
+    /// It has both annotations.
     Yes,
-    /// `release` is there, `repo` is gone.
+    /// It has `release`, but `repo` was removed.
     Once,
-    /// There is no `release`.
+    /// It has no `release`.
     No,
 }
 
 impl Followed {
-    /// What the presence of the two annotations says.
+    /// The arguments say whether each annotation is present.
     pub fn of(release: bool, repo: bool) -> Self {
         match (release, repo) {
             (true, true) => Self::Yes,
@@ -91,21 +82,16 @@ impl Followed {
     }
 }
 
-/// A container of a live object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LiveContainer {
-    /// Its image.
     pub image: String,
-    /// The managers that own `f:image` of it.
+    /// The field managers that own the image.
     pub owners: Vec<Owner>,
 }
 
-/// An owner of a field.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Owner {
-    /// The field manager.
     pub manager: String,
-    /// How it got the field.
     pub operation: Operation,
 }
 
@@ -124,51 +110,43 @@ impl fmt::Display for Owner {
 /// How Helm will apply the manifest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Apply {
-    /// A three-way merge in the client.
     ClientSide,
-    /// Server-side apply.
     ServerSide,
-    /// Nothing tells.
     Unknown,
 }
 
-/// `--mode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mode {
-    /// The table.
+    /// Follow the decision table.
     Auto,
-    /// Preserve where an owner owns the image.
+    /// Preserve an image that an operator owns.
     Preserve,
-    /// Strip where an owner owns the image; refused under client-side apply.
+    /// Strip an image that an operator owns. Refused under client-side apply.
     Strip,
 }
 
-/// What is the same for all containers of a run.
+/// The settings that apply to all containers of a run.
 #[derive(Debug, Clone)]
 pub struct Settings {
-    /// `--mode`.
     pub mode: Mode,
-    /// How Helm will apply.
     pub apply: Apply,
-    /// Whether Helm replaces objects: `--force` of Helm 3, `--force-replace` of Helm 4.
+    /// Whether Helm replaces objects: `--force` in Helm 3, `--force-replace` in Helm 4.
     pub force: bool,
-    /// `--owner`: field managers that may keep an image.
+    /// `--owner`: the field managers whose images are kept.
     pub owners: Vec<String>,
-    /// `--keep-owner`: field managers that may keep any field.
+    /// `--keep-owner`: the field managers whose other fields are kept.
     pub keep_owners: Vec<String>,
-    /// `--keep-field`: fields that their owners keep even if the chart changes them.
+    /// `--keep-field`: fields that are kept even if the chart changes them.
     pub keep_fields: Vec<KeepField>,
     /// The field manager of the program that runs the post-renderer.
     pub helm: String,
-    /// The release that is upgraded, where it is known.
+    /// The name of the release being upgraded, if known.
     pub release: Option<String>,
-    /// The namespace of that release, where it is known.
+    /// That release's namespace, if known.
     pub release_namespace: Option<String>,
-    /// `--accept-repository`.
     pub accept_repository: bool,
     /// Helm's `--take-ownership`.
     pub take_ownership: bool,
-    /// `--offline`.
     pub offline: bool,
 }
 

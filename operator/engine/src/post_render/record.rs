@@ -1,4 +1,4 @@
-//! A revision of a Helm release, as its record has it.
+//! Parses the record of one revision of a Helm release.
 
 use k8s_openapi::ByteString;
 use serde::Deserialize;
@@ -6,35 +6,31 @@ use serde_json::Value;
 
 use super::Apply;
 
-/// How a template names the helper of the library chart.
+/// How a template calls the `belay-image` library chart.
 const BELAY_IMAGE: &str = "\"belay-image.image\"";
 
 /// How Helm applied a revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ApplyMethod {
-    /// On the client side.
     ClientSide,
-    /// On the server side.
     ServerSide,
-    /// The record does not say: Helm 3 wrote it, or wrote over it. Helm 4 takes that for client-side.
+    /// The record does not say, because Helm 3 wrote or rewrote it. Helm 4 treats this as
+    /// client-side.
     Unsaid,
 }
 
-/// One revision of a Helm release. Its manifest and values may be secret, and must not be printed.
+/// One revision of a Helm release. Its manifest and values may be secret and must not be printed.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(from = "Raw")]
 pub struct Record {
-    /// The release.
     pub name: String,
-    /// The namespace it is installed in.
     pub namespace: String,
-    /// The revision, from 1.
+    /// Counted from 1.
     pub revision: u64,
-    /// Helm's word: `deployed`, `superseded`, `failed`, `pending-upgrade`, …
+    /// Helm's status, such as `deployed`, `superseded`, `failed` or `pending-upgrade`.
     pub status: String,
-    /// How it was applied.
     pub method: ApplyMethod,
-    /// How Helm 4 applies the next revision, unless it is told otherwise.
+    /// How Helm 4 will apply the next revision by default.
     pub apply: Apply,
     /// The chart's name.
     pub chart: String,
@@ -42,20 +38,20 @@ pub struct Record {
     pub version: String,
     /// The manifest that was applied, after any post-renderer.
     pub manifest: String,
-    /// The manifests of its hooks, but for those whose template asks `belay-image` for the image.
+    /// The manifests of the hooks, except those that get their image from `belay-image`.
     pub hooks: Vec<String>,
-    /// All text that the chart makes its manifests of: templates, values, versions.
+    /// All text that the manifests are rendered from: templates, values and versions.
     sources: Vec<String>,
 }
 
 impl Record {
-    /// Whether one of the chart's templates or values, or its version, has this text as a whole word.
+    /// Whether the chart's templates, values or versions contain this text as a whole word.
     pub fn mentions(&self, word: &str) -> bool {
         self.sources.iter().any(|source| has_word(source, word))
     }
 
-    /// Whether a template of the chart reads the containers of a live workload. A record holds no
-    /// templates of dependencies, so `belay-image` shows only by its use.
+    /// Whether a template looks up a live workload's containers. A record omits the templates of
+    /// dependencies, so `belay-image` is detected by the call to it.
     pub fn looks_up(&self) -> bool {
         self.sources.iter().any(|source| {
             let mut arguments = source.split("lookup").skip(1).map(str::trim_start);
@@ -67,13 +63,13 @@ impl Record {
         })
     }
 
-    /// `web-2.4.0`, as `helm list` names a chart.
+    /// The chart as `helm list` shows it, such as `web-2.4.0`.
     pub fn chart_name(&self) -> String {
         format!("{}-{}", self.chart, self.version)
     }
 
-    /// Whether every text and number of a value stands in the chart, so that it may come from there.
-    /// A value that a template computes, or that a dependency holds, is not found.
+    /// Whether the chart contains every string and number in `value`, and so may have rendered it.
+    /// This misses values that a template computes or that a dependency holds.
     pub fn can_render(&self, value: &Value) -> bool {
         let mut words = Vec::new();
         scalars(value, &mut words);
@@ -81,7 +77,7 @@ impl Record {
         words.iter().all(|word| is_known(word) || decoded(word).is_some_and(|text| is_known(&text)))
     }
 
-    /// Whether a template calls a function that gives another value in each run.
+    /// Whether a template calls a function that returns a different value on each run.
     pub fn is_random(&self) -> bool {
         const FUNCTIONS: &str = "genCA genCAWithKey genPrivateKey genSelfSignedCert genSignedCert \
             randAlpha randAlphaNum randAscii randBytes randNumeric uuidv4 htpasswd bcrypt";
@@ -89,7 +85,7 @@ impl Record {
     }
 }
 
-/// The text that base64 holds.
+/// Decodes base64 to text.
 pub(super) fn decoded(base64: &str) -> Option<String> {
     String::from_utf8(ByteString::deserialize(Value::from(base64)).ok()?.0).ok()
 }
@@ -115,7 +111,7 @@ struct Raw {
 #[derive(Deserialize, Default)]
 #[serde(default)]
 struct Hook {
-    /// The chart, a slash, and the name of the template.
+    /// `CHART/TEMPLATE`.
     path: String,
     manifest: String,
 }
@@ -188,7 +184,7 @@ impl From<Raw> for Record {
     }
 }
 
-/// All texts and numbers in a value. Its depth is that of serde_json's reader, which is bounded.
+/// Collects the strings and numbers in a value. serde_json's depth limit bounds the recursion.
 fn scalars(value: &Value, into: &mut Vec<String>) {
     match value {
         Value::String(text) => into.push(text.clone()),
@@ -199,7 +195,7 @@ fn scalars(value: &Value, into: &mut Vec<String>) {
     }
 }
 
-/// Whether `text` has `word` with nothing of a version's characters beside it.
+/// Whether `text` contains `word` with no version characters directly before or after it.
 fn has_word(text: &str, word: &str) -> bool {
     let is_part = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '_' | '-' | '+');
     !word.is_empty()

@@ -1,8 +1,8 @@
-//! The replicas of a workload that an autoscaler targets.
+//! The rule for the replicas of a workload that an autoscaler targets.
 //!
-//! The rule asks for the autoscaler, not for the field's owner: one scale to 0 erases the owner, and
-//! later scales bring none back. The live count wins, unless the chart stops the workload or starts one
-//! that it had stopped itself. An HPA does neither.
+//! The rule looks for the autoscaler itself, not the field's owner: scaling to 0 erases the owner,
+//! and later scaling does not restore it. The live count wins, unless the chart stops the workload
+//! or starts one that it had stopped. An HPA does neither.
 
 use belay_ownership::{FieldPath, Identity};
 use serde_json::Value;
@@ -13,13 +13,13 @@ use super::{
     memo::Memo,
 };
 
-/// The kinds of autoscalers: API version, kind and resource. A paused ScaledObject has no HPA.
+/// The API version, kind and resource of each autoscaler. ScaledObjects are listed because a paused
+/// one has no HPA.
 pub const AUTOSCALERS: [(&str, &str, &str); 2] = [
     ("autoscaling/v2", "HorizontalPodAutoscaler", "horizontalpodautoscalers"),
     ("keda.sh/v1alpha1", "ScaledObject", "scaledobjects"),
 ];
 
-/// `.spec.replicas`
 pub fn path() -> FieldPath {
     FieldPath::of_fields(["spec", "replicas"])
 }
@@ -27,34 +27,31 @@ pub fn path() -> FieldPath {
 /// The autoscalers that target a workload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Autoscaler {
-    /// `HorizontalPodAutoscaler web`
+    /// For example `HorizontalPodAutoscaler web`.
     pub names: String,
-    /// KEDA also scales up from 0, so a chart may render 0 for a workload that runs.
+    /// KEDA also scales up from 0, so a chart may render 0 for a running workload.
     pub is_keda: bool,
 }
 
-/// The result of a search for autoscalers.
 pub type Search = Result<Option<Autoscaler>, Unread>;
 
-/// The replicas of a live workload.
+/// A workload's rendered and live replica counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Replicas {
-    /// What the chart renders; null for nothing.
+    /// Null if the chart does not render the field.
     pub chart: Value,
-    /// The live number.
     pub live: i64,
-    /// The field's owners.
     pub owners: Vec<Identity>,
 }
 
 impl Replicas {
-    /// Whether there is anything to decide. A workload without a number gets 1.
+    /// Whether the counts differ. A missing count defaults to 1.
     pub fn differ(&self) -> bool {
         if self.chart.is_null() { self.live != 1 } else { self.chart != self.live }
     }
 
-    /// Whether Helm leaves the number alone anyway: neither this manifest nor the deployed one has it.
-    /// Adding it then would do harm, since Helm deletes it at the first upgrade without `belay`.
+    /// Whether Helm would leave the count alone, because neither this manifest nor the deployed one
+    /// sets it. Adding it would then do harm: the first upgrade without `belay` would delete it.
     pub fn is_untouched(
         &self,
         settings: &Settings,
@@ -68,7 +65,7 @@ impl Replicas {
         self.chart == 0 || self.live == 0
     }
 
-    /// Whether the chart changed its number to 0, or from 0 for a workload that is still stopped.
+    /// Whether the chart changed its count to 0, or from 0 for a workload that is still stopped.
     fn starts_or_stops(
         &self,
         autoscaler: &Autoscaler,
@@ -80,7 +77,8 @@ impl Replicas {
         let stops = self.chart == 0;
         match previous?.rendered(field, settings) {
             Ok(memo) => Ok(memo.is(&0.into()) != stops),
-            // Under an HPA, a workload does not run while its chart says 0.
+            // With a plain HPA, the workload would not be running if the chart had already rendered
+            // 0.
             Err(NoMemory::Unmarked(_)) if stops && !autoscaler.is_keda => Ok(true),
             Err(why) => Err(why),
         }
@@ -91,8 +89,8 @@ impl Replicas {
     }
 }
 
-/// Whether an HPA or KEDA wrote the replicas of a workload, and no such autoscaler is left. The chart
-/// decides again then, even if that owner is listed.
+/// Whether an HPA or KEDA set the replicas and no autoscaler remains. The chart's count then
+/// applies again, even if `--keep-owner` selects that owner.
 pub fn is_left_over(owners: &[Identity], autoscaler: &Search) -> bool {
     let scaled = |owner: &Identity| {
         matches!(owner.manager(), "kube-controller-manager" | "keda-operator" | "keda")
@@ -100,7 +98,7 @@ pub fn is_left_over(owners: &[Identity], autoscaler: &Search) -> bool {
     *autoscaler == Ok(None) && owners.iter().any(scaled)
 }
 
-/// The autoscalers among the objects of a namespace that target a workload of `apps`.
+/// Finds the autoscalers that target an `apps` workload, among the objects of one namespace.
 pub fn autoscaler<'o>(
     objects: impl IntoIterator<Item = &'o Value>,
     kind: &str,
@@ -129,8 +127,8 @@ pub fn autoscaler<'o>(
     })
 }
 
-/// What two searches for an autoscaler say together. One that is found settles it; there is none only
-/// if both say so.
+/// Combines two searches. An autoscaler found by either counts. The result is "none" only if both
+/// succeeded.
 pub fn either(one: Search, other: Search) -> Search {
     match (one, other) {
         (Ok(Some(found)), _) | (_, Ok(Some(found))) => Ok(Some(found)),
@@ -142,8 +140,8 @@ pub fn either(one: Search, other: Search) -> Search {
     }
 }
 
-/// Decides about replicas that [differ](Replicas::differ). Nothing is to be said where the chart just
-/// changes a number that Helm set.
+/// Decides replicas that [differ](Replicas::differ). Returns `None` if the chart merely changes a
+/// count that Helm set.
 pub fn decide<'h>(
     (kind, name): (&str, &str),
     replicas: &Replicas,
@@ -163,7 +161,7 @@ pub fn decide<'h>(
             let verb = if live == 0 { "starts" } else { "stops" };
             (FieldDecision::Pass, format!("the chart {verb} it, despite {}", found.names))
         }
-        // A field that Helm owns and stops applying falls back to 1.
+        // If Helm owns the field, stripping it would reset the count to 1.
         Ok(Some(found)) if replicas.is_helms(settings) => {
             (FieldDecision::Preserve, found.names.clone())
         }

@@ -1,34 +1,24 @@
-//! A decision, and the line of the report that states it.
+//! Decisions about an image, and their lines in the report.
 
 use super::Question;
 
-/// What is done with the image of one container.
+/// What to do with one container's image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Decision {
     /// Write the live image into the manifest.
-    Preserve {
-        /// The live image.
-        image: String,
-    },
-    /// Take the image out of the manifest.
+    Preserve { image: String },
+    /// Remove the image from the manifest.
     Strip {
-        /// The live image, for where it cannot be taken out cleanly.
+        /// The live image, which is written if the field cannot be removed cleanly.
         image: String,
     },
-    /// Leave the manifest as it is.
-    Pass {
-        /// What the user should know.
-        warning: Option<String>,
-    },
-    /// End the run.
-    Fail {
-        /// Why.
-        why: String,
-    },
+    /// Leave the manifest unchanged.
+    Pass { warning: Option<String> },
+    /// Fail the run.
+    Fail { why: String },
 }
 
 impl Decision {
-    /// Pass without a warning.
     pub const PASS: Self = Self::Pass { warning: None };
 
     /// The live image, if it is kept.
@@ -39,7 +29,6 @@ impl Decision {
         }
     }
 
-    /// The word for it in the report.
     pub fn word(&self) -> &'static str {
         match self {
             Self::Preserve { .. } => "preserve",
@@ -50,18 +39,16 @@ impl Decision {
     }
 }
 
-/// A decision with its words.
+/// A decision with its messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Verdict {
-    /// The decision.
     pub decision: Decision,
-    /// The one line of the report about this container:
-    /// `preserve Deployment shop/web app ghcr.io/acme/web:1.0.0 -> ghcr.io/acme/web:1.4.2
-    /// (belay-operator, Apply)`.
+    /// The container's line in the report, such as `preserve Deployment shop/web app
+    /// ghcr.io/acme/web:1.0.0 -> ghcr.io/acme/web:1.4.2 (belay-operator, Apply)`.
     pub sentence: String,
-    /// Lines for the log besides: an overridden version, a warning about a preserved image.
+    /// Further lines for the report, such as warnings about a preserved image.
     pub notes: Vec<String>,
-    /// The note about a higher version of the chart, if it is ignored.
+    /// The note that the chart's higher version is ignored, if it is.
     pub overridden: Option<String>,
 }
 
@@ -71,7 +58,7 @@ impl Verdict {
         let chart = question.chart_image.map_or("(no image)", str::trim);
         let arrow = decision.image().map(|image| format!(" -> {image}")).unwrap_or_default();
         let word = decision.word();
-        // Nothing tells it where no cluster is asked.
+        // The namespace may be unknown in an offline run.
         let slash = if namespace.is_empty() { "" } else { "/" };
         let warning = match &decision {
             Decision::Pass { warning: Some(warning) } if warning != reason => {
@@ -86,7 +73,8 @@ impl Verdict {
     }
 }
 
-/// A value of a manifest or a server must not make a second line, or move a terminal's cursor.
+/// Replaces control characters, so that external text cannot add a line or move the terminal's
+/// cursor.
 pub fn one_line(words: &str) -> String {
     words.replace(char::is_control, "\u{fffd}")
 }

@@ -1,4 +1,4 @@
-//! The decision table, row by row and column by column.
+//! Tests every cell of the decision table.
 
 use belay_ownership::Operation;
 use rstest::rstest;
@@ -16,7 +16,7 @@ fn owner(manager: &str) -> Owner {
     Owner { manager: manager.to_owned(), operation }
 }
 
-/// A live object with this container image, owned by these managers.
+/// Returns a live object whose image these managers own.
 fn live(followed: Followed, owners: &[&str]) -> LiveObject {
     LiveObject {
         followed,
@@ -48,7 +48,7 @@ fn settings(apply: Apply) -> Settings {
     Settings { apply, release: Some("web".to_owned()), ..Settings::default() }
 }
 
-/// `preserve`, `strip`, `pass`, `pass+warn` or `fail`.
+/// Summarizes a verdict as `preserve`, `strip`, `pass`, `pass+warn` or `fail`.
 fn short(verdict: &Verdict) -> &'static str {
     match &verdict.decision {
         Decision::Pass { warning: Some(_) } => "pass+warn",
@@ -57,7 +57,7 @@ fn short(verdict: &Verdict) -> &'static str {
 }
 
 #[rstest]
-// followed, by whom it is owned                     | client-side | server-side | unknown
+// Followed, owners, and the decisions under client-side, server-side and unknown apply.
 #[case::followed_and_owned(Followed::Yes, &["belay-operator"], ["preserve", "strip", "preserve"])]
 #[case::followed_and_co_owned(Followed::Yes, &["belay-operator", "helm"], ["preserve", "strip", "preserve"])]
 #[case::followed_owned_by_a_stranger(Followed::Yes, &["kubectl-edit"], ["preserve", "strip", "preserve"])]
@@ -245,7 +245,7 @@ fn force_preserves_what_would_be_kept(
 }
 
 #[rstest]
-// mode, who owns                                   | client-side | server-side | unknown
+// Mode, followed, owners, and the decisions under client-side, server-side and unknown apply.
 #[case(Mode::Preserve, Followed::Yes, &["belay-operator"], ["preserve", "preserve", "preserve"])]
 #[case(Mode::Preserve, Followed::Yes, &["kubectl-edit"], ["preserve", "preserve", "preserve"])]
 #[case(Mode::Preserve, Followed::Once, &["belay-operator"], ["preserve", "preserve", "preserve"])]

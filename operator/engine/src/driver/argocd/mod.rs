@@ -1,4 +1,4 @@
-//! Argo CD: point an Application at the Release's revisions, and sync it.
+//! The Argo CD driver: points an Application at the Release's revisions and syncs it.
 
 mod sources;
 mod syncs;
@@ -14,46 +14,45 @@ use self::{
 use super::{Answer, Journal, Request, State, Wish, list, text};
 
 const OPTIONS: [&str; 3] = ["argocd_app_name", "argocd_app_namespace", "target_revision_name"];
-/// The name of the entry in an operation's `info` that marks it as Belay's.
+/// The name of the entry in an operation's `info` that marks a sync as Belay's.
 const MARK: &str = "belay-rollback";
 
 /// A sync to start.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Deployment {
-    /// The Application's name.
     pub application: String,
-    /// Its namespace; empty for Argo CD's own.
+    /// The Application's namespace. Empty means Argo CD's own.
     pub namespace: String,
     revisions: Vec<Revision>,
-    /// The id of the only revision, or of the one that `target_revision_name` names.
+    /// The ID of the only revision, or of the one that `target_revision_name` names.
     chosen: Option<String>,
-    /// The annotation by which the Application's owner consents.
+    /// The key and value of the annotation by which the Application's owner allows rollbacks.
     consent: (String, String),
 }
 
-/// The Application before an attempt. Part of the stored [`Journal`].
+/// The Application's state before an attempt. Part of the stored [`Journal`].
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Baseline {
     attempt: i32,
-    /// The `targetRevision` of each source that Belay changes, before the first attempt.
+    /// The `targetRevision` of each source that Belay changes, as it was before the first attempt.
     revisions: Targets,
-    /// Whether the sources have had the Release's revisions. They are never written a second time.
+    /// Whether the sources have been set to the Release's revisions. Belay never sets them twice.
     was_set: bool,
-    /// When the last operation started.
+    /// The start time of the last operation.
     last_sync: String,
-    /// The id of the last entry in its history.
+    /// The ID of the last history entry.
     last_history: Option<i64>,
 }
 
-/// What an Application needs next. A write comes with the answer that holds if it succeeds.
+/// The next step for an Application. Each write carries the answer to report if it succeeds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Action {
-    /// Nothing.
+    /// Write nothing.
     Report(Answer),
-    /// This request to `PATCH`.
+    /// Send this body with `PATCH`.
     Patch(Value, Answer),
-    /// This request to `POST …/sync`.
+    /// Send this body to `POST …/sync`.
     Sync(Value, Answer),
 }
 
@@ -80,7 +79,7 @@ impl Deployment {
             name: one.name.clone(),
             id: one.id.clone(),
             source: one.source.clone(),
-            // An image is named by the manifests, and goes back with them.
+            // The manifests name the image, so it is rolled back with them.
             is_required: one.type_.as_deref() != Some("container_image")
                 && !running.iter().any(|other| (&other.name, &other.id) == (&one.name, &one.id)),
         });
@@ -97,7 +96,7 @@ impl Deployment {
         })
     }
 
-    /// What follows from the Application as it is; `null` for one that Argo CD does not show.
+    /// Chooses the next step. `application` is `null` if Argo CD does not show it.
     pub fn next(&self, application: &Value, request: &Request) -> Action {
         let targets = match self.targets(application) {
             Ok(targets) => targets,
@@ -128,15 +127,17 @@ impl Deployment {
         }
     }
 
-    /// The answer while a sync window forbids syncs, from `GET …/syncwindows`.
+    /// Returns a pending answer if a sync window forbids syncs. `windows` is the response of
+    /// `GET …/syncwindows`.
     pub fn wait_for_window(&self, windows: &Value) -> Option<Answer> {
         let why =
             "a sync window forbids syncs; Belay waits for it, or set manualSync on that window";
         (windows["canSync"] == false).then(|| self.answer(State::Pending, why))
     }
 
-    /// What a refused write means. Argo CD answers 400 while a Git host is away, and 403 in a sync window
-    /// or when its own read of Kubernetes fails. Only a revision that does not exist is hopeless.
+    /// Classifies a rejected write. Argo CD returns 400 while a Git host is down, and 403 during a
+    /// sync window or when its own Kubernetes read fails. So everything is retried, except a
+    /// revision that does not exist.
     pub fn write_failed(attempt: &str, status: u16, body: &Value) -> Answer {
         let (answer, detail) = (Answer::of_status(attempt, status, body), text(&body["message"]));
         match status {
@@ -155,7 +156,8 @@ impl Deployment {
     fn targets(&self, application: &Value) -> Result<Targets, String> {
         let (key, value) = &self.consent;
         if application["metadata"]["annotations"][key] != *value {
-            // The same words for all three, so that a tenant learns nothing about others' Applications.
+            // Use one message for all three cases, so that a tenant learns nothing about others'
+            // Applications.
             return Err(format!(
                 "it does not exist, the operator's token cannot read it, or it lacks the annotation {key}: {value}"
             ));
@@ -163,7 +165,7 @@ impl Deployment {
         assign(&application["spec"], &self.revisions, self.chosen.as_deref())
     }
 
-    /// Proposes the journal of an attempt.
+    /// Proposes the journal for a new attempt.
     fn begin(&self, application: &Value, targets: &Targets, request: &Request) -> Answer {
         let (journal, status) =
             (request.journal.clone().unwrap_or_default(), &application["status"]);
@@ -198,7 +200,8 @@ impl Deployment {
         Answer { journal: Some(journal), ..self.answer(State::Pending, what) }
     }
 
-    /// A JSON patch that sets these revisions, unless consent or the sources have changed since the read.
+    /// Builds a JSON patch that sets these revisions. It fails if the consent annotation or the
+    /// sources have changed since they were read.
     fn patch(&self, application: &Value, revisions: &Targets) -> Value {
         let (spec, (key, value)) = (&application["spec"], &self.consent);
         let test = |path, value: &Value| json!({ "op": "test", "path": path, "value": value });
@@ -220,7 +223,7 @@ impl Deployment {
     }
 }
 
-/// An attempt that has its journal, and the Application as it was just read.
+/// An attempt whose journal is stored, with the Application as it was just read.
 struct Attempt<'a> {
     deployment: &'a Deployment,
     request: &'a Request,
@@ -237,7 +240,7 @@ impl Attempt<'_> {
         Action::Report(self.deployment.answer(state, what))
     }
 
-    /// `spec.syncPolicy.automated`, if it is switched on.
+    /// Returns `spec.syncPolicy.automated` if it is enabled.
     fn automated(&self) -> Option<&Value> {
         let automated = &self.syncs.application["spec"]["syncPolicy"]["automated"];
         (automated.is_object() && automated["enabled"] != false).then_some(automated)
@@ -250,10 +253,10 @@ impl Attempt<'_> {
         let mut original = targets.clone();
         original.extend(baseline.revisions.clone());
         let is_original = has(&application["spec"], &original);
-        // A sync of the Release shows that a patch took effect, even if its answer was lost.
+        // A sync of the Release proves that the patch took effect, even if its response was lost.
         let is_overwritten = !is_set && (baseline.was_set || !is_original || self.has_begun());
         let now = shown(&current(application, targets));
-        // Without automatic sync, what was synced keeps running whatever the spec says.
+        // Without automated sync, the synced revision keeps running whatever the spec says.
         if is_set || is_overwritten && self.automated().is_none() {
             if syncs.has_succeeded() {
                 let what = if is_set {
@@ -318,13 +321,14 @@ impl Attempt<'_> {
     fn sync(&self) -> Action {
         let automated = self.automated();
         if automated.is_some() && self.syncs.is_comparison_stale() {
-            // The comparison usually starts the sync, and it tells what would be pruned.
+            // Wait for the comparison: it usually starts the sync, and it shows what would be
+            // pruned.
             return self.report(State::Pending, "Argo CD has not looked at the revision yet");
         }
         let prune = automated.is_some_and(|automated| automated["prune"] == true);
         let status = &self.syncs.application["status"];
         let resources = list(&status["resources"]);
-        // Argo CD applies `allowEmpty` only to its own syncs.
+        // Argo CD applies `allowEmpty` only to automated syncs, so enforce it here.
         if prune
             && automated.is_some_and(|automated| automated["allowEmpty"] != true)
             && !resources.is_empty()
@@ -345,7 +349,7 @@ impl Attempt<'_> {
         )
     }
 
-    /// Takes back Belay's own change, and nobody else's.
+    /// Reverts Belay's own change, but nobody else's.
     fn withdraw(&self, is_set: bool, now: &str) -> Action {
         let Syncs { application, targets, baseline, .. } = self.syncs;
         let mut original = baseline.revisions.clone();
@@ -362,7 +366,7 @@ impl Attempt<'_> {
     }
 }
 
-/// The revisions that the sources in `targets` have now.
+/// Returns the current revisions of the sources in `targets`.
 fn current(application: &Value, targets: &Targets) -> Targets {
     let all = sources(&application["spec"]).iter().enumerate();
     all.filter(|(at, _)| targets.contains_key(at))

@@ -1,4 +1,4 @@
-//! Which source of an Application each revision of a Release belongs to.
+//! Matches a Release's revisions to an Application's sources.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,20 +7,20 @@ use serde_json::Value;
 
 use crate::driver::{list, text};
 
-/// A `targetRevision` for each source that moves, by its position.
+/// The new `targetRevision` of each source to change, by index.
 pub(super) type Targets = BTreeMap<usize, String>;
 
-/// A revision of the Release to go to.
+/// A revision of the Release to roll back to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Revision {
     pub(super) name: String,
     pub(super) id: String,
     pub(super) source: Option<String>,
-    /// Whether the Rollback is incomplete unless a source takes it.
+    /// Whether the Rollback must fail if no source matches this revision.
     pub(super) is_required: bool,
 }
 
-/// The sources of a spec, a sync, or an entry of the history.
+/// Returns the sources of a spec, a sync or a history entry.
 pub(super) fn sources(holder: &Value) -> &[Value] {
     match list(&holder["sources"]) {
         [] if holder["source"].is_object() => std::slice::from_ref(&holder["source"]),
@@ -35,8 +35,8 @@ pub(super) fn has(holder: &Value, targets: &Targets) -> bool {
     })
 }
 
-/// The sources to move, or why the Application cannot be rolled back. `chosen` is the revision for an
-/// Application with one source.
+/// Returns the sources to change, or why the Application cannot be rolled back. `chosen` is the
+/// revision to use if it has only one source.
 pub(super) fn assign(
     spec: &Value,
     revisions: &[Revision],
@@ -52,7 +52,7 @@ pub(super) fn assign(
     let mut targets = Targets::new();
     for revision in revisions {
         let name = &revision.name;
-        // The name tells apart what the source does not.
+        // Match by name if the source is missing or ambiguous.
         let by_name = revision.source.is_none()
             || revisions.iter().any(|other| other.name != *name && other.source == revision.source);
         let fits = |source: &Value| {
@@ -86,7 +86,7 @@ pub(super) fn assign(
     Ok(targets)
 }
 
-/// `own` is a chart's name, a repository's address, or the end of one, such as `acme/web`.
+/// `own` is a chart name, a repository URL, or the end of one, such as `acme/web`.
 fn is_from(source: &Value, own: &str) -> bool {
     let url = address(text(&source["repoURL"]));
     source["chart"] == *own
@@ -95,8 +95,8 @@ fn is_from(source: &Value, own: &str) -> bool {
             .is_some_and(|rest| rest.is_empty() || rest.ends_with('/'))
 }
 
-/// Argo CD's `NormalizeGitURL`: case, `.git` and the two spellings of SSH make no difference. A Helm
-/// repository's trailing slash makes none either.
+/// Like Argo CD's `NormalizeGitURL`, ignores case, `.git` and the choice of SSH syntax. Also
+/// ignores a Helm repository's trailing slash.
 fn address(url: &str) -> String {
     let url = url.trim().to_lowercase();
     let url = url.trim_end_matches('/');

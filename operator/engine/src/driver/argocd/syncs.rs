@@ -1,4 +1,4 @@
-//! What an Application's status says about syncs of the Release. Who started them does not matter.
+//! Finds syncs of the Release in an Application's status, whoever started them.
 
 use jiff::Timestamp;
 use serde_json::Value;
@@ -14,7 +14,7 @@ pub(super) struct Syncs<'a> {
     pub(super) application: &'a Value,
     pub(super) targets: &'a Targets,
     pub(super) baseline: &'a Baseline,
-    /// The entry in `info` of this attempt's own sync.
+    /// The `info` entry that marks this attempt's own sync.
     pub(super) mark: &'a Value,
 }
 
@@ -27,7 +27,7 @@ impl<'a> Syncs<'a> {
         &self.status()["operationState"]
     }
 
-    /// The operation that is requested, or else the last one.
+    /// Returns the requested operation, or else the last one.
     fn operation(&self) -> &'a Value {
         let requested = &self.application["operation"];
         if requested.is_null() { &self.state()["operation"] } else { requested }
@@ -42,13 +42,14 @@ impl<'a> Syncs<'a> {
             || matches!(text(&self.state()["phase"]), "Running" | "Terminating")
     }
 
-    /// Whether Argo CD has not yet compared the cluster with the Release's revisions.
+    /// Whether Argo CD has yet to compare the cluster with the Release's revisions.
     pub(super) fn is_comparison_stale(&self) -> bool {
         let compared = &self.status()["sync"]["comparedTo"];
         !compared.is_null() && !has(compared, self.targets)
     }
 
-    /// `argocd app sync --revision` syncs another commit under the same `targetRevision`.
+    /// Also compares the commit, since `argocd app sync --revision` syncs another one without
+    /// changing `targetRevision`.
     fn is_of_release(&self, sync: &Value) -> bool {
         let wanted = &self.status()["sync"];
         let differs = |key| {
@@ -63,8 +64,8 @@ impl<'a> Syncs<'a> {
         list(&self.operation()["info"]).contains(self.mark)
     }
 
-    /// Whether the last operation deploys the Release. Self-healing names only the resources that
-    /// differ, and follows a whole sync; a person's partial sync does not count.
+    /// Whether the last operation deploys the Release. A person's partial sync does not count.
+    /// Self-healing does: it lists only the drifted resources, but follows a full sync.
     fn last_deploys_release(&self) -> bool {
         let (operation, result) = (self.operation(), &self.state()["syncResult"]);
         let asked = &operation["sync"];
@@ -78,7 +79,7 @@ impl<'a> Syncs<'a> {
             && self.is_of_release(sync)
     }
 
-    /// Whether the last operation deploys the Release, and belongs to this attempt.
+    /// Whether the last operation deploys the Release and belongs to this attempt.
     pub(super) fn is_last_of_attempt(&self) -> bool {
         let is_new = self.is_marked()
             || !self.application["operation"].is_null()
@@ -86,20 +87,20 @@ impl<'a> Syncs<'a> {
         is_new && self.last_deploys_release()
     }
 
-    /// The whole syncs that succeeded since the baseline, the oldest first.
+    /// Returns the full syncs that succeeded since the baseline, oldest first.
     fn history(&self) -> impl Iterator<Item = &'a Value> {
         let since = self.baseline.last_history;
         list(&self.status()["history"]).iter().filter(move |one| Some(history_id(one)) > since)
     }
 
-    /// Whether any sync of the Release began in this attempt.
+    /// Whether any sync of the Release started during this attempt.
     pub(super) fn has_begun(&self) -> bool {
         self.is_marked()
             || self.is_last_of_attempt()
             || self.history().any(|one| self.is_of_release(one))
     }
 
-    /// Whether the Release is what Argo CD deployed last.
+    /// Whether Argo CD's latest deployment is the Release.
     pub(super) fn has_succeeded(&self) -> bool {
         if self.is_busy() && !self.last_deploys_release() {
             return false;
@@ -111,7 +112,7 @@ impl<'a> Syncs<'a> {
         last_succeeded || self.history().last().is_some_and(|one| self.is_of_release(one))
     }
 
-    /// When the last whole sync ended.
+    /// When the last full sync ended.
     pub(super) fn finished(&self) -> Option<Timestamp> {
         let time =
             self.history().last().map_or(&self.state()["finishedAt"], |one| &one["deployedAt"]);
@@ -119,7 +120,7 @@ impl<'a> Syncs<'a> {
     }
 }
 
-/// Argo CD leaves out the id 0.
+/// Argo CD omits the ID if it is 0.
 pub(super) fn history_id(entry: &Value) -> i64 {
     entry["id"].as_i64().unwrap_or_default()
 }
