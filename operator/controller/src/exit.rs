@@ -1,4 +1,4 @@
-//! How the program ends: the one table of exit codes, from which the reference is generated too.
+//! Exit codes. The reference is generated from this table.
 
 use std::process::ExitCode;
 
@@ -14,7 +14,7 @@ pub enum Exit {
 }
 
 impl Exit {
-    /// All of them, in the order of their numbers.
+    /// All codes, in ascending order.
     pub const ALL: [Self; 3] = [Self::Done, Self::Failed, Self::Usage];
 
     /// The number.
@@ -26,7 +26,7 @@ impl Exit {
         }
     }
 
-    /// What it means, in words of the reference.
+    /// The description in the reference.
     pub const fn describe(self) -> &'static str {
         match self {
             Self::Done => {

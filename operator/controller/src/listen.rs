@@ -1,4 +1,4 @@
-//! Listening sockets. The kubelet probes a pod's primary address, which may be of either family.
+//! Opens listening sockets. The kubelet probes a pod's primary address, which may be IPv4 or IPv6.
 
 use std::{
     io,
@@ -19,7 +19,7 @@ pub(crate) async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     }
 }
 
-/// Whether an IPv6 socket also takes IPv4 would otherwise depend on the host's settings.
+/// Creates a socket for both IPv6 and IPv4, whatever the host's default is.
 fn dual_stack() -> io::Result<TcpSocket> {
     let socket = Socket::new(Domain::IPV6, Type::STREAM, None)?;
     socket.set_only_v6(false)?;

@@ -1,4 +1,4 @@
-//! The program: from the command line to an exit code.
+//! Parses the command line, runs a command and returns its exit code.
 
 use std::{
     fs,
@@ -20,11 +20,11 @@ use crate::{
     start,
 };
 
-/// Threads that run tasks. The operator waits more than it works.
+/// Two workers are enough, because the operator mostly waits.
 const WORKERS: usize = 2;
-/// Threads for names and files. Each lookup that hangs holds one.
+/// Threads for DNS lookups and file reads. A lookup that hangs occupies one.
 const BLOCKING: usize = 8;
-/// The stack of each thread, in bytes.
+/// The stack size of each thread, in bytes.
 const STACK: usize = 1 << 20;
 
 /// Runs the program.
@@ -53,7 +53,7 @@ fn ended() -> Exit {
 }
 
 fn usage(error: &clap::Error) -> Exit {
-    // There is nobody to tell when the output is closed.
+    // If the output is closed, there is nowhere to report to.
     let _ = error.print();
     if error.use_stderr() { Exit::Usage } else { Exit::Done }
 }
@@ -120,8 +120,8 @@ fn print(text: &str) -> Result<()> {
     io::stdout().write_all(text.as_bytes()).context("write the result")
 }
 
-/// Takes as many open files as the system permits. Each rollout under way is watched over two
-/// connections, and container runtimes start programs with 1,024 files but let them have more.
+/// Raises the limit on open files to the hard limit. Each rollout in progress needs two watch
+/// connections, and container runtimes set a soft limit of 1,024.
 #[cfg(unix)]
 fn permit_open_files() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -135,11 +135,11 @@ fn permit_open_files() {
     }
 }
 
-/// Elsewhere there is no such limit.
+/// Other systems have no such limit.
 #[cfg(not(unix))]
 fn permit_open_files() {}
 
-/// Few threads with small stacks: each also gets a heap arena of its own from the C library.
+/// Uses few threads with small stacks, because the C library also gives each its own heap arena.
 fn runtime(workers: usize) -> Result<Runtime> {
     Builder::new_multi_thread()
         .worker_threads(workers)
@@ -150,25 +150,25 @@ fn runtime(workers: usize) -> Result<Runtime> {
         .context("start the runtime")
 }
 
-/// One provider for everything that speaks TLS.
+/// Installs the process-wide TLS provider.
 fn tls() {
-    // An error means that one is installed already, and there is only this one.
+    // An error means that it is already installed. No other provider is compiled in.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
 }
 
 fn log(arguments: &LogArguments) {
-    // Checked when the command line was read.
+    // The filter was validated with the command line.
     let filter =
         EnvFilter::try_new(&arguments.log_filter).unwrap_or_else(|_| EnvFilter::new("info"));
     let lines = tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr);
-    // An error means that somebody logs already.
+    // An error means that a subscriber is already installed.
     let _ = match arguments.log_format {
         LogFormat::Text => lines.with_ansi(io::stderr().is_terminal()).try_init(),
         LogFormat::Json => lines.json().flatten_event(true).try_init(),
     };
 }
 
-/// Ends with SIGTERM, as the kubelet sends it, or SIGINT.
+/// Returns a future that completes on SIGTERM or SIGINT.
 #[cfg(unix)]
 fn signal() -> Result<impl Future<Output = ()>> {
     use tokio::signal::unix::{SignalKind, signal};
@@ -184,12 +184,12 @@ fn signal() -> Result<impl Future<Output = ()>> {
     })
 }
 
-/// Ends with Ctrl-C.
+/// Returns a future that completes on Ctrl-C.
 #[cfg(not(unix))]
 #[expect(clippy::unnecessary_wraps, reason = "elsewhere it can fail")]
 fn signal() -> Result<impl Future<Output = ()>> {
     Ok(async {
-        // Without a console nobody can press it, and the program runs until it is killed.
+        // Without a console there is no Ctrl-C, so run until killed.
         if tokio::signal::ctrl_c().await.is_err() {
             std::future::pending::<()>().await;
         }

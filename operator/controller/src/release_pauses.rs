@@ -1,4 +1,4 @@
-//! Ends every pause that an operator has claimed, before Belay leaves a cluster.
+//! `release-pauses`: removes all of Belay's KEDA pauses, before Belay is uninstalled.
 
 use std::{collections::BTreeMap, io::Write, time::Duration};
 
@@ -15,32 +15,31 @@ use tokio::time::Instant;
 
 use crate::memory::wait_until;
 
-/// The wait between two rounds.
+/// The delay between two rounds.
 const ROUND: Duration = Duration::from_millis(500);
-/// For how long an operator that was told to stop is waited for: a little longer than one of its writes
-/// may take.
+/// How long to wait for the operator to stop. It is a little longer than the timeout of a write.
 const STOPPING: Duration = Duration::from_secs(45);
-/// How often is looked whether it has.
+/// The poll interval while the operator stops.
 const LOOK: Duration = Duration::from_millis(200);
 
-/// What is ended, and where.
+/// The options of `release-pauses`.
 #[derive(Debug, Clone)]
 pub(crate) struct Task {
-    /// The one namespace; all without it.
+    /// `None` means all namespaces.
     pub(crate) namespace: Option<String>,
-    /// How pauses are told from others'.
+    /// Identifies Belay's pauses.
     pub(crate) writer: WriterSettings,
-    /// The Deployment of an operator that is stopped first.
+    /// The namespace and name of an operator Deployment to stop first.
     pub(crate) stop: Option<(String, String)>,
-    /// For how long is tried.
+    /// How long to keep trying.
     pub(crate) timeout: Duration,
 }
 
-/// Ends all pauses that are claimed, and those that an earlier operator marked; writes one line for
-/// each to `out`. A cluster without KEDA has none.
+/// Removes all claimed pauses and those that an earlier operator marked, and writes a line for each
+/// to `out`. It does nothing in a cluster without KEDA.
 ///
 /// # Errors
-/// Which pauses are left, and why.
+/// Some pauses remain. The error lists them with the reasons.
 pub(crate) async fn release_pauses(
     client: kube::Client,
     clock: ServerClock,
@@ -60,7 +59,7 @@ pub(crate) async fn release_pauses(
         if is_clear && round.released == 0 {
             return Ok(());
         }
-        // Only a look that finds nothing proves that nothing is left.
+        // Only a round that finds nothing proves that no pause remains.
         let wait = match round.until {
             _ if is_clear => Duration::ZERO,
             Some(until) => wait_until(clock.now(), until).max(ROUND),
@@ -73,15 +72,15 @@ pub(crate) async fn release_pauses(
     }
 }
 
-/// What one look at all ScaledObjects came to.
+/// The result of one pass over all ScaledObjects.
 #[derive(Debug, Default)]
 struct Round {
     released: usize,
-    /// Pauses that are left, with the reason.
+    /// The pauses that could not be removed, with the reasons.
     left: BTreeMap<String, String>,
-    /// Why it is not known which there are.
+    /// Why the ScaledObjects could not be listed.
     trouble: Option<String>,
-    /// Before then the API server wants no call.
+    /// The end of a delay that the API server asked for.
     until: Option<Timestamp>,
 }
 
@@ -124,8 +123,8 @@ async fn round(
     Ok(round)
 }
 
-/// Takes the next thing away that makes a pause ours: what our manager owns, then the marks of an
-/// earlier operator, then annotations of ours that somebody else holds.
+/// Removes one layer of a pause per call: first the fields that our manager owns, then an earlier
+/// operator's marks, then Belay's annotations that another manager owns.
 async fn release(writer: &Writer, found: &Found) -> Result<(), WriteError> {
     let claim = &found.claim;
     let place = Place { namespace: &found.namespace, target: "", workload: None };
@@ -179,7 +178,7 @@ fn failure(round: &Round) -> anyhow::Error {
     )
 }
 
-/// Has an operator stop, and waits until it has.
+/// Scales an operator to zero, and waits until it has stopped.
 async fn stop(stopper: &Stopper, namespace: &str, name: &str, end: Instant) -> Result<()> {
     let pods = loop {
         match stopper.scale_to_none(namespace, name).await {
@@ -193,7 +192,7 @@ async fn stop(stopper: &Stopper, namespace: &str, name: &str, end: Instant) -> R
             }
         }
     };
-    // A standby that is stopped a little later takes the Lease over first.
+    // A standby that stops a little later may take the Lease over first.
     let grace = if pods > 1 { 2 * belay_adapters::cluster::LEASE_RETRY } else { Duration::ZERO };
     let mut held = Instant::now();
     let patience = (Instant::now() + STOPPING).min(end - ROUND);
@@ -208,7 +207,7 @@ async fn stop(stopper: &Stopper, namespace: &str, name: &str, end: Instant) -> R
             Err(error) => error_chain(&error),
         };
         if Instant::now() >= patience {
-            // One that was killed gives nothing back. Whatever claims again is found by the rounds.
+            // A killed operator never releases its Lease. The rounds find any new claim anyway.
             tracing::warn!(said, "the operator has not said that it stopped; going on");
             return Ok(());
         }

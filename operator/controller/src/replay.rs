@@ -1,7 +1,7 @@
-//! Debug files: what a target's debug page answers, and the plan computed from it anew.
+//! Replays the output of a target's debug page.
 //!
-//! A plan is a pure function of what was observed, the settings and the time. A file that holds
-//! these is a whole bug report.
+//! A plan is a pure function of the observed state, the settings and the time. A file with these
+//! three is therefore a complete bug report.
 
 use belay_engine::{
     Timestamp,
@@ -11,17 +11,17 @@ use belay_engine::{
 };
 use serde::{Deserialize, Serialize};
 
-/// What `GET /debug/targets/NAMESPACE/NAME` answers.
+/// The response of `GET /debug/targets/NAMESPACE/NAME`.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DebugFile {
     /// What was observed.
     pub observed: Observed,
-    /// The operator's configuration, as far as decisions depend on it.
+    /// The part of the configuration that decisions depend on.
     pub settings: Settings,
     /// When.
     pub now: Timestamp,
-    /// What was decided.
+    /// The plan that the operator computed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<Plan>,
 }
@@ -29,7 +29,7 @@ pub struct DebugFile {
 /// Text that is no debug file.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
-    /// It is no JSON, or not of the fields that this version writes.
+    /// The file is not JSON, or does not have the fields that this version writes.
     #[error("read the debug file")]
     Read(#[source] serde_json::Error),
     /// A plan cannot be printed.
@@ -37,16 +37,16 @@ pub enum ReplayError {
     Print(#[source] serde_json::Error),
 }
 
-/// A plan that was computed anew.
+/// The result of a replay.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Replayed {
-    /// What this version decides.
+    /// The plan that this version computes.
     pub computed: serde_json::Value,
-    /// Whether that is what was recorded.
+    /// Whether it equals the recorded plan.
     pub agreement: Agreement,
 }
 
-/// How a computed plan compares with the recorded one.
+/// How a computed plan compares to the recorded one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Agreement {
     /// The same.
@@ -58,21 +58,18 @@ pub enum Agreement {
 }
 
 impl DebugFile {
-    /// What was observed, and the plan that follows.
+    /// Records the inputs together with their plan.
     pub fn of(observed: Observed, settings: Settings, now: Timestamp) -> Self {
         let plan = Some(plan(&observed, &settings, now));
         Self { observed, settings, now, plan }
     }
 }
 
-/// Computes the plan of a debug file.
-///
-/// # Errors
-/// [`ReplayError`], when the text is no debug file of this version.
+/// Recomputes the plan of a debug file. It fails if this version cannot parse the file.
 pub fn replay(text: &str) -> Result<Replayed, ReplayError> {
     let file: DebugFile = serde_json::from_str(text).map_err(ReplayError::Read)?;
     let DebugFile { observed, settings, now, plan: recorded } = file;
-    // Both as they print: an empty map and one that is absent are the same there.
+    // Compare the serialized plans, in which an empty map equals a missing one.
     let printed = |plan: &Plan| serde_json::to_value(plan).map_err(ReplayError::Print);
     let computed = printed(&plan(&observed, &settings, now))?;
     let agreement = match recorded.as_ref().map(printed).transpose()? {

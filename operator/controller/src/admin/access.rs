@@ -1,4 +1,4 @@
-//! Who may see the debug pages.
+//! Access control for the debug pages.
 
 use std::path::PathBuf;
 
@@ -6,25 +6,25 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use belay_adapters::credential_file;
 use http::{HeaderMap, header};
 
-/// No token is longer.
+/// The size limit of the token.
 const LONGEST: usize = 64 << 10;
 
 /// Who may see the debug pages.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Access {
-    /// Whoever reaches the address, which is a loopback one.
+    /// Anyone who can reach the loopback address.
     Loopback,
-    /// Who sends the token of this file. It is read anew each time: a Secret that is mounted changes
-    /// under its name.
+    /// Anyone who sends the token in this file. It is read for each request, because a mounted
+    /// Secret can be rotated.
     Token(PathBuf),
 }
 
-/// Why somebody is not let in.
+/// Why a request is denied.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Denied {
-    /// No token, or not this one.
+    /// The token is missing or wrong.
     Token,
-    /// The file has no token.
+    /// The token file is unreadable, empty or too long.
     Unreadable,
 }
 
@@ -47,7 +47,7 @@ impl Access {
     }
 }
 
-/// The token of the one `Authorization` header.
+/// Returns the bearer token, if there is exactly one `Authorization` header.
 fn bearer(headers: &HeaderMap) -> Option<&[u8]> {
     let mut all = headers.get_all(header::AUTHORIZATION).iter();
     let (Some(only), None) = (all.next(), all.next()) else { return None };

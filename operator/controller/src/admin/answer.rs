@@ -1,4 +1,4 @@
-//! An answer.
+//! Builds HTTP responses.
 
 use bytes::Bytes;
 use http::{HeaderValue, Response, StatusCode, header};
@@ -8,14 +8,14 @@ pub(super) type Sent = Response<Full<Bytes>>;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 
-/// A line of text.
+/// Builds a response with one line of text.
 pub(super) fn line(status: StatusCode, text: &str) -> Sent {
-    // One line, whatever an error's text has in it.
+    // An error message may contain newlines.
     let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
     body(status, TEXT, text + "\n")
 }
 
-/// A whole body.
+/// Builds a response that must not be cached or sniffed.
 pub(super) fn body(status: StatusCode, content_type: &'static str, body: impl Into<Bytes>) -> Sent {
     let mut answer = Response::new(Full::new(body.into()));
     *answer.status_mut() = status;
@@ -26,12 +26,12 @@ pub(super) fn body(status: StatusCode, content_type: &'static str, body: impl In
     answer
 }
 
-/// What is not there, or not for who asks: always in these words.
+/// Builds the 404 response. It is always the same, so it does not reveal why a page is missing.
 pub(super) fn missing() -> Sent {
     line(StatusCode::NOT_FOUND, "not found")
 }
 
-/// With one more header.
+/// Adds a header.
 pub(super) fn with(mut answer: Sent, name: header::HeaderName, value: &'static str) -> Sent {
     answer.headers_mut().insert(name, HeaderValue::from_static(value));
     answer

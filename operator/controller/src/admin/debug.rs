@@ -1,4 +1,4 @@
-//! Debug pages: what was observed of a target, and what follows from it.
+//! The debug pages, which show a target's observed state and its plan.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ pub(super) struct Pages {
 
 impl server::Pages for Pages {
     async fn get(&self, request: &Parts) -> Sent {
-        // Before anything else: who is not let in learns not even which pages there are.
+        // Authenticate first, so that a stranger cannot learn which pages exist.
         match self.access.check(&request.headers).await {
             Ok(()) => {}
             Err(Denied::Token) => {

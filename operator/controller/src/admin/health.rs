@@ -1,4 +1,4 @@
-//! Health and metrics.
+//! The health and metrics endpoints.
 
 use std::sync::Arc;
 

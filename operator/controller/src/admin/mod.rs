@@ -1,7 +1,7 @@
 //! Three small HTTP servers: health and metrics, debug pages, and GitHub's webhook.
 //!
-//! They bound what a client can hold: the size of a request,
-//! the time for it and for its answer, and the number of connections, of which the oldest makes room.
+//! Each limits the size of a request, the duration of a connection and the number of connections.
+//! At that limit, the oldest connection is closed.
 
 mod access;
 mod answer;
@@ -19,26 +19,20 @@ use tokio::net::TcpListener;
 pub use self::{access::Access, server::Bounds};
 use crate::metrics::Metrics;
 
-/// What the servers ask the operator.
+/// The operator's state, as the servers need it.
 pub trait Inspect: Send + Sync {
-    /// Whether it does its work, or must be started anew.
-    ///
-    /// # Errors
-    /// Why it does not, in one sentence.
+    /// The liveness check. The error is one sentence that says why a restart is needed.
     fn alive(&self) -> Result<(), String>;
 
-    /// Whether it has seen what it needs to act.
-    ///
-    /// # Errors
-    /// What it waits for, in one sentence.
+    /// The readiness check. The error is one sentence that says what the operator is waiting for.
     fn ready(&self) -> Result<(), String>;
 
-    /// What was observed of a target and what follows from it ([`crate::replay::DebugFile`]),
-    /// without secrets. `None` for what is not followed, whatever the reason.
+    /// Returns a target's observed state and plan as a [`crate::replay::DebugFile`], without
+    /// secrets. Returns `None` if the target is not followed, for whatever reason.
     fn debug(&self, namespace: &str, name: &str) -> Option<Value>;
 }
 
-/// Serves `/healthz`, `/readyz` and `/metrics` until `stop` ends. Connections are closed then.
+/// Serves `/healthz`, `/readyz` and `/metrics` until `stop` completes, then closes all connections.
 pub async fn serve_health(
     listener: TcpListener,
     inspect: Arc<dyn Inspect>,
@@ -50,8 +44,8 @@ pub async fn serve_health(
     server::serve(listener, pages, bounds, stop).await;
 }
 
-/// Serves `/debug/targets/NAMESPACE/NAME` until `stop` ends, to those whom `access` lets in.
-/// Connections are closed then.
+/// Serves `/debug/targets/NAMESPACE/NAME` to the clients that `access` allows until `stop`
+/// completes, then closes all connections.
 pub async fn serve_admin(
     listener: TcpListener,
     inspect: Arc<dyn Inspect>,
@@ -62,7 +56,8 @@ pub async fn serve_admin(
     server::serve(listener, debug::Pages { inspect, access }, bounds, stop).await;
 }
 
-/// Receives GitHub's webhook until `stop` ends, and calls `hint` for each signed delivery about a release.
+/// Receives GitHub's webhook until `stop` completes, and calls `hint` for each signed release
+/// event.
 pub async fn serve_webhook(
     listener: TcpListener,
     secret_file: PathBuf,

@@ -1,4 +1,4 @@
-//! The server under all three: HTTP/1.1, one request to a connection, everything bounded.
+//! The HTTP/1.1 server behind all three ports. It serves one request per connection, within limits.
 
 use std::{
     collections::VecDeque, convert::Infallible, future::Future, pin::pin, sync::Arc, time::Duration,
@@ -15,22 +15,22 @@ use tokio::{
 
 use super::answer::{self, Sent};
 
-/// The most bytes of a request's head.
+/// The size limit of a request's head, in bytes.
 const HEAD: usize = 16 << 10;
-/// The most headers.
+/// The maximum number of headers.
 const HEADERS: usize = 64;
-/// The wait after a connection could not be accepted: out of file handles, say.
+/// The delay after `accept` fails, for example for lack of file descriptors.
 const BREATH: Duration = Duration::from_millis(100);
 
-/// What a client can hold.
+/// Limits on the resources that clients can hold.
 #[derive(Debug, Clone, Copy)]
 pub struct Bounds {
-    /// The time for the head of a request.
+    /// The timeout for reading a request's head.
     pub head: Duration,
-    /// The time for a connection, to the last byte of the answer.
+    /// The timeout of a whole connection, including the response.
     pub connection: Duration,
-    /// Connections at a time. One more closes the oldest, so that those who hold theirs for nothing
-    /// do not keep the kubelet out.
+    /// The maximum number of connections. A new one evicts the oldest, so that idle clients cannot
+    /// lock out the kubelet's probes.
     pub connections: usize,
 }
 
@@ -45,12 +45,12 @@ pub(super) trait Handler: Send + Sync + 'static {
     fn answer(&self, request: Request<Incoming>) -> impl Future<Output = Sent> + Send;
 }
 
-/// A handler that only answers `GET`, and reads no body.
+/// A handler that serves only `GET` and `HEAD`, and reads no body.
 pub(super) trait Pages: Send + Sync + 'static {
     fn get(&self, request: &Parts) -> impl Future<Output = Sent> + Send;
 }
 
-/// Serves until `stop` ends.
+/// Serves until `stop` completes.
 pub(super) async fn serve<P: Handler>(
     listener: TcpListener,
     pages: P,
@@ -89,7 +89,7 @@ pub(super) async fn serve<P: Handler>(
 }
 
 async fn connection<P: Handler>(stream: TcpStream, pages: Arc<P>, bounds: Bounds) {
-    // A small answer must not wait for an acknowledgement.
+    // Turn off Nagle's algorithm, which would delay small responses.
     let _ = stream.set_nodelay(true);
     let service = service_fn(move |request: Request<Incoming>| {
         let pages = Arc::clone(&pages);

@@ -1,4 +1,5 @@
-//! GitHub's webhook. Only the repository's name is taken from a delivery, as a hint to poll now.
+//! Receives GitHub's webhook. Only the repository's name is taken from a delivery, as a hint to
+//! poll now.
 
 use std::path::PathBuf;
 
@@ -17,7 +18,7 @@ use super::{
 
 const MAX_BYTES: usize = 1 << 20;
 
-/// GitHub shows the answer beside each delivery, so that is where a wrong secret is named.
+/// GitHub shows the response next to each delivery, so the message explains what is wrong.
 type Refusal = (StatusCode, &'static str);
 const UNSIGNED: Refusal =
     (StatusCode::UNAUTHORIZED, "the signature does not match the operator's webhook secret");
@@ -38,7 +39,7 @@ impl<F: Fn(&RepoSlug) + Send + Sync + 'static> Handler for Receiver<F> {
         }
         let is_delivery = request.headers().contains_key("x-github-delivery");
         match self.receive(request).await {
-            // The same whether or not the repository is followed.
+            // The response does not reveal whether the repository is followed.
             Ok(()) => answer::line(StatusCode::ACCEPTED, "accepted"),
             Err((status, why)) => {
                 if is_delivery {
@@ -63,7 +64,8 @@ impl<F: Fn(&RepoSlug) + Sync> Receiver<F> {
         }
         let body = Limited::new(body, MAX_BYTES).collect().await.map_err(|_| TOO_LARGE)?.to_bytes();
         let text = credential_file::read(&self.secret_file).await.map_err(|_| NO_SECRET)?;
-        // One on each line, so that a secret can be changed without a gap.
+        // The file may hold several secrets, one per line, so that they can be rotated without a
+        // gap.
         let mut secrets = text.lines().map(str::trim).filter(|line| !line.is_empty()).peekable();
         secrets.peek().ok_or(NO_SECRET)?;
         let key = |secret: &str| hmac::Key::new(hmac::HMAC_SHA256, secret.as_bytes());
@@ -79,7 +81,7 @@ impl<F: Fn(&RepoSlug) + Sync> Receiver<F> {
     }
 }
 
-/// From JSON, or from the form that GitHub sends by default.
+/// Extracts the repository from a JSON body, or from the form encoding that GitHub uses by default.
 fn repository(body: &[u8]) -> Option<RepoSlug> {
     #[derive(Deserialize)]
     struct Payload {

@@ -1,11 +1,11 @@
-//! Annotations of a workload as options.
+//! Offers a workload's annotations as options of `explain`.
 
 use std::collections::BTreeMap;
 
 use belay_api::{AnnotationPrefix, NamedValue as _, annotations::TargetAnnotation};
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, error::Error};
 
-/// What the options say, by annotation. They are read as on a workload, later.
+/// The options' raw values, by annotation. They are parsed later, like a workload's annotations.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AnnotationFlags(BTreeMap<&'static str, String>);
 
@@ -15,14 +15,14 @@ impl AnnotationFlags {
         self.0.get(annotation.as_str()).map(String::as_str)
     }
 
-    /// All of them, as they would stand on a workload.
+    /// Returns the values as annotations with this prefix.
     pub fn under(&self, prefix: &AnnotationPrefix) -> BTreeMap<String, String> {
         let pairs = options().filter_map(|one| Some((prefix.key(one), self.get(one)?.to_owned())));
         pairs.collect()
     }
 }
 
-/// The repository is what the command is about, hence no option.
+/// Excludes `repo`, which is the command's positional argument.
 fn options() -> impl Iterator<Item = TargetAnnotation> {
     TargetAnnotation::ALL.iter().copied().filter(|one| *one != TargetAnnotation::Repo)
 }
@@ -33,7 +33,7 @@ fn option(annotation: TargetAnnotation) -> Arg {
     let arg =
         Arg::new(name).long(name).help(help).help_heading("Annotations").action(ArgAction::Set);
     match annotation {
-        // `--prereleases` alone stands for `true`; what follows it is not its value.
+        // A bare `--prereleases` means `true`, and does not consume the next argument.
         TargetAnnotation::Prereleases | TargetAnnotation::Digest => arg
             .value_name("true|false")
             .num_args(0..=1)

@@ -29,7 +29,7 @@ pub struct Explain {
     pub annotations: AnnotationFlags,
 }
 
-/// `--output`
+/// The value of `--output`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Output {
     /// For people.

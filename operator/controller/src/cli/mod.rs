@@ -1,7 +1,7 @@
 //! The command line of `belay-operator`.
 //!
-//! Each option has an environment variable and its default in one place, here; the reference is
-//! generated from this. What the options mean together is [`crate::config`]'s.
+//! Each option's variable and default are defined here, and the reference is generated from them.
+//! [`crate::config`] validates the combination of options.
 
 mod annotations;
 mod explain;
@@ -74,7 +74,7 @@ pub struct Replay {
     pub file: PathBuf,
 }
 
-/// How GitHub is reached.
+/// The GitHub options that `run` and `explain` share.
 #[derive(Debug, Clone, clap::Args)]
 pub struct GithubArguments {
     /// The base of GitHub's API; https://HOST/api/v3 for GitHub Enterprise Server
@@ -126,10 +126,8 @@ pub struct GithubArguments {
 }
 
 impl Cli {
-    /// Reads the command line and the variables.
-    ///
-    /// # Errors
-    /// What clap prints: an error of usage, the help, the version.
+    /// Parses the command line and the environment. As usual with clap, `--help` and `--version`
+    /// are returned as errors.
     pub fn parse_from<I, T>(arguments: I) -> Result<Self, clap::Error>
     where
         I: IntoIterator<Item = T>,
@@ -139,7 +137,7 @@ impl Cli {
         Self::from_arg_matches(&matches)
     }
 
-    /// An error of usage that clap cannot see by itself, printed as clap prints its own.
+    /// Builds a usage error in clap's format, for a problem that clap cannot detect.
     pub fn usage_error(subcommand: &str, message: impl std::fmt::Display) -> clap::Error {
         let mut command = Self::definition();
         command.build();
@@ -156,7 +154,7 @@ impl Cli {
     }
 }
 
-/// Manifests often set a variable to nothing, which then is as good as not set.
+/// Treats an empty environment variable as unset, because manifests often contain them.
 fn without_empty_variable(argument: Arg) -> Arg {
     let is_empty = |name: &OsStr| env::var_os(name).is_some_and(|value| value.is_empty());
     let unset = argument.get_env().is_some_and(is_empty);

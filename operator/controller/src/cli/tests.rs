@@ -1,4 +1,4 @@
-//! Options, their variables and their errors.
+//! Tests of the options, their environment variables and their errors.
 
 use belay_api::annotations::TargetAnnotation as Key;
 use rstest::rstest;
@@ -36,8 +36,9 @@ fn the_command_is_consistent() {
     Cli::command().debug_assert();
 }
 
-/// Annotations have none: a variable would change unseen what is explained. Nor has what is done once:
-/// in the operator's own pod BELAY_NAMESPACE is there, and means something else.
+/// The annotation options have no variable, because it would silently change what is explained. Nor
+/// do some options of one-off commands: in the operator's pod, `BELAY_NAMESPACE` is set and means
+/// something else.
 #[test]
 fn every_option_has_a_variable() {
     let mut command = Cli::command();

@@ -1,4 +1,4 @@
-//! Values of options, each read by itself.
+//! Parsers for the values of single options.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use belay_api::{Duration, limits, names::is_dns1123_subdomain};
 use belay_engine::annotations::{is_gitops, is_kubectl};
 use reqwest::Url;
 
-/// Text that is no value of an option. clap names the option and the text.
+/// An invalid value. clap adds the option's name and the value to the message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct InvalidValue(String);
@@ -20,11 +20,11 @@ impl InvalidValue {
 
 type Value<T> = Result<T, InvalidValue>;
 
-/// The shortest and the longest time between two looks at a repository.
+/// The range of the poll interval, in seconds.
 const INTERVALS: std::ops::RangeInclusive<u64> = 1..=86_400;
 
 pub(super) fn namespace(text: &str) -> Value<String> {
-    // A namespace is one label.
+    // A namespace is a single DNS label.
     if text.len() <= 63 && is_dns1123_subdomain(text) && !text.contains('.') {
         return Ok(text.to_owned());
     }
@@ -47,7 +47,7 @@ pub(super) fn object_name(text: &str) -> Value<String> {
     Err(InvalidValue::new(rule))
 }
 
-/// The name under which Belay itself writes.
+/// Parses the name of Belay's own field manager.
 pub(super) fn own_manager(text: &str) -> Value<String> {
     use belay_api::names;
 
@@ -64,7 +64,7 @@ pub(super) fn own_manager(text: &str) -> Value<String> {
     Ok(name)
 }
 
-/// The name under which an older operator wrote.
+/// Parses the name of a field manager, which must not be kubectl's or a GitOps controller's.
 pub(super) fn manager(text: &str) -> Value<String> {
     let is_printable = |c: char| c.is_ascii_graphic();
     if text.is_empty() || text.len() > limits::FIELD_MANAGER || !text.chars().all(is_printable) {
@@ -81,7 +81,7 @@ pub(super) fn manager(text: &str) -> Value<String> {
     Ok(text.to_owned())
 }
 
-/// The whole key of an annotation that is neither KEDA's nor Kubernetes' own.
+/// Parses a full annotation key that belongs to neither KEDA nor Kubernetes.
 pub(super) fn annotation_key(text: &str) -> Value<String> {
     let rule = || InvalidValue::new("expected the whole key of an annotation: PREFIX/NAME");
     let (prefix, name) = text.split_once('/').ok_or_else(rule)?;
@@ -133,15 +133,15 @@ pub(super) fn interval(text: &str) -> Value<Duration> {
     Err(InvalidValue::new("expected a duration from 1s to 24h"))
 }
 
-/// A registry as it stands in images, in one spelling: `docker.io` for Docker Hub.
+/// Normalizes a registry host as image references do: `docker.io` for Docker Hub.
 pub(crate) fn registry_host(text: &str) -> Option<String> {
     let text = text.to_ascii_lowercase();
     let image = Image::parse(&format!("{text}/a/b")).ok()?;
-    // A word without dot and port is the first part of a path on Docker Hub.
+    // A name without a dot or a port parses as a path on Docker Hub, not as a host.
     (image.repository() == "a/b").then(|| image.registry().to_owned())
 }
 
-/// `HOST=HOST[/PATH]`
+/// Parses `HOST=HOST[/PATH]`.
 pub(super) fn mirror(text: &str) -> Value<(String, String)> {
     let both = text.split_once('=').and_then(|(registry, mirror)| {
         let (host, path) = mirror.split_at(mirror.find('/').unwrap_or(mirror.len()));

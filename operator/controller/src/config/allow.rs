@@ -1,4 +1,4 @@
-//! What the operator does for tenants, who write annotations.
+//! The administrator's limits on what tenants can request with annotations.
 
 use std::{fmt, str::FromStr};
 
@@ -7,22 +7,22 @@ use glob::{MatchOptions, Pattern};
 
 use crate::cli::{InvalidValue, registry_host};
 
-/// Which repositories may be followed and which registries asked.
+/// Which repositories, registries and credentials each namespace may use.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Allow {
-    /// Whether private repositories are followed only where a rule says so.
+    /// Whether a private repository needs a matching rule.
     private_by_rule: bool,
     repos: Vec<RepoRule>,
     registries: Vec<RegistryRule>,
     deployments: Vec<RepoRule>,
-    /// For whom the operator's own registry credentials are used; for everybody if absent.
+    /// Who may use the operator's own registry credentials. `None` means everyone.
     credentials: Option<Vec<CredentialRule>>,
 }
 
 impl Allow {
-    /// The rules. `shared_credential` is whether namespaces of several tenants are served with one
-    /// credential of GitHub, which sees more than each of them may. Then, and as soon as there is a
-    /// rule about repositories, private ones need one.
+    /// `shared_credential` is whether several tenants share one GitHub credential, which can see
+    /// more than each of them should. A private repository needs a rule in that case, and also
+    /// whenever `repos` is not empty.
     pub fn new(
         shared_credential: bool,
         repos: Vec<RepoRule>,
@@ -37,19 +37,19 @@ impl Allow {
         }
     }
 
-    /// The same, with the repositories in which Rollbacks may create deployments.
+    /// Sets the repositories in which Rollbacks may create GitHub deployments.
     #[must_use]
     pub fn with_deployments(self, deployments: Vec<RepoRule>) -> Self {
         Self { deployments, ..self }
     }
 
-    /// The same, with the operator's own registry credentials used only where a rule says so.
+    /// Restricts the operator's own registry credentials to these rules.
     #[must_use]
     pub fn with_credentials_for(self, rules: Vec<CredentialRule>) -> Self {
         Self { credentials: Some(rules), ..self }
     }
 
-    /// Whether the operator's own registry credentials are used to check an image for a namespace.
+    /// Whether the operator's own registry credentials may be used for this namespace and image.
     pub(crate) fn shares_credentials(&self, namespace: &str, image: &Image) -> bool {
         let covers = |rule: &CredentialRule| {
             rule.namespace.matches(namespace)
@@ -58,7 +58,7 @@ impl Allow {
         self.credentials.as_ref().is_none_or(|rules| rules.iter().any(covers))
     }
 
-    /// Those of `repos` that a namespace may deploy; `None` if nobody may deploy any.
+    /// Returns the `repos` that a namespace may deploy, or `None` if there are no deployment rules.
     pub(crate) fn deployable<'r>(
         &self,
         namespace: &str,
@@ -69,14 +69,15 @@ impl Allow {
         (!self.deployments.is_empty()).then(|| allowed.map(str::to_owned).collect())
     }
 
-    /// Whether the workloads of a namespace may follow the repository `OWNER/NAME`, which is
-    /// `private` or public. Everybody can read a public one without Belay.
+    /// Whether a namespace's workloads may follow the repository `OWNER/NAME`. A public one is
+    /// always allowed, because anyone can read it.
     pub fn may_follow(&self, namespace: &str, repo: &str, private: bool) -> bool {
         !private || !self.private_by_rule || self.repos.iter().any(|it| it.covers(namespace, repo))
     }
 
-    /// Whether a registry may be asked for a repository on it. Both as [`Image`] has them, and
-    /// `live` the registries of the images that the workload runs: these the kubelet asks anyway.
+    /// Whether Belay may query `repository` on `registry`, both spelled as in [`Image`]. Without
+    /// rules, only the `live` registries are allowed: the kubelet already pulls the workload's
+    /// images from them.
     pub fn may_ask<'a>(
         &self,
         registry: &str,
@@ -89,13 +90,14 @@ impl Allow {
         self.registries.iter().any(|it| it.covers(registry, repository))
     }
 
-    /// Whether registries are named. Else those of live images count.
+    /// Whether there are registry rules. Without them, the registries of the live images are
+    /// allowed.
     pub(crate) fn lists_registries(&self) -> bool {
         !self.registries.is_empty()
     }
 
-    /// Whether an image may be written into a workload. A list of registries holds for Rollbacks too,
-    /// which ask no registry first, and whoever wrote the image into a Release.
+    /// Whether an image may be applied to a workload. The registry rules also bind Rollbacks, which
+    /// skip the image check, and images that anyone wrote into a Release.
     pub fn may_run(&self, image: &str) -> bool {
         self.registries.is_empty()
             || Image::parse(image).is_ok_and(|image| {
@@ -104,8 +106,8 @@ impl Allow {
     }
 }
 
-/// A rule of `--allow-repo`: `NS=OWNER/NAME`, each part with `*` for any text and `?` for any
-/// character. Neither stands for a slash.
+/// A rule of `--allow-repo`: `NS=OWNER/NAME`. In each part, `*` matches any text and `?` any
+/// character, but neither matches a slash.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RepoRule {
     namespace: Pattern,
@@ -115,7 +117,7 @@ pub struct RepoRule {
 
 impl RepoRule {
     fn covers(&self, namespace: &str, repo: &str) -> bool {
-        // As GitHub compares names; namespaces have no capitals.
+        // GitHub's names are case-insensitive, and namespaces are always lower case.
         let options = MatchOptions { case_sensitive: false, ..MatchOptions::default() };
         let fits = |pattern: &Pattern, text| pattern.matches_with(text, options);
         repo.split_once('/').is_some_and(|(owner, name)| {
@@ -147,16 +149,16 @@ impl fmt::Display for RepoRule {
     }
 }
 
-/// A name in which `*` stands for any text and `?` for any character.
+/// Parses a pattern in which `*` matches any text and `?` any character.
 fn pattern(text: &str) -> Option<Pattern> {
     let is_known = |c: char| c.is_ascii_alphanumeric() || "-_.*?".contains(c);
-    // Two stars mean folders to the library, and here they mean no more than one.
+    // Reject `**`, which the glob library treats as a recursive match.
     let good = !text.is_empty() && text.chars().all(is_known) && !text.contains("**");
     Pattern::new(text).ok().filter(|_| good)
 }
 
-/// A rule of `--registry-credentials-for`. Its host has no wildcard, because anybody can create a registry in
-/// a cloud's domain.
+/// A rule of `--registry-credentials-for`. The host has no wildcards, because anyone can create a
+/// registry in a cloud's domain.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CredentialRule {
     namespace: Pattern,
@@ -179,7 +181,7 @@ impl FromStr for CredentialRule {
     }
 }
 
-/// A rule of `--allow-registry`: a registry, or what is below a path on it.
+/// A rule of `--allow-registry`: a whole registry, or the repositories under a path.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RegistryRule {
     pub(super) registry: String,
@@ -211,7 +213,8 @@ impl FromStr for RegistryRule {
         };
         let registry = registry_host(host).ok_or_else(invalid)?;
         if let Some(path) = path {
-            // Something behind it: a single word on Docker Hub is one of `library`.
+            // Append a segment, because a single one on Docker Hub would gain the prefix
+            // `library/`.
             let image = Image::parse(&format!("{registry}/{path}/x")).map_err(|_| invalid())?;
             let is_path = image.repository().strip_suffix("/x") == Some(path);
             if !is_path || image.digest().is_some() {
@@ -242,7 +245,7 @@ mod tests {
     }
 
     #[rstest]
-    // One tenant, or no credential: what GitHub shows is what may be followed.
+    // With one tenant or no credential, everything that GitHub shows may be followed.
     #[case::private(false, &[], "shop", "acme/web", true, true)]
     #[case::public(false, &[], "shop", "acme/web", false, true)]
     // Several tenants share a credential.
@@ -260,7 +263,7 @@ mod tests {
     #[case::question_mark(true, &["shop=acme/we?"], "shop", "acme/web", true, true)]
     #[case::question_mark_is_one(true, &["shop=acme/we?"], "shop", "acme/we", true, false)]
     #[case::second(true, &["a=x/y", "shop=acme/web"], "shop", "acme/web", true, true)]
-    // A list that is written counts everywhere.
+    // Once there are rules, they apply to a single tenant too.
     #[case::one_tenant_with_rules(false, &["shop=acme/web"], "shop", "acme/api", true, false)]
     #[case::no_repository(true, &["*=*/*"], "shop", "acme", true, false)]
     fn a_repository_may_be_followed(

@@ -1,4 +1,4 @@
-//! Argo Rollouts and Argo CD.
+//! The configuration of Argo Rollouts and Argo CD.
 
 use belay_adapters::{
     argocd::ArgoCd,
@@ -34,7 +34,7 @@ pub(super) fn argocd(
     let ca = certificates("--argocd-ca-file", run.argocd_ca_file.as_deref())?;
     let http = egress::builder(&ca, proxy).map_err(|error| tls(error.into()))?;
     let http = http.build().map_err(|error| tls(error.into()))?;
-    // It appears in the status of Rollbacks, so it must hold no password.
+    // Strip any password, because the URL appears in the status of Rollbacks.
     let url = url.origin().ascii_serialization() + url.path().trim_end_matches('/');
     Ok(Some(ArgoCd { url, token_file, http }))
 }

@@ -1,8 +1,8 @@
-//! Why a configuration is none.
+//! Errors in the operator's configuration.
 
 use std::{net::SocketAddr, path::PathBuf};
 
-/// Options that do not fit together, or files they name that cannot be used.
+/// Options contradict each other, or name files that cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// Argo CD's token would be sent without TLS.
@@ -45,7 +45,7 @@ pub enum ConfigError {
         /// The manager.
         manager: String,
     },
-    /// GitHub's token would be readable on the way.
+    /// GitHub's token would be sent without TLS.
     #[error(
         "--github-url {url}: it would be asked without TLS; \
          use https, or name it with --allow-host http://HOST:PORT"

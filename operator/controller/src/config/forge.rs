@@ -1,4 +1,4 @@
-//! How GitHub is asked.
+//! The configuration of the GitHub client.
 
 use std::{
     fs,
@@ -21,24 +21,24 @@ use crate::cli::GithubArguments;
 /// How GitHub is asked.
 #[derive(Debug, Clone)]
 pub struct ForgeConfig {
-    /// The base of its API.
+    /// The API's base URL.
     pub base: Url,
     /// How the operator signs in.
     pub credential: Credential,
-    /// Certificates that are trusted beside the system's.
+    /// CA certificates to trust in addition to the system's.
     pub ca_file: Option<PathBuf>,
-    /// The shortest time between two readings of a repository.
+    /// The minimum interval between two polls of a repository.
     pub interval: Duration,
-    /// The proxy; without one, that of the environment.
+    /// Without it, the proxy variables apply.
     pub proxy: Option<Proxy>,
 }
 
 impl ForgeConfig {
-    /// Checks the options about GitHub.
+    /// Validates the GitHub options.
     ///
     /// # Errors
-    /// [`ConfigError::PlainForge`] when GitHub would be asked without TLS, on another host than this
-    /// one and without `hosts` naming it.
+    /// [`ConfigError::PlainForge`] if the URL has no TLS, is not loopback, and is not allowed by
+    /// `hosts`.
     pub fn of(
         github: &GithubArguments,
         interval: Duration,
@@ -62,10 +62,7 @@ impl ForgeConfig {
         Ok(Self { base, credential, ca_file: github.github_ca_file.clone(), interval, proxy: None })
     }
 
-    /// A client that has asked nothing yet.
-    ///
-    /// # Errors
-    /// [`ConfigError`], when the certificates cannot be used.
+    /// Builds the client. It fails if the certificates cannot be used.
     pub fn client(&self, clock: Clock) -> Result<Client, ConfigError> {
         let tls = |source| ConfigError::Tls { what: "GitHub", source };
         let ca = certificates("--github-ca-file", self.ca_file.as_deref())?;
@@ -76,7 +73,7 @@ impl ForgeConfig {
     }
 }
 
-/// Whether a request stays on this machine.
+/// Whether the URL points to this machine.
 pub(super) fn is_loopback(url: &Url) -> bool {
     let host = url.host_str().unwrap_or_default();
     let inner = host.strip_prefix('[').and_then(|host| host.strip_suffix(']'));
@@ -84,7 +81,7 @@ pub(super) fn is_loopback(url: &Url) -> bool {
     host == "localhost" || address.is_ok_and(|address| address.is_loopback())
 }
 
-/// The certificates of a file; none where no file is named.
+/// Reads the certificates in a PEM file, if one is given.
 pub(super) fn certificates(
     option: &'static str,
     file: Option<&Path>,
@@ -97,7 +94,7 @@ pub(super) fn certificates(
     };
     match CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>() {
         Ok(found) if !found.is_empty() => Ok(found),
-        // A bundle without any is mostly a wrong key of a Secret; nothing of it is repeated.
+        // This is usually the wrong key of a Secret, so do not quote the content.
         Ok(_) | Err(_) => Err(ConfigError::NoCertificate { option, path }),
     }
 }

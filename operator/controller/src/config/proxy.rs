@@ -5,7 +5,7 @@ use belay_adapters::{credential_file, egress::Proxy};
 use super::ConfigError;
 use crate::cli::Run;
 
-/// The URL is read here and not by clap, which would print a password in it.
+/// Parses the URL here, because clap's error would print a password in it.
 pub(super) fn proxy(run: &Run) -> Result<Option<Proxy>, ConfigError> {
     let Some(url) = &run.proxy else { return Ok(None) };
     let url = url

@@ -1,4 +1,4 @@
-//! How registries are asked.
+//! The configuration of the registry client.
 
 use std::{collections::BTreeMap, path::PathBuf};
 
@@ -14,10 +14,10 @@ use crate::cli::{IdentityKind, Run};
 /// How registries are asked.
 #[derive(Debug, Clone, Default)]
 pub struct RegistryConfig {
-    /// Certificates that are trusted beside the system's.
+    /// CA certificates to trust in addition to the system's.
     pub ca_file: Option<PathBuf>,
-    /// The host to ask, by the registry as [`Image::registry`] prints it. For checks only: images
-    /// are written as they are.
+    /// The mirror of each registry, keyed by [`Image::registry`]. Mirrors are used only for checks,
+    /// and never appear in applied images.
     pub mirrors: BTreeMap<String, String>,
     /// Whether the pull secrets of pods and ServiceAccounts may be read.
     pub read_pull_secrets: bool,
@@ -27,9 +27,9 @@ pub struct RegistryConfig {
     pub hosts: HostPolicy,
     /// The proxy.
     pub proxy: Option<Proxy>,
-    /// The operator's own `dockerconfigjson`.
+    /// The operator's own `dockerconfigjson` file.
     pub credentials_file: Option<PathBuf>,
-    /// The operator's identity in its cloud.
+    /// The operator's cloud identity.
     pub identity: Option<Identity>,
 }
 
@@ -65,7 +65,7 @@ impl RegistryConfig {
         })
     }
 
-    /// The image as it is asked for: on its registry's mirror, if that has one.
+    /// Returns the image to check: the one on the mirror, if its registry has one.
     pub fn asked(&self, image: &Image) -> Image {
         match self.mirrors.get(image.registry()) {
             Some(mirror) => image.on(mirror),
@@ -73,10 +73,7 @@ impl RegistryConfig {
         }
     }
 
-    /// A client that has asked nothing yet.
-    ///
-    /// # Errors
-    /// [`ConfigError`], when the certificates cannot be used.
+    /// Builds the client. It fails if the certificates cannot be used.
     pub fn client(&self, clock: Clock) -> Result<Registry, ConfigError> {
         let ca = certificates("--registry-ca-file", self.ca_file.as_deref())?;
         let Self { hosts, proxy, credentials_file, identity, .. } = self.clone();
@@ -87,8 +84,8 @@ impl RegistryConfig {
     }
 }
 
-/// The administrator has named a registry that gets the operator's credentials, so it may have a private
-/// address, as it has behind a private endpoint.
+/// Builds the host policy. A registry that the administrator gives credentials for is trusted, so
+/// it may have a private address, as it does behind a private endpoint.
 fn hosts(run: &Run) -> Result<HostPolicy, ConfigError> {
     let trusted =
         run.registry_credentials_for.iter().filter_map(|rule| rule.images.registry.parse().ok());

@@ -1,7 +1,7 @@
-//! `explain`: the selection of one pass, without a cluster.
+//! `explain`: runs the release selection once, without a cluster.
 //!
-//! The annotations are read, GitHub is asked and its releases are judged by the same code as in the
-//! operator. Nothing is asked of a registry, and a Block is not known here.
+//! It parses the annotations, reads GitHub and selects a release with the same code as the
+//! operator. It contacts no registry, and knows of no blocks.
 
 mod print;
 mod subject;
@@ -29,10 +29,7 @@ use crate::{
     forge::{RepoAccess, fact, latest},
 };
 
-/// Asks GitHub and judges what it has.
-///
-/// # Errors
-/// Why nothing can be said.
+/// Reads the repository and runs the selection.
 pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanation> {
     let settings = subject::settings();
     let workload = subject::workload(arguments, &settings);
@@ -65,7 +62,7 @@ pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanati
     Ok(Explanation::of(&answered, &wanted, arguments.running.as_deref(), is_anonymous, judged))
 }
 
-/// What GitHub has, by the reading that the operator's passes use.
+/// Extracts the releases with the same conversion that a reconcile uses.
 fn releases(answered: &Answered, ask: &ForgeAsk, is_anonymous: bool) -> Result<GithubReleases> {
     let repo = &ask.repo;
     let access = RepoAccess { public: true, private: true, is_anonymous };
@@ -87,16 +84,16 @@ fn releases(answered: &Answered, ask: &ForgeAsk, is_anonymous: bool) -> Result<G
     }
 }
 
-/// Candidates, and what is known beside.
+/// The result of the selection.
 struct Judged {
     candidates: Vec<Candidate>,
-    /// The index of the one to take.
+    /// The index of the chosen candidate.
     choice: Option<usize>,
-    /// When a candidate becomes free by itself.
+    /// When a waiting candidate becomes eligible.
     wake: Option<Timestamp>,
-    /// Releases that were read.
+    /// The number of releases that were read.
     read: usize,
-    /// Whether GitHub has more.
+    /// Whether GitHub has more releases.
     truncated: bool,
 }
 
@@ -128,10 +125,10 @@ fn judge(
     Judged { candidates, choice, wake, read, truncated: releases.truncated }
 }
 
-/// No release has an empty tag.
+/// The tag of the placeholder release. No real tag is empty.
 const NOTHING: &str = "";
 
-/// A running version that every release is above: of no version, published before all others.
+/// Adds a placeholder release that is older than all others, and returns it as the running one.
 fn older_than_all(releases: &mut GithubReleases) -> Running<'static> {
     releases.items.push(GithubRelease {
         tag: NOTHING.to_owned(),

@@ -1,4 +1,4 @@
-//! What `explain` found, for people and for programs.
+//! The output of `explain`, as a table or as JSON.
 
 use std::fmt::Write as _;
 
@@ -15,19 +15,19 @@ use super::Judged;
 pub struct Explanation {
     /// The repository.
     pub repository: Repository,
-    /// The tag of the image that is said to run.
+    /// The value of `--running`.
     pub running: Option<String>,
-    /// Which releases count, in words.
+    /// A description of which releases are followed.
     pub follows: String,
-    /// Releases that were read.
+    /// The number of releases that were read.
     pub read: usize,
-    /// Whether the repository has more releases than are read.
+    /// Whether the repository has more releases than were read.
     pub truncated: bool,
-    /// The candidates, best first: at most as many as a status lists.
+    /// The candidates, best first. There are at most as many as in a target's status.
     pub candidates: Vec<Explained>,
-    /// The tag of the one that would be taken.
+    /// The tag of the chosen candidate.
     pub chosen: Option<String>,
-    /// When a candidate becomes free by itself.
+    /// When a waiting candidate becomes eligible.
     pub again: Option<Timestamp>,
 }
 
@@ -35,15 +35,15 @@ pub struct Explanation {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Repository {
-    /// `owner/name` as GitHub has it now.
+    /// The current `owner/name`.
     pub name: String,
     /// The numeric id.
     pub id: u64,
     /// Whether it is private.
     pub private: bool,
-    /// Whether it was asked for under an old name.
+    /// Whether the requested name is an old one.
     pub renamed: bool,
-    /// Whether GitHub was asked without a credential.
+    /// Whether GitHub was read without a credential.
     pub anonymous: bool,
 }
 
@@ -55,13 +55,13 @@ pub struct Explained {
     pub tag: String,
     /// When it was published.
     pub published: Option<Timestamp>,
-    /// The image tag that belongs to it; empty where there is none.
+    /// The image tag for this release, or empty if there is none.
     pub image_tag: String,
-    /// What keeps it back.
+    /// The gate that holds it back.
     pub gate: Option<Gate>,
-    /// Why, in words for people.
+    /// The reason, for users.
     pub message: String,
-    /// Whether it would be taken.
+    /// Whether the operator would deploy it.
     pub chosen: bool,
 }
 
@@ -100,7 +100,7 @@ impl Explanation {
         }
     }
 
-    /// For people: what was asked, a table of candidates, and what follows.
+    /// Formats the inputs, a table of candidates, and the outcome.
     pub fn table(&self) -> String {
         let mut text = String::new();
         let Repository { name, id, private, renamed, anonymous } = &self.repository;
@@ -108,7 +108,7 @@ impl Explanation {
         let renamed = if *renamed { ", asked for under an old name" } else { "" };
         let asked = if *anonymous { ", read without a token" } else { "" };
         let running = self.running.as_deref().unwrap_or("not said: older than every release");
-        // Writing to a String does not fail.
+        // Writing to a String cannot fail.
         let _ = writeln!(text, "repository  {name} ({kind}, id {id}{renamed}{asked})");
         let _ = writeln!(text, "follows     {}", self.follows);
         let _ = writeln!(text, "running     {running}");
@@ -195,7 +195,7 @@ fn follows(settings: &TargetSettings) -> String {
     text
 }
 
-/// Text of others may hold what a terminal obeys.
+/// Replaces control characters, because the text comes from GitHub and goes to a terminal.
 fn plain(text: &str) -> String {
     text.chars().map(|c| if c.is_control() && c != '\n' { '\u{fffd}' } else { c }).collect()
 }

@@ -1,5 +1,5 @@
-//! The workload that `explain` makes up: one container, the image that is said to run, and the
-//! annotations that the options stand for.
+//! Builds a fake workload for `explain`, with the running image and the annotations from the
+//! options.
 
 use belay_api::annotations::TargetAnnotation;
 use belay_engine::{annotations::Problem, observed::WorkloadFacts, settings::Settings};
@@ -13,10 +13,10 @@ use k8s_openapi::{
 
 use crate::cli;
 
-/// A repository for an image that nobody named. Nothing is asked of it.
+/// The image repository if none is given. It is never contacted.
 const MADE_UP: &str = "registry.invalid/explained";
 
-/// Settings under which every annotation may be used that this version knows.
+/// Returns settings that allow every annotation.
 pub(super) fn settings() -> Settings {
     Settings { image_check_skip: true, ..Settings::default() }
 }
@@ -36,7 +36,7 @@ pub(super) fn workload(arguments: &cli::Explain, settings: &Settings) -> Workloa
         image: Some(image.clone()),
         ..Container::default()
     };
-    // Those that are named are there; the reader says what is wrong with the others.
+    // Create every named container. The annotation parser reports invalid names.
     let named = arguments.annotations.get(TargetAnnotation::Container).unwrap_or("app");
     let (init, ordinary): (Vec<_>, Vec<_>) =
         named.split(',').map(str::trim).partition(|name| name.starts_with("init:"));
@@ -62,7 +62,7 @@ pub(super) fn workload(arguments: &cli::Explain, settings: &Settings) -> Workloa
     WorkloadFacts::of(&deployment, &release)
 }
 
-/// Problems, with the options that they are about in the place of the annotations.
+/// Formats problems with the names of options instead of annotation keys.
 pub(super) fn words(problems: &[Problem], settings: &Settings) -> String {
     let option = |problem: &Problem| {
         let name = settings.prefix.strip(&problem.key).unwrap_or(&problem.key);

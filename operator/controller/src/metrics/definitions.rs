@@ -1,19 +1,20 @@
-//! Names, labels and meaning of all metrics: what is registered, and what the reference lists.
+//! The name, labels and help of every metric. Both the registry and the reference are built from
+//! this.
 
 /// A metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Definition {
-    /// The name under which it is read.
+    /// The name as it is exposed, including any suffix.
     pub name: &'static str,
     /// What it is.
     pub kind: Kind,
     /// Its labels.
     pub labels: &'static [&'static str],
-    /// What it counts or measures, without a full stop.
+    /// The help text, without a full stop.
     pub help: &'static str,
 }
 
-/// What a metric is.
+/// A Prometheus metric type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// It only grows.
@@ -25,7 +26,7 @@ pub enum Kind {
 }
 
 impl Kind {
-    /// As Prometheus calls it.
+    /// The name in a `# TYPE` line.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Counter => "counter",
@@ -36,7 +37,7 @@ impl Kind {
 }
 
 impl Definition {
-    /// The name under which it is registered: the library adds `_total` and `_info`.
+    /// Returns the name to register. The library appends `_total` and `_info` itself.
     pub(super) fn stem(&self) -> &'static str {
         let stem = self.name.strip_suffix("_total").or_else(|| self.name.strip_suffix("_info"));
         stem.unwrap_or(self.name)

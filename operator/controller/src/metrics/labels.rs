@@ -1,4 +1,4 @@
-//! Labels. Words are `&'static str`: a value that is made up at run time does not compile.
+//! Metric labels. Values are `&'static str`, so that a value built at run time does not compile.
 
 use std::{
     collections::BTreeSet,
@@ -7,12 +7,12 @@ use std::{
 
 use prometheus_client::encoding::EncodeLabelSet;
 
-/// Namespaces that are told apart. A cluster may make and delete them all day.
+/// The maximum number of `namespace` label values, because a cluster may create namespaces all day.
 const NAMESPACES: usize = 500;
-/// What all others are called; no namespace has this name.
+/// The label value for all further namespaces. It is not a valid namespace name.
 const OTHERS: &str = "_other";
 
-/// Names of labels, each with its word.
+/// Pairs of label name and value.
 pub(super) type Words<const N: usize> = [(&'static str, &'static str); N];
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -23,7 +23,7 @@ pub(super) struct RollbackLabels {
     pub(super) initiator_type: &'static str,
 }
 
-/// The namespaces that have a label value of their own.
+/// The namespaces that have their own label value.
 #[derive(Debug, Default)]
 pub(super) struct Namespaces(Mutex<BTreeSet<String>>);
 

@@ -1,8 +1,8 @@
-//! Metrics of the operator.
+//! The operator's metrics.
 //!
-//! Counters and histograms are kept here as things happen; what merely is, such as the number of
-//! targets, is asked for when the metrics are read. No label has values without a bound: words are
-//! of closed sets, and of namespaces only so many are told apart.
+//! Counters and histograms are updated as things happen. Gauges, such as the number of targets, are
+//! sampled at scrape time. Every label has bounded cardinality: values come from fixed sets, and
+//! the number of namespaces is capped.
 
 mod definitions;
 mod labels;
@@ -40,13 +40,13 @@ use self::{
     sample::Sampler,
 };
 
-/// From one pass over local data to one that waits for a slow API server.
+/// From a reconcile of cached data to one that waits for a slow API server.
 const PASS_SECONDS: [f64; 9] = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0, 30.0];
 /// 5 s to 1 h.
 const COMPLETION_SECONDS: [f64; 9] = [5.0, 15.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0, 3600.0];
-/// Bounds for the wait until a pause is proven, in seconds; it is given up after 30.
+/// The operator stops waiting for a pause to take effect after 30 s.
 const PROOF_SECONDS: [f64; 8] = [0.1, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0];
-/// A Rollback has at most three attempts, hence two retries.
+/// A Rollback has at most three attempts, so two retries.
 const RETRIES: [f64; 4] = [0.0, 1.0, 2.0, 3.0];
 
 /// All metrics of the operator.
@@ -67,7 +67,7 @@ pub struct Metrics {
     sampler: Arc<OnceLock<Sampler>>,
 }
 
-/// Histograms with these upper bounds.
+/// Constructs histograms with these upper bounds.
 #[derive(Debug, Clone, Copy)]
 struct Buckets(&'static [f64]);
 
@@ -122,29 +122,29 @@ impl Metrics {
         registry.register_collector(Box::new(sample::Collected(Arc::clone(&self.sampler))));
     }
 
-    /// Says what to ask when the metrics are read. Only the first call counts.
+    /// Sets the function that samples the gauges at scrape time. Only the first call has an effect.
     pub fn sample_with(&self, sample: impl Fn() -> Sample + Send + Sync + 'static) {
-        // A second one would be a mistake of the caller that changes no figure.
+        // A second call would be a harmless mistake.
         let _ = self.sampler.set(Sampler(Box::new(sample)));
     }
 
-    /// A pass ended, with a word for how: `settled`, or the category of an error.
+    /// Records a reconcile. `outcome` is `settled` or the category of its error.
     pub fn reconciled(&self, outcome: &'static str, took: Duration) {
         self.reconciles.get_or_create(&[("outcome", outcome)]).inc();
         self.reconcile_duration.observe(took.as_secs_f64());
     }
 
-    /// An object of this kind was written, or that was refused, with a word for how.
+    /// Records a write, successful or not.
     pub fn wrote(&self, kind: &'static str, outcome: &'static str) {
         self.writes.get_or_create(&[("kind", kind), ("outcome", outcome)]).inc();
     }
 
-    /// An activation of a Release ended or was judged.
+    /// Records that a Release's activation ended or got its verdict.
     pub fn release_ended(&self, verdict: Verdict) {
         self.releases.get_or_create(&[("verdict", verdict.as_str())]).inc();
     }
 
-    /// A Rollback reached its end.
+    /// Records a finished Rollback.
     pub fn rollback_ended(&self, ended: &RollbackEnded<'_>) {
         let labels = RollbackLabels {
             status: ended.status.as_str(),
@@ -158,49 +158,49 @@ impl Metrics {
         self.rollback_retries.get_or_create(&labels).observe(f64::from(ended.retries));
     }
 
-    /// A registry was asked for an image, with a word for the answer.
+    /// Records an image check and the category of its result.
     pub fn registry_asked(&self, category: &'static str) {
         self.registry_requests.get_or_create(&[("category", category)]).inc();
     }
 
-    /// A target came to `Stalled/TugOfWar`.
+    /// Records that a target stalled with `TugOfWar`.
     pub fn tug_of_war(&self) {
         self.tugs_of_war.inc();
     }
 
-    /// A proof of a pause came, or did not come in time.
+    /// Records whether a pause or a resume was confirmed in time.
     pub fn pause_proof(&self, outcome: PauseProof) {
         let outcome = outcome.as_str();
         self.pause_proofs.get_or_create(&[("outcome", outcome)]).inc();
     }
 
-    /// From a claim to the image that was written under it.
+    /// Records the time from claiming a pause to applying the image.
     pub fn pause_proven_after(&self, took: Duration) {
         self.pause_proof_duration.observe(took.as_secs_f64());
     }
 
-    /// The metrics in Prometheus' text format, [`Metrics::CONTENT_TYPE`].
+    /// Encodes the metrics in the Prometheus text format, [`Metrics::CONTENT_TYPE`].
     pub fn text(&self) -> String {
         let mut text = String::new();
-        // Writing to a String does not fail; a metric that would not print must not stop the others.
+        // Writing to a String cannot fail. If a metric cannot be encoded, serve the rest.
         let _ = prometheus_text::encode(&mut text, &self.registry);
         text
     }
 
-    /// What [`Metrics::text`] is.
+    /// The content type of [`Metrics::text`].
     pub const CONTENT_TYPE: &'static str = prometheus_text::CONTENT_TYPE;
 }
 
-/// What became of a proof.
+/// Whether KEDA was seen to pause or resume.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PauseProof {
-    /// A pause took hold.
+    /// The pause took effect.
     Proven,
-    /// It has not been seen to, in time.
+    /// The pause was not seen to take effect in time.
     Unproven,
     /// Autoscaling resumed.
     Resumed,
-    /// It has not been seen to, in time.
+    /// Autoscaling was not seen to resume in time.
     ResumeUnproven,
 }
 
@@ -215,18 +215,18 @@ impl PauseProof {
     }
 }
 
-/// A Rollback that reached its end.
+/// A finished Rollback.
 #[derive(Debug, Clone, Copy)]
 pub struct RollbackEnded<'a> {
-    /// How: the reason of its condition `Succeeded`.
+    /// The reason of its `Succeeded` condition.
     pub status: SucceededReason,
     /// Its namespace.
     pub namespace: &'a str,
     /// What carried it out.
     pub driver: Driver,
-    /// Who began it.
+    /// Who started it.
     pub initiator: InitiatorType,
-    /// From its start to its end.
+    /// The time from its start to its end.
     pub completion: Duration,
     /// Attempts after the first.
     pub retries: u32,

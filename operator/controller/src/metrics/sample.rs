@@ -1,4 +1,4 @@
-//! What merely is, asked for when the metrics are read.
+//! Metrics that are sampled at scrape time.
 
 use std::{
     collections::BTreeMap,
@@ -17,14 +17,14 @@ use prometheus_client::{
 
 use super::definitions::{self, Definition};
 
-/// How things are at one moment.
+/// The operator's state at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Sample {
     /// Whether this replica may write.
     pub leads: bool,
     /// Targets that are followed.
     pub targets: u64,
-    /// Targets that are stalled. Reasons that are not here have none.
+    /// Stalled targets by reason. A missing reason means zero.
     pub stalled: BTreeMap<StalledReason, u64>,
     /// Targets on an older image that Helm or a person put back.
     pub reverted: u64,
@@ -36,12 +36,12 @@ pub struct Sample {
     pub forge: ForgeSample,
 }
 
-/// How it stands with GitHub at one moment.
+/// The state of the GitHub poller at one moment.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ForgeSample {
-    /// Sums since the start.
+    /// Counters since the start.
     pub totals: Totals,
-    /// What is left of the budget, where GitHub has said so.
+    /// The remaining rate limit, once GitHub has reported it.
     pub quota: Option<Quota>,
 }
 
@@ -61,7 +61,7 @@ impl fmt::Debug for Sampler {
     }
 }
 
-/// A sample as metrics. Before there is a sampler there are none: absent is not zero.
+/// Encodes a sample as metrics. Until a sampler is set they are absent, not zero.
 #[derive(Debug)]
 pub(super) struct Collected(pub(super) Arc<OnceLock<Sampler>>);
 
@@ -113,7 +113,7 @@ impl Out<'_, '_> {
         counter.encode(self.0.encode_descriptor(name, &help, None, counter.metric_type())?)
     }
 
-    /// Every reason, so that an alert sees a number go from 0 to 1 and not one appear.
+    /// Emits every reason, so that an alert sees a series go from 0 to 1 instead of appearing.
     fn stalled(&mut self, stalled: &BTreeMap<StalledReason, u64>) -> fmt::Result {
         let definition = &definitions::STALLED;
         let help = format!("{}.", definition.help);

@@ -1,4 +1,4 @@
-//! What is read as metrics is what the definitions say, and no more.
+//! Tests that the exposed metrics match their definitions exactly.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use belay_api::reasons::StalledReason;
 
 use super::*;
 
-/// Metrics in which every series there can be has been touched.
+/// Returns metrics in which every metric has at least one series.
 fn full() -> Metrics {
     let metrics = Metrics::new();
     metrics.reconciled("settled", Duration::from_millis(2));
@@ -45,7 +45,7 @@ fn full() -> Metrics {
     metrics
 }
 
-/// Labels of the series, by name of the metric.
+/// Returns the label names of each metric.
 fn series(text: &str) -> BTreeMap<String, BTreeSet<String>> {
     let mut series = BTreeMap::<_, BTreeSet<_>>::new();
     let mut current = String::new();

@@ -1,4 +1,4 @@
-//! A file is replayed to what was decided.
+//! Tests that a replay gives the recorded plan.
 
 use std::collections::BTreeMap;
 
@@ -14,7 +14,7 @@ use super::*;
 
 const NOW: &str = "2026-03-01T12:00:00Z";
 
-/// A target at first sight, of which the operator makes a baseline.
+/// A newly followed target, for which the operator records a baseline.
 fn file() -> DebugFile {
     let deployment: Deployment = serde_json::from_value(json!({
         "metadata": {
@@ -59,7 +59,7 @@ fn file() -> DebugFile {
         limitations: Limitations::default(),
         automation: Automation::default(),
     };
-    // Its first plan only writes down that it is followed.
+    // The first plan only writes a status.
     let settings = Settings::default();
     let status = *plan(&observed, &settings, now).status.unwrap();
     let target = Fact::known(Some(TargetRecord { uid: "t".to_owned(), status }), now);

@@ -1,9 +1,9 @@
 //! `leave`: hands the image back to Helm without a rollout.
 //!
-//! One JSON patch, guarded by the resourceVersion and the manager's name, removes the operator's
-//! entry of managedFields and Belay's annotations. The image stays, nobody owns it, and the next
-//! upgrade takes it without a conflict. To apply under Helm's own name instead would drop every other
-//! field that Helm owns.
+//! One JSON patch removes the operator's `managedFields` entry and Belay's annotations. It tests
+//! the resourceVersion and the manager's name first. The image stays and has no owner, so the next
+//! upgrade takes it without a conflict. Applying the image under Helm's manager name instead would
+//! drop every other field that Helm owns.
 
 use belay_api::{
     AnnotationPrefix, ReleaseTarget,
@@ -35,13 +35,9 @@ use crate::{
     read::{Parts, api::kind_of},
 };
 
-/// How often a write is tried again that met a newer object.
+/// The maximum number of attempts when the workload keeps changing.
 const TRIES: usize = 5;
 
-/// Runs it.
-///
-/// # Errors
-/// A target cannot be read, nobody was asked, or the API server refuses the patch.
 pub async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let names = names(args, session).await?;
     if names.is_empty() {
@@ -63,7 +59,7 @@ pub async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Exit, Er
             Ok(object) => {
                 say(&object, "left", &args.change, session)?;
             }
-            // With one target there is nothing else to be done.
+            // With only one target, there is nothing to continue with.
             Err(error) if names.len() == 1 => return Err(error),
             Err(error) => {
                 for line in error.lines(false) {
@@ -94,14 +90,14 @@ async fn read(name: &str, namespace: &str, session: &mut Session<'_>) -> Result<
     Target::read(name, Some(namespace), parts, session).await
 }
 
-/// The keys of Belay on a workload.
+/// Returns the keys of Belay's annotations on a workload.
 fn keys(live: &Live, prefix: &AnnotationPrefix) -> Vec<String> {
     let written = user_annotations().map(|name| format!("{prefix}/{name}"));
     let all = written.chain([prefix.key(OwnAnnotation::Release)]);
     all.filter(|key| live.annotations.contains_key(key)).collect()
 }
 
-/// What would happen.
+/// Describes what `leave` will do.
 fn plan(target: &Target) -> Vec<Line> {
     let keys = keys(&target.live, &target.prefix);
     let mut lines = vec![target.subject().heading("Leave"), Line::new()];
@@ -140,7 +136,7 @@ fn plan(target: &Target) -> Vec<Line> {
     lines
 }
 
-/// What Helm does once Belay has left.
+/// Forecasts the next `helm upgrade` after Belay has left.
 fn forecasts(target: &Target) -> Vec<Forecast> {
     let mut live = target.live.clone();
     for key in keys(&target.live, &target.prefix) {
@@ -167,7 +163,7 @@ async fn leave(
     for _ in 1..TRIES {
         let patch = patch(&target.workload, &target.live, &target.prefix)?;
         match target.patch(&patch, dry_run).await {
-            // A failed `test` is 422, a stale resourceVersion 409: the object has moved on.
+            // The object has changed: a failed `test` gives 422, and a stale resourceVersion 409.
             Err(error) if error.class == Class::Conflict || is_failed_test(&error) => {
                 target = read(&name, &namespace, session).await?;
             }
@@ -193,7 +189,7 @@ fn is_failed_test(error: &Error) -> bool {
             || error.message.contains("test operation"))
 }
 
-/// The guarded patch.
+/// Builds the JSON patch with its preconditions.
 fn patch(
     workload: &DynamicObject,
     live: &Live,
@@ -212,7 +208,7 @@ fn patch(
     let entries = workload.managed_fields();
     let ours: Vec<usize> =
         (0..entries.len()).filter(|index| entries.get(*index).is_some_and(is_ours)).collect();
-    // An empty list would be read as "reset all of them".
+    // The API server would treat an empty list as a request to reset all ownership.
     if !ours.is_empty() && ours.len() == entries.len() {
         return Err(Error::other(format!(
             "{} is the only owner of anything in {}",
