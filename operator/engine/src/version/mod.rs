@@ -1,5 +1,4 @@
-//! Versions: which release tags count, what their version is, which image tag belongs to them, and
-//! which of two is higher.
+//! Versions: matching release tags, parsing and ordering their versions, and deriving image tags.
 
 mod order;
 mod parse;
@@ -17,7 +16,7 @@ pub use self::{
 };
 pub(crate) use self::{parse::TagParts, template::Placeholder};
 
-/// Text that is no pattern, template or range.
+/// An invalid pattern, template or range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("read {text:?} as {what}: {problem}")]
 pub struct InvalidRule {
@@ -31,16 +30,16 @@ impl InvalidRule {
         Self { what, text: belay_api::limits::clip(text, 100), problem: problem.into() }
     }
 
-    /// What is wrong, without the text.
+    /// The problem, without the offending text.
     pub fn problem(&self) -> &str {
         &self.problem
     }
 }
 
-/// The longest pattern, template or range that is read.
+/// Length limit of a pattern, template or range.
 const MAX_RULE: usize = 200;
 
-/// Prints a rule as the string it was made from.
+/// Implements `Display` with the text that a rule was parsed from.
 macro_rules! text_rule {
     ($name:ident) => {
         impl std::fmt::Display for $name {

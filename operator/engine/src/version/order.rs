@@ -1,4 +1,4 @@
-//! Which of two releases is the higher one.
+//! Orders releases.
 
 use std::cmp::Ordering;
 
@@ -6,28 +6,27 @@ use jiff::Timestamp;
 
 use super::{TagPattern, Version};
 
-/// What a release is ordered by.
+/// A release's sort key.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Rank {
     /// The version, if the tag has one.
     pub version: Option<Version>,
-    /// When it was published, where that is known.
+    /// The publication time, if known.
     pub published: Option<Timestamp>,
 }
 
 impl Rank {
-    /// The rank of a release tag.
     pub fn of(tag: &str, pattern: &TagPattern, published: Option<Timestamp>) -> Self {
         Self { version: pattern.version_of(tag).and_then(Version::find), published }
     }
 
-    /// Both versions, if they are of one product.
+    /// Returns both versions, if they belong to the same product.
     pub(crate) fn versions<'a>(&'a self, other: &'a Self) -> Option<(&'a Version, &'a Version)> {
         let both = self.version.as_ref().zip(other.version.as_ref());
         both.filter(|(own, other)| own.product() == other.product())
     }
 
-    /// Compares by version, or else by the time of publication; `None` if neither is possible.
+    /// Compares by version, or else by publication time. Returns `None` if neither is possible.
     pub fn compare(&self, other: &Self) -> Option<Ordering> {
         match self.versions(other) {
             Some((own, other)) => Some(own.cmp(other)),
@@ -35,7 +34,8 @@ impl Rank {
         }
     }
 
-    /// Whether two tags of one version sort one way and were published the other way.
+    /// Whether two tags with the same version numbers were published in the opposite order to how
+    /// they sort.
     pub(crate) fn contradicts(&self, other: &Self) -> bool {
         let times = self.published.zip(other.published);
         self.versions(other).zip(times).is_some_and(|((own, other), (own_time, other_time))| {
@@ -53,16 +53,16 @@ impl Rank {
         self.compare(other) == Some(Ordering::Less)
     }
 
-    /// Whether a move from `from` to this is a step back. From a version to `latest`, a branch or a digest
-    /// it always is.
+    /// Whether moving from `from` to this release is a downgrade. Moving from a version to
+    /// `latest`, a branch or a digest always counts as one.
     pub fn is_back_from(&self, from: &Self) -> bool {
         self.is_below(from)
             || from.version.is_some() && self.versions(from).is_none()
             || self.compare(from).is_none() && from.published.is_some()
     }
 
-    /// The order in which candidates are listed, best last: those with a version above those
-    /// without. Unlike [`Self::compare`] it orders any two.
+    /// A total order for listing candidates, unlike [`Self::compare`]. The best sorts last, and
+    /// releases with a version sort above those without.
     pub fn order(&self, other: &Self) -> Ordering {
         self.version.cmp(&other.version).then_with(|| self.published.cmp(&other.published))
     }

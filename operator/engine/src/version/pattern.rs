@@ -1,4 +1,4 @@
-//! `tag-pattern`: which release tags count, and which part of them is the version.
+//! `tag-pattern` selects release tags and locates the version in them.
 
 use std::str::FromStr;
 
@@ -6,13 +6,14 @@ use super::{InvalidRule, MAX_RULE, text_rule};
 
 const WHAT: &str = "a tag pattern";
 const VERSION: &str = "{version}";
-/// How many optional characters are tried alone when a pattern is read backwards.
+/// When generating tags from a pattern, at most this many optional characters are tried
+/// individually.
 const MAX_ALONE: usize = 4;
 
-/// A pattern over release tags: text that must be there, `x?` for a character that may be there,
-/// and `{version}` once: `v?{version}`, `web/v{version}`.
+/// A pattern for release tags, made of literal text, `x?` for an optional character, and exactly
+/// one `{version}`. Examples: `v?{version}`, `web/v{version}`.
 ///
-/// No Git tag has any of `?`, `*`, `[` or `\`, so none of them needs an escape.
+/// Git forbids `?`, `*`, `[` and `\` in tags, so no escaping is needed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagPattern {
     text: String,
@@ -27,10 +28,10 @@ struct Piece {
 }
 
 impl TagPattern {
-    /// The version in `tag`, never empty; `None` if the tag does not match.
+    /// Returns the version in `tag`, which is never empty, or `None` if the tag does not match.
     ///
-    /// A character that may be there is taken off where a digit follows it, so that `v?{version}`
-    /// finds `1.2.0` in `v1.2.0`, and `vega` in `vega`.
+    /// An optional character is consumed only if a digit follows. So `v?{version}` finds `1.2.0` in
+    /// `v1.2.0`, but `vega` in `vega`.
     pub fn version_of<'t>(&self, tag: &'t str) -> Option<&'t str> {
         let version = |takes_optional: bool| {
             let rest = strip_start(tag, &self.before, takes_optional)?;
@@ -44,12 +45,12 @@ impl TagPattern {
 }
 
 impl TagPattern {
-    /// Tags in which this pattern finds `version`: with all characters that may be there, with
+    /// Generates tags in which this pattern finds `version`: with all optional characters, with
     /// none, and with each one alone.
     pub(super) fn tags_of(&self, version: &str) -> Vec<String> {
         let all = || self.before.iter().chain(&self.after);
         let optional = all().filter(|piece| piece.is_optional).count();
-        // Which of the optional characters are there.
+        // Each choice says which optional characters are present.
         let mut choices = vec![vec![true; optional], vec![false; optional]];
         let alone = |one: usize| (0..optional).map(|other| other == one).collect();
         choices.extend((0..optional.min(MAX_ALONE)).map(alone));

@@ -1,4 +1,4 @@
-//! `range`: which versions are followed.
+//! `range` limits the versions that are followed.
 
 use std::str::FromStr;
 
@@ -9,11 +9,10 @@ use super::{InvalidRule, MAX_RULE, Version, text_rule};
 const WHAT: &str = "a range of versions";
 const OPERATORS: [char; 5] = ['=', '<', '>', '~', '^'];
 
-/// A range of semantic versions: comparators `=`, `<`, `<=`, `>`, `>=`, `~`, `^` and the wildcards
-/// `*`, `x`, `X`; those that must hold together are joined by blanks or commas, alternatives by
-/// `||`.
+/// A range of semantic versions, with the comparators `=`, `<`, `<=`, `>`, `>=`, `~` and `^` and
+/// the wildcards `*`, `x` and `X`. Spaces and commas mean "and", and `||` means "or".
 ///
-/// A bare `1.2.3` is refused: some tools read it as `=1.2.3`, others as `^1.2.3`.
+/// A bare `1.2.3` is rejected, because some tools read it as `=1.2.3` and others as `^1.2.3`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Range {
     text: String,
@@ -41,7 +40,8 @@ fn names_suffix_of(comparator: &Comparator, version: &semver::Version) -> bool {
         && comparator.patch == Some(version.patch)
 }
 
-/// `>=2026.09.5-rc10` as `>=2026.9.5-rc.10`, which semver reads and orders as Belay does.
+/// Rewrites `>=2026.09.5-rc10` as `>=2026.9.5-rc.10`, which semver can parse and orders as Belay
+/// does.
 fn normalized(comparator: &str) -> String {
     let (numbers, rest) =
         comparator.split_at(comparator.find(['-', '+']).unwrap_or(comparator.len()));

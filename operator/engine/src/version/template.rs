@@ -1,4 +1,4 @@
-//! `tag-template`: which image tag belongs to a release.
+//! `tag-template` derives the image tag from a release.
 
 use std::{collections::BTreeSet, str::FromStr};
 
@@ -6,12 +6,13 @@ use super::{InvalidRule, MAX_RULE, TagParts, TagPattern, text_rule};
 use crate::image::is_tag;
 
 const WHAT: &str = "a tag template";
-/// The most release tags that one image tag is traced back to.
+/// Limit on the release tags that one image tag is traced back to.
 const MAX_POSSIBLE: usize = 4;
-/// The length that Git and most build pipelines abbreviate a commit to.
+/// The length of an abbreviated commit in Git and most build pipelines.
 const SHORT_COMMIT: usize = 7;
 
-/// A template of image tags: `{version}`, `{tag}-alpine`. A `+` becomes `_`, which image tags allow.
+/// A template for image tags, such as `{version}` or `{tag}-alpine`. `+` is not valid in an image
+/// tag and becomes `_`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagTemplate {
     text: String,
@@ -26,14 +27,14 @@ enum Piece {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Placeholder {
-    /// What the pattern found in the release's tag.
+    /// The version that the pattern found in the release's tag.
     Version,
     Tag,
     /// The version up to its `+`.
     Release,
-    /// The version with `-` for `+`.
+    /// The version with `-` instead of `+`.
     Dashed,
-    /// The version without any suffix of a build, such as `-r10` or `-lts`.
+    /// The version without a build suffix such as `-r10` or `-lts`.
     Base,
     Commit,
     ShortCommit,
@@ -62,7 +63,7 @@ impl Placeholder {
         }
     }
 
-    /// Its text in an image tag; `None` if it needs a commit that is not known.
+    /// Returns the replacement text, or `None` if it needs an unknown commit.
     pub(crate) fn value(self, tag: &str, version: &str, commit: Option<&str>) -> Option<String> {
         let release = version.split_once('+').map_or(version, |(release, _)| release);
         let value = match self {
@@ -80,7 +81,7 @@ impl Placeholder {
         Some(value.replace('+', "_"))
     }
 
-    /// `text` with the `+` that this placeholder may have replaced.
+    /// Restores the `+` that this placeholder may have replaced in `text`.
     fn with_plus(self, text: &str) -> String {
         let parts = if self == Self::Dashed { text.rsplit_once('-') } else { text.split_once('_') };
         parts.map_or_else(|| text.to_owned(), |(release, build)| format!("{release}+{build}"))
@@ -92,7 +93,8 @@ impl Placeholder {
 }
 
 impl TagTemplate {
-    /// The image tag of a release; `None` if that is not a valid one, or needs an unknown commit.
+    /// Renders a release's image tag. Returns `None` if the tag is invalid or needs an unknown
+    /// commit.
     pub fn render(&self, tag: &str, version: &str, commit: Option<&str>) -> Option<String> {
         let mut out = String::new();
         for piece in &self.pieces {
@@ -107,13 +109,12 @@ impl TagTemplate {
         is_tag(&out).then_some(out)
     }
 
-    /// Whether it has `{commit}` or `{short-commit}`.
+    /// Whether the template uses `{commit}` or `{short-commit}`.
     pub fn needs_commit(&self) -> bool {
         self.pieces.iter().any(|piece| matches!(piece, Piece::Placeholder(one) if one.is_commit()))
     }
 
-    /// The version that `image_tag` was made of, as far as the template can be read backwards:
-    /// where it holds one thing in braces. Without a guess, `None`.
+    /// Recovers the version from an image tag. This works only for a template with one placeholder.
     pub fn version_in(&self, image_tag: &str, pattern: &TagPattern) -> Option<String> {
         let (piece, middle) = self.middle(image_tag)?;
         let middle = piece.with_plus(middle);
@@ -124,7 +125,7 @@ impl TagTemplate {
         (!version.is_empty()).then_some(version)
     }
 
-    /// The only thing in braces, and what stands in its place in `image_tag`.
+    /// Returns the template's only placeholder, and the part of `image_tag` that it matches.
     fn middle<'t>(&self, image_tag: &'t str) -> Option<(Placeholder, &'t str)> {
         let mut texts = (String::new(), String::new());
         let mut found = None;
@@ -142,8 +143,8 @@ impl TagTemplate {
     }
 }
 
-/// Release tags that could have made `image_tag`: of `1.2.3` by default `1.2.3` and `v1.2.3`. At
-/// most four; none where the template cannot be read backwards.
+/// Returns up to four release tags that could have produced `image_tag`. With the defaults, `1.2.3`
+/// gives `1.2.3` and `v1.2.3`. The result is empty if the template cannot be reversed.
 pub fn possible_tags(
     image_tag: &str,
     pattern: &TagPattern,
@@ -209,7 +210,7 @@ impl FromStr for TagTemplate {
             return Err(invalid("it must contain a placeholder such as {version} or {tag}"));
         }
         let template = Self { text: text.to_owned(), pieces };
-        // If the simplest release gives no valid tag, the literal text is at fault.
+        // If even the simplest release gives an invalid tag, the literal text is wrong.
         if template.render("1", "1", Some(&"0".repeat(40))).is_none() {
             return Err(invalid(
                 "an image tag is at most 128 letters, digits, '_', '.' and '-', and begins with \
