@@ -127,6 +127,11 @@ analysis:
   # The instance id of the Argo Rollouts controller, if it was started with one.
   instanceID: ""
 
+migrations:
+  # Runs the Job that a workload names in the annotation `before`, once for each release. It lets the operator create Jobs
+  # in the namespaces that it follows.
+  enabled: false
+
 argocd:
   # Address of the Argo CD that carries out Rollbacks with the driver argocd. Empty: they are rejected.
   url: ""

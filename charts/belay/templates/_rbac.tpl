@@ -37,6 +37,15 @@ that somebody deleted.
   resources: [analysistemplates]
   verbs: [list]
 {{- end }}
+{{- if (.Values.migrations).enabled }}
+# A migration's Job is created suspended from a CronJob, and a patch starts it. It is deleted with its Release.
+- apiGroups: [batch]
+  resources: [cronjobs]
+  verbs: [get]
+- apiGroups: [batch]
+  resources: [jobs]
+  verbs: [get, create, patch]
+{{- end }}
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]

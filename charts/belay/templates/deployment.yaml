@@ -124,6 +124,9 @@ spec:
         {{- with (.Values.analysis).instanceID }}
         - {{ printf "--analysis-instance-id=%s" . | quote }}
         {{- end }}
+        {{- if (.Values.migrations).enabled }}
+        - --migrations
+        {{- end }}
         {{- with $argocd.url }}
         {{- $_ := required "argocd.url needs argocd.tokenSecret.name" $argocd.tokenSecret.name }}
         - {{ printf "--argocd-url=%s" . | quote }}

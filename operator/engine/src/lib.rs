@@ -14,6 +14,7 @@ pub mod block;
 pub mod driver;
 pub mod image;
 pub mod judge;
+pub mod migration;
 pub mod neighbours;
 pub mod observed;
 pub mod pause;

@@ -26,6 +26,9 @@ pub struct Settings {
     pub scaled_objects: bool,
     /// Whether targets may set `image-check: skip`.
     pub image_check_skip: bool,
+    /// Whether the Jobs of migrations may be created.
+    #[serde(default)]
+    pub migrations: bool,
     /// For how long after becoming healthy a Release that Helm takes back counts as rolled back.
     pub revert_window: Duration,
     /// How many rollouts may be under way at once.
@@ -93,6 +96,7 @@ impl Default for Settings {
             pause_marks: Vec::new(),
             scaled_objects: false,
             image_check_skip: false,
+            migrations: false,
             revert_window: Duration::from_secs(3600),
             max_concurrent_rollouts: 10,
             windows: Windows::default(),

@@ -2,7 +2,8 @@
 //!
 //! It needs no Node object: pods that name its node in `spec.nodeName` are its own. What an image's
 //! name decides ([`Fate`]) holds here too; only *when* is in the test's hand, if it asks for that.
-//! It never runs a container. A pod of a Job ends when the test calls [`Kubelet::complete`].
+//! It never runs a container. A pod of a Job ends when the test calls [`Kubelet::complete`]. Only
+//! the pod of a migration ends by itself: with exit code 1 if one of its images has a bad fate.
 //!
 //! The annotations `testbed/start` and `testbed/stop` of a pod, for example `4s`, make it slow.
 //!
@@ -260,6 +261,12 @@ fn key(pod: &Pod) -> String {
     format!("{}/{}", pod.namespace().unwrap_or_default(), pod.name_any())
 }
 
+fn migration_exit(pod: &Pod) -> Option<i32> {
+    pod.labels().get("job-name").filter(|job| job.contains("-migrate-"))?;
+    let mut images = pod.spec.as_ref()?.containers.iter().filter_map(|one| one.image.as_deref());
+    Some(i32::from(images.any(|image| Fate::of_image(image) != Fate::Ready)))
+}
+
 async fn serve(
     access: &Access,
     whose: &Whose,
@@ -352,7 +359,7 @@ impl Shared {
             let told = match (inner.told.get(key), inner.pace) {
                 _ if pod.metadata.deletion_timestamp.is_some() => None,
                 (Some(told), _) => Some(*told),
-                (None, Pace::AtOnce) => Some(Told::Go),
+                (None, Pace::AtOnce) => Some(migration_exit(pod).map_or(Told::Go, Told::Exit)),
                 (None, Pace::WhenTold) => continue,
             };
             let uid = pod.metadata.uid.as_deref().unwrap_or_default();

@@ -156,6 +156,19 @@ pub struct Run {
     )]
     pub allow_image_check_skip: bool,
 
+    /// Run the migrations that workloads name in the annotation before; needs get on CronJobs, and
+    /// get, create and patch on Jobs
+    #[arg(
+        long,
+        value_name = "true|false",
+        default_value_t = false,
+        default_missing_value = "true",
+        num_args = 0..=1,
+        action = ArgAction::Set,
+        env = "BELAY_MIGRATIONS"
+    )]
+    pub migrations: bool,
+
     /// Use the pull secrets of pods and ServiceAccounts for image checks; needs get on Secrets and
     /// ServiceAccounts
     #[arg(

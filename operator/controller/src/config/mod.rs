@@ -117,6 +117,7 @@ impl Config {
             scaled_objects: true,
             pause_marks: run.migrate_pause_mark.clone(),
             image_check_skip: run.allow_image_check_skip,
+            migrations: run.migrations,
             revert_window: run.revert_window,
             max_concurrent_rollouts: run.max_concurrent_rollouts,
             ..Settings::default()

@@ -26,7 +26,7 @@ fn the_instance_is_the_lease() {
 fn decisions_get_what_the_options_say() {
     let words = "--field-manager roller --migrate-from-field-manager older --revert-window 0s \
                  --migrate-pause-mark old.example/paused-by,old.example/at \
-                 --max-concurrent-rollouts 50 --allow-image-check-skip";
+                 --max-concurrent-rollouts 50 --allow-image-check-skip --migrations";
     let engine = config(words).unwrap().engine;
     let expected = Settings {
         field_manager: "roller".to_owned(),
@@ -36,6 +36,7 @@ fn decisions_get_what_the_options_say() {
         scaled_objects: true,
         pause_marks: vec!["old.example/paused-by".to_owned(), "old.example/at".to_owned()],
         image_check_skip: true,
+        migrations: true,
         ..Settings::default()
     };
     assert_eq!(engine, expected);

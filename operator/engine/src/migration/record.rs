@@ -1,0 +1,61 @@
+//! The annotation `migration` of a Release. This is a stored format.
+
+use belay_api::{
+    AnnotationPrefix, Release, annotations::MigrationAnnotation, names::is_dns1123_subdomain,
+};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+const MAX_LENGTH: usize = 16 * 1024;
+
+/// The latest attempt of a Release's migration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Record {
+    pub job: String,
+    /// Tells the Job from a later one of the same name.
+    pub uid: String,
+    /// Starts at 1, and rises only when a person allows a failed release once more.
+    pub attempt: u32,
+    /// When the outcome last changed.
+    pub since: Timestamp,
+    pub outcome: Outcome,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Outcome {
+    Running,
+    Succeeded,
+    /// Names the Job and its error.
+    Failed(String),
+}
+
+impl Record {
+    /// `None` if the migration never began. A damaged annotation is an error, because the migration
+    /// may have run.
+    pub fn of(release: &Release, prefix: &AnnotationPrefix) -> Option<Result<Self, String>> {
+        let key = prefix.key(MigrationAnnotation::Migration);
+        let text = release.metadata.annotations.as_ref()?.get(&key)?;
+        let record = Some(text)
+            .filter(|text| text.len() <= MAX_LENGTH)
+            .and_then(|text| serde_json::from_str::<Self>(text).ok())
+            .filter(|record| is_dns1123_subdomain(&record.job));
+        let name = release.metadata.name.as_deref().unwrap_or_default();
+        Some(record.ok_or_else(|| {
+            format!(
+                "the annotation {key} of the Release {name} cannot be read; remove it to let the \
+                 migration run"
+            )
+        }))
+    }
+
+    pub fn to_annotation(&self) -> String {
+        // A struct of strings and numbers always has a JSON form.
+        serde_json::to_string(self).unwrap_or_default()
+    }
+}
+
+/// Whether the migration of this Release has succeeded.
+pub fn has_succeeded(release: &Release, prefix: &AnnotationPrefix) -> bool {
+    matches!(Record::of(release, prefix), Some(Ok(Record { outcome: Outcome::Succeeded, .. })))
+}
