@@ -19,7 +19,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 35] = [
+pub const FIGURES: [Figure; 37] = [
     // 1,000 look-ups on a Deployment with 20 managers of 300 fields.
     Figure {
         name: "ownership/lookup",
@@ -111,6 +111,17 @@ pub const FIGURES: [Figure; 35] = [
         name: "operator/automation-memory",
         at_most: 10.0,
         measure: Measure::Mebibytes(operator::automation_memory),
+    },
+    // 1,000 targets in groups of five at rest, against the same targets without groups.
+    Figure {
+        name: "operator/groups-memory",
+        at_most: 5.0,
+        measure: Measure::Mebibytes(operator::groups_memory),
+    },
+    Figure {
+        name: "operator/groups-writes",
+        at_most: 0.0,
+        measure: Measure::Count(operator::groups_writes),
     },
     // CPU time with one target against a bare program that does one TLS GET.
     Figure {

@@ -2,6 +2,7 @@
 
 mod automation;
 mod counts;
+mod groups;
 mod history;
 mod moves;
 mod pauses;
@@ -10,6 +11,7 @@ mod scene;
 
 pub use self::{
     automation::automation_memory,
+    groups::{groups_memory, groups_writes},
     moves::{fifty_at_once, publish_to_patched, pull_error_to_reverted, webhook_to_patched},
     pauses::{pause_adds, scaled_objects_memory},
     rest::{
