@@ -18,28 +18,28 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: What it is deployed to
+    - description: The target that the Release belongs to
       jsonPath: .config.targetName
       name: Target
       type: string
-    - description: Whether the workload's template names it
+    - description: Whether the workload's pod template uses the Release
       jsonPath: .status.conditions[?(@.type=="Active")].status
       name: Active
       type: string
-    - description: How it was judged
+    - description: Whether the Release is healthy
       jsonPath: .status.conditions[?(@.type=="Healthy")].status
       name: Healthy
       type: string
-    - description: The summary in one word
+    - description: A one-word summary
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Ready
       type: string
-    - description: The image of its first container
+    - description: The first container's image
       jsonPath: .status.images[0].asked
       name: Image
       priority: 1
       type: string
-    - description: Since its last activation
+    - description: When the last activation started
       jsonPath: .status.activations[-1:].startTime
       name: Started
       type: date
@@ -49,18 +49,18 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: One thing that was, or is being, deployed.
+        description: One version of a target that is or was deployed.
         properties:
           config:
-            description: What is deployed. Immutable, except for the metadata of revisions.
+            description: The target and the revisions. Immutable, except for the metadata of revisions.
             properties:
               revisions:
                 description: One to ten deployed artifacts.
                 items:
-                  description: "One artifact of a Release: an image, a commit, a chart."
+                  description: One artifact of a Release, such as an image, a commit or a chart.
                   properties:
                     id:
-                      description: "Which one it is: a release tag as published, a commit, a digest, a chart version."
+                      description: "The artifact's version: a release tag, a commit, a digest or a chart version."
                       maxLength: 1024
                       minLength: 1
                       type: string
@@ -68,36 +68,34 @@ spec:
                       description: Descriptive metadata. Mutable.
                       properties:
                         author:
-                          description: Who made it.
+                          description: The revision's author.
                           maxLength: 512
                           type: string
                         branch:
-                          description: The branch it is from.
+                          description: The branch that the revision was built from.
                           maxLength: 512
                           type: string
                         message:
-                          description: Its commit message or title.
+                          description: The commit message or title.
                           maxLength: 8192
                           type: string
                         url:
-                          description: Where to read more.
+                          description: A link to more information.
                           maxLength: 2048
                           type: string
                       type: object
                     name:
-                      description: >-
-                        What it is called within the Release; `application` in those that the operator
-                        makes.
+                      description: The revision's name within the Release. The operator uses `application`.
                       maxLength: 253
                       minLength: 1
                       type: string
                     source:
-                      description: "Where it comes from: `owner/name` of a GitHub repository, an image repository, a URL."
+                      description: "Where the artifact comes from: a GitHub repository as `owner/name`, an image repository, or a URL."
                       maxLength: 2048
                       minLength: 1
                       type: string
                     type:
-                      description: "Its type: `github`, `git`, `container_image`, `helm_chart`, or any word."
+                      description: "The kind of artifact: `github`, `git`, `container_image`, `helm_chart`, or any other word."
                       maxLength: 63
                       minLength: 1
                       type: string
@@ -123,7 +121,7 @@ spec:
                     self.size() == oldSelf.size() && self.all(revision, oldSelf.exists(old,
                     old.name == revision.name))
               targetName:
-                description: "What it is deployed to: a DNS-1123 subdomain of at most 245 characters."
+                description: "The target that the Release is deployed to: a DNS-1123 subdomain of at most 245 characters."
                 maxLength: 245
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -132,20 +130,20 @@ spec:
                 - message: is immutable
                   rule: self == oldSelf
               workloadRef:
-                description: "The workload it is for. Informational: Belay's own driver acts only on a workload that carries its annotations."
+                description: "The workload that the Release is for. This is informational: the native driver only changes workloads that have Belay's annotations."
                 properties:
                   container:
-                    description: Its container, `NAME` or `init:NAME`.
+                    description: The container, as `NAME` or `init:NAME`.
                     maxLength: 68
                     pattern: ^(init:)?[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                     type: string
                   kind:
-                    description: Its kind, such as `Deployment`.
+                    description: The workload's kind, such as `Deployment`.
                     maxLength: 63
                     minLength: 1
                     type: string
                   name:
-                    description: Its name.
+                    description: The workload's name.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -168,36 +166,36 @@ spec:
             description: The observed state of a Release.
             properties:
               activations:
-                description: Each time it became active, oldest first.
+                description: The periods in which the Release was active, oldest first.
                 items:
-                  description: One time that a Release was active.
+                  description: One period in which a Release was active.
                   properties:
                     endTime:
-                      description: When it ceased to be active.
+                      description: When the Release stopped being active.
                       format: date-time
                       type: string
                     initiator:
-                      description: "Who made it active: a GitHub release, a user, a field manager."
+                      description: "Who or what activated the Release: a GitHub release, a user or a field manager."
                       maxLength: 512
                       minLength: 1
                       type: string
                     message:
                       description: >-
-                        A human-readable reason; `ChangedBy:MANAGER` where another manager changed the
-                        image.
+                        A human-readable reason, or `ChangedBy:MANAGER` if another field manager
+                        changed the image.
                       maxLength: 1024
                       type: string
                     ordinal:
-                      description: Counts the activations of this Release from 1.
+                      description: The activation's number within this Release, starting at 1.
                       format: int64
                       minimum: 1.0
                       type: integer
                     startTime:
-                      description: When it became active.
+                      description: When the Release became active.
                       format: date-time
                       type: string
                     verdict:
-                      description: How it was judged. Written once.
+                      description: The outcome of the activation. Set once.
                       enum:
                       - Healthy
                       - Failed
@@ -206,11 +204,11 @@ spec:
                       type: string
                     workload:
                       description: >-
-                        Which workload it was active on. Another one of the same target, or one that
-                        was recreated, begins an activation of its own.
+                        The workload that ran the Release. A different or recreated workload starts a
+                        new activation.
                       properties:
                         uid:
-                          description: Its uid.
+                          description: The workload's UID.
                           maxLength: 64
                           minLength: 1
                           type: string
@@ -235,33 +233,33 @@ spec:
                 items:
                   properties:
                     lastTransitionTime:
-                      description: When the status changed last.
+                      description: When the status last changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, in words for people.
+                      description: A human-readable explanation.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: The generation of the object that was looked at.
+                      description: The object's generation when the condition was set.
                       format: int64
                       minimum: 0.0
                       type: integer
                     reason:
-                      description: Why, in one word.
+                      description: A CamelCase reason for the status.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: True, False or Unknown.
                       enum:
                       - "True"
                       - "False"
                       - Unknown
                       type: string
                     type:
-                      description: The condition's name.
+                      description: The condition's type.
                       maxLength: 316
                       pattern: >-
                         ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -279,28 +277,28 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               images:
-                description: The images it stands for.
+                description: The image of each container.
                 items:
                   description: The image of one container.
                   properties:
                     asked:
-                      description: The image string that Belay asked for.
+                      description: The image that Belay applied.
                       maxLength: 1024
                       minLength: 1
                       type: string
                     container:
-                      description: "`NAME` or `init:NAME`."
+                      description: The container, as `NAME` or `init:NAME`.
                       maxLength: 68
                       minLength: 1
                       pattern: ^(init:)?[a-z0-9]([-a-z0-9]*[a-z0-9])?$
                       type: string
                     digest:
-                      description: The digest that the registry gave for it.
+                      description: The image's digest, according to the registry.
                       maxLength: 256
                       pattern: ^[a-z0-9]+([+._-][a-z0-9]+)*:[0-9a-fA-F]{32,128}$
                       type: string
                     stored:
-                      description: The image string in the API server's answer, which admission may have changed.
+                      description: The image that the API server stored, which admission control may have changed.
                       maxLength: 1024
                       minLength: 1
                       type: string
@@ -314,19 +312,19 @@ spec:
                 - container
                 x-kubernetes-list-type: map
               previousRelease:
-                description: The Release that was active when this one became active first. Written once.
+                description: The Release that was active before this one's first activation. Set once.
                 properties:
                   releaseRef:
-                    description: Which one.
+                    description: The previous Release.
                     properties:
                       name:
-                        description: Its name.
+                        description: The Release's name.
                         maxLength: 253
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                         type: string
                       target:
-                        description: Its targetName.
+                        description: The Release's `targetName`.
                         maxLength: 245
                         minLength: 1
                         pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -336,7 +334,7 @@ spec:
                     - target
                     type: object
                   transitionTime:
-                    description: When the change came.
+                    description: When it was replaced.
                     format: date-time
                     type: string
                 required:
@@ -344,10 +342,10 @@ spec:
                 - transitionTime
                 type: object
               progress:
-                description: How far its current activation has come.
+                description: The progress of the current activation's rollout.
                 properties:
                   available:
-                    description: The most available new pods seen.
+                    description: The highest number of available new pods so far.
                     format: int32
                     minimum: 0.0
                     type: integer
@@ -366,42 +364,42 @@ spec:
                     format: date-time
                     type: string
                   lastProgressTime:
-                    description: When the rollout last made progress; the deadline counts from here.
+                    description: When the rollout last made progress. The deadline counts from this time.
                     format: date-time
                     type: string
                   old:
-                    description: The fewest old pods seen.
+                    description: The lowest number of old pods so far.
                     format: int32
                     minimum: 0.0
                     type: integer
                   succeededTime:
                     description: >-
-                      When the rollout first succeeded; an unstable bake ends at a fixed time after
-                      it. For a Release from a pipeline, when its deployment ended.
+                      When the rollout first succeeded. An unstable bake fails at a fixed time after
+                      this. For a Release from a pipeline, this is when its deployment ended.
                     format: date-time
                     type: string
                   updated:
-                    description: The most new pods seen.
+                    description: The highest number of new pods so far.
                     format: int32
                     minimum: 0.0
                     type: integer
                   wanted:
                     description: >-
-                      How many replicas were wanted when the rollout began, or when a workload
-                      without replicas got its first ones.
+                      The desired replicas when the rollout began, or when the workload first scaled
+                      up from zero.
                     format: int32
                     minimum: 1.0
                     type: integer
                 type: object
               repositoryID:
-                description: GitHub's numeric id of the repository, which survives a rename.
+                description: GitHub's numeric ID of the repository, which survives a rename.
                 format: int64
                 minimum: 1.0
                 type: integer
               signature:
                 description: >-
-                  Ten hex digits of SHA-256 over target and revisions; the first seven end the
-                  name.
+                  The first ten hex digits of the SHA-256 of the target and revisions. The
+                  Release's name ends with the first seven.
                 maxLength: 10
                 pattern: ^[0-9a-f]{10}$
                 type: string

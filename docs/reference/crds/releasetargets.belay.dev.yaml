@@ -18,27 +18,27 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: The summary in one word
+    - description: A one-word summary
       jsonPath: .status.conditions[?(@.type=="Ready")].reason
       name: Status
       type: string
-    - description: The tag that runs
+    - description: The running tag
       jsonPath: .status.current.tag
       name: Current
       type: string
-    - description: The tag that should run
+    - description: The desired tag
       jsonPath: .status.wanted.tag
       name: Wanted
       type: string
-    - description: Why nothing moves
+    - description: Why updates have stopped
       jsonPath: .status.conditions[?(@.type=="Stalled")].reason
       name: Reason
       type: string
-    - description: What Belay does
+    - description: What Belay is doing
       jsonPath: .status.conditions[?(@.type=="Progressing")].reason
       name: Doing
       type: string
-    - description: What a person holds it at
+    - description: The value of the hold annotation
       jsonPath: .status.hold
       name: Hold
       type: string
@@ -52,7 +52,7 @@ spec:
       name: Workload
       priority: 1
       type: string
-    - description: Why, in words
+    - description: A human-readable summary
       jsonPath: .status.conditions[?(@.type=="Ready")].message
       name: Message
       priority: 1
@@ -63,7 +63,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: The status of one workload that Belay follows, under the name of its target.
+        description: The status of one workload that Belay follows. It is named after the target.
         properties:
           status:
             description: The observed state of a target.
@@ -75,18 +75,18 @@ spec:
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                 type: string
               annotationPrefix:
-                description: The prefix of the annotations that are read.
+                description: The annotation prefix that this operator reads.
                 maxLength: 253
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                 type: string
               blocked:
-                description: Which versions are refused, and why.
+                description: The versions that Belay refuses to deploy, and why.
                 items:
-                  description: "Versions that are refused: every candidate above `to`, up to `from`."
+                  description: "A range of blocked versions: those above `to`, up to and including `from`."
                   properties:
                     count:
-                      description: How often `from` was left.
+                      description: How many times `from` has failed or been rolled back.
                       format: int32
                       minimum: 1.0
                       type: integer
@@ -96,7 +96,7 @@ spec:
                       minLength: 1
                       type: string
                     reason:
-                      description: Why.
+                      description: Why the versions are blocked.
                       enum:
                       - RolledBack
                       - RolloutFailed
@@ -109,12 +109,14 @@ spec:
                       - NotBlocked
                       type: string
                     to:
-                      description: The tag rolled back to, which is not blocked; absent if only `from` is blocked.
+                      description: >-
+                        The tag that was rolled back to, which is not blocked. Absent if only `from` is
+                        blocked.
                       maxLength: 512
                       minLength: 1
                       type: string
                     until:
-                      description: When it expires.
+                      description: When a temporary block expires.
                       format: date-time
                       type: string
                   required:
@@ -127,10 +129,10 @@ spec:
               candidates:
                 description: GitHub releases that might become the next Release, best first.
                 items:
-                  description: A GitHub release, and what keeps it from becoming the next Release.
+                  description: A candidate for the next Release, and the gate that holds it back.
                   properties:
                     gate:
-                      description: What keeps it back; absent if nothing does.
+                      description: Why the candidate is not deployed. Absent if it is eligible.
                       enum:
                       - Draft
                       - Prerelease
@@ -158,11 +160,11 @@ spec:
                       maxLength: 1024
                       type: string
                     since:
-                      description: Since when the gate is this one.
+                      description: When this gate began to apply.
                       format: date-time
                       type: string
                     tag:
-                      description: Its tag as published.
+                      description: The tag as published.
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -179,33 +181,33 @@ spec:
                 items:
                   properties:
                     lastTransitionTime:
-                      description: When the status changed last.
+                      description: When the status last changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, in words for people.
+                      description: A human-readable explanation.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: The generation of the object that was looked at.
+                      description: The object's generation when the condition was set.
                       format: int64
                       minimum: 0.0
                       type: integer
                     reason:
-                      description: Why, in one word.
+                      description: A CamelCase reason for the status.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: True, False or Unknown.
                       enum:
                       - "True"
                       - "False"
                       - Unknown
                       type: string
                     type:
-                      description: The condition's name.
+                      description: The condition's type.
                       maxLength: 316
                       pattern: >-
                         ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -223,7 +225,7 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               containers:
-                description: Its followed containers, each `NAME` or `init:NAME`.
+                description: The followed containers, each as `NAME` or `init:NAME`.
                 items:
                   maxLength: 68
                   minLength: 1
@@ -233,26 +235,26 @@ spec:
                 type: array
                 x-kubernetes-list-type: set
               current:
-                description: What runs.
+                description: The image that is running.
                 properties:
                   digest:
-                    description: Its digest, where that is known.
+                    description: The image's digest, if known.
                     maxLength: 256
                     pattern: ^[a-z0-9]+([+._-][a-z0-9]+)*:[0-9a-fA-F]{32,128}$
                     type: string
                   image:
-                    description: The image string of the first followed container.
+                    description: The image of the first followed container.
                     maxLength: 1024
                     minLength: 1
                     type: string
                   release:
-                    description: The name of the Release it belongs to.
+                    description: The name of the image's Release.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   tag:
-                    description: The tag in it.
+                    description: The image's tag.
                     maxLength: 512
                     minLength: 1
                     type: string
@@ -261,14 +263,14 @@ spec:
                 description: The state of GitHub's rate limit.
                 properties:
                   budget:
-                    description: What is left of the rate limit.
+                    description: How much of the rate limit remains.
                     enum:
                     - ok
                     - low
                     - exhausted
                     type: string
                   resetTime:
-                    description: When the rate limit resets; set only if it is exhausted.
+                    description: When the rate limit resets. Set only while it is exhausted.
                     format: date-time
                     type: string
                 required:
@@ -279,32 +281,34 @@ spec:
                   message: is there only while the budget is exhausted
                   rule: "!has(self.resetTime) || self.budget == 'exhausted'"
               hold:
-                description: "What a person holds it at: `true` or a tag."
+                description: "The value of the `hold` annotation: `true` or a tag."
                 maxLength: 512
                 minLength: 1
                 type: string
               instance:
-                description: "The operator that follows it: namespace and name of its Lease, `NAMESPACE/NAME`."
+                description: >-
+                  The operator that follows the target, identified by its Lease as
+                  `NAMESPACE/NAME`.
                 maxLength: 317
                 pattern: >-
                   ^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                 type: string
               pause:
-                description: The pause that Belay claims.
+                description: Belay's current pause of a ScaledObject.
                 properties:
                   expires:
-                    description: When the claim expires.
+                    description: When the pause expires.
                     format: date-time
                     type: string
                   mode:
-                    description: How it is paused.
+                    description: How the ScaledObject is paused.
                     enum:
                     - scale-in
                     - full
                     - none
                     type: string
                   release:
-                    description: The name of the Release it is paused for.
+                    description: The Release that is rolled out during the pause.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -324,19 +328,19 @@ spec:
               reverts:
                 description: Recent reverts of the image by other field managers.
                 items:
-                  description: Another manager put its image back.
+                  description: A revert of the image by another field manager.
                   properties:
                     manager:
-                      description: Its field manager.
+                      description: The field manager that reverted the image.
                       maxLength: 128
                       minLength: 1
                       type: string
                     time:
-                      description: When that was seen.
+                      description: When Belay noticed the revert.
                       format: date-time
                       type: string
                     value:
-                      description: The image string it wrote.
+                      description: The image that it set.
                       maxLength: 1024
                       minLength: 1
                       type: string
@@ -349,10 +353,10 @@ spec:
                 type: array
                 x-kubernetes-list-type: atomic
               waiting:
-                description: The deadline, back-off or limit that is waited for.
+                description: The deadline, backoff or limit that Belay is waiting for.
                 properties:
                   reason:
-                    description: A deadline, a back-off or a limit; never the ordinary poll.
+                    description: A deadline, a backoff or a limit. Ordinary polling is not reported.
                     enum:
                     - Deadline
                     - Bake
@@ -371,17 +375,17 @@ spec:
                     - ApiBackoff
                     type: string
                   until:
-                    description: When it ends, if that is known.
+                    description: When the wait ends, if known.
                     format: date-time
                     type: string
                 required:
                 - reason
                 type: object
               wanted:
-                description: What should run.
+                description: The image that should be running.
                 properties:
                   image:
-                    description: The image string.
+                    description: The image reference.
                     maxLength: 1024
                     minLength: 1
                     type: string
@@ -392,36 +396,36 @@ spec:
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   since:
-                    description: Since when it should run.
+                    description: When Belay selected this image.
                     format: date-time
                     type: string
                   tag:
-                    description: The tag in it.
+                    description: The image's tag.
                     maxLength: 512
                     minLength: 1
                     type: string
                 type: object
               workload:
-                description: The workload.
+                description: The workload that Belay follows.
                 properties:
                   apiVersion:
-                    description: Such as `apps/v1`.
+                    description: The workload's API version, such as `apps/v1`.
                     maxLength: 253
                     minLength: 1
                     type: string
                   kind:
-                    description: Such as `Deployment`.
+                    description: The workload's kind, such as `Deployment`.
                     maxLength: 63
                     minLength: 1
                     type: string
                   name:
-                    description: Its name.
+                    description: The workload's name.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   uid:
-                    description: Its uid, which tells it from a later one of the same name.
+                    description: The workload's UID, which distinguishes it from a recreated one.
                     maxLength: 63
                     minLength: 1
                     type: string

@@ -1,5 +1,5 @@
-//! Annotation keys under any prefix, and the closed sets of values among them. Reading values is
-//! the engine's.
+//! Annotation keys under a configurable prefix, and the enumerated values of some annotations. The
+//! engine parses the values.
 
 use std::{fmt, str::FromStr};
 
@@ -11,17 +11,17 @@ use crate::{
     values::{NamedValue, named_values},
 };
 
-/// The prefix unless configuration says otherwise.
+/// The default annotation prefix.
 pub const DEFAULT_PREFIX: &str = "belay.dev";
 
-/// Domains whose keys belong to Kubernetes itself.
+/// Domains that are reserved for Kubernetes.
 const RESERVED_DOMAINS: [&str; 2] = ["kubernetes.io", "k8s.io"];
 
 /// The prefix of all annotation keys: a DNS-1123 subdomain, such as `belay.dev`, without the slash.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct AnnotationPrefix(String);
 
-/// A prefix that was refused.
+/// An invalid annotation prefix.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("use {text:?} as annotation prefix: {problem}")]
 pub struct InvalidPrefix {
@@ -35,13 +35,13 @@ impl AnnotationPrefix {
         &self.0
     }
 
-    /// The whole key of an annotation: `belay.dev/repo`.
+    /// Returns an annotation's full key, such as `belay.dev/repo`.
     pub fn key(&self, annotation: impl Annotation) -> String {
         format!("{}/{annotation}", self.0)
     }
 
-    /// What follows the prefix and slash in `key`; `None` for the keys of others. A name that is
-    /// none of the enums here is a misspelling or of a newer version.
+    /// Returns the name in `key`, or `None` if the key has another prefix. A name that matches none
+    /// of this module's enums is a typo, or comes from a newer version.
     pub fn strip<'a>(&self, key: &'a str) -> Option<&'a str> {
         key.strip_prefix(self.0.as_str())?.strip_prefix('/')
     }
@@ -89,7 +89,7 @@ impl<'de> Deserialize<'de> for AnnotationPrefix {
     }
 }
 
-/// A name that becomes a key with a prefix.
+/// An annotation's name, without the prefix.
 pub trait Annotation: NamedValue {}
 
 impl Annotation for TargetAnnotation {}
@@ -105,7 +105,7 @@ impl Annotation for MigrationAnnotation {}
 
 named_values! {
     "annotation of a workload";
-    /// What users write on a workload to have Belay follow it.
+    /// Annotations that users set on a workload to have Belay follow it.
     pub enum TargetAnnotation {
         /// The GitHub repository whose releases are followed, `owner/name`; one for each workload.
         Repo = "repo",
@@ -114,12 +114,12 @@ named_values! {
         /// The containers to update: a comma-separated list of `NAME` or `init:NAME`. All must use the
         /// same image repository, and are updated in one write.
         Container = "container",
-        /// The targetName under which Releases and Rollbacks are filed.
+        /// The `targetName` of the workload's Releases and Rollbacks.
         Target = "target",
         /// The KEDA ScaledObject to pause around a rollout.
         ScaledObject = "scaledobject",
-        /// Which release tags count, and which part of them is the version; `web/v{version}` in a
-        /// repository with several products.
+        /// Which release tags are considered, and where the version is in them. Use
+        /// `web/v{version}` in a repository with several products.
         TagPattern = "tag-pattern",
         /// The image tag of a release: `{version}`, or `{tag}` for the release's tag
         /// as it is. A `+` becomes `_`. `{dashed}` is the version with `-` for `+`, and `{release}` is
@@ -129,7 +129,7 @@ named_values! {
         /// A range of semantic versions; the highest release in it is followed. Without it, GitHub's
         /// latest release, unless that is a backport, too young or of another product.
         Range = "range",
-        /// `true`: with `range`, prereleases count too.
+        /// `true`: also consider prereleases in `range`.
         Prereleases = "prereleases",
         /// Minimum time since the release was published.
         MinAge = "min-age",
@@ -144,7 +144,7 @@ named_values! {
         Deadline = "deadline",
         /// How long the new pods must stay available before a Release counts as healthy.
         Bake = "bake",
-        /// What follows a failed rollout: `rollback` or `stop`.
+        /// What to do after a failed rollout: `rollback` or `stop`.
         OnFailure = "on-failure",
         /// `apply`, or `observe`: report the selected release without changing the workload.
         Mode = "mode",
@@ -152,7 +152,7 @@ named_values! {
         Hold = "hold",
         /// The tag of a blocked Release that may be tried once more.
         Allow = "allow",
-        /// Field managers, by exact name, whose images Belay replaces.
+        /// Field managers whose images Belay may overwrite, by exact name.
         TakeOver = "take-over",
         /// Takes over once: `MANAGER=VALUE` for an image, `instance=NAMESPACE/NAME` for a target of
         /// another operator.
@@ -160,21 +160,21 @@ named_values! {
     }
 }
 
-/// What holds where a workload does not have an annotation.
+/// The behaviour if a workload lacks an annotation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DefaultValue {
-    /// The workload is not followed without it.
+    /// The workload is not followed without the annotation.
     Required,
-    /// Nothing.
+    /// There is no default.
     Absent,
-    /// This value.
+    /// The default is this value.
     Value(&'static str),
-    /// What these words say.
+    /// The default is computed, as this text describes.
     Derived(&'static str),
 }
 
 impl TargetAnnotation {
-    /// What holds where it is absent. This is the only place that says so.
+    /// Returns the annotation's default. Defaults are defined only here.
     pub fn default_value(self) -> DefaultValue {
         use DefaultValue::{Absent, Derived, Required, Value};
         match self {
@@ -209,7 +209,7 @@ impl TargetAnnotation {
 
 named_values! {
     "annotation about rollouts";
-    /// What users write on a followed workload to change how its rollouts are judged.
+    /// Annotations that users set on a followed workload to change how its rollouts are judged.
     pub enum RolloutAnnotation {
         /// `true`: a missing image, a missing Secret or a crash loop fails the release after 30 seconds
         /// and blocks it for good, even while the old pods keep the workload available.
@@ -243,7 +243,8 @@ named_values! {
 
 named_values! {
     "annotation for backups";
-    /// What Belay writes on Releases and Rollbacks, because a restore drops `status`.
+    /// Annotations that Belay sets on Releases and Rollbacks, because restoring a backup drops
+    /// `status`.
     pub enum BackupAnnotation {
         /// A copy of the status. Belay reads it only if the object has no status.
         SavedStatus = "saved-status",
@@ -252,7 +253,7 @@ named_values! {
 
 named_values! {
     "annotation about work in progress";
-    /// What Belay writes on Releases and Rollbacks, so that a restart loses nothing.
+    /// Annotations that Belay sets on Releases and Rollbacks, so that work survives a restart.
     pub enum ProgressAnnotation {
         /// On a Release: the analysis templates that apply to its last activation, and their runs.
         Checks = "checks",
@@ -263,8 +264,8 @@ named_values! {
 
 named_values! {
     "annotation of a Release";
-    /// What CI and people write on a Release. The first four are mirrored into its status where no
-    /// workload that Belay follows has its target.
+    /// Annotations that pipelines and users set on a Release. If Belay follows no workload for its
+    /// target, the first four are copied to its status.
     pub enum ReleaseAnnotation {
         /// Exactly `true`: the Release is active.
         Active = "active",
@@ -283,7 +284,7 @@ named_values! {
 
 named_values! {
     "annotation of a Namespace";
-    /// What administrators write on a Namespace.
+    /// Annotations that administrators set on a Namespace.
     pub enum NamespaceAnnotation {
         /// How many Releases are kept for each target (30 unless set).
         ReleaseLimit = "release-limit",
@@ -292,7 +293,7 @@ named_values! {
 
 named_values! {
     "annotation of an Application";
-    /// What the owner of an Argo CD Application writes on it.
+    /// Annotations that the owner of an Argo CD Application sets on it.
     pub enum ApplicationAnnotation {
         /// `NAMESPACE/TARGET`: the Rollbacks of this target may change and sync the Application.
         MovedBy = "moved-by",
@@ -301,7 +302,7 @@ named_values! {
 
 named_values! {
     "annotation written by Belay";
-    /// What Belay alone writes.
+    /// Annotations that only Belay sets.
     pub enum OwnAnnotation {
         /// On a workload, in the same write as the image: the name of the Release that runs.
         Release = "release",
@@ -320,9 +321,9 @@ named_values! {
     "pause mode";
     /// How a ScaledObject is paused.
     pub enum PauseMode [default ScaleIn] {
-        /// Scaling in is held; scaling out works.
+        /// Scaling in is paused; scaling out still works.
         ScaleIn = "scale-in",
-        /// Neither direction works.
+        /// Scaling is paused in both directions.
         Full = "full",
         /// Nothing is paused.
         None = "none",
@@ -331,33 +332,33 @@ named_values! {
 
 named_values! {
     "answer to failure";
-    /// What follows a failed rollout.
+    /// What to do after a failed rollout.
     pub enum OnFailure [default Rollback] {
-        /// Go back to the last Release that was healthy.
+        /// Roll back to the last healthy Release.
         Rollback = "rollback",
-        /// Leave it as it is.
+        /// Leave the failed rollout in place.
         Stop = "stop",
     }
 }
 
 named_values! {
     "mode";
-    /// Whether Belay writes.
+    /// Whether Belay changes the workload.
     pub enum Mode [default Apply] {
-        /// Decide, report and write.
+        /// Select a release, report it and apply it.
         Apply = "apply",
-        /// Decide and report; write no workload.
+        /// Select a release and report it, but do not change the workload.
         Observe = "observe",
     }
 }
 
 named_values! {
     "image check";
-    /// Whether the registry is asked before an image is written.
+    /// Whether Belay checks the registry before it applies an image.
     pub enum ImageCheck [default Required] {
         /// The registry must have the image.
         Required = "required",
-        /// The registry is not asked.
+        /// The registry is not checked.
         Skip = "skip",
     }
 }

@@ -1,4 +1,4 @@
-//! Commands that several reasons name as their next step. `{t}` stands for the target.
+//! Commands that several reasons suggest as a next step. `{t}` stands for the target.
 
 pub(crate) const WHY: &str = "kubectl release why {t}";
 pub(crate) const STATUS: &str = "kubectl release status {t}";

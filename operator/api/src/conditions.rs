@@ -1,4 +1,4 @@
-//! Condition types, each tied to its reasons, and how a condition is made and kept.
+//! Condition types with their reasons, and helpers for building and reading conditions.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
@@ -17,11 +17,11 @@ named_values! {
     "condition status";
     /// The status of a condition.
     pub enum ConditionStatus {
-        /// It holds.
+        /// The condition is true.
         True = "True",
-        /// It does not hold.
+        /// The condition is false.
         False = "False",
-        /// Nobody knows.
+        /// The condition's status is not known.
         Unknown = "Unknown",
     }
 }
@@ -51,14 +51,14 @@ named_values! {
     }
 }
 
-/// The condition of a Release that says whether its last activation has its AnalysisRuns.
+/// The Release condition that says whether the last activation's AnalysisRuns were created.
 pub const ANALYSIS_STARTED: &str = "AnalysisStarted";
-/// The condition of a Release that sums up all those runs, with the `Analysis…` reasons of `Healthy`.
+/// The Release condition that summarizes those runs. It uses the `Analysis…` reasons of `Healthy`.
 pub const ANALYSIS_PASSED: &str = "AnalysisPassed";
-/// The condition of a failed Release that says why its containers never started, where the reason of
-/// `Healthy` does not say whose fault that was.
+/// The Release condition that explains why a failed Release's containers never started, if the
+/// reason of `Healthy` does not show whether the image or the environment was at fault.
 pub const CONTAINERS_STARTED: &str = "ContainersStarted";
-/// The condition of a Release that follows the workload's availability after the bake.
+/// The Release condition that tracks the workload's availability after the bake.
 pub const AVAILABLE: &str = "Available";
 
 named_values! {
@@ -85,29 +85,30 @@ named_values! {
 
 named_values! {
     "condition of a ReleaseTarget";
-    /// The conditions of a ReleaseTarget. Notes ([`Note`]) come beside them.
+    /// The conditions of a ReleaseTarget, apart from its notes ([`Note`]).
     pub enum TargetCondition {
         /// The summary: the desired version is running. Its reason is the STATUS of the target.
         Ready = "Ready",
         /// An update or a rollback is in progress.
         Progressing = "Progressing",
-        /// Updates have stopped until you act. Present only while true.
+        /// Updates have stopped. Most reasons need you to act; `Broken` and `BreakerOpen` can also
+        /// end by themselves. Present only while true.
         Stalled = "Stalled",
         /// The target is on hold. Present only while true.
         Held = "Held",
     }
 }
 
-/// A condition's type together with its reason, so that one `match` can cover an object's
-/// conditions whole.
+/// A condition's type and reason, so that one `match` can cover all conditions of an object.
 pub trait State: Copy + 'static {
     /// All pairs of type and reason, in the order of the reference.
     fn all() -> Vec<Self>;
 
-    /// The pair of these words.
+    /// Parses a condition's type and reason.
     ///
     /// # Errors
-    /// [`UnknownValue`], for the type or for the reason; other writers may use words of their own.
+    ///
+    /// Returns [`UnknownValue`] if either is unknown. Other controllers may use their own.
     fn parse(condition_type: &str, reason: &str) -> Result<Self, UnknownValue>;
 
     /// The condition's `type`.
@@ -116,7 +117,7 @@ pub trait State: Copy + 'static {
     /// The condition's `reason`.
     fn reason(self) -> &'static str;
 
-    /// The sentence about the reason.
+    /// The reason's description.
     fn describe(self) -> &'static str;
 
     /// The reason's [`NamedValue::next_steps`].
@@ -127,16 +128,17 @@ pub trait State: Copy + 'static {
     /// Whether the reason is one of [`NamedValue::RESERVED`].
     fn is_reserved(self) -> bool;
 
-    /// The pair that a condition holds.
+    /// Parses the type and reason of a condition.
     ///
     /// # Errors
-    /// As [`State::parse`].
+    ///
+    /// See [`State::parse`].
     fn of(condition: &Condition) -> Result<Self, UnknownValue> {
         Self::parse(&condition.type_, &condition.reason)
     }
 
-    /// A condition that changed its status at `now`, observed at `generation`. A message longer
-    /// than the API server takes is clipped. See [`carry_transition_times`].
+    /// Builds a condition whose transition time is `now`. The message is truncated to the API
+    /// server's limit. See also [`carry_transition_times`].
     fn condition(
         self,
         status: ConditionStatus,
@@ -239,7 +241,7 @@ states! {
 }
 
 states! {
-    /// Every condition of a ReleaseTarget with its reason, but for the notes.
+    /// Every condition of a ReleaseTarget with its reason, except the notes.
     pub enum TargetState of TargetCondition {
         Ready(TargetReadyReason),
         Progressing(ProgressingReason),
@@ -248,7 +250,7 @@ states! {
     }
 }
 
-/// Implements [`State`] for the reasons of a condition that is outside its object's enum.
+/// Implements [`State`] for the reasons of a condition that is not in its object's enum.
 macro_rules! reasons_of {
     ($type:ident, $reason:ident) => {
         impl State for $reason {
@@ -321,20 +323,20 @@ impl State for Note {
     }
 }
 
-/// The condition of a type. Types are unique in a list: the API server sees to it.
+/// Finds the condition of a type. The API server ensures that types are unique.
 pub fn find<'a>(conditions: &'a [Condition], condition_type: &str) -> Option<&'a Condition> {
     conditions.iter().find(|condition| condition.type_ == condition_type)
 }
 
-/// The status of a condition; `Unknown` where it is absent or has a word of its own.
+/// Returns a condition's status, or `Unknown` if the condition is absent or its status is invalid.
 pub fn status(conditions: &[Condition], condition_type: &str) -> ConditionStatus {
     find(conditions, condition_type)
         .and_then(|condition| parse(&condition.status).ok())
         .unwrap_or(ConditionStatus::Unknown)
 }
 
-/// Gives each condition of `new` the transition time it had in `old` if its status is still the
-/// same, so that an unchanged status stays equal to the one before.
+/// Copies the transition time from `old` to each condition in `new` whose status is unchanged, so
+/// that an unchanged status compares equal.
 pub fn carry_transition_times(new: &mut [Condition], old: &[Condition]) {
     for condition in new {
         if let Some(before) = find(old, &condition.type_)

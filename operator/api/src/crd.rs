@@ -1,4 +1,4 @@
-//! The four CRDs as objects.
+//! The four CustomResourceDefinitions.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ use crate::{
     target::ReleaseTarget,
 };
 
-/// The version of the CRDs' schemas, written as annotation `<prefix>/schema` on each of them. The
-/// operator does not write while a CRD in the cluster has none or a lower one; a number rather than
-/// a hash, because it must tell older from newer.
+/// The version of the CRD schemas, which each CRD carries in its `<prefix>/schema` annotation. The
+/// operator does not write while a CRD in the cluster has a lower version or none. This is a number
+/// rather than a hash, so that versions can be ordered.
 ///
-/// It rises with every release that changes what a CRD accepts, stores or prints.
+/// It increases with every release that changes what a CRD accepts, stores or prints.
 pub const SCHEMA_VERSION: u32 = 2;
 
-/// All CRDs, in the order in which the documentation names them.
+/// Returns all CRDs, in the documentation's order.
 pub fn all(prefix: &AnnotationPrefix) -> Vec<CustomResourceDefinition> {
     let mut crds =
         vec![Release::crd(), Rollback::crd(), AutomatedRollbackPolicy::crd(), ReleaseTarget::crd()];
@@ -31,8 +31,8 @@ pub fn all(prefix: &AnnotationPrefix) -> Vec<CustomResourceDefinition> {
     crds
 }
 
-/// The version of the schema of a CRD read from the API server; `None` if it has none that can be
-/// read, which counts as older.
+/// Returns the schema version of a CRD from the API server. `None` means missing or invalid, and
+/// counts as older.
 pub fn schema_version(crd: &CustomResourceDefinition, prefix: &AnnotationPrefix) -> Option<u32> {
     let annotations = crd.metadata.annotations.as_ref()?;
     annotations.get(&prefix.key(OwnAnnotation::Schema))?.parse().ok()
@@ -113,7 +113,7 @@ mod tests {
         });
     }
 
-    /// The API server refuses CEL rules over what has no bound, and etcd objects without one.
+    /// The API server rejects CEL rules over unbounded fields, and etcd rejects oversized objects.
     #[test]
     fn every_string_and_list_has_a_bound() {
         each_field(|path, schema| {
@@ -193,8 +193,8 @@ mod tests {
         }
     }
 
-    /// Fails whenever a CRD changes in more than its words. If a release with the present
-    /// [`SCHEMA_VERSION`] is out, raise it; then write the new start of the digest here.
+    /// Fails whenever a CRD changes in more than its descriptions. If the current
+    /// [`SCHEMA_VERSION`] has been released, increase it. Then update the digest here.
     #[test]
     fn a_changed_schema_needs_a_look_at_its_version() {
         let mut specs: Value = crds().into_iter().map(|crd| crd["spec"].clone()).collect();

@@ -7,15 +7,15 @@ use std::{
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// A length of time in whole seconds, written as hours, minutes and seconds in this order, each at
-/// most once: `90s`, `30m`, `1h30m`, `0s`.
+/// A duration in whole seconds, written as hours, minutes and seconds in that order, each at most
+/// once: `90s`, `30m`, `1h30m`, `0s`.
 ///
-/// It is a subset of what Go's `time.ParseDuration` and CEL's `duration()` read, so that a rule of
-/// a CRD can compare it. It prints in its shortest form: `90m` reads and prints as `1h30m`.
+/// The syntax is a subset of Go's `time.ParseDuration` and CEL's `duration()`, so CRD rules can
+/// compare durations. It displays in normalized form: `90m` becomes `1h30m`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Duration(u64);
 
-/// Text that is no [`Duration`].
+/// Text that is not a valid [`Duration`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("read {text:?} as a duration: expected hours, minutes and seconds such as 30m or 1h30m")]
 pub struct InvalidDuration {
@@ -23,17 +23,17 @@ pub struct InvalidDuration {
 }
 
 impl Duration {
-    /// The spelling, for a CRD: up to seven digits for each unit.
+    /// The pattern for CRDs, with up to seven digits per unit.
     pub(crate) const PATTERN: &str = "^([0-9]{1,7}h)?([0-9]{1,7}m)?([0-9]{1,7}s)?$";
     /// The longest text that [`Self::PATTERN`] matches.
     pub(crate) const MAX_LENGTH: usize = 24;
 
-    /// A duration of `seconds`.
+    /// Creates a duration from seconds.
     pub const fn from_secs(seconds: u64) -> Self {
         Self(seconds)
     }
 
-    /// The whole seconds.
+    /// Returns the duration in seconds.
     pub const fn as_secs(self) -> u64 {
         self.0
     }
@@ -79,7 +79,7 @@ impl FromStr for Duration {
             let (count, tail) = rest.split_at(digits);
             let mut tail = tail.chars();
             let unit = tail.next().ok_or_else(invalid)?;
-            // The iterator is shared: a unit that was passed cannot come again.
+            // All iterations share `units`, so a unit cannot repeat or come out of order.
             let (_, factor) = units.find(|(name, _)| *name == unit).ok_or_else(invalid)?;
             let count: u64 = count.parse().map_err(|_| invalid())?;
             seconds = seconds.saturating_add(count.saturating_mul(factor));

@@ -1,14 +1,14 @@
-//! What the operator tells by events on a workload. What somebody has to act on stands in a status too:
-//! events are for those who look at the workload alone, and can be lost.
+//! The events that the operator records on a workload. Events can be lost, so anything that needs
+//! action also appears in a status.
 //!
-//! A doc comment is the sentence that the reference prints.
+//! The doc comments of the variants appear in the reference.
 
 use crate::values::named_values;
 
 named_values! {
     "reason of an event";
-    /// Reasons of events, in the order in which a move meets them. A target that stalls is told of
-    /// under the reason of its condition [`Stalled`](crate::reasons::StalledReason) instead.
+    /// Event reasons, roughly in the order in which they occur during an update. A stalled target's
+    /// event uses the reason of its [`Stalled`](crate::reasons::StalledReason) condition instead.
     pub enum EventReason {
         /// This operator took the target over from the one named in the message.
         TakenOver = "TakenOver",
@@ -29,8 +29,8 @@ named_values! {
         UnexpectedOwnership = "UnexpectedOwnership",
         /// A Release became active; the message says by whom.
         Active = "Active",
-        /// The operator is not allowed to watch pods, so it lists them every 10 seconds while a rollout
-        /// is in progress.
+        /// The operator is not allowed to watch pods, so it lists them every 10 seconds during a
+        /// rollout. The target has the note `PodsListed`.
         PodsNotWatched = "PodsNotWatched",
         /// The pause of the ScaledObject was dropped.
         Resuming = "Resuming",
@@ -58,7 +58,7 @@ named_values! {
 }
 
 impl EventReason {
-    /// Whether the event is of type Warning, not Normal.
+    /// Whether the event's type is Warning rather than Normal.
     pub const fn is_warning(self) -> bool {
         match self {
             Self::TakenOver

@@ -1,4 +1,4 @@
-//! Why a candidate is not taken, and what a target waits for.
+//! Why a candidate is not deployed, and what a target waits for.
 
 use crate::{
     commands::{ALLOW, RESUME, ROLLBACK_TO_TAG, WATCH},
@@ -7,7 +7,8 @@ use crate::{
 
 named_values! {
     "gate";
-    /// What keeps a candidate from becoming the next Release. A candidate without a gate is free.
+    /// The reason why a candidate does not become the next Release. A candidate without a gate is
+    /// eligible.
     pub enum Gate {
         /// The release is a draft.
         Draft = "Draft" => ["publish the release on GitHub"],
@@ -64,8 +65,8 @@ named_values! {
 
 named_values! {
     "cause of waiting";
-    /// What a target waits for (`status.waiting.reason`): a deadline, a back-off or a limit, never
-    /// the ordinary poll.
+    /// What a target waits for (`status.waiting.reason`): a deadline, a backoff or a limit.
+    /// Ordinary polling is not reported.
     pub enum WaitReason {
         /// The rollout fails unless it has made progress.
         Deadline = "Deadline",
@@ -116,7 +117,7 @@ named_values! {
 
 named_values! {
     "verdict";
-    /// How an activation ended or was judged (`status.activations[].verdict`).
+    /// The outcome of an activation (`status.activations[].verdict`).
     pub enum Verdict {
         /// It was judged healthy.
         Healthy = "Healthy",

@@ -1,13 +1,12 @@
-//! What users of Belay write and read: the four kinds of the group `belay.dev`, every condition,
-//! reason and gate that may stand in them, annotation keys under any prefix, and the names that
-//! follow from what they name.
+//! Belay's API: the four kinds of the group `belay.dev`, their conditions, reasons and gates, the
+//! annotation keys, and the deterministic names of objects.
 //!
 //! Rules that the API server can enforce are part of the CRDs ([`crd::all`]): lengths, patterns,
-//! list keys, defaults and CEL. Rules that need more than one object are the operator's.
+//! list keys, defaults and CEL. The operator enforces rules that involve several objects.
 //!
-//! Every closed set of words is an enum made by one macro, so that a `match` without `_` is
-//! possible everywhere and a new word does not compile until each reader has a sentence for it.
-//! Words in a status may come from a newer operator; there they are [`Open`].
+//! Every set of values is an enum, so that a `match` needs no `_` and a new value does not compile
+//! until every reader handles it. A status may hold values from a newer operator, so status fields
+//! use [`Open`].
 
 pub mod annotations;
 mod commands;
@@ -43,5 +42,5 @@ pub use crate::{
 /// The API group of all kinds.
 pub const GROUP: &str = "belay.dev";
 
-/// The one version that is served.
+/// The only API version that is served.
 pub const VERSION: &str = "v1alpha1";

@@ -1,16 +1,15 @@
-//! Lengths and counts that the CRDs enforce, for those who write the fields.
+//! The limits that the CRDs enforce on lengths and counts.
 //!
-//! Lengths of strings are in Unicode code points, as the API server counts them. The API server
-//! accepts a CEL rule only over lists and strings of bounded size; that is why everything that a
-//! rule compares has a bound.
+//! String lengths are in Unicode code points, as the API server counts them. It accepts CEL rules
+//! only over bounded lists and strings, so every field that a rule compares has a limit.
 
-/// A target name: what is left of 253 for `-` and 7 hex digits of a Release's name.
+/// A target name. Appending `-` and 7 hex digits gives a Release name of at most 253 characters.
 pub const TARGET_NAME: usize = 245;
 /// The name of an object (DNS-1123 subdomain).
 pub const OBJECT_NAME: usize = 253;
-/// The uid of an object, which is a UUID.
+/// An object's UID, which is a UUID.
 pub const UID: usize = 64;
-/// A target name in a Rollback's name; a longer one is cut here.
+/// The target name within a Rollback's name. A longer one is truncated.
 pub const ROLLBACK_TARGET: usize = 220;
 /// Revisions of one Release.
 pub const REVISIONS: usize = 10;
@@ -18,25 +17,25 @@ pub const REVISIONS: usize = 10;
 pub const REVISION_NAME: usize = 253;
 /// `config.revisions[].id`: a tag, a commit, a digest, a chart version.
 pub const REVISION_ID: usize = 1024;
-/// An image string: repository, tag and digest.
+/// An image reference, including its tag and digest.
 pub const IMAGE: usize = 1024;
 /// A git or image tag.
 pub const TAG: usize = 512;
 /// Any URL.
 pub const URL: usize = 2048;
-/// The message of a condition (as in `metav1.Condition`) and of a whole object.
+/// A condition's message (as in `metav1.Condition`), and an object's status message.
 pub const CONDITION_MESSAGE: usize = 32_768;
 /// A message in a list item: candidates, blocks, activations.
 pub const ITEM_MESSAGE: usize = 1024;
-/// A field manager, as the API server bounds it.
+/// A field manager's name. This is the API server's limit.
 pub const FIELD_MANAGER: usize = 128;
-/// Who did something: a user name, a field manager, a GitHub release.
+/// The name of an initiator: a user, a field manager or a GitHub release.
 pub const PRINCIPAL: usize = 512;
 /// `Rollback.spec.reason`.
 pub const ROLLBACK_REASON: usize = 512;
-/// Containers of one workload that are followed.
+/// The followed containers of one workload.
 pub const CONTAINERS: usize = 64;
-/// Activations that a Release remembers; the writer drops the oldest finished ones.
+/// The activations in a Release's status. The operator drops the oldest finished ones.
 pub const ACTIVATIONS: usize = 50;
 /// `ReleaseTarget.status.candidates`.
 pub const CANDIDATES: usize = 10;
@@ -45,8 +44,7 @@ pub const BLOCKS: usize = 10;
 /// `ReleaseTarget.status.reverts`.
 pub const REVERTS: usize = 3;
 
-/// Returns `text` if it has at most `limit` code points, else as much of its start as leaves room
-/// for an ellipsis.
+/// Truncates `text` to at most `limit` code points, ending it with an ellipsis if it was longer.
 pub fn clip(text: &str, limit: usize) -> String {
     if text.chars().nth(limit).is_none() {
         return text.to_owned();

@@ -1,5 +1,5 @@
-//! Names that follow from what they name, so that a create is idempotent and a second one meets the
-//! first.
+//! Deterministic names. They make creation idempotent, because a repeated create finds the first
+//! object.
 
 use std::{fmt, str::FromStr};
 
@@ -9,17 +9,17 @@ use sha2::{Digest, Sha256};
 
 use crate::limits;
 
-/// Writes the image of followed containers and the `release` annotation of their workload. The
-/// operator's configuration may choose another name.
+/// The default field manager for the images of followed containers and the workload's `release`
+/// annotation.
 pub const IMAGE_FIELD_MANAGER: &str = "belay-operator";
-/// Writes the pause claim on a ScaledObject.
+/// The field manager for the pause claim on a ScaledObject.
 pub const PAUSE_FIELD_MANAGER: &str = "belay-operator-pause";
-/// Writes the status of Belay's own kinds.
+/// The field manager for the status of Belay's own kinds.
 pub const STATUS_FIELD_MANAGER: &str = "belay-operator-status";
-/// Writes what `kubectl release` writes: Belay's kinds and annotations.
+/// The field manager of `kubectl release`, which writes Belay's kinds and annotations.
 pub const PLUGIN_FIELD_MANAGER: &str = "kubectl-release";
 
-/// A name that was refused.
+/// An invalid name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("use {text:?} as {what}: {problem}")]
 pub struct InvalidName {
@@ -34,8 +34,8 @@ impl InvalidName {
     }
 }
 
-/// Whether `text` is a DNS-1123 subdomain, by Kubernetes' rules for the names of objects: at most
-/// 253 characters of labels joined by dots. The length of one label is not limited.
+/// Whether `text` is a DNS-1123 subdomain, by Kubernetes' rule for object names: dot-separated
+/// labels, at most 253 characters in all. A single label has no length limit.
 pub fn is_dns1123_subdomain(text: &str) -> bool {
     let inner = |c: u8| c.is_ascii_lowercase() || c.is_ascii_digit() || c == b'-';
     text.len() <= limits::OBJECT_NAME
@@ -47,8 +47,8 @@ pub fn is_dns1123_subdomain(text: &str) -> bool {
         })
 }
 
-/// The name under which a workload's Releases and Rollbacks are filed: a DNS-1123 subdomain of at
-/// most 245 characters.
+/// The name that groups a workload's Releases and Rollbacks: a DNS-1123 subdomain of at most 245
+/// characters.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TargetName(String);
 
@@ -60,11 +60,13 @@ impl TargetName {
         &self.0
     }
 
-    /// The target name of a workload that has no `target` annotation: its name for a Deployment,
-    /// `kind.name` with the kind in lower case otherwise.
+    /// Returns the target name for a workload without a `target` annotation: `name` for a
+    /// Deployment, and `kind.name` in lower case for other kinds.
     ///
     /// # Errors
-    /// [`InvalidName`] when that is too long, which a `target` annotation cures.
+    ///
+    /// Returns [`InvalidName`] if the result is too long. The workload then needs a `target`
+    /// annotation.
     pub fn default_for(kind: &str, name: &str) -> Result<Self, InvalidName> {
         match kind {
             "Deployment" => name.parse(),
@@ -96,15 +98,15 @@ impl fmt::Display for TargetName {
     }
 }
 
-/// What makes a Release this one and no other: 10 hex digits over target and revisions.
+/// A Release's identity: 10 hex digits of a hash over its target and revisions.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Signature(String);
 
 impl Signature {
     const LENGTH: usize = 10;
 
-    /// The signature of a Release of `target` with revisions of these names and ids. Their order
-    /// does not matter.
+    /// Computes the signature from the target and the name and ID of each revision. The order of
+    /// revisions does not matter.
     pub fn of<'a>(target: &str, revisions: impl IntoIterator<Item = (&'a str, &'a str)>) -> Self {
         #[derive(Serialize)]
         #[serde(rename_all = "camelCase")]
@@ -156,10 +158,11 @@ impl ShortHash {
         &self.0
     }
 
-    /// The digits that end `release`, if it is the name of a Release of `target`.
+    /// Extracts the hash from the name of one of `target`'s Releases.
     ///
     /// # Errors
-    /// [`InvalidName`].
+    ///
+    /// Returns [`InvalidName`] if `release` is not such a name.
     pub fn of_release(target: &TargetName, release: &str) -> Result<Self, InvalidName> {
         release
             .strip_prefix(target.as_str())
@@ -191,7 +194,8 @@ impl fmt::Display for ShortHash {
     }
 }
 
-/// The value of the label `<prefix>/target`: the name, cut and hashed where a label cannot hold it.
+/// Returns the value of the `<prefix>/target` label. A name that is too long for a label is
+/// truncated and hashed.
 pub fn target_label(target: &TargetName) -> String {
     match target.as_str() {
         name if name.len() <= 63 => name.to_owned(),
@@ -204,11 +208,11 @@ pub fn release_name(target: &TargetName, signature: &Signature) -> String {
     format!("{target}-{}", signature.short())
 }
 
-/// The name of a Rollback: `<target>-<hash from>-to-<hash to>`, and `-N` where that name is taken
-/// by an earlier, ended Rollback. A target over 220 characters is cut there and gets `-` and 7 hex
+/// The name of a Rollback: `<target>-<hash from>-to-<hash to>`, plus `-N` if an earlier, finished
+/// Rollback has that name. A target name over 220 characters is truncated, and gets `-` and 7 hex
 /// digits of its SHA-256.
 ///
-/// A cut that would end in `.` or `-` ends before it: `.-` is in no valid name.
+/// Truncation also removes a trailing `.` or `-`, because `.-` is not valid in a name.
 pub fn rollback_name(
     target: &TargetName,
     from: &ShortHash,
@@ -253,7 +257,8 @@ mod tests {
 
     #[test]
     fn the_signature_is_over_plain_utf8() {
-        // SHA-256 of {"targetName":"t","revisions":[{"name":"a<&>","id":"ä\"\\"}]}, by sha256sum.
+        // The SHA-256 of {"targetName":"t","revisions":[{"name":"a<&>","id":"ä\"\\"}]}, from
+        // sha256sum.
         let signature = Signature::of("t", [("a<&>", "ä\"\\")]);
         assert_eq!(signature.as_str(), "f7dbf05805");
     }
@@ -338,7 +343,7 @@ mod tests {
         assert!(is_dns1123_subdomain(&name));
     }
 
-    /// Any valid target name, most of them near the limits where names are cut.
+    /// Generates valid target names, mostly near the lengths at which names are truncated.
     fn any_target() -> impl Strategy<Value = TargetName> {
         prop_oneof![
             "[a-z0-9]([a-z0-9.-]{0,60}[a-z0-9])?",

@@ -1,4 +1,4 @@
-//! AutomatedRollbackPolicy: when a target goes back by itself.
+//! AutomatedRollbackPolicy: rolls a target back when a condition of its active Release changes.
 
 use std::collections::BTreeMap;
 
@@ -19,16 +19,16 @@ use crate::{
 
 named_values! {
     "trigger status";
-    /// The status of a condition that makes a policy fire.
+    /// The condition status that triggers a policy.
     pub enum TriggerStatus [default True] {
-        /// It fires when the condition holds.
+        /// Trigger when the condition is true.
         True = "True",
-        /// It fires when the condition does not hold.
+        /// Trigger when the condition is false.
         False = "False",
     }
 }
 
-/// What a policy says.
+/// The desired behaviour of a policy.
 #[expect(clippy::duplicated_attributes, reason = "each printer column has a type of its own")]
 #[derive(CustomResource, Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq)]
 #[kube(
@@ -42,63 +42,63 @@ named_values! {
     schema = "manual",
     status = "PolicyStatus",
     derive = "PartialEq",
-    doc = "When a target goes back by itself.",
+    doc = "Rolls a target back when a condition of its active Release is met.",
     selectable = ".spec.targetName",
     printcolumn(
         name = "Target",
         type_ = "string",
         json_path = ".spec.targetName",
-        description = "What it watches"
+        description = "The watched target"
     ),
     printcolumn(
         name = "Enabled",
         type_ = "boolean",
         json_path = ".spec.enabled",
-        description = "Whether it was switched on"
+        description = "The value of spec.enabled"
     ),
     printcolumn(
         name = "Automated",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="Automated")].status"#,
-        description = "Whether it acts"
+        description = "Whether the policy will create Rollbacks"
     ),
     printcolumn(
         name = "Reason",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="Automated")].reason"#,
-        description = "Why it acts or not"
+        description = "The reason of the Automated condition"
     ),
     printcolumn(
         name = "Blocked",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="RollbackBlocked")].status"#,
-        description = "Whether it should fire and cannot"
+        description = "Whether the policy should fire but cannot"
     ),
     printcolumn(
         name = "Condition",
         type_ = "string",
         json_path = ".spec.trigger.conditionType",
-        description = "The condition it watches",
+        description = "The watched condition",
         priority = 1
     ),
     printcolumn(
         name = "Status",
         type_ = "string",
         json_path = ".spec.trigger.conditionStatus",
-        description = "The status that makes it fire",
+        description = "The status that triggers a rollback",
         priority = 1
     ),
     printcolumn(
         name = "Fired",
         type_ = "date",
         json_path = ".status.lastAutomatedRollbackTime",
-        description = "Since it fired last"
+        description = "When the policy last fired"
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 #[serde(rename_all = "camelCase")]
 pub struct PolicySpec {
-    /// What it watches. Immutable.
+    /// The target that the policy watches. Immutable.
     #[schemars(
         length(min = 1, max = limits::TARGET_NAME),
         pattern(schema::SUBDOMAIN),
@@ -106,14 +106,14 @@ pub struct PolicySpec {
     )]
     pub target_name: String,
 
-    /// Whether it acts.
+    /// Whether the policy may create Rollbacks.
     pub enabled: bool,
 
-    /// What makes it fire.
+    /// The condition that triggers a rollback.
     #[serde(default)]
     pub trigger: Trigger,
 
-    /// What its Rollbacks look like.
+    /// The template for the Rollbacks that the policy creates.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rollback_template: Option<RollbackTemplate>,
 }
@@ -125,7 +125,7 @@ impl JsonSchema for AutomatedRollbackPolicy {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         schema::root(
-            "When a target goes back by itself.",
+            "Rolls a target back when a condition of its active Release is met.",
             vec![
                 ("spec", generator.subschema_for::<PolicySpec>()),
                 ("status", generator.subschema_for::<PolicyStatus>()),
@@ -136,11 +136,11 @@ impl JsonSchema for AutomatedRollbackPolicy {
     }
 }
 
-/// A condition of the active Release, and the status that makes the policy fire.
+/// A condition of the active Release, and the status that triggers a rollback.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Trigger {
-    /// Any condition of a Release, also one that somebody else writes.
+    /// The type of any Release condition, including one that another controller sets.
     #[serde(default = "default_condition_type")]
     #[schemars(
         length(min = 1, max = schema::CONDITION_TYPE_LENGTH),
@@ -148,7 +148,7 @@ pub struct Trigger {
     )]
     pub condition_type: String,
 
-    /// `True` or `False`.
+    /// The status that triggers a rollback: `True` or `False`.
     #[serde(default)]
     pub condition_status: TriggerStatus,
 }
@@ -166,15 +166,15 @@ impl Default for Trigger {
     }
 }
 
-/// What the Rollbacks of a policy look like.
+/// A template for Rollbacks.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct RollbackTemplate {
-    /// Their labels and annotations.
+    /// Labels and annotations for each Rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub metadata: Option<TemplateMetadata>,
 
-    /// What they ask for.
+    /// Fields of each Rollback's spec.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spec: Option<TemplateSpec>,
 }
@@ -183,31 +183,31 @@ pub struct RollbackTemplate {
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct TemplateMetadata {
-    /// Their labels.
+    /// Labels for each Rollback.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::labels")]
     pub labels: BTreeMap<String, String>,
 
-    /// Their annotations.
+    /// Annotations for each Rollback.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::annotations")]
     pub annotations: BTreeMap<String, String>,
 }
 
-/// What the Rollbacks of a policy ask for.
+/// Fields of a Rollback's spec.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct TemplateSpec {
-    /// What carries them out; `native` unless set.
+    /// The driver that carries out the Rollback. Defaults to `native`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub driver: Option<Driver>,
 
-    /// Options of the driver.
+    /// Options for the driver.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::any_map")]
     pub deployment_options: BTreeMap<String, Value>,
 
-    /// How long each may take, from `1s` to `24h`; `30m` unless set.
+    /// How long the Rollback may take, from `1s` to `24h`. Defaults to `30m`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = timeout_rules()))]
     pub timeout: Option<Duration>,
@@ -217,12 +217,12 @@ pub struct TemplateSpec {
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct PolicyStatus {
-    /// When it fired last.
+    /// When the policy last created a Rollback.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_automated_rollback_time: Option<Time>,
 
-    /// The Release it has fired for: it does not fire again until the forward flow has activated a
-    /// newer one that reaches the opposite status.
+    /// The Release for which the policy last fired. It does not fire again until an update has
+    /// activated a newer Release whose condition reaches the opposite status.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::OBJECT_NAME), pattern(schema::SUBDOMAIN))]
     pub latched_for: Option<String>,

@@ -1,4 +1,4 @@
-//! Every reason, one enum for each condition.
+//! Condition reasons, with one enum per condition.
 
 use crate::{
     commands::{
@@ -12,7 +12,7 @@ use crate::{
 
 named_values! {
     "reason of Active";
-    /// Reasons of a Release's `Active`: does the workload's template name it?
+    /// Reasons of a Release's `Active`, which says whether the workload's pod template uses it.
     pub enum ActiveReason {
         /// True: the API server accepted Belay's apply of this Release's image.
         Applied = "Applied",
@@ -37,7 +37,7 @@ named_values! {
 
 named_values! {
     "reason of Healthy";
-    /// Reasons of a Release's `Healthy`: how its current or last activation was judged.
+    /// Reasons of a Release's `Healthy`, the verdict on its current or last activation.
     pub enum HealthyReason {
         /// Unknown: it was never active.
         [reserved] NotActivated = "NotActivated",
@@ -242,7 +242,7 @@ named_values! {
 
 named_values! {
     "reason of Succeeded";
-    /// Reasons of a Rollback's `Succeeded`. Once it is True or False nothing in the status changes.
+    /// Reasons of a Rollback's `Succeeded`. Once it is True or False, the status is immutable.
     pub enum SucceededReason {
         /// Unknown: it has not ended.
         Pending = "Pending" => [WATCH],
@@ -295,7 +295,7 @@ named_values! {
 
 named_values! {
     "reason of Automated";
-    /// Reasons of a policy's `Automated`: does it act?
+    /// Reasons of a policy's `Automated`, which says whether it will create Rollbacks.
     pub enum AutomatedReason {
         /// True or False: set by `spec.enabled`.
         SetByUser = "SetByUser",
@@ -321,7 +321,7 @@ named_values! {
 
 named_values! {
     "reason of RollbackBlocked";
-    /// Reasons of a policy's `RollbackBlocked`: it should fire, can it?
+    /// Reasons of a policy's `RollbackBlocked`, which says that it should fire but cannot.
     pub enum RollbackBlockedReason {
         /// True: there is no earlier Release to roll back to.
         NoReleaseToGoTo = "NoReleaseToGoTo" => [HISTORY],
@@ -340,7 +340,7 @@ named_values! {
         Ready = "Ready",
         /// An update or a rollback is in progress.
         Progressing = "Progressing" => [WATCH],
-        /// Updates have stopped until you act.
+        /// Updates have stopped. The `Stalled` condition says why.
         Stalled = "Stalled" => [WHY],
         /// The target is on hold.
         Held = "Held" => [RESUME],
@@ -355,7 +355,7 @@ named_values! {
 
 named_values! {
     "reason of Progressing";
-    /// Reasons of a ReleaseTarget's `Progressing`: what Belay does or waits for right now.
+    /// Reasons of a ReleaseTarget's `Progressing`: what Belay is doing or waiting for.
     pub enum ProgressingReason {
         /// False: there is nothing to do.
         Idle = "Idle",
@@ -392,8 +392,7 @@ named_values! {
 
 named_values! {
     "reason of Stalled";
-    /// Reasons of a ReleaseTarget's `Stalled`: nothing moves until somebody acts. The condition is
-    /// there only while that is so.
+    /// Reasons of a ReleaseTarget's `Stalled`, which is present only while updates have stopped.
     pub enum StalledReason {
         /// An annotation or the workload's configuration is invalid.
         InvalidConfig = "InvalidConfig" => ["correct what the message names"],
@@ -447,7 +446,7 @@ named_values! {
 
 named_values! {
     "reason of Held";
-    /// Reasons of a ReleaseTarget's `Held`. The condition is there only while the target is held.
+    /// Reasons of a ReleaseTarget's `Held`, which is present only while the target is on hold.
     pub enum HeldReason {
         /// True: updates are on hold.
         OnHold = "OnHold" => [RESUME],
@@ -458,8 +457,8 @@ named_values! {
 
 named_values! {
     "note";
-    /// Notes on a ReleaseTarget: conditions that are there only while they are true, hinder
-    /// nothing, and have their own name as reason.
+    /// Notes on a ReleaseTarget: warnings that do not stop updates. Each is a condition that is
+    /// present only while true, with its type as its reason.
     pub enum Note {
         /// Admission changed the image that Belay applied; Belay accepts the result.
         ChangedByAdmission = "ChangedByAdmission",
@@ -482,7 +481,7 @@ named_values! {
         /// The operator cannot list nodes, so the image's platforms were not checked.
         PlatformsNotChecked = "PlatformsNotChecked" => ["set the chart's `rbac.nodes` to true"],
         /// The operator is not allowed to watch pods, so it lists them every 10 seconds during a
-        /// rollout.
+        /// rollout. The matching event is `PodsNotWatched`.
         PodsListed = "PodsListed" => ["grant the operator `watch` on pods"],
         /// The namespace's release limit is invalid; the default is used.
         ReleaseLimitInvalid = "ReleaseLimitInvalid"

@@ -1,4 +1,4 @@
-//! Release: one thing that was, or is being, deployed.
+//! Release: one version of a target that is or was deployed.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
@@ -15,7 +15,7 @@ use crate::{
     values::Open,
 };
 
-/// What stands beside `metadata` and `status` in a Release: it has no spec.
+/// The top-level fields of a Release, which has `config` instead of a spec.
 #[expect(clippy::duplicated_attributes, reason = "each printer column has a type of its own")]
 #[derive(CustomResource, Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq)]
 #[kube(
@@ -30,54 +30,54 @@ use crate::{
     schema = "manual",
     status = "ReleaseStatus",
     derive = "PartialEq",
-    doc = "One thing that was, or is being, deployed.",
+    doc = "One version of a target that is or was deployed.",
     selectable = ".config.targetName",
     printcolumn(
         name = "Target",
         type_ = "string",
         json_path = ".config.targetName",
-        description = "What it is deployed to"
+        description = "The target that the Release belongs to"
     ),
     printcolumn(
         name = "Active",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="Active")].status"#,
-        description = "Whether the workload's template names it"
+        description = "Whether the workload's pod template uses the Release"
     ),
     printcolumn(
         name = "Healthy",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="Healthy")].status"#,
-        description = "How it was judged"
+        description = "Whether the Release is healthy"
     ),
     printcolumn(
         name = "Ready",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="Ready")].reason"#,
-        description = "The summary in one word"
+        description = "A one-word summary"
     ),
     printcolumn(
         name = "Image",
         type_ = "string",
         json_path = ".status.images[0].asked",
-        description = "The image of its first container",
+        description = "The first container's image",
         priority = 1
     ),
     printcolumn(
         name = "Started",
         type_ = "date",
         json_path = ".status.activations[-1:].startTime",
-        description = "Since its last activation"
+        description = "When the last activation started"
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
 )]
 pub struct ReleaseFields {
-    /// What is deployed, and to what.
+    /// The target, and the revisions that are deployed to it.
     pub config: ReleaseConfig,
 }
 
 impl Release {
-    /// What is deployed, and to what.
+    /// Returns the target and the revisions.
     pub fn config(&self) -> &ReleaseConfig {
         &self.spec.config
     }
@@ -90,7 +90,7 @@ impl JsonSchema for Release {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         schema::root(
-            "One thing that was, or is being, deployed.",
+            "One version of a target that is or was deployed.",
             vec![
                 ("config", generator.subschema_for::<ReleaseConfig>()),
                 ("status", generator.subschema_for::<ReleaseStatus>()),
@@ -104,7 +104,8 @@ impl JsonSchema for Release {
                     "the name must be config.targetName, '-' and the first 7 hex digits of the \
                      signature",
                 ),
-                // On the root, because a rule on the status would not see it removed whole.
+                // This rule is on the root, because a rule on the status does not run if the status
+                // is removed.
                 rule_at(
                     ".status.previousRelease",
                     "!has(oldSelf.status) || !has(oldSelf.status.previousRelease) || \
@@ -117,12 +118,12 @@ impl JsonSchema for Release {
     }
 }
 
-/// What is deployed. Immutable, except for the metadata of revisions.
+/// The target and the revisions. Immutable, except for the metadata of revisions.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = config_rules()))]
 pub struct ReleaseConfig {
-    /// What it is deployed to: a DNS-1123 subdomain of at most 245 characters.
+    /// The target that the Release is deployed to: a DNS-1123 subdomain of at most 245 characters.
     #[schemars(
         length(min = 1, max = limits::TARGET_NAME),
         pattern(schema::SUBDOMAIN),
@@ -141,14 +142,14 @@ pub struct ReleaseConfig {
     )]
     pub revisions: Vec<Revision>,
 
-    /// The workload it is for. Informational: Belay's own driver acts only on a workload that
-    /// carries its annotations.
+    /// The workload that the Release is for. This is informational: the native driver only changes
+    /// workloads that have Belay's annotations.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload_ref: Option<WorkloadRef>,
 }
 
 impl ReleaseConfig {
-    /// The signature that follows from target and revisions.
+    /// Computes the signature from the target and the revisions.
     pub fn signature(&self) -> Signature {
         let revisions = self.revisions.iter();
         let revisions = revisions.map(|revision| (revision.name.as_str(), revision.id.as_str()));
@@ -173,25 +174,26 @@ fn revision_list_rules() -> Value {
     )])
 }
 
-/// One artifact of a Release: an image, a commit, a chart.
+/// One artifact of a Release, such as an image, a commit or a chart.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = revision_rules()))]
 pub struct Revision {
-    /// What it is called within the Release; `application` in those that the operator makes.
+    /// The revision's name within the Release. The operator uses `application`.
     #[schemars(length(min = 1, max = limits::REVISION_NAME))]
     pub name: String,
 
-    /// Which one it is: a release tag as published, a commit, a digest, a chart version.
+    /// The artifact's version: a release tag, a commit, a digest or a chart version.
     #[schemars(length(min = 1, max = limits::REVISION_ID))]
     pub id: String,
 
-    /// Where it comes from: `owner/name` of a GitHub repository, an image repository, a URL.
+    /// Where the artifact comes from: a GitHub repository as `owner/name`, an image repository, or
+    /// a URL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::URL))]
     pub source: Option<String>,
 
-    /// Its type: `github`, `git`, `container_image`, `helm_chart`, or any word.
+    /// The kind of artifact: `github`, `git`, `container_image`, `helm_chart`, or any other word.
     #[serde(default, rename = "type", skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 63))]
     pub type_: Option<String>,
@@ -215,22 +217,22 @@ fn revision_rules() -> Value {
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct RevisionMetadata {
-    /// Who made it.
+    /// The revision's author.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::PRINCIPAL))]
     pub author: Option<String>,
 
-    /// The branch it is from.
+    /// The branch that the revision was built from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::TAG))]
     pub branch: Option<String>,
 
-    /// Its commit message or title.
+    /// The commit message or title.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 8192))]
     pub message: Option<String>,
 
-    /// Where to read more.
+    /// A link to more information.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::URL))]
     pub url: Option<String>,
@@ -240,15 +242,15 @@ pub struct RevisionMetadata {
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkloadRef {
-    /// Its kind, such as `Deployment`.
+    /// The workload's kind, such as `Deployment`.
     #[schemars(length(min = 1, max = 63))]
     pub kind: String,
 
-    /// Its name.
+    /// The workload's name.
     #[schemars(length(min = 1, max = limits::OBJECT_NAME), pattern(schema::SUBDOMAIN))]
     pub name: String,
 
-    /// Its container, `NAME` or `init:NAME`.
+    /// The container, as `NAME` or `init:NAME`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 68), pattern(schema::CONTAINER))]
     pub container: Option<String>,
@@ -258,12 +260,13 @@ pub struct WorkloadRef {
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct ReleaseStatus {
-    /// Ten hex digits of SHA-256 over target and revisions; the first seven end the name.
+    /// The first ten hex digits of the SHA-256 of the target and revisions. The Release's name ends
+    /// with the first seven.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 10), pattern(schema::SIGNATURE))]
     pub signature: Option<String>,
 
-    /// The images it stands for.
+    /// The image of each container.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = limits::CONTAINERS),
@@ -271,12 +274,12 @@ pub struct ReleaseStatus {
     )]
     pub images: Vec<ContainerImage>,
 
-    /// GitHub's numeric id of the repository, which survives a rename.
+    /// GitHub's numeric ID of the repository, which survives a rename.
     #[serde(default, rename = "repositoryID", skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub repository_id: Option<i64>,
 
-    /// Each time it became active, oldest first.
+    /// The periods in which the Release was active, oldest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = limits::ACTIVATIONS),
@@ -284,11 +287,11 @@ pub struct ReleaseStatus {
     )]
     pub activations: Vec<Activation>,
 
-    /// The Release that was active when this one became active first. Written once.
+    /// The Release that was active before this one's first activation. Set once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_release: Option<PreviousRelease>,
 
-    /// How far its current activation has come.
+    /// The progress of the current activation's rollout.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub progress: Option<Progress>,
 
@@ -302,57 +305,57 @@ pub struct ReleaseStatus {
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ContainerImage {
-    /// `NAME` or `init:NAME`.
+    /// The container, as `NAME` or `init:NAME`.
     #[schemars(length(min = 1, max = 68), pattern(schema::CONTAINER))]
     pub container: String,
 
-    /// The image string that Belay asked for.
+    /// The image that Belay applied.
     #[schemars(length(min = 1, max = limits::IMAGE))]
     pub asked: String,
 
-    /// The image string in the API server's answer, which admission may have changed.
+    /// The image that the API server stored, which admission control may have changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::IMAGE))]
     pub stored: Option<String>,
 
-    /// The digest that the registry gave for it.
+    /// The image's digest, according to the registry.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256), pattern(schema::DIGEST))]
     pub digest: Option<String>,
 }
 
-/// One time that a Release was active.
+/// One period in which a Release was active.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = activation_rules()))]
 pub struct Activation {
-    /// Counts the activations of this Release from 1.
+    /// The activation's number within this Release, starting at 1.
     #[schemars(range(min = 1))]
     pub ordinal: i64,
 
-    /// When it became active.
+    /// When the Release became active.
     pub start_time: Time,
 
-    /// When it ceased to be active.
+    /// When the Release stopped being active.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end_time: Option<Time>,
 
-    /// Who made it active: a GitHub release, a user, a field manager.
+    /// Who or what activated the Release: a GitHub release, a user or a field manager.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::PRINCIPAL))]
     pub initiator: Option<String>,
 
-    /// How it was judged. Written once.
+    /// The outcome of the activation. Set once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdict: Option<Open<Verdict>>,
 
-    /// A human-readable reason; `ChangedBy:MANAGER` where another manager changed the image.
+    /// A human-readable reason, or `ChangedBy:MANAGER` if another field manager changed the image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = limits::ITEM_MESSAGE))]
     pub message: Option<String>,
 
-    /// Which workload it was active on. Another one of the same target, or one that was recreated,
-    /// begins an activation of its own.
+    /// The workload that ran the Release. A different or recreated workload starts a new
+    /// activation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload: Option<ActivationWorkload>,
 }
@@ -361,7 +364,7 @@ pub struct Activation {
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ActivationWorkload {
-    /// Its uid.
+    /// The workload's UID.
     #[schemars(length(min = 1, max = limits::UID))]
     pub uid: String,
 }
@@ -369,12 +372,13 @@ pub struct ActivationWorkload {
 const CHANGED_BY: &str = "ChangedBy:";
 
 impl Activation {
-    /// The message of an activation that ended as `Superseded` because `manager` changed the image.
+    /// Returns the message for an activation that was superseded because `manager` changed the
+    /// image.
     pub fn changed_by_message(manager: &str) -> String {
         limits::clip(&format!("{CHANGED_BY}{manager}"), limits::ITEM_MESSAGE)
     }
 
-    /// The manager that changed the image, where that ended the activation.
+    /// Returns the field manager whose change of the image ended the activation, if any.
     pub fn changed_by(&self) -> Option<&str> {
         self.message.as_deref()?.strip_prefix(CHANGED_BY)
     }
@@ -388,62 +392,61 @@ fn activation_rules() -> Value {
     )])
 }
 
-/// The Release that was active before, for a walk back.
+/// The Release that was active before another.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct PreviousRelease {
-    /// Which one.
+    /// The previous Release.
     pub release_ref: ReleaseRef,
 
-    /// When the change came.
+    /// When it was replaced.
     pub transition_time: Time,
 }
 
-/// A Release, and the target it is of.
+/// A reference to a Release.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ReleaseRef {
-    /// Its targetName.
+    /// The Release's `targetName`.
     #[schemars(length(min = 1, max = limits::TARGET_NAME), pattern(schema::SUBDOMAIN))]
     pub target: String,
 
-    /// Its name.
+    /// The Release's name.
     #[schemars(length(min = 1, max = limits::OBJECT_NAME), pattern(schema::SUBDOMAIN))]
     pub name: String,
 }
 
-/// The marks by which progress is told from standstill, kept so that flapping cannot extend a
-/// deadline and a restarted operator goes on where it was.
+/// The best pod counts of a rollout so far, and its timers. They are stored so that flapping pods
+/// cannot extend the deadline, and so that a restarted operator can continue.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Progress {
-    /// The most new pods seen.
+    /// The highest number of new pods so far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub updated: Option<i32>,
 
-    /// The most available new pods seen.
+    /// The highest number of available new pods so far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub available: Option<i32>,
 
-    /// The fewest old pods seen.
+    /// The lowest number of old pods so far.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 0))]
     pub old: Option<i32>,
 
-    /// How many replicas were wanted when the rollout began, or when a workload without replicas
-    /// got its first ones.
+    /// The desired replicas when the rollout began, or when the workload first scaled up from zero.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub wanted: Option<i32>,
 
-    /// When the rollout last made progress; the deadline counts from here.
+    /// When the rollout last made progress. The deadline counts from this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_progress_time: Option<Time>,
 
-    /// When the rollout first succeeded; an unstable bake ends at a fixed time after it. For a Release
-    /// from a pipeline, when its deployment ended.
+    /// When the rollout first succeeded. An unstable bake fails at a fixed time after this. For a
+    /// Release from a pipeline, this is when its deployment ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub succeeded_time: Option<Time>,
 

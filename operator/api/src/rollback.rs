@@ -1,4 +1,4 @@
-//! Rollback: a move of a target to an earlier Release.
+//! Rollback: returns a target to an earlier Release.
 
 use std::collections::BTreeMap;
 
@@ -18,36 +18,36 @@ use crate::{
     values::{NamedValue, Open, named_values},
 };
 
-/// How long a Rollback may take unless it says otherwise.
+/// The default for `spec.timeout`.
 pub const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 
 named_values! {
     "driver";
-    /// What carries out a move to a Release.
+    /// The mechanism that deploys a Release.
     pub enum Driver [default Native] {
-        /// Belay itself changes the image.
+        /// Belay changes the workload's image.
         Native = "native",
-        /// A GitHub deployment.
+        /// Belay creates a GitHub deployment.
         Github = "github",
-        /// An Argo CD application.
+        /// Belay syncs an Argo CD Application.
         Argocd = "argocd",
-        /// Nothing: the move is recorded only.
+        /// Belay only records the Rollback.
         Noop = "noop",
     }
 }
 
 named_values! {
     "type of initiator";
-    /// Who began a Rollback.
+    /// Who started a Rollback.
     pub enum InitiatorType {
-        /// A person. Such a Rollback goes before any other move.
+        /// A person. Such a Rollback takes priority over any other change.
         User = "user",
         /// Belay.
         System = "system",
     }
 }
 
-/// What a Rollback asks for.
+/// The desired rollback.
 #[expect(clippy::duplicated_attributes, reason = "each printer column has a type of its own")]
 #[derive(CustomResource, Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq)]
 #[kube(
@@ -61,63 +61,63 @@ named_values! {
     schema = "manual",
     status = "RollbackStatus",
     derive = "PartialEq",
-    doc = "A move of a target to an earlier Release.",
+    doc = "Returns a target to an earlier Release.",
     selectable = ".spec.toReleaseRef.target",
     printcolumn(
         name = "Target",
         type_ = "string",
         json_path = ".spec.toReleaseRef.target",
-        description = "What is moved"
+        description = "The target that is rolled back"
     ),
     printcolumn(
         name = "From",
         type_ = "string",
         json_path = ".status.fromReleaseRef.name",
-        description = "The Release that was active when it started"
+        description = "The Release that was active at the start"
     ),
     printcolumn(
         name = "To",
         type_ = "string",
         json_path = ".status.toReleaseRef.name",
-        description = "The Release it goes to"
+        description = "The Release that is rolled back to"
     ),
     printcolumn(
         name = "State",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="InProgress")].reason"#,
-        description = "What it does"
+        description = "The current step"
     ),
     printcolumn(
         name = "Outcome",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="Succeeded")].reason"#,
-        description = "How it ended"
+        description = "The result"
     ),
     printcolumn(
         name = "By",
         type_ = "string",
         json_path = ".spec.initiatedBy.principal",
-        description = "Who asked for it"
+        description = "Who requested the Rollback"
     ),
     printcolumn(
         name = "Driver",
         type_ = "string",
         json_path = ".spec.driver",
-        description = "What carries it out",
+        description = "The driver that carries out the Rollback",
         priority = 1
     ),
     printcolumn(
         name = "Attempts",
         type_ = "integer",
         json_path = ".status.attemptCount",
-        description = "How often it was tried",
+        description = "The number of attempts",
         priority = 1
     ),
     printcolumn(
         name = "Message",
         type_ = "string",
         json_path = ".status.message",
-        description = "Why, in words",
+        description = "A human-readable summary",
         priority = 1
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
@@ -132,24 +132,25 @@ pub struct RollbackSpec {
     #[schemars(length(min = 1, max = limits::ROLLBACK_REASON))]
     pub reason: String,
 
-    /// Who asks for it.
+    /// Who requested the Rollback.
     pub initiated_by: Initiator,
 
-    /// What carries it out. `github` and `argocd` are for targets that a pipeline deploys.
+    /// The driver that carries out the Rollback. `github` and `argocd` are for targets that a
+    /// pipeline deploys.
     #[serde(default)]
     pub driver: Driver,
 
-    /// Options of the driver. Options named `…_revision_name` select a revision of the Release.
+    /// Options for the driver. Those named `…_revision_name` select a revision of the Release.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "schema::any_map")]
     pub deployment_options: BTreeMap<String, Value>,
 
-    /// Roll back even if the Release is unhealthy or blocked; never to another repository, and never
-    /// past the operator's allow-lists.
+    /// Roll back even if the Release is unhealthy or blocked. This never allows another repository,
+    /// and never overrides the operator's allow-lists.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub force: bool,
 
-    /// How long it may take, from `1s` to `24h`, as in `30m` or `1h30m`.
+    /// How long the Rollback may take, from `1s` to `24h`. Examples: `30m`, `1h30m`.
     #[serde(default = "default_timeout")]
     #[schemars(extend("x-kubernetes-validations" = timeout_rules()))]
     pub timeout: Duration,
@@ -159,7 +160,7 @@ fn default_timeout() -> Duration {
     DEFAULT_TIMEOUT
 }
 
-/// Bounds of a timeout, for policies too.
+/// The CEL rules for a timeout, shared with policies.
 pub(crate) fn timeout_rules() -> Value {
     json!([rule(
         "duration(self) >= duration('1s') && duration(self) <= duration('24h')",
@@ -174,13 +175,14 @@ impl JsonSchema for Rollback {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         schema::root(
-            "A move of a target to an earlier Release.",
+            "Returns a target to an earlier Release.",
             vec![
                 ("spec", generator.subschema_for::<RollbackSpec>()),
                 ("status", generator.subschema_for::<RollbackStatus>()),
             ],
             &["spec"],
-            // On the root, because a rule on the status would not see it removed whole.
+            // This rule is on the root, because a rule on the status does not run if the status is
+            // removed.
             &[rule_at(
                 ".status",
                 "!has(oldSelf.status) || !has(oldSelf.status.conditions) || \
@@ -193,21 +195,21 @@ impl JsonSchema for Rollback {
     }
 }
 
-/// Where a Rollback goes.
+/// The Release to roll back to.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct ToReleaseRef {
-    /// The targetName of what is moved.
+    /// The name of the target to roll back.
     #[schemars(length(min = 1, max = limits::TARGET_NAME), pattern(schema::SUBDOMAIN))]
     pub target: String,
 
-    /// The name of the Release; absent or empty for the latest that was healthy.
+    /// The Release's name. If absent or empty, Belay chooses the latest healthy one.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schemars(length(max = limits::OBJECT_NAME), pattern(schema::SUBDOMAIN_OR_EMPTY))]
     pub name: String,
 }
 
-/// Who began a Rollback.
+/// Who started a Rollback.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Initiator {
@@ -215,55 +217,55 @@ pub struct Initiator {
     #[schemars(length(min = 1, max = limits::PRINCIPAL))]
     pub principal: String,
 
-    /// `user` or `system`.
+    /// `user` for a person, or `system` for Belay.
     #[serde(rename = "type")]
     pub type_: InitiatorType,
 }
 
-/// The observed state of a Rollback. Once `Succeeded` is True or False, none of it changes.
+/// The observed state of a Rollback. It is immutable once `Succeeded` is True or False.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct RollbackStatus {
-    /// The Release that was active when it started.
+    /// The Release that was active when the Rollback started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from_release_ref: Option<ReleaseRef>,
 
-    /// The Release it goes to, found or as named.
+    /// The Release that is rolled back to, whether the spec named it or Belay chose it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to_release_ref: Option<ReleaseRef>,
 
-    /// How often the driver was called; counted before the call.
+    /// The number of attempts. Each is counted before the driver is called.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub attempt_count: Option<i32>,
 
-    /// When the driver is called again.
+    /// When the next attempt starts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_attempt_time: Option<Time>,
 
-    /// When it started.
+    /// When the Rollback started.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_time: Option<Time>,
 
-    /// When it ended.
+    /// When the Rollback ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completion_time: Option<Time>,
 
-    /// What the driver calls the deployment.
+    /// The driver's ID for the deployment.
     #[serde(default, rename = "deploymentID", skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 600))]
     pub deployment_id: Option<String>,
 
-    /// Where the deployment can be seen.
+    /// A link to the deployment.
     #[serde(default, rename = "deploymentURL", skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::URL))]
     pub deployment_url: Option<String>,
 
-    /// Whether a policy or `on-failure` began it.
+    /// Whether a policy or `on-failure` started the Rollback.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub automatic: bool,
 
-    /// Why it was rejected, in one word.
+    /// Why the Rollback was rejected.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rejection: Option<Open<Rejection>>,
 
@@ -279,7 +281,7 @@ pub struct RollbackStatus {
 }
 
 impl RollbackStatus {
-    /// Whether it has ended: from then on the API server refuses every change of the status.
+    /// Whether the Rollback has ended. The API server then rejects any change to its status.
     pub fn is_terminal(&self) -> bool {
         status(&self.conditions, RollbackCondition::Succeeded.as_str()) != ConditionStatus::Unknown
     }

@@ -1,36 +1,34 @@
-//! Pieces of the CRDs' schemas that the derive macros do not make.
+//! Parts of the CRD schemas that the derive macros cannot generate.
 
 use schemars::{Schema, SchemaGenerator, json_schema};
 use serde_json::{Map, Value, json};
 
 use crate::limits;
 
-/// A DNS-1123 subdomain, as Kubernetes names its objects.
+/// A DNS-1123 subdomain, as used for object names.
 pub(crate) const SUBDOMAIN: &str =
     r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
-/// The same, or nothing.
+/// A DNS-1123 subdomain or the empty string.
 pub(crate) const SUBDOMAIN_OR_EMPTY: &str =
     r"^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*)?$";
-/// A container's name, with `init:` before it for an init container.
+/// A container's name, prefixed with `init:` for an init container.
 pub(crate) const CONTAINER: &str = r"^(init:)?[a-z0-9]([-a-z0-9]*[a-z0-9])?$";
-/// A namespace and a name.
+/// `NAMESPACE/NAME`.
 pub(crate) const NAMESPACED_NAME: &str = r"^[a-z0-9]([-a-z0-9]*[a-z0-9])?/[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$";
-/// Ten hex digits.
 pub(crate) const SIGNATURE: &str = "^[0-9a-f]{10}$";
-/// A digest as registries write it.
 pub(crate) const DIGEST: &str = "^[a-z0-9]+([+._-][a-z0-9]+)*:[0-9a-fA-F]{32,128}$";
-/// The type of a condition (as in `metav1.Condition`).
+/// A condition's type, as in `metav1.Condition`.
 pub(crate) const CONDITION_TYPE: &str = r"^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$";
-/// The longest type of a condition (as in `metav1.Condition`).
+/// The length limit of a condition's type, as in `metav1.Condition`.
 pub(crate) const CONDITION_TYPE_LENGTH: usize = 316;
 const CONDITION_REASON: &str = "^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$";
 
-/// A CEL rule with the message of its refusal.
+/// A CEL rule and its error message.
 pub(crate) fn rule(rule: &str, message: &str) -> Value {
     json!({ "rule": rule, "message": message })
 }
 
-/// A CEL rule whose refusal names a field below the one it stands on.
+/// A CEL rule whose error is reported at a descendant field.
 pub(crate) fn rule_at(field_path: &str, rule: &str, message: &str) -> Value {
     json!({ "rule": rule, "message": message, "fieldPath": field_path })
 }
@@ -40,13 +38,13 @@ pub(crate) fn immutable() -> Value {
     json!([rule("self == oldSelf", "is immutable")])
 }
 
-/// A list of conditions: `metav1.Condition` with its own limits, a list-map by `type`.
+/// A list of `metav1.Condition`, keyed by `type`.
 ///
-/// Reasons are not listed: anybody may write `RollbackRequired`, with a reason of their own.
+/// Reasons are not an enum, because anybody may set `RollbackRequired` with their own reason.
 pub(crate) fn conditions(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "array",
-        "description": "What is known about the object, one condition of a type.",
+        "description": "The object's conditions, at most one of each type.",
         "maxItems": 32,
         "x-kubernetes-list-type": "map",
         "x-kubernetes-list-map-keys": ["type"],
@@ -55,35 +53,35 @@ pub(crate) fn conditions(_: &mut SchemaGenerator) -> Schema {
             "required": ["type", "status", "reason", "message", "lastTransitionTime"],
             "properties": {
                 "type": {
-                    "description": "The condition's name.",
+                    "description": "The condition's type.",
                     "type": "string",
                     "maxLength": CONDITION_TYPE_LENGTH,
                     "pattern": CONDITION_TYPE,
                 },
                 "status": {
-                    "description": "Whether it holds.",
+                    "description": "True, False or Unknown.",
                     "type": "string",
                     "enum": ["True", "False", "Unknown"],
                 },
                 "reason": {
-                    "description": "Why, in one word.",
+                    "description": "A CamelCase reason for the status.",
                     "type": "string",
                     "minLength": 1,
                     "maxLength": 1024,
                     "pattern": CONDITION_REASON,
                 },
                 "message": {
-                    "description": "Why, in words for people.",
+                    "description": "A human-readable explanation.",
                     "type": "string",
                     "maxLength": limits::CONDITION_MESSAGE,
                 },
                 "lastTransitionTime": {
-                    "description": "When the status changed last.",
+                    "description": "When the status last changed.",
                     "type": "string",
                     "format": "date-time",
                 },
                 "observedGeneration": {
-                    "description": "The generation of the object that was looked at.",
+                    "description": "The object's generation when the condition was set.",
                     "type": "integer",
                     "format": "int64",
                     "minimum": 0,
@@ -93,7 +91,7 @@ pub(crate) fn conditions(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// A map of any JSON, whose insides the API server neither checks nor prunes.
+/// A map of arbitrary JSON, which the API server neither validates nor prunes.
 pub(crate) fn any_map(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "type": "object",
@@ -102,7 +100,8 @@ pub(crate) fn any_map(_: &mut SchemaGenerator) -> Schema {
     })
 }
 
-/// Labels for objects made from a template: bad ones would fail each create, later and elsewhere.
+/// Labels in a template. They are validated here, because invalid ones would otherwise only fail
+/// when an object is created from it.
 pub(crate) fn labels(_: &mut SchemaGenerator) -> Schema {
     key_values(&json!({
         "type": "string",
@@ -111,7 +110,7 @@ pub(crate) fn labels(_: &mut SchemaGenerator) -> Schema {
     }))
 }
 
-/// Annotations for objects made from a template.
+/// Annotations in a template.
 pub(crate) fn annotations(_: &mut SchemaGenerator) -> Schema {
     key_values(&json!({ "type": "string", "maxLength": 4096 }))
 }
@@ -128,7 +127,7 @@ fn key_values(value: &Value) -> Schema {
     })
 }
 
-/// The schema of a whole object, of which `properties` are what stands beside `metadata`.
+/// The schema of a whole object. `properties` are its top-level fields, other than `metadata`.
 pub(crate) fn root(
     description: &str,
     properties: Vec<(&str, Schema)>,
@@ -153,9 +152,9 @@ pub(crate) fn root(
     schema.into()
 }
 
-/// Makes what schemars says of Rust types what Kubernetes means by an optional field: absent, never
-/// null. The API server then refuses a null, or puts the default in its place, instead of storing
-/// what `has()` in a rule would find. Formats that it does not know go too.
+/// Converts schemars' nullable types to Kubernetes' optional fields, which are absent but never
+/// null. The API server then rejects or defaults a null, instead of storing one that `has()` would
+/// find in a CEL rule. Also removes formats that Kubernetes does not know.
 fn tidy(schema: &mut Value) {
     let Value::Object(object) = schema else { return };
     object.remove("title");
@@ -182,7 +181,7 @@ fn tidy(schema: &mut Value) {
     if object.get("format").is_some_and(|format| !known_format(format)) {
         object.remove("format");
     }
-    // Doc comments are wrapped for the source, not for readers of the CRD.
+    // Undo the line wrapping of doc comments.
     if let Some(Value::String(text)) = object.get_mut("description") {
         *text = text.replace('\n', " ");
     }

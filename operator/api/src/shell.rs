@@ -1,10 +1,10 @@
-//! Quoting for the commands that Belay suggests. People paste them into a shell, and tags,
-//! annotation values and the names of field managers are written by others.
+//! Shell quoting for the commands that Belay suggests. Users paste them into a shell, and they
+//! contain untrusted tags, annotation values and field manager names.
 
 use std::borrow::Cow;
 
-/// Returns `word` so that a POSIX shell, zsh or fish reads it as exactly one word, unchanged.
-/// A word without special characters is returned as it is.
+/// Quotes `word` so that a POSIX shell, zsh or fish reads it as exactly one unchanged word. A word
+/// without special characters is returned as it is.
 ///
 /// ```
 /// use belay_api::shell::quote;

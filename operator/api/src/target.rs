@@ -1,5 +1,5 @@
-//! ReleaseTarget: the status of one workload that Belay follows. It is owned by the workload and
-//! written by the operator alone.
+//! ReleaseTarget: the status of one workload that Belay follows. The workload owns it, and only the
+//! operator writes it.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::CustomResource;
@@ -17,7 +17,7 @@ use crate::{
     values::Open,
 };
 
-/// Nothing stands beside `metadata` and `status` in a ReleaseTarget.
+/// The top-level fields of a ReleaseTarget. It has none but `metadata` and `status`.
 #[expect(clippy::duplicated_attributes, reason = "each printer column has a type of its own")]
 #[derive(
     CustomResource, Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq, Default,
@@ -39,37 +39,37 @@ use crate::{
         name = "Status",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="Ready")].reason"#,
-        description = "The summary in one word"
+        description = "A one-word summary"
     ),
     printcolumn(
         name = "Current",
         type_ = "string",
         json_path = ".status.current.tag",
-        description = "The tag that runs"
+        description = "The running tag"
     ),
     printcolumn(
         name = "Wanted",
         type_ = "string",
         json_path = ".status.wanted.tag",
-        description = "The tag that should run"
+        description = "The desired tag"
     ),
     printcolumn(
         name = "Reason",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="Stalled")].reason"#,
-        description = "Why nothing moves"
+        description = "Why updates have stopped"
     ),
     printcolumn(
         name = "Doing",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="Progressing")].reason"#,
-        description = "What Belay does"
+        description = "What Belay is doing"
     ),
     printcolumn(
         name = "Hold",
         type_ = "string",
         json_path = ".status.hold",
-        description = "What a person holds it at"
+        description = "The value of the hold annotation"
     ),
     printcolumn(
         name = "Release",
@@ -89,7 +89,7 @@ use crate::{
         name = "Message",
         type_ = "string",
         json_path = r#".status.conditions[?(@.type=="Ready")].message"#,
-        description = "Why, in words",
+        description = "A human-readable summary",
         priority = 1
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp")
@@ -103,7 +103,7 @@ impl JsonSchema for ReleaseTarget {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         schema::root(
-            "The status of one workload that Belay follows, under the name of its target.",
+            "The status of one workload that Belay follows. It is named after the target.",
             vec![("status", generator.subschema_for::<TargetStatus>())],
             &[],
             &[rule(
@@ -118,21 +118,21 @@ impl JsonSchema for ReleaseTarget {
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct TargetStatus {
-    /// The operator that follows it: namespace and name of its Lease, `NAMESPACE/NAME`.
+    /// The operator that follows the target, identified by its Lease as `NAMESPACE/NAME`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 317), pattern(schema::NAMESPACED_NAME))]
     pub instance: Option<String>,
 
-    /// The prefix of the annotations that are read.
+    /// The annotation prefix that this operator reads.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::OBJECT_NAME), pattern(schema::SUBDOMAIN))]
     pub annotation_prefix: Option<String>,
 
-    /// The workload.
+    /// The workload that Belay follows.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload: Option<Workload>,
 
-    /// Its followed containers, each `NAME` or `init:NAME`.
+    /// The followed containers, each as `NAME` or `init:NAME`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = limits::CONTAINERS),
@@ -141,11 +141,11 @@ pub struct TargetStatus {
     )]
     pub containers: Vec<String>,
 
-    /// What runs.
+    /// The image that is running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub current: Option<Current>,
 
-    /// What should run.
+    /// The image that should be running.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wanted: Option<Wanted>,
 
@@ -162,12 +162,12 @@ pub struct TargetStatus {
     #[schemars(length(min = 1, max = limits::OBJECT_NAME), pattern(schema::SUBDOMAIN))]
     pub active: Option<String>,
 
-    /// What a person holds it at: `true` or a tag.
+    /// The value of the `hold` annotation: `true` or a tag.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::TAG))]
     pub hold: Option<String>,
 
-    /// Which versions are refused, and why.
+    /// The versions that Belay refuses to deploy, and why.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = limits::BLOCKS),
@@ -183,11 +183,11 @@ pub struct TargetStatus {
     )]
     pub reverts: Vec<Revert>,
 
-    /// The pause that Belay claims.
+    /// Belay's current pause of a ScaledObject.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pause: Option<PauseStatus>,
 
-    /// The deadline, back-off or limit that is waited for.
+    /// The deadline, backoff or limit that Belay is waiting for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<Waiting>,
 
@@ -201,62 +201,62 @@ pub struct TargetStatus {
     pub conditions: Vec<Condition>,
 }
 
-/// A workload.
+/// A reference to a workload.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct Workload {
-    /// Such as `apps/v1`.
+    /// The workload's API version, such as `apps/v1`.
     #[schemars(length(min = 1, max = limits::OBJECT_NAME))]
     pub api_version: String,
 
-    /// Such as `Deployment`.
+    /// The workload's kind, such as `Deployment`.
     #[schemars(length(min = 1, max = 63))]
     pub kind: String,
 
-    /// Its name.
+    /// The workload's name.
     #[schemars(length(min = 1, max = limits::OBJECT_NAME), pattern(schema::SUBDOMAIN))]
     pub name: String,
 
-    /// Its uid, which tells it from a later one of the same name.
+    /// The workload's UID, which distinguishes it from a recreated one.
     #[schemars(length(min = 1, max = 63))]
     pub uid: String,
 }
 
-/// What runs.
+/// The image that is running.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Eq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Current {
-    /// The image string of the first followed container.
+    /// The image of the first followed container.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::IMAGE))]
     pub image: Option<String>,
 
-    /// The tag in it.
+    /// The image's tag.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::TAG))]
     pub tag: Option<String>,
 
-    /// Its digest, where that is known.
+    /// The image's digest, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 256), pattern(schema::DIGEST))]
     pub digest: Option<String>,
 
-    /// The name of the Release it belongs to.
+    /// The name of the image's Release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::OBJECT_NAME), pattern(schema::SUBDOMAIN))]
     pub release: Option<String>,
 }
 
-/// What should run.
+/// The image that should be running.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq, Default)]
 #[serde(rename_all = "camelCase")]
 pub struct Wanted {
-    /// The image string.
+    /// The image reference.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::IMAGE))]
     pub image: Option<String>,
 
-    /// The tag in it.
+    /// The image's tag.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::TAG))]
     pub tag: Option<String>,
@@ -266,20 +266,20 @@ pub struct Wanted {
     #[schemars(length(min = 1, max = limits::OBJECT_NAME), pattern(schema::SUBDOMAIN))]
     pub release: Option<String>,
 
-    /// Since when it should run.
+    /// When Belay selected this image.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
 }
 
-/// A GitHub release, and what keeps it from becoming the next Release.
+/// A candidate for the next Release, and the gate that holds it back.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct CandidateStatus {
-    /// Its tag as published.
+    /// The tag as published.
     #[schemars(length(min = 1, max = limits::TAG))]
     pub tag: String,
 
-    /// What keeps it back; absent if nothing does.
+    /// Why the candidate is not deployed. Absent if it is eligible.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "gates")]
     pub gate: Option<Open<Gate>>,
@@ -289,7 +289,7 @@ pub struct CandidateStatus {
     #[schemars(length(max = limits::ITEM_MESSAGE))]
     pub message: Option<String>,
 
-    /// Since when the gate is this one.
+    /// When this gate began to apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since: Option<Time>,
 }
@@ -299,7 +299,7 @@ fn gates(_: &mut SchemaGenerator) -> Schema {
     schemars::json_schema!({ "type": "string", "enum": gates })
 }
 
-/// Versions that are refused: every candidate above `to`, up to `from`.
+/// A range of blocked versions: those above `to`, up to and including `from`.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct BlockStatus {
@@ -307,41 +307,41 @@ pub struct BlockStatus {
     #[schemars(length(min = 1, max = limits::TAG))]
     pub from: String,
 
-    /// The tag rolled back to, which is not blocked; absent if only `from` is blocked.
+    /// The tag that was rolled back to, which is not blocked. Absent if only `from` is blocked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = limits::TAG))]
     pub to: Option<String>,
 
-    /// Why.
+    /// Why the versions are blocked.
     pub reason: Open<BlockedReason>,
 
-    /// When it expires.
+    /// When a temporary block expires.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Time>,
 
-    /// How often `from` was left.
+    /// How many times `from` has failed or been rolled back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1))]
     pub count: Option<i32>,
 }
 
-/// Another manager put its image back.
+/// A revert of the image by another field manager.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Revert {
-    /// Its field manager.
+    /// The field manager that reverted the image.
     #[schemars(length(min = 1, max = limits::FIELD_MANAGER))]
     pub manager: String,
 
-    /// The image string it wrote.
+    /// The image that it set.
     #[schemars(length(min = 1, max = limits::IMAGE))]
     pub value: String,
 
-    /// When that was seen.
+    /// When Belay noticed the revert.
     pub time: Time,
 }
 
-/// Belay's claim on a ScaledObject.
+/// Belay's pause of a ScaledObject.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct PauseStatus {
@@ -349,38 +349,38 @@ pub struct PauseStatus {
     #[schemars(length(min = 1, max = limits::OBJECT_NAME), pattern(schema::SUBDOMAIN))]
     pub scaled_object: String,
 
-    /// How it is paused.
+    /// How the ScaledObject is paused.
     pub mode: Open<PauseMode>,
 
-    /// The name of the Release it is paused for.
+    /// The Release that is rolled out during the pause.
     #[schemars(length(min = 1, max = limits::OBJECT_NAME), pattern(schema::SUBDOMAIN))]
     pub release: String,
 
-    /// When the claim expires.
+    /// When the pause expires.
     pub expires: Time,
 }
 
-/// What is waited for.
+/// What Belay is waiting for.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Waiting {
-    /// A deadline, a back-off or a limit; never the ordinary poll.
+    /// A deadline, a backoff or a limit. Ordinary polling is not reported.
     pub reason: Open<WaitReason>,
 
-    /// When it ends, if that is known.
+    /// When the wait ends, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub until: Option<Time>,
 }
 
-/// The state of GitHub's rate limit. Exact numbers are metrics.
+/// The state of GitHub's rate limit. The exact numbers are in the operator's metrics.
 #[derive(Serialize, Deserialize, JsonSchema, Debug, Clone, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = forge_rules()))]
 pub struct ForgeStatus {
-    /// What is left of the rate limit.
+    /// How much of the rate limit remains.
     pub budget: Open<ForgeBudget>,
 
-    /// When the rate limit resets; set only if it is exhausted.
+    /// When the rate limit resets. Set only while it is exhausted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reset_time: Option<Time>,
 }

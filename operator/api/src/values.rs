@@ -1,17 +1,17 @@
-//! Closed sets of words, each an enum with its spelling and one sentence per word.
+//! Enums whose values each have a spelling and a description.
 
 use std::{fmt, marker::PhantomData, str::FromStr};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// An enum whose every value has one spelling and one sentence.
+/// An enum whose values each have a spelling and a description.
 pub trait NamedValue: Copy + Eq + fmt::Display + FromStr<Err = UnknownValue> + 'static {
-    /// What a value of this set is called in an error: "gate", "driver".
+    /// The name of this type in errors, such as "gate" or "driver".
     const NOUN: &'static str;
     /// All values, in the order in which the reference lists them.
     const ALL: &'static [Self];
-    /// Values that the schema has room for and that no program of this version writes or reads. The
-    /// reference leaves them out.
+    /// Values that the schema allows but this version never writes or reads. The reference omits
+    /// them.
     const RESERVED: &'static [Self];
 
     /// The spelling in JSON, YAML, annotations and command lines.
@@ -20,14 +20,14 @@ pub trait NamedValue: Copy + Eq + fmt::Display + FromStr<Err = UnknownValue> + '
     /// What the value means, in one or a few sentences.
     fn describe(self) -> &'static str;
 
-    /// What to do about it: commands or short instructions, the likeliest first. `{t}` stands for
-    /// the target.
+    /// Suggested commands or short instructions, the most likely first. `{t}` stands for the
+    /// target.
     fn next_steps(self) -> &'static [&'static str] {
         &[]
     }
 }
 
-/// A word that is not in the set it was looked up in.
+/// Text that is not a value of the expected enum.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("read {text:?} as a {noun}: expected one of {expected}")]
 pub struct UnknownValue {
@@ -37,22 +37,23 @@ pub struct UnknownValue {
 }
 
 impl UnknownValue {
-    /// An error for `text`, which is no value of `T`. Long text is clipped.
+    /// Creates the error for `text`, which is not a value of `T`. Long text is truncated.
     pub fn of<T: NamedValue>(text: &str) -> Self {
         let expected: Vec<_> = T::ALL.iter().map(|value| value.as_str()).collect();
         Self { noun: T::NOUN, text: crate::limits::clip(text, 100), expected: expected.join(", ") }
     }
 
-    /// The word that was not understood, clipped.
+    /// The unknown text, truncated if it was long.
     pub fn text(&self) -> &str {
         &self.text
     }
 }
 
-/// The value of `T` that is spelled `text`.
+/// Parses a value of `T`.
 ///
 /// # Errors
-/// [`UnknownValue`]; spelling is exact, also in case.
+///
+/// Returns [`UnknownValue`] unless `text` matches a spelling exactly, including its case.
 pub fn parse<T: NamedValue>(text: &str) -> Result<T, UnknownValue> {
     T::ALL
         .iter()
@@ -61,7 +62,7 @@ pub fn parse<T: NamedValue>(text: &str) -> Result<T, UnknownValue> {
         .ok_or_else(|| UnknownValue::of::<T>(text))
 }
 
-/// Reads a string with `FromStr`.
+/// Deserializes a string with `FromStr`.
 pub(crate) fn deserialize_str<'de, T, D>(deserializer: D) -> Result<T, D::Error>
 where
     T: FromStr<Err: fmt::Display>,
@@ -84,16 +85,16 @@ where
     deserializer.deserialize_str(Visitor(PhantomData))
 }
 
-/// A word of a set that may have grown: status fields are written by an operator that may be newer
-/// than the program that reads them.
+/// An enum value that may be unknown, because the operator that wrote a status may be newer than
+/// the program that reads it.
 ///
 /// Gates that were added later are [`Open::Unknown`] too; [`AnyGate`](crate::extra::AnyGate) reads
 /// them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Open<T> {
-    /// A word of this version.
+    /// A value that this version knows.
     Known(T),
-    /// A word of another version, as it was read.
+    /// A value from another version, as it was read.
     Unknown(String),
 }
 
@@ -154,9 +155,9 @@ impl<T: schemars::JsonSchema> schemars::JsonSchema for Open<T> {
     }
 }
 
-/// Declares an enum and its [`NamedValue`]: `noun; docs pub enum Name [default Value] { docs
-/// Variant = "spelling" => [next steps], … }`. The doc comment of a variant is its sentence;
-/// `[reserved]` before a variant puts it among [`NamedValue::RESERVED`].
+/// Declares an enum and implements [`NamedValue`] for it. The syntax is `noun; docs pub enum Name
+/// [default Value] { docs Variant = "spelling" => [next steps], … }`. A variant's doc comment is
+/// its description. `[reserved]` before a variant adds it to [`NamedValue::RESERVED`].
 macro_rules! named_values {
     (@reserved $value:expr) => { $value };
     (

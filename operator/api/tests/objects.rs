@@ -1,4 +1,4 @@
-//! What the objects look like in JSON: nothing null, nothing empty, nothing lost.
+//! Tests that objects survive a JSON round trip without gaining nulls or empty values.
 
 use belay_api::{
     AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback, policy::PolicyStatus,
@@ -156,7 +156,7 @@ fn target() -> Value {
     })
 }
 
-/// Reads `json` as `T` and writes it again.
+/// Deserializes `json` as `T` and serializes it again.
 fn through<T: Serialize + DeserializeOwned>(json: &Value) -> serde_json::Result<Value> {
     let object: T = serde_json::from_value(json.clone())?;
     serde_json::to_value(object)
@@ -170,8 +170,7 @@ fn an_object_with_every_field_is_read_and_written_unchanged() {
     assert_eq!(through::<ReleaseTarget>(&target()).unwrap(), target());
 }
 
-/// A fixture that leaves a field out would prove nothing: each property of a CRD's schema must be
-/// in it.
+/// The round trip proves nothing about a field that the fixtures lack.
 #[test]
 fn the_fixtures_have_every_field_of_the_crds() {
     fn missing(schema: &Value, value: &Value, path: &str, found: &mut Vec<String>) {
@@ -208,7 +207,7 @@ fn an_empty_status_is_an_empty_object() {
     assert_eq!(serde_json::to_value(TargetStatus::default()).unwrap(), json!({}));
 }
 
-/// Fields that a server-side apply names are owned, also where they say nothing.
+/// Server-side apply takes ownership of every field in the body, even an empty one.
 #[test]
 fn what_is_not_set_is_not_written() {
     fn without_optional<T: Serialize + DeserializeOwned>(object: &Value, status: &Value) {

@@ -1,4 +1,4 @@
-//! Words that others match are promises.
+//! Pins the spelling of released values.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ fn words<T: NamedValue>() -> BTreeSet<&'static str> {
     T::ALL.iter().map(|value| value.as_str()).collect()
 }
 
-/// Scripts and alerts match these words: they are promises.
+/// Scripts and alerts match these values, so they must not change.
 #[test]
 fn every_released_word_is_there() {
     let tables: [(&str, BTreeSet<&str>, &[&str]); 13] = [

@@ -22,37 +22,37 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: What it watches
+    - description: The watched target
       jsonPath: .spec.targetName
       name: Target
       type: string
-    - description: Whether it was switched on
+    - description: The value of spec.enabled
       jsonPath: .spec.enabled
       name: Enabled
       type: boolean
-    - description: Whether it acts
+    - description: Whether the policy will create Rollbacks
       jsonPath: .status.conditions[?(@.type=="Automated")].status
       name: Automated
       type: string
-    - description: Why it acts or not
+    - description: The reason of the Automated condition
       jsonPath: .status.conditions[?(@.type=="Automated")].reason
       name: Reason
       type: string
-    - description: Whether it should fire and cannot
+    - description: Whether the policy should fire but cannot
       jsonPath: .status.conditions[?(@.type=="RollbackBlocked")].status
       name: Blocked
       type: string
-    - description: The condition it watches
+    - description: The watched condition
       jsonPath: .spec.trigger.conditionType
       name: Condition
       priority: 1
       type: string
-    - description: The status that makes it fire
+    - description: The status that triggers a rollback
       jsonPath: .spec.trigger.conditionStatus
       name: Status
       priority: 1
       type: string
-    - description: Since it fired last
+    - description: When the policy last fired
       jsonPath: .status.lastAutomatedRollbackTime
       name: Fired
       type: date
@@ -62,25 +62,25 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: When a target goes back by itself.
+        description: Rolls a target back when a condition of its active Release is met.
         properties:
           spec:
-            description: What a policy says.
+            description: The desired behaviour of a policy.
             properties:
               enabled:
-                description: Whether it acts.
+                description: Whether the policy may create Rollbacks.
                 type: boolean
               rollbackTemplate:
-                description: What its Rollbacks look like.
+                description: The template for the Rollbacks that the policy creates.
                 properties:
                   metadata:
-                    description: Their labels and annotations.
+                    description: Labels and annotations for each Rollback.
                     properties:
                       annotations:
                         additionalProperties:
                           maxLength: 4096
                           type: string
-                        description: Their annotations.
+                        description: Annotations for each Rollback.
                         maxProperties: 32
                         type: object
                         x-kubernetes-validations:
@@ -93,7 +93,7 @@ spec:
                           maxLength: 63
                           pattern: ^(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])?$
                           type: string
-                        description: Their labels.
+                        description: Labels for each Rollback.
                         maxProperties: 32
                         type: object
                         x-kubernetes-validations:
@@ -103,15 +103,15 @@ spec:
                             key.matches('^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?[A-Za-z0-9]([-A-Za-z0-9_.]{0,61}[A-Za-z0-9])?$'))
                     type: object
                   spec:
-                    description: What they ask for.
+                    description: Fields of each Rollback's spec.
                     properties:
                       deploymentOptions:
-                        description: Options of the driver.
+                        description: Options for the driver.
                         maxProperties: 64
                         type: object
                         x-kubernetes-preserve-unknown-fields: true
                       driver:
-                        description: What carries them out; `native` unless set.
+                        description: The driver that carries out the Rollback. Defaults to `native`.
                         enum:
                         - native
                         - github
@@ -119,7 +119,7 @@ spec:
                         - noop
                         type: string
                       timeout:
-                        description: How long each may take, from `1s` to `24h`; `30m` unless set.
+                        description: How long the Rollback may take, from `1s` to `24h`. Defaults to `30m`.
                         maxLength: 24
                         minLength: 2
                         pattern: ^([0-9]{1,7}h)?([0-9]{1,7}m)?([0-9]{1,7}s)?$
@@ -130,7 +130,7 @@ spec:
                     type: object
                 type: object
               targetName:
-                description: What it watches. Immutable.
+                description: The target that the policy watches. Immutable.
                 maxLength: 245
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -142,18 +142,18 @@ spec:
                 default:
                   conditionStatus: "True"
                   conditionType: RollbackRequired
-                description: What makes it fire.
+                description: The condition that triggers a rollback.
                 properties:
                   conditionStatus:
                     default: "True"
-                    description: "`True` or `False`."
+                    description: "The status that triggers a rollback: `True` or `False`."
                     enum:
                     - "True"
                     - "False"
                     type: string
                   conditionType:
                     default: RollbackRequired
-                    description: Any condition of a Release, also one that somebody else writes.
+                    description: The type of any Release condition, including one that another controller sets.
                     maxLength: 316
                     minLength: 1
                     pattern: >-
@@ -172,33 +172,33 @@ spec:
                 items:
                   properties:
                     lastTransitionTime:
-                      description: When the status changed last.
+                      description: When the status last changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, in words for people.
+                      description: A human-readable explanation.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: The generation of the object that was looked at.
+                      description: The object's generation when the condition was set.
                       format: int64
                       minimum: 0.0
                       type: integer
                     reason:
-                      description: Why, in one word.
+                      description: A CamelCase reason for the status.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: True, False or Unknown.
                       enum:
                       - "True"
                       - "False"
                       - Unknown
                       type: string
                     type:
-                      description: The condition's name.
+                      description: The condition's type.
                       maxLength: 316
                       pattern: >-
                         ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -216,11 +216,13 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               lastAutomatedRollbackTime:
-                description: When it fired last.
+                description: When the policy last created a Rollback.
                 format: date-time
                 type: string
               latchedFor:
-                description: "The Release it has fired for: it does not fire again until the forward flow has activated a newer one that reaches the opposite status."
+                description: >-
+                  The Release for which the policy last fired. It does not fire again until an
+                  update has activated a newer Release whose condition reaches the opposite status.
                 maxLength: 253
                 minLength: 1
                 pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$

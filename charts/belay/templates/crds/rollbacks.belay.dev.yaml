@@ -22,41 +22,41 @@ spec:
   scope: Namespaced
   versions:
   - additionalPrinterColumns:
-    - description: What is moved
+    - description: The target that is rolled back
       jsonPath: .spec.toReleaseRef.target
       name: Target
       type: string
-    - description: The Release that was active when it started
+    - description: The Release that was active at the start
       jsonPath: .status.fromReleaseRef.name
       name: From
       type: string
-    - description: The Release it goes to
+    - description: The Release that is rolled back to
       jsonPath: .status.toReleaseRef.name
       name: To
       type: string
-    - description: What it does
+    - description: The current step
       jsonPath: .status.conditions[?(@.type=="InProgress")].reason
       name: State
       type: string
-    - description: How it ended
+    - description: The result
       jsonPath: .status.conditions[?(@.type=="Succeeded")].reason
       name: Outcome
       type: string
-    - description: Who asked for it
+    - description: Who requested the Rollback
       jsonPath: .spec.initiatedBy.principal
       name: By
       type: string
-    - description: What carries it out
+    - description: The driver that carries out the Rollback
       jsonPath: .spec.driver
       name: Driver
       priority: 1
       type: string
-    - description: How often it was tried
+    - description: The number of attempts
       jsonPath: .status.attemptCount
       name: Attempts
       priority: 1
       type: integer
-    - description: Why, in words
+    - description: A human-readable summary
       jsonPath: .status.message
       name: Message
       priority: 1
@@ -67,14 +67,14 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: A move of a target to an earlier Release.
+        description: Returns a target to an earlier Release.
         properties:
           spec:
-            description: What a Rollback asks for.
+            description: The desired rollback.
             properties:
               deploymentOptions:
                 description: >-
-                  Options of the driver. Options named `…_revision_name` select a revision of the
+                  Options for the driver. Those named `…_revision_name` select a revision of the
                   Release.
                 maxProperties: 64
                 type: object
@@ -82,8 +82,8 @@ spec:
               driver:
                 default: native
                 description: >-
-                  What carries it out. `github` and `argocd` are for targets that a pipeline
-                  deploys.
+                  The driver that carries out the Rollback. `github` and `argocd` are for targets
+                  that a pipeline deploys.
                 enum:
                 - native
                 - github
@@ -92,11 +92,11 @@ spec:
                 type: string
               force:
                 description: >-
-                  Roll back even if the Release is unhealthy or blocked; never to another
-                  repository, and never past the operator's allow-lists.
+                  Roll back even if the Release is unhealthy or blocked. This never allows
+                  another repository, and never overrides the operator's allow-lists.
                 type: boolean
               initiatedBy:
-                description: Who asks for it.
+                description: Who requested the Rollback.
                 properties:
                   principal:
                     description: The user, ServiceAccount or policy.
@@ -104,7 +104,7 @@ spec:
                     minLength: 1
                     type: string
                   type:
-                    description: "`user` or `system`."
+                    description: "`user` for a person, or `system` for Belay."
                     enum:
                     - user
                     - system
@@ -120,7 +120,7 @@ spec:
                 type: string
               timeout:
                 default: 30m
-                description: How long it may take, from `1s` to `24h`, as in `30m` or `1h30m`.
+                description: "How long the Rollback may take, from `1s` to `24h`. Examples: `30m`, `1h30m`."
                 maxLength: 24
                 minLength: 2
                 pattern: ^([0-9]{1,7}h)?([0-9]{1,7}m)?([0-9]{1,7}s)?$
@@ -132,12 +132,12 @@ spec:
                 description: The Release to roll back to. Immutable.
                 properties:
                   name:
-                    description: The name of the Release; absent or empty for the latest that was healthy.
+                    description: The Release's name. If absent or empty, Belay chooses the latest healthy one.
                     maxLength: 253
                     pattern: ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*)?$
                     type: string
                   target:
-                    description: The targetName of what is moved.
+                    description: The name of the target to roll back.
                     maxLength: 245
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -155,19 +155,19 @@ spec:
             type: object
           status:
             description: >-
-              The observed state of a Rollback. Once `Succeeded` is True or False, none of it
-              changes.
+              The observed state of a Rollback. It is immutable once `Succeeded` is True or
+              False.
             properties:
               attemptCount:
-                description: How often the driver was called; counted before the call.
+                description: The number of attempts. Each is counted before the driver is called.
                 format: int32
                 minimum: 1.0
                 type: integer
               automatic:
-                description: Whether a policy or `on-failure` began it.
+                description: Whether a policy or `on-failure` started the Rollback.
                 type: boolean
               completionTime:
-                description: When it ended.
+                description: When the Rollback ended.
                 format: date-time
                 type: string
               conditions:
@@ -175,33 +175,33 @@ spec:
                 items:
                   properties:
                     lastTransitionTime:
-                      description: When the status changed last.
+                      description: When the status last changed.
                       format: date-time
                       type: string
                     message:
-                      description: Why, in words for people.
+                      description: A human-readable explanation.
                       maxLength: 32768
                       type: string
                     observedGeneration:
-                      description: The generation of the object that was looked at.
+                      description: The object's generation when the condition was set.
                       format: int64
                       minimum: 0.0
                       type: integer
                     reason:
-                      description: Why, in one word.
+                      description: A CamelCase reason for the status.
                       maxLength: 1024
                       minLength: 1
                       pattern: ^[A-Za-z]([A-Za-z0-9_,:]*[A-Za-z0-9_])?$
                       type: string
                     status:
-                      description: Whether it holds.
+                      description: True, False or Unknown.
                       enum:
                       - "True"
                       - "False"
                       - Unknown
                       type: string
                     type:
-                      description: The condition's name.
+                      description: The condition's type.
                       maxLength: 316
                       pattern: >-
                         ^([a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*/)?(([A-Za-z0-9][-A-Za-z0-9_.]*)?[A-Za-z0-9])$
@@ -219,26 +219,26 @@ spec:
                 - type
                 x-kubernetes-list-type: map
               deploymentID:
-                description: What the driver calls the deployment.
+                description: The driver's ID for the deployment.
                 maxLength: 600
                 minLength: 1
                 type: string
               deploymentURL:
-                description: Where the deployment can be seen.
+                description: A link to the deployment.
                 maxLength: 2048
                 minLength: 1
                 type: string
               fromReleaseRef:
-                description: The Release that was active when it started.
+                description: The Release that was active when the Rollback started.
                 properties:
                   name:
-                    description: Its name.
+                    description: The Release's name.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   target:
-                    description: Its targetName.
+                    description: The Release's `targetName`.
                     maxLength: 245
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
@@ -252,11 +252,11 @@ spec:
                 maxLength: 32768
                 type: string
               nextAttemptTime:
-                description: When the driver is called again.
+                description: When the next attempt starts.
                 format: date-time
                 type: string
               rejection:
-                description: Why it was rejected, in one word.
+                description: Why the Rollback was rejected.
                 enum:
                 - NoReleaseToGoTo
                 - ReleaseNotFound
@@ -272,20 +272,20 @@ spec:
                 - InvalidOptions
                 type: string
               startTime:
-                description: When it started.
+                description: When the Rollback started.
                 format: date-time
                 type: string
               toReleaseRef:
-                description: The Release it goes to, found or as named.
+                description: The Release that is rolled back to, whether the spec named it or Belay chose it.
                 properties:
                   name:
-                    description: Its name.
+                    description: The Release's name.
                     maxLength: 253
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$
                     type: string
                   target:
-                    description: Its targetName.
+                    description: The Release's `targetName`.
                     maxLength: 245
                     minLength: 1
                     pattern: ^[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$

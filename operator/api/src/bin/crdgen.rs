@@ -1,5 +1,5 @@
-//! Prints what `cargo xtask generate` writes below `docs/reference/`: one JSON object of file names
-//! and texts.
+//! Prints the files that `cargo xtask generate` writes under `docs/reference/`, as one JSON object
+//! of names and contents.
 
 use std::{collections::BTreeMap, error::Error, io::Write as _};
 
@@ -26,7 +26,7 @@ fn files() -> Result<BTreeMap<String, String>, Box<dyn Error>> {
     Ok(files)
 }
 
-/// The CRDs with sorted keys, by name.
+/// Returns the CRDs by name, with sorted keys.
 fn crds() -> Result<BTreeMap<String, Value>, Box<dyn Error>> {
     let mut crds = BTreeMap::new();
     for crd in crd::all(&AnnotationPrefix::default()) {
@@ -41,8 +41,8 @@ fn crds() -> Result<BTreeMap<String, Value>, Box<dyn Error>> {
 mod tests {
     use super::*;
 
-    /// YAML that one library prints must be the same data to another, or `kubectl apply -f` would
-    /// install something else than the operator expects.
+    /// Another YAML library must read the same data, or `kubectl apply -f` could install different
+    /// CRDs than the operator expects.
     #[test]
     fn another_yaml_reader_finds_the_same_crds() {
         let files = files().unwrap();
