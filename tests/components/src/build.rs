@@ -1,4 +1,4 @@
-//! Running Go: download, verify, build.
+//! Builds components with Go: download, verify, compile.
 
 use std::{
     fs, io,
@@ -18,13 +18,13 @@ use crate::{
     recipe::{GO_TOOLCHAIN, Recipe},
 };
 
-/// How often a long build says how far it is.
+/// Interval between progress messages during a long build.
 const HEARTBEAT: Duration = Duration::from_secs(30);
 
-/// The first minor version of Go 1 that fetches the toolchain it is asked for.
+/// Go 1.21 is the first version that can download another toolchain.
 const OLDEST_GO: u32 = 21;
 
-/// Where a component that was built from source is kept.
+/// Returns the cache entry for a component that is built from source.
 pub(crate) fn entry(
     pins: &Path,
     cache: &Cache,
@@ -33,7 +33,7 @@ pub(crate) fn entry(
     Ok(Entry::new(cache, component, &key(component, &Pin::read(pins, component)?)))
 }
 
-/// Returns the folder of a component's binaries, having built them where it was missing.
+/// Returns the folder of a component's binaries, building them if they are missing.
 pub(crate) fn ensure(
     go: &Path,
     pins: &Path,
@@ -47,9 +47,9 @@ pub(crate) fn ensure(
     })
 }
 
-/// The cache key: all that decides the bytes of the binaries.
+/// The cache key. It covers everything that affects the binaries.
 fn key(component: Component, pin: &Pin) -> String {
-    // client-go's version is decided by the module's own go.mod, which the checksum in go.sum covers.
+    // The module's own go.mod fixes client-go's version, and the checksum in go.sum covers that.
     let stamps = component.stamps(&pin.version, None);
     let recipe = format!("{stamps:?} {:?} {:?}", component.recipe(), component.binaries());
     let flags = component.build_flags().join(" ");
@@ -87,7 +87,7 @@ impl Build<'_> {
             let start = Instant::now();
             let mut command = self.go(work_dir);
             command
-                // It prints each package that it compiles.
+                // `-v` prints each package as it is compiled.
                 .args(["build", "-v"])
                 .args(self.component.build_flags())
                 .arg(format!("-ldflags={link}"))
@@ -107,7 +107,7 @@ impl Build<'_> {
                 let Some(name) = file.file_name() else {
                     continue;
                 };
-                // Read and written, not copied: files of the module cache are read-only.
+                // Not `fs::copy`, which would keep the module cache's read-only mode.
                 let text = fs::read(&file).map_err(ComponentError::cache("read", &file))?;
                 let copy = target.join(name);
                 fs::write(&copy, text).map_err(ComponentError::cache("write", &copy))?;
@@ -161,7 +161,7 @@ impl Build<'_> {
         command
     }
 
-    /// Runs a build to its end, and says now and then how far it is.
+    /// Runs a build and reports its progress.
     fn compile(&self, mut command: Command, name: &str) -> Result<Output, ComponentError> {
         let mut child = command
             .stdout(Stdio::null())
@@ -200,7 +200,8 @@ impl Build<'_> {
         }
     }
 
-    /// The version of a Go that knows nothing of toolchains, whose own words do not say that.
+    /// Returns Go's version if it predates toolchain downloads. Its own error does not explain
+    /// that.
     fn too_old(&self) -> Option<String> {
         let output = self.go(&self.pin.folder).arg("version").output().ok()?;
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
@@ -233,12 +234,12 @@ pub(crate) fn no_go(wanted: &str) -> ComponentError {
     }
 }
 
-/// Whether Go says that it compiles a package; all else has blanks or colons.
+/// Whether a line of Go's output is a package name. All other lines contain spaces or colons.
 fn is_package(line: &str) -> bool {
     !line.is_empty() && !line.contains([' ', '\t', ':'])
 }
 
-/// The last lines of what a tool printed, without its progress.
+/// Returns the end of a tool's output, without progress lines.
 pub(crate) fn tail(text: &str) -> String {
     let is_told = |line: &&str| !line.starts_with("go: downloading") && !is_package(line);
     let lines: Vec<_> = text.lines().filter(is_told).collect();

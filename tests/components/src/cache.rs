@@ -1,4 +1,4 @@
-//! The cache folder: places in it, its lock, and how much room is left.
+//! The cache folder: its layout, its locks and its free space.
 
 use std::{
     env, fs,
@@ -11,23 +11,20 @@ use sha2::{Digest, Sha256};
 
 use crate::ComponentError;
 
-/// What a cold build of everything needs at its peak: binaries, Go's build cache, and some reserve.
+/// Peak disk use of a cold build of everything: binaries, Go's build cache, and a reserve.
 const ROOM_FOR_A_BUILD: u64 = 12 << 30;
 
-/// What is asked for once Go's build cache is there, which takes most of that.
+/// The free space required once Go's build cache exists, since that is most of the total.
 const ROOM_TO_GO_ON: u64 = 4 << 30;
 
-/// The folder that outlives clones: `$BELAY_CACHE`, else `$XDG_CACHE_HOME/belay`, else `~/.cache/belay`.
+/// The folder that all clones share: `$BELAY_CACHE`, or `$XDG_CACHE_HOME/belay`, or
+/// `~/.cache/belay`.
 #[derive(Debug, Clone)]
 pub struct Cache {
     root: PathBuf,
 }
 
 impl Cache {
-    /// Reads the environment.
-    ///
-    /// # Errors
-    /// [`ComponentError::NoCacheFolder`] when nothing names a folder.
     pub fn from_env() -> Result<Self, ComponentError> {
         let var = |name| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let root = var("BELAY_CACHE")
@@ -35,17 +32,15 @@ impl Cache {
             .or_else(|| var("HOME").map(|dir| dir.join(".cache/belay")))
             .or_else(|| var("LOCALAPPDATA").map(|dir| dir.join("belay-cache")))
             .ok_or(ComponentError::NoCacheFolder)?;
-        // Tests and installers run in other folders.
+        // Make it absolute, because tests and installers run in other folders.
         let root = std::path::absolute(&root).map_err(ComponentError::cache("find", &root))?;
         Ok(Self { root })
     }
 
-    /// A cache in a given folder.
     pub fn at(root: impl Into<PathBuf>) -> Self {
         Self { root: root.into() }
     }
 
-    /// The folder itself.
     pub fn root(&self) -> &Path {
         &self.root
     }
@@ -70,7 +65,7 @@ impl Cache {
         if folder.is_dir()
             && let Ok(_lock) = self.lock()
         {
-            // What cannot be removed only takes room.
+            // A failed removal only wastes space.
             let _ = fs::remove_dir_all(folder);
         }
     }
@@ -79,16 +74,13 @@ impl Cache {
         self.root.join("components").join(name).join(key)
     }
 
-    /// Takes the lock that serialises builds on this machine; it is released when the file is dropped,
-    /// also when the process is killed.
+    /// Takes the lock that serializes builds on this machine. Dropping the file or killing the
+    /// process releases it.
     pub(crate) fn lock(&self) -> Result<File, ComponentError> {
         self.lock_of("components")
     }
 
-    /// Takes the lock on one part of the cache, and says so if that means waiting.
-    ///
-    /// # Errors
-    /// The lock file cannot be made.
+    /// Locks one part of the cache, and prints a message if it has to wait.
     pub fn lock_of(&self, part: &str) -> Result<File, ComponentError> {
         create_dir(&self.root)?;
         let path = self.root.join(format!("{part}.lock"));
@@ -114,7 +106,7 @@ impl Cache {
         Ok(file)
     }
 
-    /// Fails before a long build rather than in its last minute.
+    /// Fails early if a long build would run out of space.
     pub(crate) fn require_room(&self) -> Result<(), ComponentError> {
         let has_begun = self.go_build().is_dir();
         self.require(if has_begun { ROOM_TO_GO_ON } else { ROOM_FOR_A_BUILD })
@@ -125,7 +117,7 @@ impl Cache {
         let free = rustix::fs::statvfs(&self.root)
             .map(|stat| stat.f_bavail.saturating_mul(stat.f_frsize))
             .map_err(|errno| ComponentError::cache("look at", &self.root)(errno.into()))?;
-        // Windows only packs releases, which needs no component.
+        // On Windows only releases are packed, which needs no component.
         #[cfg(not(unix))]
         let free = u64::MAX;
         if free < wanted {
@@ -138,7 +130,7 @@ impl Cache {
     }
 }
 
-/// SHA-256 over length-prefixed parts, in hexadecimal: no two lists of parts share a key.
+/// Hashes length-prefixed parts, so that different lists of parts give different keys.
 pub(crate) fn digest<'a>(parts: impl IntoIterator<Item = &'a [u8]>) -> String {
     let mut hash = Sha256::new();
     for part in parts {
@@ -189,7 +181,7 @@ mod tests {
         let second = File::open(dir.path().join("components.lock")).unwrap();
         assert!(matches!(second.try_lock(), Err(TryLockError::WouldBlock)));
         drop(held);
-        // A child that another test has just forked holds the lock until it starts its program.
+        // A child that another test has just forked holds the lock until it calls exec.
         second.lock().unwrap();
     }
 

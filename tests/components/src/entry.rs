@@ -1,4 +1,4 @@
-//! One component's folder in the cache. It is complete or it is not used.
+//! One component's folder in the cache. An incomplete one is never used.
 
 use std::{
     fs, io,
@@ -28,8 +28,8 @@ impl Entry {
         names.find(|name| !folder.join("bin").join(name).is_file())
     }
 
-    /// Returns the folder. If it is incomplete, `make` gets an empty scratch folder and returns the
-    /// folder in there that takes its place, in one rename.
+    /// Returns the folder. If it is incomplete, `make` builds a replacement inside an empty scratch
+    /// folder, and that is renamed into place.
     pub(crate) fn fill(
         self,
         make: impl FnOnce(&Path) -> Result<PathBuf, ComponentError>,
@@ -42,7 +42,7 @@ impl Entry {
             return Ok(self.folder);
         }
         let scratch = self.folder.with_added_extension("partial");
-        // A killed run leaves one behind.
+        // A killed run may have left one behind.
         remove(&scratch)?;
         create_dir(&scratch)?;
         let kept = make(&scratch).and_then(|made| self.keep(&made));

@@ -1,15 +1,17 @@
 //! Provides the real servers and tools that tests run against, once per machine.
 //!
-//! With a conda package manager on `PATH` they come prebuilt. Otherwise Go builds them from the
-//! modules that the folders beside this crate's `src` pin. Either way they land in `$BELAY_CACHE`
-//! (default `$XDG_CACHE_HOME/belay`, else `~/.cache/belay`), in one folder per version or pin, so
-//! that nothing is fetched twice and a changed pin never gets a stale binary.
+//! If a conda package manager is on `PATH`, it installs them prebuilt. Otherwise Go builds them
+//! from the modules pinned in the folders beside this crate's `src`. They are stored in
+//! `$BELAY_CACHE` (by default `$XDG_CACHE_HOME/belay` or `~/.cache/belay`), in one folder per
+//! version or pin, so nothing is fetched twice and a changed pin never gets a stale binary.
 //!
 //! * `BELAY_KUBERNETES=VERSION` picks the Kubernetes; `source` builds everything from the pins.
 //! * `BELAY_COMPONENTS=DIR` takes ready binaries from `DIR` and builds nothing.
 //! * `KUBEBUILDER_ASSETS=DIR` does so for `etcd`, `kube-apiserver` and `kubectl`.
 //!
-//! Nothing here looks for a server or a tool on `PATH`, except the installers.
+//! Only the installers are looked up on `PATH`, never a server or a tool.
+
+#![allow(missing_docs, reason = "not a public library")]
 
 mod build;
 mod cache;
@@ -37,20 +39,20 @@ use crate::prebuilt::Package;
 /// The variable that picks the version of Kubernetes.
 pub const KUBERNETES_VARIABLE: &str = "BELAY_KUBERNETES";
 
-/// The variable that lists the only components a test may use. With it a test that would make a
-/// newcomer build KEDA also fails where KEDA is in the cache.
+/// The variable that lists the components a test may use. It makes a test that needs KEDA outside
+/// its group fail even on a machine that has KEDA cached.
 pub const ALLOWED_VARIABLE: &str = "BELAY_ALLOWED_COMPONENTS";
 
 /// Where binaries come from on this machine.
 ///
-/// Cheap to make; binaries are looked up, and built where missing, only when asked for.
+/// Cheap to create. Binaries are looked up, and built if necessary, on demand.
 #[derive(Debug, Clone)]
 pub struct Components {
     pins: PathBuf,
     cache: Cache,
     ready: Option<PathBuf>,
     kubebuilder: Option<PathBuf>,
-    /// The version of the prebuilt Kubernetes; `None`: everything is built from source.
+    /// The version of the prebuilt Kubernetes. `None` builds everything from source.
     prebuilt: Option<String>,
     allowed: Option<String>,
     manager: Option<PathBuf>,
@@ -60,17 +62,11 @@ pub struct Components {
 
 impl Components {
     /// Reads `PATH` and the variables that the crate's documentation names.
-    ///
-    /// # Errors
-    /// Nothing names a cache folder, or the version of Kubernetes is unknown.
     pub fn from_env() -> Result<Self, ComponentError> {
         Self::for_kubernetes(env::var(KUBERNETES_VARIABLE).ok().as_deref())
     }
 
-    /// The same with this version in place of [`KUBERNETES_VARIABLE`].
-    ///
-    /// # Errors
-    /// As [`Components::from_env`].
+    /// Like `from_env`, but `version` overrides [`KUBERNETES_VARIABLE`].
     pub fn for_kubernetes(version: Option<&str>) -> Result<Self, ComponentError> {
         let folder = |name| env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
         let mut components = Self {
@@ -88,7 +84,7 @@ impl Components {
         Ok(components)
     }
 
-    /// The prebuilt Kubernetes that `wanted` stands for; `None` for the one from source.
+    /// Resolves `wanted` to a prebuilt Kubernetes version, or `None` for the source build.
     fn choose(&self, wanted: &str) -> Result<Option<String>, ComponentError> {
         if wanted.is_empty() {
             let mut packages = Component::CLUSTER
@@ -120,23 +116,16 @@ impl Components {
         }
     }
 
-    /// Ready binaries from one folder, whatever the environment says.
-    ///
-    /// # Errors
-    /// As [`Components::from_env`].
+    /// Uses the binaries in `folder`, regardless of the environment.
     pub fn ready_in(folder: impl Into<PathBuf>) -> Result<Self, ComponentError> {
         Ok(Self { ready: Some(folder.into()), ..Self::from_env()? })
     }
 
-    /// The folder everything is kept in.
     pub fn cache(&self) -> &Cache {
         &self.cache
     }
 
-    /// The path of one binary, installed first where it is missing.
-    ///
-    /// # Errors
-    /// Every [`ComponentError`] says which binary, why, and what to do.
+    /// Returns a binary's path, installing it first if necessary.
     pub fn binary(&self, binary: Binary) -> Result<PathBuf, ComponentError> {
         if let Some(path) = self.given(binary)? {
             return Ok(path);
@@ -146,8 +135,7 @@ impl Components {
 
     /// The components of `wanted` that Go has yet to build.
     ///
-    /// # Errors
-    /// There are some and there is no Go, or a folder of ready binaries lacks one.
+    /// Fails if there are any and Go is missing, or if a folder of ready binaries lacks one.
     pub fn to_build(&self, wanted: &[Component]) -> Result<Vec<Component>, ComponentError> {
         let mut missing = Vec::new();
         for &component in wanted {
@@ -176,10 +164,7 @@ impl Components {
             && missing.iter().any(|one| Package::of(*one, DEFAULT_KUBERNETES).is_some())
     }
 
-    /// Installs or builds what the cache lacks of `wanted`, and reports progress on stderr.
-    ///
-    /// # Errors
-    /// The first component that could not be had.
+    /// Installs or builds the missing components, and reports progress on stderr.
     pub fn ensure(&self, wanted: &[Component]) -> Result<(), ComponentError> {
         let to_build = self.to_build(wanted)?;
         if !to_build.is_empty() {
@@ -199,17 +184,14 @@ impl Components {
             self.binary(*binary)?;
         }
         if !to_build.is_empty() {
-            // Up to 8 GiB, which would serve only what is not wanted yet.
+            // Go's build cache takes up to 8 GiB, and would only speed up components that are not
+            // needed yet.
             self.cache.forget_go_build();
         }
         Ok(())
     }
 
-    /// The version that is installed or built of a component, for example `v1.34.3`. A ready binary
-    /// may have another.
-    ///
-    /// # Errors
-    /// [`ComponentError::Pin`] when the pin file does not name the module.
+    /// Returns a component's version, such as `v1.34.3`. A ready binary may differ.
     pub fn version(&self, component: Component) -> Result<String, ComponentError> {
         match self.package(component) {
             Some(package) => Ok(format!("v{}", package.version)),
@@ -220,9 +202,6 @@ impl Components {
     /// The CRD files that a component's own module ships, sorted by name.
     ///
     /// With `BELAY_COMPONENTS` they are expected in `DIR/NAME-crds`.
-    ///
-    /// # Errors
-    /// As [`Components::binary`], or when the folder holds none.
     pub fn crds(&self, component: Component) -> Result<Vec<PathBuf>, ComponentError> {
         let folder = match &self.ready {
             Some(ready) => ready.join(format!("{}-crds", component.name())),
@@ -240,9 +219,6 @@ impl Components {
     }
 
     /// GitHub's published OpenAPI description, from the npm package pinned in `github-openapi`.
-    ///
-    /// # Errors
-    /// When npm is missing, the lock file does not fit, or the cache cannot be written.
     pub fn github_description(&self) -> Result<PathBuf, ComponentError> {
         let file = Path::new("@octokit/openapi/generated/api.github.com.json");
         npm::file(&self.npm, &self.pins.join("github-openapi"), &self.cache, file)
@@ -260,7 +236,7 @@ impl Components {
         if path.is_file() {
             Ok(Some(path))
         } else if self.ready.is_none() && binary == Binary::Kubectl {
-            // setup-envtest ships kubectl, other distributions of the assets need not.
+            // setup-envtest ships kubectl, but other distributions of the assets may not.
             Ok(None)
         } else {
             Err(ComponentError::NotGiven {
@@ -316,7 +292,7 @@ mod tests {
             prebuilt: None,
             allowed: None,
             manager: None,
-            // Whatever would have to be built fails with this name in its error.
+            // Any attempt to build fails with this name in its error.
             go: PathBuf::from("no-such-go"),
             npm: PathBuf::from("no-such-npm"),
         }
@@ -378,7 +354,7 @@ mod tests {
         for binary in [Binary::Etcd, Binary::KubeApiserver] {
             assert_eq!(own.binary(binary).unwrap(), assets.path().join(binary.file_name()));
         }
-        // These would be built, which cannot come to pass here.
+        // These would have to be built, which fails here.
         for binary in [Binary::Kubectl, Binary::KubeControllerManager, Binary::Helm4] {
             let error = own.binary(binary).unwrap_err();
             assert!(!matches!(error, ComponentError::NotGiven { .. }), "{binary:?}: {error}");

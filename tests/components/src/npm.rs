@@ -12,9 +12,10 @@ use crate::{
     cache::{create_dir, digest},
 };
 
-/// `npm ci` of the locked package in `pin`, once per machine; returns the path of one file of it.
+/// Runs `npm ci` for the package in `pin`, once per machine, and returns the path of one of its
+/// files.
 ///
-/// Nothing else is kept: the package that GitHub's description is in takes 385 MB.
+/// Only that file is kept, because the package with GitHub's description takes 385 MB.
 pub(crate) fn file(
     npm: &Path,
     pin: &Path,
@@ -69,7 +70,7 @@ pub(crate) fn file(
     }
     let found = scratch.join("node_modules").join(wanted);
     let moved = fs::rename(&found, &place).map_err(ComponentError::cache("keep", &found));
-    // What is left only takes room; the next install removes it.
+    // A failed removal only wastes space until the next install.
     let _ = fs::remove_dir_all(&scratch);
     moved?;
     Ok(place)

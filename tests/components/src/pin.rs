@@ -1,4 +1,4 @@
-//! Reading a pin: the module's version and its checksum.
+//! Reads a pin: a module's version and checksum.
 
 use std::{
     fs,

@@ -12,16 +12,16 @@ use std::{
 
 use crate::{Cache, Component, ComponentError, build::tail, entry::Entry};
 
-/// Only the name: the user's configuration says where the channel is.
+/// Only the name. The user's configuration supplies the URL.
 const CHANNEL: &str = "conda-forge";
 
 /// The package managers, in the order they are looked for.
 pub(crate) const MANAGERS: [&str; 4] = ["micromamba", "mamba", "conda", "pixi"];
 
-/// The Kubernetes that tests run against unless they are told another.
+/// The Kubernetes version that tests use by default.
 pub const DEFAULT_KUBERNETES: &str = "1.34.3";
 
-/// The release that stands for each supported minor version.
+/// The patch release used for each supported minor version.
 pub(crate) const KUBERNETES: [&str; 4] = ["1.31.4", "1.32.3", "1.33.4", DEFAULT_KUBERNETES];
 
 /// Room for the largest package, packed and unpacked.
@@ -32,7 +32,7 @@ pub(crate) struct Package<'v> {
     component: Component,
     names: &'static [&'static str],
     pub(crate) version: &'v str,
-    /// What the package calls the program, if we call it something else.
+    /// The program's name in the package, if it differs from ours.
     program: Option<&'static str>,
 }
 
@@ -89,7 +89,7 @@ impl<'v> Package<'v> {
             let manager = manager
                 .ok_or_else(|| ComponentError::NoManager { wanted: self.specs().join(" ") })?;
             cache.require(ROOM)?;
-            // The programs name no prefix, so the environment can be moved.
+            // The programs do not embed the prefix, so the environment can be moved.
             let prefix = self.install(manager, cache, scratch)?;
             if let (Some(program), [binary]) = (self.program, self.component.binaries()) {
                 let link = prefix.join("bin").join(binary.file_name());
@@ -119,13 +119,13 @@ impl<'v> Package<'v> {
     ) -> Result<PathBuf, ComponentError> {
         let (name, wanted) = (self.component.name(), self.specs().join(" "));
         eprintln!("components: installing {wanted} from {CHANNEL} …");
-        // pixi chooses this place, and the others take any.
+        // pixi always uses this path, and the others accept any.
         let prefix = scratch.join("envs").join(name);
         let mut command = Command::new(manager);
         if manager.ends_with("pixi") {
             command.args(["global", "install", "--environment", name]).env("PIXI_HOME", scratch);
         } else {
-            // Not `--quiet`: with it, mamba fails without a word.
+            // Not `--quiet`, which makes mamba fail silently.
             command.args(["create", "--yes", "--override-channels", "--prefix"]).arg(&prefix);
             command.env("CONDA_REGISTER_ENVS", "false");
         }
@@ -154,7 +154,7 @@ mod tests {
 
     use super::*;
 
-    /// Installs Helm 3 with a stand-in that behaves as its name says.
+    /// Installs Helm 3 with a fake package manager, whose name selects its behaviour.
     fn install(manager: &str, cache: &Path) -> Result<PathBuf, ComponentError> {
         let bin = tempfile::tempdir().unwrap();
         let manager = bin.path().join(manager);

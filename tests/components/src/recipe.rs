@@ -1,33 +1,29 @@
-//! What is built, from which package, with which version stamp.
+//! How each component is built: its package, flags and version stamps.
 //!
-//! Two recipes cover all modules. A module that is a complete main module in Go's module cache is
-//! built *there*, so that its own `replace` lines and its own `go.sum` (inside the hash-checked zip)
-//! hold. etcd's server and Kubernetes replace sibling modules by folders that their zips do not
-//! carry; they are built from the pin folder, whose `go.mod` lists every dependency.
+//! There are two recipes. A complete main module is built inside Go's module cache, so that its own
+//! `replace` lines and `go.sum` (from the checksummed zip) apply. etcd's server and Kubernetes
+//! replace sibling modules with folders that their zips lack, so they are built from the pin
+//! folder, whose `go.mod` lists every dependency.
 
-/// The one Go toolchain for all components; another one would invalidate every cached package.
+/// One toolchain builds all components. A second one could not reuse any cached package.
 pub const GO_TOOLCHAIN: &str = "go1.27.3";
 
 /// A pinned module: one folder beside this crate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Component {
-    /// etcd's server.
     Etcd,
     /// kube-apiserver, kube-controller-manager, kube-scheduler and kubectl.
     Kubernetes,
-    /// Helm 3.
     Helm3,
-    /// Helm 4.
     Helm4,
     /// The small registry of go-containerregistry.
     Registry,
     /// The KEDA operator, unmodified.
     Keda,
-    /// The Argo Rollouts controller.
     ArgoRollouts,
     /// Argo CD, with the Redis that it needs. Its module cannot be built, so it comes only prebuilt.
     ArgoCd,
-    /// yq, which the post-renderer is measured beside.
+    /// yq, the baseline in the post-renderer's benchmarks.
     Yq,
     /// krew, which installs the plugin, and the validator of its manifests.
     Krew,
@@ -40,15 +36,10 @@ pub enum Component {
 /// A binary of a component.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Binary {
-    /// `etcd`
     Etcd,
-    /// `kube-apiserver`
     KubeApiserver,
-    /// `kube-controller-manager`
     KubeControllerManager,
-    /// `kube-scheduler`
     KubeScheduler,
-    /// `kubectl`
     Kubectl,
     /// Helm 3, named `helm3`
     Helm3,
@@ -58,27 +49,18 @@ pub enum Binary {
     Registry,
     /// The KEDA operator, named `keda-operator`
     KedaOperator,
-    /// `rollouts-controller`
     RolloutsController,
-    /// `argocd`, which is each of Argo CD's servers too
+    /// `argocd`, which also runs each of Argo CD's servers
     ArgoCd,
-    /// `redis-server`
     Redis,
-    /// `yq`
     Yq,
-    /// `krew`
     Krew,
-    /// `validate-krew-manifest`
     ValidateKrewManifest,
-    /// `helmfile`
     Helmfile,
-    /// `kustomize`
     Kustomize,
     /// `tofu`; its providers are in `../plugins`
     Tofu,
-    /// `rustc`
     Rustc,
-    /// `actionlint`
     Actionlint,
 }
 
@@ -128,7 +110,7 @@ impl Component {
         }
     }
 
-    /// Whether it has no pin, and so comes from conda-forge or not at all.
+    /// Whether it has no pin, and so is only available from conda-forge.
     pub(crate) fn is_only_prebuilt(self) -> bool {
         matches!(self, Self::ArgoCd | Self::Tools | Self::Cross)
     }
@@ -197,7 +179,7 @@ impl Component {
         }
     }
 
-    /// Folder of CRDs inside the module, for those that bring some.
+    /// The folder of CRDs inside the module, if it has any.
     pub(crate) fn crds(self) -> Option<&'static str> {
         match self {
             Self::Keda => Some("config/crd/bases"),
@@ -206,11 +188,11 @@ impl Component {
         }
     }
 
-    /// The variables that carry versions, without which a server built from its module says
-    /// `v0.0.0-master` and Helm believes in Kubernetes 1.20.
+    /// The linker variables that hold versions. Without them, a server reports `v0.0.0-master` and
+    /// Helm assumes Kubernetes 1.20.
     ///
-    /// `version` is the pinned one; `client_go` that of the module's own `k8s.io/client-go`, which
-    /// decides Helm's default Kubernetes version in its own release builds too.
+    /// `version` is the pinned version. `client_go` is that of the module's `k8s.io/client-go`,
+    /// from which Helm's release builds also derive their default Kubernetes version.
     pub(crate) fn stamps(self, version: &str, client_go: Option<&str>) -> Vec<(String, String)> {
         let own = |variable: &str, value: &str| (variable.to_owned(), value.to_owned());
         match self {
@@ -242,7 +224,7 @@ impl Component {
             Self::Helm4 => vec![own("helm.sh/helm/v4/internal/version.version", version)],
             Self::Keda => vec![own("github.com/kedacore/keda/v2/version.Version", version)],
             Self::Krew => vec![own("sigs.k8s.io/krew/internal/version.gitTag", version)],
-            // Constants in their sources: nothing to stamp.
+            // Their versions are constants in the source.
             Self::Etcd
             | Self::Registry
             | Self::Yq
@@ -255,12 +237,10 @@ impl Component {
 }
 
 impl Binary {
-    /// Every binary.
     pub fn all() -> impl Iterator<Item = Self> {
         Component::ALL.into_iter().flat_map(|component| component.binaries().iter().copied())
     }
 
-    /// Its file name.
     pub fn file_name(self) -> &'static str {
         match self {
             Self::Etcd => "etcd",
@@ -286,7 +266,6 @@ impl Binary {
         }
     }
 
-    /// The component it belongs to.
     pub fn component(self) -> Component {
         match self {
             Self::Etcd => Component::Etcd,
@@ -330,7 +309,8 @@ impl Binary {
     }
 }
 
-/// `v1.37.2` → (`1`, `37`). What has another shape yields empty parts, which a version test shows.
+/// Splits `v1.37.2` into `1` and `37`. Malformed input gives empty parts, which a version test
+/// catches.
 fn major_minor(version: &str) -> (String, String) {
     let mut parts = version.trim_start_matches('v').split('.').map(str::to_owned);
     (parts.next().unwrap_or_default(), parts.next().unwrap_or_default())

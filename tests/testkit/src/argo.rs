@@ -19,15 +19,11 @@ use crate::{
 pub const ANALYSIS_KINDS: [&str; 3] =
     ["AnalysisRun", "AnalysisTemplate", "ClusterAnalysisTemplate"];
 
-/// An object of Argo's API group.
 pub fn object(kind: &str, metadata: &Value, spec: &Value) -> Value {
     json!({ "apiVersion": "argoproj.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec })
 }
 
 /// Applies objects with kubectl.
-///
-/// # Errors
-/// What kubectl says.
 pub async fn apply(
     cluster: &Cluster,
     namespace: &str,
@@ -46,10 +42,8 @@ pub async fn apply(
     kubectl.input(list.to_string()).ok().await.map(drop)
 }
 
-/// Serves kinds of Argo's API group without a schema. Like Argo's own, they have no status subresource.
-///
-/// # Errors
-/// What the API server says.
+/// Installs CRDs without a schema for kinds of Argo's API group. Like Argo's own, they have no
+/// status subresource.
 pub async fn serve(cluster: &Cluster, kinds: &[&str]) -> Result<(), TestbedError> {
     let crd = |kind: &&str| {
         let plural = format!("{}s", kind.to_lowercase());
@@ -70,9 +64,6 @@ pub async fn serve(cluster: &Cluster, kinds: &[&str]) -> Result<(), TestbedError
 }
 
 /// Starts the Argo Rollouts controller for analysis only, with its own CRDs. Dropping it stops it.
-///
-/// # Errors
-/// Which step failed.
 pub async fn rollouts(cluster: &Cluster) -> Result<Process, TestbedError> {
     let mut crds = crds(cluster, Component::ArgoRollouts)?;
     crds.retain(|crd| ANALYSIS_KINDS.contains(&&*crd.spec.names.kind));
@@ -89,7 +80,6 @@ pub async fn rollouts(cluster: &Cluster) -> Result<Process, TestbedError> {
 
 /// Argo CD's API server, repository server and application controller. Dropping it stops them.
 pub struct ArgoCd {
-    /// The API server's address.
     pub url: String,
     /// The administrator's token.
     pub token: String,
@@ -98,10 +88,8 @@ pub struct ArgoCd {
 }
 
 impl ArgoCd {
-    /// Starts it in a namespace. Its package has no CRDs, so its kinds are served without a schema.
-    ///
-    /// # Errors
-    /// Which step failed.
+    /// Starts Argo CD in a namespace. Its package has no CRDs, so its kinds are served without a
+    /// schema.
     pub async fn start(cluster: &Cluster, namespace: &str) -> Result<Self, TestbedError> {
         serve(cluster, &["Application", "ApplicationSet", "AppProject"]).await?;
         let labels = json!({ "app.kubernetes.io/part-of": "argocd" });
@@ -144,15 +132,12 @@ impl ArgoCd {
             log_in(&url, &secrets).await.map_err(|error| chain(&*error))
         })
         .await?;
-        // The server has written the settings that the controller starts from.
+        // Start the controller last, because it needs the settings that the server writes.
         processes.push(spawn("argocd-application-controller", common)?);
         Ok(Self { url, token, repo_port: repo, _processes: processes })
     }
 
     /// Starts the ApplicationSet controller too. Dropping it stops it.
-    ///
-    /// # Errors
-    /// It cannot be started.
     pub fn application_sets(
         &self,
         cluster: &Cluster,

@@ -1,4 +1,5 @@
-//! The token services and private registries of AWS, Google and Azure, scripted on one port of loopback.
+//! A mock of the token services and private registries of AWS, Google and Azure, on one loopback
+//! port.
 //!
 //! Requests and answers have the shapes of each cloud's API reference and SDK. Every secret here contains
 //! [`SECRET`], so that tests can search for it.
@@ -24,14 +25,14 @@ pub const ECR: &str = "123456789012.dkr.ecr.xx-test-1.amazonaws.com";
 pub const SECRET: &str = "s3cr3t";
 const GET_TOKEN: &str = "AmazonEC2ContainerRegistry_V20150921.GetAuthorizationToken";
 
-/// What it knows and has seen.
+/// The mock's settings and what it has received.
 #[derive(Debug, Default)]
 pub struct State {
     /// How far its clock is ahead of the machine's.
     pub ahead: SignedDuration,
-    /// Each `USER:PASSWORD` that the registry accepts, and until when.
+    /// Each `USER:PASSWORD` that the registry accepts, with its expiry.
     pub logins: BTreeMap<String, Timestamp>,
-    /// The paths that the registry was asked for with a login.
+    /// The paths of the registry's authenticated requests.
     pub authorized: Vec<String>,
     /// Where the repositories `redirect` and `realm` send their clients.
     pub elsewhere: String,
@@ -40,14 +41,13 @@ pub struct State {
 /// A running server. Dropping it stops it.
 #[derive(Debug)]
 pub struct ScriptedCloud {
-    /// The server.
     pub server: JsonServer,
     state: Arc<Mutex<State>>,
     pod_token: NamedTempFile,
 }
 
 impl ScriptedCloud {
-    /// With TLS, for [`ECR`] and loopback, if there is an authority.
+    /// With an authority, serves TLS for [`ECR`] and loopback.
     pub fn start(authority: Option<&Authority>) -> anyhow::Result<Self> {
         let serving = authority.map(|authority| authority.server("cloud", &[ECR])).transpose()?;
         let (state, pod_token) = (Arc::<Mutex<State>>::default(), NamedTempFile::new()?);
@@ -69,12 +69,11 @@ impl ScriptedCloud {
         Ok(Self { server, state, pod_token })
     }
 
-    /// What it knows and has seen.
     pub fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The variables of a pod that has every identity, with every endpoint at `url`.
+    /// The environment of a pod that has every cloud identity, with all endpoints at `url`.
     pub fn environment(&self, url: &str) -> BTreeMap<String, String> {
         let file = self.pod_token.path().to_string_lossy();
         let all = [
@@ -99,7 +98,7 @@ fn header<'h>(head: &'h Parts, name: &str) -> &'h str {
 }
 
 impl State {
-    /// Its time.
+    /// The mock's current time.
     pub fn now(&self) -> Timestamp {
         Timestamp::now() + self.ahead
     }
@@ -118,7 +117,8 @@ impl State {
         (password, expires)
     }
 
-    /// Scope and time of an AWS signature. The operator's unit test compares its digits with another SDK's.
+    /// Checks an AWS signature's scope and time. The operator's unit test checks the signature
+    /// itself against another SDK.
     fn is_signed(&self, head: &Parts) -> bool {
         let time = header(head, "x-amz-date").parse::<Timestamp>();
         header(head, "x-amz-security-token") == "session/s3cr3t="
@@ -185,7 +185,7 @@ impl State {
         Some(answer.to_string())
     }
 
-    /// Has every image whose name does not say `missing`, for those who sign in.
+    /// Serves every image whose name does not contain `missing`, to authenticated clients.
     fn registry(&mut self, head: &Parts) -> http::Result<Response<String>> {
         let login =
             BASE64.decode(header(head, "authorization").trim_start_matches("Basic ").as_bytes());

@@ -1,126 +1,63 @@
-//! What can go wrong while a test bed is started or asked.
+//! Errors of the test bed.
 
 use std::{io, path::PathBuf, time::Duration};
 
 use belay_components::ComponentError;
 use thiserror::Error;
 
-/// Why the test bed could not do what was asked. Every sentence names the object and the way out.
+/// Why the test bed failed. Every message names the object and what to do.
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum TestbedError {
-    /// A binary could not be had.
     #[error(transparent)]
     Component(#[from] ComponentError),
-    /// A file or folder of the run could not be used.
     #[error("could not {what} {}", path.display())]
-    File {
-        /// What was attempted.
-        what: &'static str,
-        /// On which path.
-        path: PathBuf,
-        /// Why it failed.
-        source: io::Error,
-    },
-    /// A process could not be started.
+    File { what: &'static str, path: PathBuf, source: io::Error },
     #[error("could not start {name} ({})", program.display())]
-    Start {
-        /// The component.
-        name: String,
-        /// The binary.
-        program: PathBuf,
-        /// Why.
-        source: io::Error,
-    },
+    Start { name: String, program: PathBuf, source: io::Error },
     /// A component ended before it was ready.
     #[error("{name} ended while starting ({status}); its last words:\n{tail}\nlog: {}", log.display())]
     Died {
-        /// The component.
         name: String,
-        /// How it ended.
         status: String,
         /// The end of its log.
         tail: String,
-        /// Its log.
         log: PathBuf,
     },
     /// A component was not ready in time.
     #[error("{name} was not ready within {} s ({last}); log: {}", within.as_secs(), log.display())]
     NotReady {
-        /// The component.
         name: String,
-        /// The deadline.
         within: Duration,
-        /// What the last look at it said.
+        /// The result of the last readiness check.
         last: String,
-        /// Its log.
         log: PathBuf,
     },
-    /// A port that was asked for is in use.
     #[error(
         "{name} cannot listen on 127.0.0.1:{port}, the port is in use: free it or ask for another"
     )]
-    PortTaken {
-        /// The component.
-        name: String,
-        /// The port.
-        port: u16,
-    },
-    /// No free port could be found.
+    PortTaken { name: String, port: u16 },
     #[error("could not find a free loopback port")]
     NoPort(#[source] io::Error),
-    /// Certificates could not be made.
     #[error("could not make the certificate of {subject}")]
-    Certificate {
-        /// Whose.
-        subject: String,
-        /// Why.
-        source: rcgen::Error,
-    },
-    /// A kubeconfig could not be turned into a client.
+    Certificate { subject: String, source: rcgen::Error },
     #[error("could not make a client for {identity}")]
-    Client {
-        /// For whom.
-        identity: String,
-        /// Why.
-        source: Box<dyn std::error::Error + Send + Sync>,
-    },
-    /// A call to the API server failed.
+    Client { identity: String, source: Box<dyn std::error::Error + Send + Sync> },
     #[error("could not {what}")]
-    Api {
-        /// What was attempted, on which object.
-        what: String,
-        /// Why it failed.
-        source: Box<kube::Error>,
-    },
+    Api { what: String, source: Box<kube::Error> },
     /// A tool that a test runs ended with an error.
     #[error("`{command}` failed ({status}):\n{stderr}")]
-    Tool {
-        /// The command line.
-        command: String,
-        /// How it ended.
-        status: String,
-        /// What it printed.
-        stderr: String,
-    },
+    Tool { command: String, status: String, stderr: String },
     /// A Deployment cannot be run as a host process.
     #[error("could not run Deployment {deployment} as a host process: {why}")]
     Host {
         /// Its namespace and name.
         deployment: String,
-        /// What of it the test bed cannot do as a kubelet would.
+        /// The part that the test bed cannot imitate.
         why: String,
     },
-    /// Something was waited for in vain.
     #[error("waited {} s for {what}; last seen: {last}", within.as_secs())]
-    Timeout {
-        /// What was waited for.
-        what: String,
-        /// How long.
-        within: Duration,
-        /// What was there instead.
-        last: String,
-    },
+    Timeout { what: String, within: Duration, last: String },
 }
 
 impl TestbedError {

@@ -1,4 +1,4 @@
-//! What becomes of a pod, decided by words in the names of its images.
+//! The scripted outcome of a pod, selected by words in its image names.
 //!
 //! Each fate is a sequence of container statuses. A test compares them with recordings of a real
 //! kubelet.
@@ -7,10 +7,10 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use serde_json::{Value, json};
 
-/// A loop stops at this restart, where Belay has seen enough.
+/// A crash loop stops at this restart, which is enough for Belay's verdict.
 const RESTARTS: u32 = 3;
 
-/// What becomes of a container.
+/// The scripted outcome of a container.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fate {
     /// Runs and is ready.
@@ -23,7 +23,7 @@ pub enum Fate {
     NeverReady,
     /// Exits with 1 before it is ready, again and again.
     CrashLoop,
-    /// Is killed for its memory before it is ready, again and again.
+    /// Is repeatedly OOM-killed before it is ready.
     OutOfMemory,
     /// Its entrypoint is not in the image.
     NoEntrypoint,
@@ -53,7 +53,7 @@ impl Fate {
         Self::NoVolume,
     ];
 
-    /// The word in an image's name that brings it about; any other image is ready.
+    /// The word in an image name that selects this fate. Other images become ready.
     pub fn word(self) -> Option<&'static str> {
         Some(match self {
             Self::Ready => return None,

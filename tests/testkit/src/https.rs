@@ -49,7 +49,8 @@ impl JsonServer {
         })
     }
 
-    /// One whose handler makes the whole answer. It has TLS if it has a certificate.
+    /// Starts a server whose handler builds the whole response. It uses TLS if it is given a
+    /// certificate.
     pub fn answering(
         serving: Option<&Identified>,
         name: &str,
@@ -72,7 +73,7 @@ impl JsonServer {
         let port = listener.local_addr()?.port();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (stop, stopped) = oneshot::channel();
-        // A thread and runtime of its own: it serves tests that each have another runtime.
+        // It needs its own thread and runtime, because each test has a different runtime.
         let thread = std::thread::Builder::new().name(name.to_owned()).spawn(move || {
             runtime.block_on(async {
                 tokio::select! {
@@ -89,7 +90,7 @@ impl Drop for JsonServer {
     fn drop(&mut self) {
         drop(self.stop.take());
         if let Some(thread) = self.thread.take() {
-            // A panic in there has been printed by its own thread.
+            // If the thread panicked, it has already printed that.
             let _ = thread.join();
         }
     }
@@ -110,15 +111,15 @@ async fn accept(listener: TcpListener, acceptor: Option<TlsAcceptor>, handler: H
     let Ok(listener) = tokio::net::TcpListener::from_std(listener) else { return };
     loop {
         let Ok((stream, _)) = listener.accept().await else {
-            // Out of file handles, say: let connections end before the next try.
+            // Perhaps out of file descriptors. Wait for some connections to close.
             wait::pause().await;
             continue;
         };
-        // A small answer must not wait for the acknowledgement of the one before it.
+        // Avoid Nagle's delay on small responses.
         let _ = stream.set_nodelay(true);
         let (acceptor, handler) = (acceptor.clone(), Arc::clone(&handler));
         tokio::spawn(async move {
-            // A client that ends the handshake, or goes away later, is none of the test's business.
+            // Ignore clients that abort the handshake or disconnect.
             let service = service_fn(move |request| answer(Arc::clone(&handler), request));
             let server = http1::Builder::new();
             let _ = if let Some(acceptor) = acceptor {

@@ -36,7 +36,7 @@ pub struct Keda {
     program: PathBuf,
     kubeconfig: PathBuf,
     certificates: PathBuf,
-    /// The one namespace that it looks at; empty for all.
+    /// The namespace that it watches. Empty means all.
     watched: String,
     process: Mutex<Option<Process>>,
 }
@@ -47,17 +47,12 @@ pub const NAMESPACE: &str = "keda";
 impl Keda {
     /// Applies KEDA's CRDs from its module, then starts an operator for all namespaces and waits for
     /// its health probe.
-    ///
-    /// # Errors
-    /// Which step failed.
     pub async fn start(cluster: &Cluster) -> Result<Self, TestbedError> {
         Self::install(cluster, String::new()).await
     }
 
-    /// The same for one namespace: several of these in one cluster do not see each other's objects.
-    ///
-    /// # Errors
-    /// Which step failed.
+    /// Like `start`, for one namespace. Such operators in one cluster do not see each other's
+    /// objects.
     pub async fn of_namespace(cluster: &Cluster, namespace: &str) -> Result<Self, TestbedError> {
         Self::install(cluster, namespace.to_owned()).await
     }
@@ -93,17 +88,11 @@ impl Keda {
     }
 
     /// Applies the CRDs that the module ships, without an operator.
-    ///
-    /// # Errors
-    /// Which of them the API server refused.
     pub async fn apply_crds(cluster: &Cluster) -> Result<(), TestbedError> {
         cluster.apply_crds(&crds(cluster, Component::Keda)?).await
     }
 
     /// Removes the CRDs, and all objects of them, and waits until the API server serves them no more.
-    ///
-    /// # Errors
-    /// What the API server says.
     pub async fn remove_crds(cluster: &Cluster) -> Result<(), TestbedError> {
         let api: Api<CustomResourceDefinition> = Api::all(cluster.admin()?);
         for crd in crds(cluster, Component::Keda)? {
@@ -124,9 +113,6 @@ impl Keda {
     }
 
     /// Starts it after [`Keda::kill`], and waits for its health probe.
-    ///
-    /// # Errors
-    /// Its last words if it ended, or why it did not start.
     pub async fn start_again(&self) -> Result<(), TestbedError> {
         self.kill();
         let health = free_port()?;
@@ -158,7 +144,7 @@ impl Keda {
         Ok(())
     }
 
-    /// Kills it, as a node that is lost would. It may have been killed already.
+    /// Kills the operator, as losing its node would. Does nothing if it is not running.
     pub fn kill(&self) {
         // Dropping the process kills it.
         drop(self.lock().take());
@@ -169,7 +155,7 @@ impl Keda {
     }
 }
 
-/// Of its folder and log.
+/// The name of the operator's folder and log.
 fn name(watched: &str) -> String {
     if watched.is_empty() { "keda-operator".to_owned() } else { format!("keda-{watched}") }
 }

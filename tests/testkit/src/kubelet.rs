@@ -34,7 +34,7 @@ use crate::{
     wait,
 };
 
-/// When pods go on by themselves.
+/// When pods start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
     /// At once, as their images' names say.
@@ -52,7 +52,7 @@ pub struct Kubelet {
     thread: Option<std::thread::JoinHandle<()>>,
 }
 
-/// Whose pods it looks after.
+/// Which pods a kubelet handles.
 #[derive(Debug, Clone)]
 enum Whose {
     /// Those that name this node.
@@ -73,7 +73,7 @@ struct Shared {
 struct Inner {
     pace: Pace,
     pods: BTreeMap<String, Pod>,
-    /// What the test said of a pod, by namespace/name.
+    /// The test's instructions, by `namespace/name`.
     told: HashMap<String, Told>,
     /// What was last written, by uid, so that nothing is written twice.
     written: HashMap<String, Written>,
@@ -106,18 +106,12 @@ const READY_FOR: Duration = Duration::from_secs(2);
 
 impl Kubelet {
     /// Starts a kubelet for the pods of `node`.
-    ///
-    /// # Errors
-    /// When no client or thread can be made.
     pub fn start(cluster: &Cluster, node: &str, pace: Pace) -> Result<Self, TestbedError> {
         Self::with_access(cluster.admin_access(), node, pace)
     }
 
     /// Starts a kubelet for the pods of `namespace`, or of all namespaces, that `selector` matches.
     /// They must be pods that the nodes' kubelet leaves alone.
-    ///
-    /// # Errors
-    /// When no client or thread can be made.
     pub(crate) fn of_pods(
         access: &Access,
         namespace: Option<&str>,
@@ -132,10 +126,7 @@ impl Kubelet {
         Self::of(access, whose, name, pace)
     }
 
-    /// The same on any cluster that a kubeconfig gives access to.
-    ///
-    /// # Errors
-    /// When no client or thread can be made.
+    /// Like `start`, for any cluster.
     pub fn with_access(access: &Access, node: &str, pace: Pace) -> Result<Self, TestbedError> {
         Self::of(access, Whose::Node(node.to_owned()), node.to_owned(), pace)
     }
@@ -166,7 +157,7 @@ impl Kubelet {
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
         let (access, shared) = (access.clone(), Arc::clone(&state));
-        // A thread and runtime of its own: it serves tests that each have another runtime.
+        // It needs its own thread and runtime, because each test has a different runtime.
         let thread = std::thread::Builder::new()
             .name(format!("kubelet-{name}"))
             .spawn(move || runtime.block_on(serve(&access, &whose, &shared, stopped)))
@@ -185,12 +176,12 @@ impl Kubelet {
         self.wake();
     }
 
-    /// Lets a held pod become what its images' names say.
+    /// Lets a held pod proceed to the fate that its images select.
     pub fn let_go(&self, pod: &Pod) {
         self.tell(pod, Told::Go);
     }
 
-    /// Makes a pod what its images' names do not say, also after it was something else.
+    /// Overrides a pod's fate, even after it has started.
     pub fn become_(&self, pod: &Pod, fate: Fate) {
         self.tell(pod, Told::Become(fate));
     }
@@ -213,9 +204,6 @@ impl Kubelet {
     }
 
     /// Waits for a pod that fits.
-    ///
-    /// # Errors
-    /// [`TestbedError::Timeout`] with the pods that were there instead.
     pub async fn pod(
         &self,
         what: &str,
@@ -251,7 +239,7 @@ impl Drop for Kubelet {
     fn drop(&mut self) {
         self.stop.send_replace(true);
         if let Some(thread) = self.thread.take() {
-            // A panic in there has been printed by its own thread.
+            // If the thread panicked, it has already printed that.
             let _ = thread.join();
         }
     }
@@ -351,7 +339,8 @@ impl Shared {
         }
     }
 
-    /// What is to be done now, decided under the lock, done outside of it; and whether that is all.
+    /// Collects the writes that are due, so that they can be made outside the lock. Also returns
+    /// whether none are left for later.
     fn due(&self) -> (Vec<(Pod, Option<Told>, usize)>, bool) {
         let inner = &mut *self.lock();
         let (mut due, mut is_all) = (Vec::new(), true);

@@ -1,5 +1,5 @@
-//! A metric outside of the cluster, whose value the test sets: what lets the real HPA controller move
-//! a workload, and KEDA wake it up and put it to sleep.
+//! An external metric that tests set. It makes the real HPA controller scale a workload, and KEDA
+//! scale it to and from zero.
 //!
 //! The API server hands requests for `external.metrics.k8s.io` to this server, in place of KEDA's
 //! metrics adapter. KEDA itself asks it by a trigger of type `metrics-api`. Both get the same number,
@@ -35,7 +35,7 @@ const VERSION: &str = "v1beta1";
 /// The namespace of the Service that leads to this server.
 const NAMESPACE: &str = "belay-testbed";
 const SERVICE: &str = "external-metrics";
-/// The label by which KEDA's HPAs say whose metric they want.
+/// The label with which KEDA's HPAs select their ScaledObject's metric.
 const WHOSE: &str = "scaledobject.keda.sh/name=";
 
 /// A running server. Dropping it stops it, and HPAs then get no metric.
@@ -63,9 +63,6 @@ impl Shared {
 
 impl ExternalMetrics {
     /// Starts the server, registers it with a cluster's API server, and waits until that reaches it.
-    ///
-    /// # Errors
-    /// What could not be set up.
     pub async fn start(cluster: &Cluster) -> Result<Self, TestbedError> {
         let shared = Arc::<Shared>::default();
         let served = Arc::clone(&shared);
@@ -87,8 +84,7 @@ impl ExternalMetrics {
             .patch(NAMESPACE, &params, &Patch::Apply(namespace))
             .await
             .map_err(TestbedError::api(format!("create namespace {NAMESPACE}")))?;
-        // A name outside of the cluster, and so one of this host: no certificate of an aggregator and
-        // no endpoints are needed.
+        // An ExternalName Service reaches this host without endpoints or an aggregator certificate.
         let service = json!({
             "apiVersion": "v1", "kind": "Service", "metadata": { "name": SERVICE },
             "spec": {
@@ -140,11 +136,8 @@ impl ExternalMetrics {
         self.shared.lock().get(&key).map_or(0, |metric| metric.readings)
     }
 
-    /// Waits until the HPA controller has asked so many times more: until it has had as many chances
-    /// to act on what the metric is now. The first of them may have begun before.
-    ///
-    /// # Errors
-    /// [`TestbedError::Timeout`].
+    /// Waits until the HPA controller has read the metric `more` times, and so has had that many
+    /// chances to act. The first of those syncs may have begun earlier.
     pub async fn passes(
         &self,
         namespace: &str,
@@ -160,8 +153,7 @@ impl ExternalMetrics {
         .await
     }
 
-    /// The trigger by which KEDA asks for the metric of a ScaledObject; each pod is to have `each` of
-    /// it.
+    /// Returns a KEDA trigger for a ScaledObject's metric, with a target of `each` per pod.
     pub fn trigger(&self, namespace: &str, scaled_object: &str, each: u32) -> Value {
         json!({ "type": "metrics-api", "metadata": {
             "url": format!("https://localhost:{}/value/{namespace}/{scaled_object}", self.server.port),

@@ -26,7 +26,8 @@ pub struct EgressProxy {
 }
 
 impl EgressProxy {
-    /// Port 443 of every host is the port `https` of loopback. Any other port stays what it is.
+    /// Starts a proxy that connects port 443 of any host to the loopback port `https`. Other ports
+    /// are unchanged.
     pub async fn start(https: u16) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let url = format!("http://localhost:{}", listener.local_addr()?.port());

@@ -18,20 +18,18 @@ use tokio::{net::TcpListener, task::JoinSet};
 /// What happens to one call.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fault {
-    /// The call, counted from 0 among those about one subject.
+    /// The call's index among those about one subject, from 0.
     pub call: usize,
     /// The status that the client gets; `None` ends the connection without an answer.
     pub status: Option<u16>,
-    /// Whether the server gets the request all the same.
+    /// Whether the server still gets the request.
     pub takes_effect: bool,
 }
 
 /// A call that the relay got.
 #[derive(Debug, Clone)]
 pub struct Call {
-    /// Its method.
     pub method: Method,
-    /// Its path.
     pub path: String,
     /// The server's own answer, if it was asked and accepted the request.
     pub accepted: Option<Value>,
@@ -55,9 +53,6 @@ pub struct Relay {
 
 impl Relay {
     /// Starts one in front of `upstream`.
-    ///
-    /// # Errors
-    /// It cannot listen.
     pub async fn start(upstream: &str) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let url = format!("http://{}", listener.local_addr()?);

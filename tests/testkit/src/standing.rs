@@ -27,7 +27,7 @@ use crate::{
     wait,
 };
 
-/// Longest time for `up` after everything is built, and for `down`.
+/// Timeout for `up` (after everything is built) and for `down`.
 const PATIENCE: Duration = Duration::from_mins(5);
 
 /// What to do with the standing cluster.
@@ -55,7 +55,6 @@ pub struct Which {
 /// What to start.
 #[derive(Debug, Clone, Args)]
 pub struct Up {
-    /// Which cluster.
     #[command(flatten)]
     pub which: Which,
     /// What to start beside the control plane.
@@ -145,9 +144,6 @@ impl Files {
 }
 
 /// Carries out a command.
-///
-/// # Errors
-/// What could not be done, with the end of the daemon's log where that tells.
 pub fn run(command: ClusterCommand) -> Result<()> {
     let components = Components::from_env()?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -183,7 +179,7 @@ async fn up(components: &Components, files: &Files, wanted: &Up) -> Result<()> {
         return Ok(());
     }
     build(components, wanted)?;
-    // A state of a killed daemon must not be taken for the new one's.
+    // Remove a killed daemon's state, so that it is not mistaken for the new one's.
     let _ = fs::remove_file(&files.state);
     let log = File::create(&files.log).map_err(TestbedError::file("create", &files.log))?;
     let copy = log.try_clone().map_err(TestbedError::file("open", &files.log))?;
@@ -217,7 +213,7 @@ async fn up(components: &Components, files: &Files, wanted: &Up) -> Result<()> {
         }
         Err(status) => {
             let mut text = String::new();
-            // An unreadable log leaves the status, which is told anyway.
+            // If the log is unreadable, the status is still reported.
             let _ = File::open(&files.log).and_then(|mut log| log.read_to_string(&mut text));
             bail!("the cluster did not start ({status}):\n{}", text.trim_end())
         }
@@ -236,7 +232,7 @@ async fn serve(components: Components, files: &Files, wanted: &Up) -> Result<()>
     if lock.try_lock().is_err() {
         bail!("cluster {} is up already", files.name);
     }
-    // Away from the terminal that started it; this fails only where there is none.
+    // Detach from the terminal. This fails only if there is none.
     let _ = rustix::process::setsid();
     let mut terminate = tokio::signal::unix::signal(tokio::signal::unix::SignalKind::terminate())
         .context("listen for SIGTERM")?;
@@ -297,9 +293,6 @@ async fn start(components: Components, wanted: &Up) -> Result<(Bed, State)> {
 }
 
 /// Makes a folder with kubectl, helm3 and helm4 for `PATH`, once for each cluster.
-///
-/// # Errors
-/// It cannot be made, or is there already.
 pub fn tools(cluster: &Cluster) -> Result<PathBuf> {
     let folder = cluster.run().folder().join("bin");
     fs::create_dir_all(&folder).map_err(TestbedError::file("create", &folder))?;
@@ -330,7 +323,7 @@ async fn down(files: &Files) -> Result<()> {
     })
     .await?;
     for file in [&files.log, &files.lock] {
-        // What cannot be removed is one small file.
+        // A failed removal only leaves a small file.
         let _ = fs::remove_file(file);
     }
     eprintln!("cluster {} is down", files.name);
@@ -358,7 +351,7 @@ fn status(files: &Files) -> Result<()> {
 fn print_exports(state: &State) {
     let mut out = std::io::stdout().lock();
     for (name, value) in &state.exports {
-        // A closed pipe has no reader who could miss anything.
+        // Ignore a closed pipe.
         let _ = writeln!(out, "export {name}=\"{value}\"");
     }
 }
@@ -368,9 +361,6 @@ fn word(extra: Extra) -> String {
 }
 
 /// Starts a registry in a run of its own, prints what a test wants to kill, and waits.
-///
-/// # Errors
-/// Why it could not be started.
 pub fn hold() -> Result<()> {
     let components = Components::from_env()?;
     let run = Run::start(components.cache(), "hold")?;

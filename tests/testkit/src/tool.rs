@@ -25,11 +25,8 @@ pub struct Tool {
 #[derive(Debug)]
 #[must_use = "look at the status, or call `ok`"]
 pub struct Finished {
-    /// Exit status.
     pub status: ExitStatus,
-    /// Standard output.
     pub stdout: String,
-    /// Standard error.
     pub stderr: String,
     command: String,
 }
@@ -63,7 +60,7 @@ impl Tool {
         self
     }
 
-    /// Gives it something to read.
+    /// Sets its standard input.
     pub fn input(mut self, text: impl Into<Vec<u8>>) -> Self {
         self.input = Some(text.into());
         self
@@ -117,9 +114,6 @@ impl Tool {
     }
 
     /// Runs it and returns what it printed.
-    ///
-    /// # Errors
-    /// As [`Tool::run`], and [`TestbedError::Tool`] when it fails.
     pub async fn ok(self) -> Result<String, TestbedError> {
         self.run().await?.ok()
     }
@@ -127,9 +121,6 @@ impl Tool {
 
 impl Finished {
     /// Standard output, if the tool succeeded.
-    ///
-    /// # Errors
-    /// [`TestbedError::Tool`] with what it printed on standard error.
     pub fn ok(self) -> Result<String, TestbedError> {
         if self.status.success() {
             return Ok(self.stdout);

@@ -13,12 +13,9 @@ pub const SOON: Duration = Duration::from_mins(1);
 const INTERVAL: Duration = Duration::from_millis(25);
 const LONGEST_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Looks again and again until `look` answers `Ok`, and returns that.
+/// Polls `look` until it returns `Ok`.
 ///
-/// `look` says with `Err` what it saw instead; the last of these is in the error.
-///
-/// # Errors
-/// [`TestbedError::Timeout`] after `within`.
+/// `look` describes what it saw instead in its `Err`, and the timeout error includes the last one.
 pub async fn until<T, W: Display, F>(
     what: &str,
     within: Duration,
@@ -37,12 +34,12 @@ where
         if start.elapsed() >= within {
             return Err(TestbedError::Timeout { what: what.to_owned(), within, last });
         }
-        // Looks at a busy server would otherwise take the CPU from what they wait for.
+        // Back off from a slow server, or polling would take the CPU from what it waits for.
         pause_for((asked.elapsed() * 10).clamp(INTERVAL, LONGEST_INTERVAL)).await;
     }
 }
 
-/// One interval between two looks.
+/// Sleeps for one poll interval.
 pub(crate) async fn pause() {
     pause_for(INTERVAL).await;
 }

@@ -35,9 +35,6 @@ pub struct Webhook {
 
 impl Webhook {
     /// One that rewrites the first image, as mirrors and digest pinners do.
-    ///
-    /// # Errors
-    /// What could not be set up.
     pub async fn for_images(
         cluster: &Cluster,
         namespace: &str,
@@ -51,9 +48,6 @@ impl Webhook {
     }
 
     /// Registers a webhook and waits until the API server calls it. `mutate` returns a JSON patch.
-    ///
-    /// # Errors
-    /// What could not be set up.
     pub async fn start(
         cluster: &Cluster,
         namespace: &str,

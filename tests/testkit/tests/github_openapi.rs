@@ -81,7 +81,7 @@ impl World {
         let token = github.create_token("ci", &Rights::write([OLD])).unwrap();
         let app = github.create_app("belay", "acme").unwrap();
         let stranger = GitHub::start().await.unwrap().create_app("stranger", "x").unwrap();
-        // The other server's ids are the same numbers: an App that no one knows has another.
+        // Both servers assign the same IDs, so give the unknown App a different one.
         let stranger = AppCredentials { id: 9_999, ..stranger };
         let rights = Rights::write(Vec::<String>::new()).everywhere();
         let installation = github.install_app("belay", "acme", &rights).unwrap();
@@ -308,7 +308,7 @@ async fn every_answer_of_every_route_is_as_github_describes_it() {
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 
-    // The one answer that is no JSON: what stands in front of the API refuses a missing User-Agent.
+    // The only response that is not JSON: GitHub's front end rejects a missing User-Agent.
     for info in ROUTES {
         let url = format!("{}{}", world.github.base_url(), world.path(info, REPO));
         let method = info.method.parse().unwrap();

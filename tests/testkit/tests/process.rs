@@ -25,8 +25,7 @@ struct Held {
     supervisor: u32,
     component: u32,
     folder: PathBuf,
-    /// A cache of its own: whoever starts a run beside this test clears away what is left in the
-    /// common one.
+    /// A private cache, because concurrent tests clean up stale runs in the shared one.
     cache: tempfile::TempDir,
 }
 

@@ -1,4 +1,4 @@
-//! Calling cargo, always for the whole workspace, so that features never differ between two calls.
+//! Runs cargo, always for the whole workspace, so that features never differ between calls.
 
 use std::{
     collections::BTreeMap,
@@ -13,7 +13,7 @@ use serde::Deserialize;
 
 use crate::shared_target::SharedTarget;
 
-/// The programs that a program looks for beside itself.
+/// The programs that a program expects to find in its own folder.
 fn needs(program: &str) -> &'static [&'static str] {
     match program {
         "demo" => &["belay", "belay-operator", "kubectl-release"],
@@ -28,7 +28,7 @@ fn needs(program: &str) -> &'static [&'static str] {
 pub(crate) struct Cargo {
     root: PathBuf,
     components: Components,
-    /// `--kubernetes`, for every program that is started.
+    /// The value of `--kubernetes`, which is passed to every child.
     kubernetes: Option<String>,
     target: Option<SharedTarget>,
 }
@@ -36,10 +36,11 @@ pub(crate) struct Cargo {
 /// A test executable.
 #[derive(Debug, Clone)]
 pub(crate) struct TestBinary {
-    /// Package and target, such as `belay-suite/testbed`; `lib` and `bin` targets end in their kind.
+    /// Package and target, such as `belay-suite/testbed`. The names of `lib` and `bin` targets end
+    /// in their kind.
     pub(crate) name: String,
     pub(crate) executable: PathBuf,
-    /// Cargo runs tests in the package's folder; so do we.
+    /// The package's folder. Like cargo, xtask runs tests there.
     pub(crate) folder: PathBuf,
 }
 
@@ -47,7 +48,7 @@ pub(crate) struct TestBinary {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Profile {
     Debug,
-    /// What is packed and what is measured; linked statically, except on macOS.
+    /// For packages and benchmarks. Linked statically, except on macOS.
     Release,
     /// Optimised, with assertions.
     Fuzz,
@@ -86,7 +87,7 @@ impl Cargo {
         Ok(Self { root: root.to_owned(), components, kubernetes, target: None })
     }
 
-    /// The same with the target folder that clones share, unless the user has chosen a folder.
+    /// Switches to the target folder that clones share, unless the user has chosen one.
     pub(crate) fn shared(mut self) -> Result<Self> {
         if std::env::var_os("CARGO_TARGET_DIR").is_none() {
             self.target = Some(SharedTarget::take(self.components.cache(), &self.root)?);
@@ -102,7 +103,7 @@ impl Cargo {
         &self.components
     }
 
-    /// Any program, at the top of the work tree and with the chosen Kubernetes.
+    /// Prepares a command that runs at the top of the work tree, with the chosen Kubernetes.
     pub(crate) fn child(&self, program: impl AsRef<OsStr>) -> Command {
         let mut command = Command::new(program);
         command
@@ -119,7 +120,7 @@ impl Cargo {
         command
     }
 
-    /// Runs cargo to its end.
+    /// Runs cargo and fails if it does.
     pub(crate) fn ok<S: AsRef<OsStr>>(&self, arguments: &[S]) -> Result<()> {
         let words: Vec<_> = arguments.iter().map(|word| word.as_ref().to_string_lossy()).collect();
         let status = self.command().args(arguments).status().context("start cargo")?;
@@ -149,12 +150,13 @@ impl Cargo {
 
     /// Builds a program of the workspace with those that it needs, and returns a command that runs it.
     ///
-    /// `cargo run` would build for one package alone, with other features, hence anew.
+    /// `cargo run` would build one package with different features, and so rebuild its
+    /// dependencies.
     pub(crate) fn program(&self, name: &str, profile: Profile) -> Result<Command> {
         Ok(self.child(self.executable(name, needs(name), profile)?))
     }
 
-    /// Builds a program with others beside it, and returns its path.
+    /// Builds a program together with `others`, and returns its path.
     pub(crate) fn executable(
         &self,
         name: &str,
@@ -190,13 +192,15 @@ impl Cargo {
             Profile::Debug => {}
             Profile::Fuzz => arguments.push("--profile=fuzz"),
             Profile::Release => {
-                // With a target, the flags do not reach procedural macros, which cannot be static.
+                // With an explicit target, the flags do not apply to procedural macros, which
+                // cannot be static.
                 arguments.extend(["--release", "--target=host-tuple"]);
                 if cfg!(any(target_os = "linux", windows)) {
                     command.env("RUSTFLAGS", "-C target-feature=+crt-static");
                     command.env_remove("CARGO_ENCODED_RUSTFLAGS");
                 }
-                // One build for every task, in the clone's own folder, where no other clone's programs are.
+                // All tasks share one release build in the clone's own target folder, apart from
+                // other clones' programs.
                 if self.target.is_some() {
                     command.env_remove("CARGO_TARGET_DIR");
                 }
@@ -229,7 +233,6 @@ impl Cargo {
         hand_over(command)
     }
 
-    /// Measures figures.
     pub(crate) fn bench(&self, only: Option<&str>, json: bool) -> Result<ExitCode> {
         let mut command = self.program("bench", Profile::Release)?;
         if let Some(only) = only {
@@ -243,7 +246,7 @@ impl Cargo {
 
     /// Computes the plan of a debug file.
     pub(crate) fn replay(&self, file: &Path) -> Result<ExitCode> {
-        // Programs run at the top of the work tree, wherever that was typed.
+        // Make the path absolute, because programs run at the top of the work tree.
         let file = std::path::absolute(file)
             .with_context(|| format!("find the place of {}", file.display()))?;
         let mut command = self.program("belay-operator", Profile::Debug)?;
@@ -251,7 +254,6 @@ impl Cargo {
         hand_over(command)
     }
 
-    /// Records rollouts.
     pub(crate) fn record_rollouts(
         &self,
         only: Option<&str>,
@@ -274,7 +276,6 @@ impl Cargo {
         hand_over(self.program("kills", Profile::Debug)?)
     }
 
-    /// Fuzzes one target.
     pub(crate) fn fuzz(&self, name: &str, seconds: u64, seed: Option<u64>) -> Result<ExitCode> {
         let mut command = self.program("fuzz", Profile::Fuzz)?;
         command.args([name, "--seconds", &seconds.to_string()]);
@@ -285,8 +286,8 @@ impl Cargo {
     }
 }
 
-/// Becomes a command: signals and the exit code are then its own. A child would be left behind by Ctrl-C while
-/// it still cleans up.
+/// Replaces this process with the command, which then gets the signals and sets the exit code. With
+/// a child process, Ctrl-C would end xtask while the child was still cleaning up.
 #[cfg(unix)]
 pub(crate) fn hand_over(mut command: Command) -> Result<ExitCode> {
     use std::os::unix::process::CommandExt as _;
@@ -294,7 +295,7 @@ pub(crate) fn hand_over(mut command: Command) -> Result<ExitCode> {
     Err(error).with_context(|| format!("start {}", command.get_program().display()))
 }
 
-/// Runs a command to its end, because a process cannot become another one here.
+/// Runs the command as a child, because this platform has no exec.
 #[cfg(not(unix))]
 pub(crate) fn hand_over(mut command: Command) -> Result<ExitCode> {
     let status = command.stdin(Stdio::inherit()).status();

@@ -7,7 +7,6 @@ use xtask::checks;
 
 use crate::{cargo::Cargo, generate};
 
-/// Everything that can be said without running anything.
 pub(crate) fn run(cargo: &Cargo) -> Result<ExitCode> {
     cargo.ok(&["fmt", "--all", "--check"])?;
     let findings = checks::run_all(cargo.root()).context("run the static checks")?;

@@ -1,4 +1,4 @@
-//! `cargo xtask cross`: what Linux can check of the release for macOS and Windows.
+//! `cargo xtask cross` checks on Linux that the release compiles for macOS and Windows.
 
 use std::{
     env, fs,

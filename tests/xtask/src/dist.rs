@@ -10,7 +10,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::cargo::{self, Cargo, Profile};
 
-/// Names a folder of released programs, which are then not built. The tests of the packages read it too.
+/// The variable for a folder of prebuilt release programs. The package tests read it too.
 pub(crate) const PROGRAMS_VARIABLE: &str = "BELAY_PROGRAMS";
 
 const TAG: &str = concat!("v", env!("CARGO_PKG_VERSION"));

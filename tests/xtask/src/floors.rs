@@ -1,40 +1,34 @@
-//! The number of tests may not fall: the least that each group of tests has to run.
+//! The minimum number of tests that each group must run.
 //!
-//! Kept as JSON in [`FILE`], a number for each group. Only a person lowers a number, in a change that shows it.
+//! The numbers are stored as JSON in [`FILE`]. Lowering one takes a manual edit, which shows in
+//! review.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result};
 use serde::{Deserialize, Serialize};
 
-/// Where the floors stand, from the top of the repository.
+/// The file's path from the top of the repository.
 pub const FILE: &str = "tests/xtask/test-floor.json";
 
-/// The least number of tests of each group.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Floors(BTreeMap<String, u64>);
 
 impl Floors {
     /// Reads the content of [`FILE`].
-    ///
-    /// # Errors
-    /// When it is no JSON object of whole numbers.
     pub fn parse(text: &str) -> Result<Self> {
         serde_json::from_str(text).with_context(|| format!("read {FILE}"))
     }
 
-    /// What to write into [`FILE`].
-    ///
-    /// # Errors
-    /// None that a map of numbers can cause.
+    /// Formats the content of [`FILE`].
     pub fn print(&self) -> Result<String> {
         Ok(serde_json::to_string_pretty(self).context("print the floors")? + "\n")
     }
 
-    /// What is wrong with the number of passed tests of each group that ran; empty if nothing is.
+    /// Returns a message for each group whose number of passed tests does not meet its floor.
     ///
-    /// With `whole`, all groups should have run, so one that has a floor and did not run is wrong as well.
+    /// With `whole`, a group that has a floor but did not run is also reported.
     pub fn compare(&self, passed: &BTreeMap<String, u64>, whole: bool) -> Vec<String> {
         let ran = passed.iter().map(|(group, count)| (group, Some(*count)));
         let absent = self.0.keys().filter(|group| whole && !passed.contains_key(*group));
@@ -56,7 +50,8 @@ impl Floors {
             .collect()
     }
 
-    /// Raises floors to what passed, never lowers one; says which groups changed.
+    /// Raises floors to the numbers that passed, and returns the groups that changed. Never lowers
+    /// one.
     pub fn raise(&mut self, passed: &BTreeMap<String, u64>) -> BTreeSet<String> {
         let mut raised = BTreeSet::new();
         for (group, count) in passed {

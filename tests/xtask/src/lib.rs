@@ -1,6 +1,8 @@
-//! What `cargo xtask` decides without running anything: the static checks and the floor of test counts.
+//! The static checks and the test count floor of `cargo xtask`.
 //!
-//! A library, so that each decision is tested as a function over text that was already read.
+//! They are in a library so that they can be tested as pure functions.
+
+#![allow(missing_docs, reason = "not a public library")]
 
 pub mod checks;
 pub mod floors;

@@ -1,4 +1,4 @@
-//! `cargo xtask`: every task of a contributor and of CI, and nothing that needs another tool.
+//! `cargo xtask` runs every task of contributors and CI.
 
 mod cargo;
 mod chart_crds;
@@ -56,8 +56,8 @@ enum Task {
         /// How long, in minutes; in any case until the operator's model has run 2 million sequences.
         #[arg(long, default_value_t = 60)]
         minutes: u64,
-        /// Only this: 1,000 releases over 20 targets with KEDA, while the operator program is killed every
-        /// 5 to 30 seconds.
+        /// Instead, rolls out 1,000 releases over 20 targets with KEDA, while killing the operator
+        /// every 5 to 30 seconds.
         #[arg(long, conflicts_with = "minutes")]
         kills: bool,
     },
@@ -75,8 +75,7 @@ enum Task {
         #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
         arguments: Vec<String>,
     },
-    /// Shows what Belay is for on real components, tells what happens and why, and takes everything
-    /// down.
+    /// Demonstrates Belay on real components, explains each step, and cleans up.
     Demo {
         /// `--keda` adds the pause of autoscaling, `--rollouts` a rollback by a metric (both need Go),
         /// `--fast` waits less, `--keep` leaves all up until Ctrl-C, `--kubeconfig FILE` plays on an existing
@@ -109,18 +108,18 @@ enum Task {
         /// How long, for each.
         #[arg(long, default_value_t = 60)]
         seconds: u64,
-        /// Repeats a run.
+        /// Repeats the run that printed this seed.
         #[arg(long)]
         seed: Option<u64>,
     },
-    /// Computes the plan of a file that the operator's /debug/targets/NAMESPACE/NAME answered, prints
-    /// it, and says whether it is the one that was recorded.
+    /// Recomputes the plan in a file saved from the operator's /debug/targets/NAMESPACE/NAME,
+    /// prints it, and compares it with the recorded plan.
     Replay {
-        /// The file.
+        /// The saved response.
         file: PathBuf,
     },
-    /// Plays the scenarios of rollouts on a real control plane, and writes down what its controllers
-    /// did, for the tests to replay.
+    /// Runs the rollout scenarios on a real control plane, and records them for the tests to
+    /// replay.
     RecordRollouts {
         /// Only scenarios whose name starts with this.
         #[arg(long)]

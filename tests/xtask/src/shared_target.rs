@@ -1,4 +1,5 @@
-//! The target folder in the cache, with which a new clone compiles only its own crates.
+//! The shared target folder in the cache, which lets a new clone compile only the workspace's own
+//! crates.
 
 use std::{
     fs::{self, File},
@@ -9,7 +10,7 @@ use std::{
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Cache;
 
-/// The folder, held for one run.
+/// The folder, locked for one run.
 #[derive(Debug)]
 pub(crate) struct SharedTarget {
     pub(crate) folder: PathBuf,
@@ -17,8 +18,8 @@ pub(crate) struct SharedTarget {
 }
 
 impl SharedTarget {
-    /// Waits for other runs, then removes what another clone built of the workspace. Cargo goes by the
-    /// times of files, so it would take those programs for this clone's.
+    /// Waits for other runs, then removes the workspace artifacts that another clone built. Cargo
+    /// compares file times, and would mistake them for this clone's.
     pub(crate) fn take(cache: &Cache, clone: &Path) -> Result<Self> {
         let lock = cache.lock_of("target")?;
         let folder = cache.cargo_target();

@@ -1,4 +1,4 @@
-//! Long runs: what CI does with a fixed seed and once, here with fresh seeds and again and again.
+//! Soak tests: repeats with fresh seeds what CI runs once with a fixed seed.
 
 use std::{
     process::ExitCode,
@@ -12,13 +12,13 @@ use crate::{
     test::{self, Selection},
 };
 
-/// Sequences of the operator's model that a soak runs at least, however long they take.
+/// The minimum number of model sequences in a soak, however long they take.
 const SEQUENCES: u64 = 2_000_000;
-/// Those of one round.
+/// Model sequences per round.
 const SEQUENCES_AT_ONCE: u64 = 200_000;
 
-/// Alternates fuzzing, the operator's model and whole test runs until the time is over and the model
-/// has run its sequences, or something fails.
+/// Alternates fuzzing, the model and full test runs. Stops at the first failure, or once the time
+/// is up and the model has run its sequences.
 pub(crate) fn run(cargo: &Cargo, minutes: u64) -> Result<ExitCode> {
     let start = Instant::now();
     let limit = Duration::from_mins(minutes);
@@ -48,9 +48,9 @@ pub(crate) fn run(cargo: &Cargo, minutes: u64) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// A seed that no soak before had, and with room above it.
+/// Returns the start of a range of seeds that no earlier soak used.
 fn fresh_seed() -> Result<u64> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).context("read the clock")?;
-    // Three million apart from those of the second before.
+    // Each second gets its own range of three million.
     Ok(now.as_secs() * 3_000_000)
 }

@@ -1,4 +1,4 @@
-//! The static checks as a whole, over a small workspace of their own with one fault of each kind.
+//! Runs all static checks on a small workspace that has one violation of each kind.
 
 use std::{fs, path::Path, process::Command};
 
@@ -28,7 +28,7 @@ version = "0.1.0"
 edition = "2024"
 "#;
 
-/// In pieces, as this file is checked as well.
+/// Written in pieces, because this file is checked too.
 const PAGE: &str = concat!("[gone](gone.md), kept in /", "root.\n");
 
 fn workspace(folder: &Path) -> Result<()> {

@@ -1,13 +1,13 @@
 //! `testbed`: a control plane to work with, and a scripted GitHub to publish releases on.
 //!
-//! `cargo xtask cluster …` runs it; it is a binary of its own so that xtask stays small.
+//! `cargo xtask cluster …` runs it. It is a separate binary so that xtask stays small.
 
 use std::process::ExitCode;
 
 use belay_testkit::{github::command::GithubCommand, standing};
 use clap::{Parser, Subcommand};
 
-/// Runs and asks a test bed.
+/// Runs and queries a test bed.
 #[derive(Debug, Parser)]
 #[command(name = "testbed", bin_name = "cargo xtask")]
 struct Arguments {

@@ -1,4 +1,4 @@
-//! A control plane that somebody else runs, as a kubeconfig file leads to it.
+//! Attaches to an existing control plane through a kubeconfig.
 
 use std::{fs, path::Path, sync::Arc};
 
@@ -14,17 +14,16 @@ use super::{
 };
 use crate::{TestbedError, process::Run};
 
-/// Where the current context of a kubeconfig file leads.
+/// A kubeconfig's current context.
 #[derive(Debug, Clone)]
 pub struct Place {
-    /// The name of the context.
     pub context: String,
-    /// How to speak to its API server, with everything of the file that counts.
+    /// The settings for connecting to its API server.
     pub access: Access,
 }
 
 impl Place {
-    /// Reads a kubeconfig file, and the files of its authority.
+    /// Reads a kubeconfig and the CA files that it names.
     ///
     /// # Errors
     /// [`TestbedError::Client`]: what the file lacks, or says and is not supported here.
@@ -59,7 +58,7 @@ impl Place {
     }
 }
 
-/// The authority as PEM; empty where the one of the system counts.
+/// Returns the CA as PEM, or empty to use the system's.
 fn authority(cluster: &ClusterEntry) -> Result<String, Box<dyn std::error::Error + Send + Sync>> {
     let unknown = [
         ("insecure-skip-tls-verify", cluster.insecure_skip_tls_verify == Some(true)),
@@ -77,12 +76,9 @@ fn authority(cluster: &ClusterEntry) -> Result<String, Box<dyn std::error::Error
 }
 
 impl Cluster {
-    /// Joins a control plane that runs already: dropping this ends what was started beside it, and
-    /// changes nothing there. [`Cluster::authority`] is another one than that of the API server, so
-    /// [`Cluster::user`] makes nobody whom it knows.
-    ///
-    /// # Errors
-    /// When no run can be started. Nothing is asked of the API server.
+    /// Attaches to a running control plane. Dropping the result stops only what the test bed
+    /// started. [`Cluster::authority`] is not the API server's CA, so [`Cluster::user`] does not
+    /// work.
     pub fn attach(place: &Place, components: Components) -> Result<Self, TestbedError> {
         install_tls_provider();
         let run = Arc::new(Run::start(components.cache(), &program_name())?);

@@ -15,10 +15,10 @@ use crate::{
     tool::Tool,
 };
 
-/// A busy machine takes 10 s; the deadline only ends what hangs.
+/// Startup takes up to 10 s on a busy machine. This deadline only catches hangs.
 pub(super) const START: Duration = Duration::from_mins(2);
 
-/// What the controller manager runs: what workloads, Helm's hooks and admission policies need.
+/// The controllers that workloads, Helm's hooks and admission policies need.
 const CONTROLLERS: &str = "deployment-controller,replicaset-controller,garbage-collector-controller,\
 namespace-controller,serviceaccount-controller,horizontal-pod-autoscaler-controller,\
 validatingadmissionpolicy-status-controller,statefulset-controller,daemonset-controller,\
@@ -42,8 +42,8 @@ struct Starter<'a> {
 /// Features of the API server that need progress notifications, which etcd 3.4.16 lacks.
 const NEED_NEWER_ETCD: [&str; 2] = ["WatchList", "SizeBasedListCostEstimate"];
 
-/// The flag that switches features off, as far as this Kubernetes knows them. The programs are asked,
-/// because ready binaries may have any version.
+/// Builds the flag that disables these features, leaving out those that this Kubernetes lacks. It
+/// asks the programs, because ready binaries may have any version.
 async fn feature_gates(
     components: &Components,
     unwanted: &[&str],
@@ -86,7 +86,7 @@ pub(super) async fn start(
     let client = super::client(&admin, "the administrator")?;
     apiserver
         .ready(START, || async {
-            // /readyz alone answers before the bootstrap roles exist.
+            // /readyz succeeds before the bootstrap roles exist.
             client.request_text(request("/readyz")).await.map_err(|error| chain(&error))?;
             client
                 .request_text(request("/apis/rbac.authorization.k8s.io/v1/clusterroles/view"))

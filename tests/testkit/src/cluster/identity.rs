@@ -1,4 +1,4 @@
-//! Who a test is when it speaks to the API server, and the kubeconfig for it.
+//! The identities that tests use with the API server, and their kubeconfigs.
 
 use serde_json::{Value, json};
 
@@ -11,31 +11,28 @@ pub enum Credential {
     Certificate(Identified),
     /// A bearer token, for example of a ServiceAccount.
     Token(String),
-    /// What somebody's kubeconfig says of a user, as it stands there.
+    /// A user entry copied from an existing kubeconfig.
     Entry(Value),
 }
 
 /// A user that a kubeconfig asks the API server to act as.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Impersonation {
-    /// User name.
     pub user: String,
     /// UID, if one is to be sent.
     pub uid: Option<String>,
-    /// Groups.
     pub groups: Vec<String>,
 }
 
-/// Everything a kubeconfig says.
+/// The content of a kubeconfig.
 #[derive(Debug, Clone)]
 pub struct Access {
     /// Base URL of the API server.
     pub server: String,
-    /// Its authority, as PEM; empty for those that the system trusts.
+    /// The CA as PEM, or empty to use the system's.
     pub authority: String,
-    /// Proof of identity.
     pub credential: Credential,
-    /// Whom to act as.
+    /// The user to impersonate.
     pub act_as: Option<Impersonation>,
     /// Namespace of the context.
     pub namespace: String,

@@ -52,18 +52,17 @@ const KUBERNETES_SERVICE: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
 /// What to start beside etcd and kube-apiserver.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// kube-controller-manager; without it nothing moves and namespaces stay empty.
+    /// Runs kube-controller-manager. Without it, no pods or ServiceAccounts are created.
     pub controllers: bool,
     /// kube-scheduler, for workloads that name no node.
     pub scheduler: bool,
-    /// This many scripted nodes, `node-0` and on.
+    /// The number of scripted nodes, named from `node-0`.
     pub nodes: u32,
     /// Whether namespaces get the ConfigMap `kube-root-ca.crt`, which every real pod mounts.
     pub publishes_root_ca: bool,
-    /// Ports that must be these and no others.
     pub ports: Ports,
-    /// Features of Kubernetes that are switched off, as in a version that does not have them yet. Such
-    /// a version is not told.
+    /// Feature gates to disable, to imitate an older version. Gates that this version lacks are
+    /// ignored.
     pub without_features: &'static [&'static str],
     /// Where binaries come from; `None` reads the environment.
     pub components: Option<Components>,
@@ -72,9 +71,7 @@ pub struct Options {
 /// Fixed ports; `None` takes a free one.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Ports {
-    /// Of etcd's clients.
     pub etcd: Option<u16>,
-    /// Of kube-apiserver.
     pub kube_apiserver: Option<u16>,
 }
 
@@ -127,9 +124,6 @@ pub struct Cluster {
 impl Cluster {
     /// The control plane that all tests of this process share, started on first use with
     /// [`Options::default`]. It ends with the process, however that ends.
-    ///
-    /// # Errors
-    /// Why it could not be started; a later call tries again.
     pub async fn shared() -> Result<&'static Self, TestbedError> {
         static SHARED: tokio::sync::Mutex<Option<&'static Cluster>> =
             tokio::sync::Mutex::const_new(None);
@@ -142,17 +136,14 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Starts a control plane of one's own.
-    ///
-    /// # Errors
-    /// Which component failed, its last words, and its log.
+    /// Starts a private control plane.
     pub async fn start(options: Options) -> Result<Self, TestbedError> {
         install_tls_provider();
         let components = match &options.components {
             Some(components) => components.clone(),
             None => Components::from_env()?,
         };
-        // Building may take minutes: it must not stand still the tests that run beside this one.
+        // Building may take minutes, and must not block the tests that run beside this one.
         let building = components.clone();
         let wanted = options.binaries();
         tokio::task::spawn_blocking(move || {
@@ -183,14 +174,10 @@ impl Cluster {
     }
 
     /// A fresh client of the administrator, for the current runtime.
-    ///
-    /// # Errors
-    /// [`TestbedError::Client`].
     pub fn admin(&self) -> Result<Client, TestbedError> {
         client(&self.access, "the administrator")
     }
 
-    /// What the administrator's kubeconfig says.
     pub fn admin_access(&self) -> &Access {
         &self.access
     }
@@ -202,9 +189,6 @@ impl Cluster {
 
     /// Access with the token of a ServiceAccount, made by TokenRequest, so that it carries exactly
     /// the rights that RBAC gives it. The ServiceAccount is created if it is missing.
-    ///
-    /// # Errors
-    /// [`TestbedError::Api`].
     pub async fn service_account(
         &self,
         namespace: &str,
@@ -221,7 +205,7 @@ impl Cluster {
         self.token_of(namespace, name).await
     }
 
-    /// The same for a ServiceAccount that somebody else made.
+    /// Like `service_account`, for a ServiceAccount that already exists.
     ///
     /// # Errors
     /// [`TestbedError::Api`], also when it does not exist.
@@ -229,7 +213,7 @@ impl Cluster {
         let accounts: Api<ServiceAccount> = Api::namespaced(self.admin()?, namespace);
         let request = TokenRequest {
             metadata: ObjectMeta::default(),
-            // A kubelet renews tokens; here one must outlive a cluster that is left up to play with.
+            // Nothing renews this token, so it must last as long as a standing cluster might.
             spec: TokenRequestSpec {
                 expiration_seconds: Some(24 * 60 * 60),
                 ..TokenRequestSpec::default()
@@ -248,32 +232,23 @@ impl Cluster {
         })
     }
 
-    /// Access of the administrator acting as somebody else.
+    /// Returns the administrator's access, impersonating another user.
     pub fn impersonating(&self, who: Impersonation) -> Access {
         Access { act_as: Some(who), ..self.access.clone() }
     }
 
     /// A user with a client certificate of its own and no rights but those of its groups.
-    ///
-    /// # Errors
-    /// [`TestbedError::Certificate`].
     pub fn user(&self, name: &str, groups: &[&str]) -> Result<Access, TestbedError> {
         let own = self.authority.client(name, groups)?;
         Ok(Access { credential: Credential::Certificate(own), ..self.access.clone() })
     }
 
     /// A client for any access, for the current runtime.
-    ///
-    /// # Errors
-    /// [`TestbedError::Client`].
     pub fn client(&self, access: &Access) -> Result<Client, TestbedError> {
         client(access, "the given identity")
     }
 
     /// Writes a kubeconfig below the run's folder and returns its path.
-    ///
-    /// # Errors
-    /// [`TestbedError::File`].
     pub fn write_kubeconfig(&self, name: &str, access: &Access) -> Result<PathBuf, TestbedError> {
         let path = self.kubeconfig_path(name);
         write_private(&path, &access.kubeconfig().to_string())?;
@@ -282,9 +257,6 @@ impl Cluster {
 
     /// Creates a namespace with a unique name and waits for its default ServiceAccount, without
     /// which no pod can be created in it.
-    ///
-    /// # Errors
-    /// [`TestbedError::Api`] or [`TestbedError::Timeout`].
     pub async fn namespace(&self, prefix: &str) -> Result<String, TestbedError> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let name = format!("{prefix}-{}", NEXT.fetch_add(1, Ordering::Relaxed));
@@ -309,9 +281,6 @@ impl Cluster {
     }
 
     /// Applies CRDs and waits until each is served, and listed in the discovery that kubectl and Helm read.
-    ///
-    /// # Errors
-    /// [`TestbedError::Api`] when the server refuses one, with its own words.
     pub async fn apply_crds(&self, crds: &[CustomResourceDefinition]) -> Result<(), TestbedError> {
         let client = self.admin()?;
         let api: Api<CustomResourceDefinition> = Api::all(client.clone());
@@ -341,18 +310,12 @@ impl Cluster {
         Ok(())
     }
 
-    /// A command of one of the built tools, speaking to this cluster as the administrator.
-    ///
-    /// # Errors
-    /// When the tool could not be had.
+    /// Prepares a command of one of the tools, with the administrator's kubeconfig.
     pub fn tool(&self, binary: Binary) -> Result<Tool, TestbedError> {
         self.tool_as(binary, &self.admin_kubeconfig())
     }
 
-    /// The same with another kubeconfig.
-    ///
-    /// # Errors
-    /// When the tool could not be had.
+    /// Like `tool`, with another kubeconfig.
     pub fn tool_as(&self, binary: Binary, kubeconfig: &Path) -> Result<Tool, TestbedError> {
         let mut command = Command::new(self.components.binary(binary)?);
         // One home for each tool: a plugin of Helm 4 makes Helm 3 complain.
@@ -363,13 +326,12 @@ impl Cluster {
             .env("HELM_CACHE_HOME", home.join("helm/cache"))
             .env("HELM_CONFIG_HOME", home.join("helm/config"))
             .env("HELM_DATA_HOME", home.join("helm/data"))
-            // It ends before collecting garbage would pay.
+            // The tool exits before garbage collection would pay off.
             .env("GOGC", "1000")
             .env("KUBECTL_KUBERC", "false");
         Ok(Tool::new(command))
     }
 
-    /// Where the binaries come from.
     pub fn components(&self) -> &Components {
         &self.components
     }
@@ -399,7 +361,7 @@ impl Cluster {
     }
 }
 
-/// How long one request may take before a test hears of it.
+/// Timeout of one request.
 const REQUEST: Duration = Duration::from_secs(30);
 
 /// A client for the current runtime.
@@ -414,9 +376,6 @@ pub(crate) fn client(access: &Access, identity: &str) -> Result<Client, TestbedE
 }
 
 /// kube's configuration for an access.
-///
-/// # Errors
-/// When kube does not take it.
 pub fn config(access: &Access) -> Result<kube::Config, TestbedError> {
     install_tls_provider();
     let failed = |source: Box<dyn std::error::Error + Send + Sync>| TestbedError::Client {
@@ -447,7 +406,7 @@ fn program_name() -> String {
     }
 }
 
-/// Discovery learns of a CRD some time after the API server begins to serve it.
+/// A CRD appears in discovery some time after the API server starts serving it.
 async fn is_discovered(client: &Client, crd: &CustomResourceDefinition) -> Result<(), String> {
     let groups = client.list_api_groups_aggregated().await.map_err(|error| chain(&error))?.items;
     let is_listed = groups

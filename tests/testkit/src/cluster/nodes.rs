@@ -11,7 +11,7 @@ use serde_json::json;
 use super::{Cluster, FIELD_MANAGER, chain};
 use crate::{TestbedError, kubelet::Kubelet, wait};
 
-/// Registers `node-0` and on, and waits until they take pods.
+/// Registers the nodes and waits until they are schedulable.
 pub(super) async fn start(cluster: &Cluster, count: u32) -> Result<Kubelet, TestbedError> {
     let nodes: Api<Node> = Api::all(cluster.admin()?);
     let names: Vec<_> = (0..count).map(|number| format!("node-{number}")).collect();
@@ -32,7 +32,7 @@ pub(super) async fn start(cluster: &Cluster, count: u32) -> Result<Kubelet, Test
                 }],
             },
         });
-        // A Node is the one kind that keeps the status it is created with.
+        // Unlike other kinds, a Node keeps the status that it is created with.
         nodes
             .patch(name, &PatchParams::apply(FIELD_MANAGER), &Patch::Apply(node))
             .await

@@ -1,4 +1,4 @@
-//! The certificates of one control plane: a CA of its own, made anew at each start.
+//! The certificates of one control plane, from a CA that is created at each start.
 
 use std::{
     net::{IpAddr, Ipv4Addr},
@@ -15,9 +15,7 @@ use crate::{TestbedError, process::write_private};
 /// A certificate and its key, as PEM.
 #[derive(Debug, Clone)]
 pub struct Identified {
-    /// The certificate.
     pub certificate: String,
-    /// The private key.
     pub key: String,
 }
 
@@ -29,10 +27,6 @@ pub struct Authority {
 }
 
 impl Authority {
-    /// Makes a new authority.
-    ///
-    /// # Errors
-    /// [`TestbedError::Certificate`].
     pub fn new() -> Result<Self, TestbedError> {
         let subject = "belay-testbed";
         let failed = failed(subject);
@@ -51,9 +45,6 @@ impl Authority {
     }
 
     /// A serving certificate for loopback and these names or addresses.
-    ///
-    /// # Errors
-    /// [`TestbedError::Certificate`].
     pub fn server(&self, subject: &str, names: &[&str]) -> Result<Identified, TestbedError> {
         let mut params = CertificateParams::default();
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
@@ -68,9 +59,6 @@ impl Authority {
     }
 
     /// A client certificate: the common name is the user, the organisations are the groups.
-    ///
-    /// # Errors
-    /// [`TestbedError::Certificate`].
     pub fn client(&self, user: &str, groups: &[&str]) -> Result<Identified, TestbedError> {
         let mut params = CertificateParams::default();
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
@@ -103,9 +91,6 @@ fn failed(subject: &str) -> impl Fn(rcgen::Error) -> TestbedError {
 
 impl Identified {
     /// Writes `NAME.crt` and `NAME.key`.
-    ///
-    /// # Errors
-    /// [`TestbedError::File`].
     pub fn write(&self, folder: &Path, name: &str) -> Result<(PathBuf, PathBuf), TestbedError> {
         let (crt, key) = (folder.join(format!("{name}.crt")), folder.join(format!("{name}.key")));
         write_private(&crt, &self.certificate)?;
@@ -115,9 +100,6 @@ impl Identified {
 }
 
 /// A key pair that signs ServiceAccount tokens, as PEM (private, public).
-///
-/// # Errors
-/// [`TestbedError::Certificate`].
 pub fn service_account_keys() -> Result<(String, String), TestbedError> {
     let key = KeyPair::generate().map_err(failed("ServiceAccount tokens"))?;
     Ok((key.serialize_pem(), key.public_key_pem()))

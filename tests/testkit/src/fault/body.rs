@@ -14,18 +14,18 @@ use super::{End, plan::Life};
 
 /// The body of an answer that came through a [`super::FaultLayer`].
 ///
-/// It falls silent when the process of its client ends.
+/// It stalls once its client's simulated process has ended.
 pub struct FaultBody<C> {
     kind: Kind<C>,
     life: Life,
 }
 
 enum Kind<C> {
-    /// Of an answer that did not come from the server.
+    /// The body of an injected response.
     Own(Bytes),
-    /// The server's.
+    /// The server's whole body.
     Whole(Pin<Box<C>>),
-    /// The server's, as far as it goes.
+    /// The server's body, truncated.
     Cut { body: Pin<Box<C>>, left: u64, end: End },
     /// Its end has been reported.
     Done,
@@ -44,7 +44,7 @@ impl<C> FaultBody<C> {
         Self { kind: Kind::Cut { body: Box::pin(body), left, end }, life }
     }
 
-    /// What there is instead of more bytes.
+    /// Ends a truncated body as `end` specifies.
     fn finish<T>(&mut self, end: End) -> Poll<Option<Result<T, BoxError>>> {
         if end == End::Stall {
             return Poll::Pending;
@@ -119,7 +119,7 @@ where
         match &self.kind {
             Kind::Own(bytes) => SizeHint::with_exact(bytes.len() as u64),
             Kind::Whole(body) => body.size_hint(),
-            // An exact size would let a reader stop before it meets the end.
+            // With an exact size, a reader could stop before it reaches the fault.
             Kind::Cut { .. } => SizeHint::default(),
             Kind::Done => SizeHint::with_exact(0),
         }

@@ -1,4 +1,4 @@
-//! What a call is: the identity that rules match and traces show.
+//! The identity of a call, which rules match and traces show.
 
 use std::fmt;
 
@@ -9,30 +9,22 @@ use http::{
 };
 use percent_encoding::percent_decode_str;
 
-/// What a call asks for.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Verb {
-    /// Reads one object.
     Get,
-    /// Reads a collection.
     List,
-    /// Follows a collection.
     Watch,
     /// Creates an object, or posts to a subresource.
     Create,
-    /// Replaces an object.
     Update,
-    /// Changes an object.
     Patch(PatchKind),
-    /// Deletes an object.
     Delete,
-    /// Deletes a collection.
     DeleteCollection,
     /// A call that is not about a Kubernetes resource: its method.
     Http(Method),
 }
 
-/// How a patch is meant, told by its content type.
+/// The type of a patch, from its content type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum PatchKind {
     /// Server-side apply.
@@ -47,7 +39,6 @@ pub enum PatchKind {
     Other,
 }
 
-/// What a call is about.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub enum Target {
     /// A Kubernetes resource.
@@ -66,7 +57,6 @@ pub enum Target {
 pub struct Resource {
     /// API group; empty for the core group.
     pub group: String,
-    /// API version.
     pub version: String,
     /// Plural name of the resource.
     pub resource: String,
@@ -78,24 +68,22 @@ pub struct Resource {
     pub subresource: Option<String>,
 }
 
-/// Which call it is. Two calls of a run never have the same identity: `nth` tells them apart.
+/// A call's identity, which is unique within a run because of `nth`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub struct CallId {
-    /// What it asks for.
     pub verb: Verb,
-    /// On what.
     pub target: Target,
     /// Whether the API server is asked to commit nothing.
     pub dry_run: bool,
-    /// The how-manieth call it is with this verb, target and `dry_run`, from 1.
+    /// The call's number among those with the same verb, target and `dry_run`, starting at 1.
     pub nth: u32,
 }
 
 impl CallId {
     /// Reads a request to the API server whose base URL has the path `prefix` (normally empty).
     ///
-    /// The path is taken apart as the API server itself does it, and is decoded before, not after.
-    /// A path that names no resource is a [`Target::Path`].
+    /// Like the API server, this decodes the path before splitting it. A path that names no
+    /// resource becomes a [`Target::Path`].
     pub fn kubernetes<B>(request: &Request<B>, prefix: &str) -> Self {
         let path = decode(below(request.uri().path(), prefix));
         let query = pairs(request);
@@ -150,10 +138,11 @@ impl CallId {
         }
     }
 
-    /// Whether the call changes something on the server when it is granted.
+    /// Whether the call changes something on the server if it succeeds.
     ///
-    /// Dry runs, reviews (`authentication.k8s.io`, `authorization.k8s.io`) and ServiceAccount tokens
-    /// are posted but leave nothing behind; of other servers every method but the safe ones counts.
+    /// Dry runs, reviews (`authentication.k8s.io`, `authorization.k8s.io`) and ServiceAccount
+    /// tokens store nothing, and so are not writes. For other servers, every unsafe HTTP method is
+    /// a write.
     pub fn is_write(&self) -> bool {
         let lasting = self.resource().is_none_or(|resource| {
             let review =
@@ -171,7 +160,7 @@ impl CallId {
         }
     }
 
-    /// Whether both are the same call but for the count.
+    /// Whether the two calls differ only in `nth`.
     pub fn is_same(&self, other: &Self) -> bool {
         self.verb == other.verb && self.target == other.target && self.dry_run == other.dry_run
     }
@@ -209,7 +198,7 @@ impl Resource {
             // These two belong to the namespace itself, everything else is inside it.
             ["namespaces", _, "status" | "finalize", ..] => (None, rest),
             ["namespaces", namespace, inside @ ..] if !inside.is_empty() => {
-                // The API server takes an empty one for all of them.
+                // The API server treats an empty namespace as all namespaces.
                 (Some(*namespace).filter(|namespace| !namespace.is_empty()), inside)
             }
             _ => (None, rest),
@@ -249,7 +238,7 @@ pub(crate) fn pairs<B>(request: &Request<B>) -> Vec<(String, String)> {
     parse_query(request.uri().query().unwrap_or_default().as_bytes()).into_owned().collect()
 }
 
-/// The API server takes every value of a flag as true but these.
+/// The API server treats every value of a flag as true, except `false` and `0`.
 fn is_set(query: &[(String, String)], flag: &str) -> bool {
     query
         .iter()
@@ -257,7 +246,8 @@ fn is_set(query: &[(String, String)], flag: &str) -> bool {
         .is_some_and(|(_, value)| !value.eq_ignore_ascii_case("false") && value != "0")
 }
 
-/// The one object a collection is narrowed to, which the API server takes for its name too.
+/// Returns the name in a `metadata.name` field selector, which the API server treats as the
+/// object's name.
 fn selected_name(query: &[(String, String)]) -> Option<String> {
     let (_, selector) = query.iter().find(|(key, _)| key == "fieldSelector")?;
     selector
@@ -274,7 +264,7 @@ fn below<'a>(path: &'a str, prefix: &str) -> &'a str {
     }
 }
 
-/// A path whose escapes make no text stays as it is.
+/// A path that does not decode to UTF-8 is left unchanged.
 fn decode(path: &str) -> String {
     percent_decode_str(path).decode_utf8().map_or_else(|_| path.to_owned(), Into::into)
 }

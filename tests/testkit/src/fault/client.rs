@@ -1,4 +1,4 @@
-//! Clients with the layer in them.
+//! Clients that include the fault layer.
 
 use std::{
     pin::Pin,
@@ -17,16 +17,13 @@ use tower::{BoxError, Service, ServiceBuilder, retry::RetryLayer};
 use super::{FaultPlan, layer::Protocol};
 use crate::TestbedError;
 
-/// A client of the API server for the plan's current process, with faults or, if the plan has no
-/// rules, without. `retry` turns on kube's own retries (429, 503 and 504; from 5 ms on).
+/// Builds a Kubernetes client for the plan's current process. `retry` enables kube's own retries
+/// (429, 503 and 504, starting at 5 ms).
 ///
-/// From the outside in: base URL, retries, authentication, headers, the fault layer, the connection.
-/// Unlike the client kube makes itself it sends small packets at once (TCP_NODELAY), and neither
-/// compresses nor uses proxies, for all it speaks to is on loopback. Timeouts are those of `config`.
-/// Must be called inside a runtime.
-///
-/// # Errors
-/// When kube does not take the configuration, for example its certificates.
+/// The layers, outermost first, are: base URL, retries, authentication, headers, faults,
+/// connection. Unlike kube's default client, it sets TCP_NODELAY and uses neither compression nor
+/// proxies, since all servers are on loopback. Timeouts come from `config`. Must be called inside a
+/// runtime.
 pub fn client(
     config: kube::Config,
     plan: &FaultPlan,
@@ -35,10 +32,7 @@ pub fn client(
     client_with(config, plan, retry.then(RetryPolicy::server_retry))
 }
 
-/// The same with retries of the test's choice.
-///
-/// # Errors
-/// When kube does not take the configuration, for example its certificates.
+/// Like `client`, with a custom retry policy.
 pub fn client_with(
     config: kube::Config,
     plan: &FaultPlan,

@@ -1,4 +1,4 @@
-//! The layer itself.
+//! The tower layer that injects faults.
 
 use std::{
     any::Any,
@@ -22,15 +22,12 @@ use super::{
     plan::{Life, Record},
 };
 
-/// Which rules a request is read by.
+/// How requests are identified.
 #[derive(Debug, Clone)]
 pub(crate) enum Protocol {
-    /// Those of the API server, below a path prefix.
-    Kubernetes {
-        /// Path of the base URL.
-        prefix: String,
-    },
-    /// None.
+    /// As Kubernetes API calls, under the base URL's path.
+    Kubernetes { prefix: String },
+    /// By method, host and path.
     Http,
 }
 
@@ -43,10 +40,10 @@ impl Protocol {
     }
 }
 
-/// Puts a plan's faults on a client of the plan's current process.
+/// Injects a plan's faults into a client of the plan's current process.
 ///
-/// Made by [`super::FaultPlan::kubernetes`] and [`super::FaultPlan::http`]. Goes innermost, below
-/// retries and right above what sends.
+/// Created by [`super::FaultPlan::kubernetes`] and [`super::FaultPlan::http`]. It belongs
+/// innermost, below retries and directly above the connection.
 #[derive(Clone)]
 pub struct FaultLayer {
     life: Life,
@@ -112,7 +109,7 @@ where
     }
 }
 
-/// The rest of a call that the server gets.
+/// Completes a call that reaches the server.
 async fn sent<C, E>(
     fault: Fault,
     reply: impl Future<Output = Result<Response<C>, E>>,
@@ -144,7 +141,7 @@ where
     }
 }
 
-/// The rest of a call that the server does not get.
+/// Completes a call that does not reach the server.
 async fn kept<C>(fault: Fault, life: Life) -> Result<Response<FaultBody<C>>, BoxError> {
     match fault {
         Fault::Answer(answer) => Ok(life.outlive(async { answered(answer, life.clone()) }).await),
@@ -172,7 +169,7 @@ fn reset() -> BoxError {
     io::Error::new(io::ErrorKind::ConnectionReset, "connection reset by peer").into()
 }
 
-/// The bytes of a request's body, if it is of a type that shows them without being used up.
+/// Returns a request's body, if its type allows that without consuming it.
 pub(crate) fn peek<B: 'static>(body: &B) -> Option<Bytes> {
     let body: &dyn Any = body;
     if let Some(body) = body.downcast_ref::<kube::client::Body>() {

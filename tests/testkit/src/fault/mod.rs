@@ -1,20 +1,20 @@
-//! Faults on the wire: the innermost layer of a client, where a test decides what becomes of a call.
+//! Fault injection: the innermost layer of a client, where a test decides each call's outcome.
 //!
-//! The layer stands below retries and authentication, so each attempt is a call of its own, and
-//! above the connection, so what it lets through is what the server gets. It works for kube
-//! ([`client()`]) and for every [`tower::Service`] from an HTTP request to an HTTP response
-//! ([`FaultPlan::http`]; [`ReqwestService`] makes one of a `reqwest::Client`). Where only a URL can be
-//! given, it is that of a [`Relay`].
+//! The layer is below retries and authentication, so each attempt is a separate call. It is
+//! directly above the connection, so the server gets exactly what it lets through. It works for
+//! kube ([`client()`]) and for any HTTP [`tower::Service`] ([`FaultPlan::http`]);
+//! [`ReqwestService`] adapts a `reqwest::Client`. For code that only accepts a URL, use a
+//! [`Relay`].
 //!
 //! A [`FaultPlan`] holds the rules ("for the second apply of a Deployment: crash after commit") and
 //! the [`Trace`] of all calls. All clients of one simulated process share one plan.
 //!
 //! # Crashes
 //!
-//! A crash ends the *process* of the plan: the call that crashed never returns, nor does any other
-//! call that is in flight or made later through a client of that process; none of them is sent, and
-//! response bodies that are still open (watches) fall silent. The test then drops all the process
-//! owned and starts it again with empty memory:
+//! A crash ends the plan's simulated *process*. The call that crashed never returns, nor does any
+//! other current or later call of that process. Nothing more is sent, and open response bodies
+//! (watches) stall. The test then drops everything the process owned and restarts it with empty
+//! memory:
 //!
 //! ```no_run
 //! use belay_testkit::fault::{self, Calls, Fault, FaultPlan, Nth, PatchKind, Verb};
@@ -36,13 +36,13 @@
 //! # }
 //! ```
 //!
-//! What the process has spawned must be dropped with it (a `JoinSet` does that); a task that is
-//! forgotten can at least do no harm, for its client stays silent after [`FaultPlan::restart`].
+//! Tasks that the process spawned must be dropped with it, for example through a `JoinSet`. A
+//! forgotten task is harmless, because its client stays silent after [`FaultPlan::restart`].
 //!
 //! # Every possible crash
 //!
-//! A reference run without rules gives a trace; [`plans_for`] makes of it one plan for each call and
-//! fault. Where object names differ from run to run, [`FaultPlan::alias`] gives them constant ones.
+//! A reference run without rules gives a trace, from which [`plans_for`] makes one plan per call
+//! and fault. If object names differ between runs, [`FaultPlan::alias`] makes them constant.
 
 mod body;
 mod call;
@@ -70,14 +70,13 @@ pub use self::{
     trace::{Call, Outcome, Trace},
 };
 
-/// What becomes of a call.
+/// What happens to a call.
 ///
-/// "After" means: sent, and the head of the server's answer has arrived, so whatever the server
-/// commits is committed. Where sending fails, a fault "after" that has an answer or an error for the
-/// caller gives way to the real error.
+/// "After" means that the request was sent and the response head has arrived, so the server has
+/// committed. If sending fails, the real error replaces an "after" fault's answer or error.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fault {
-    /// Nothing: the call goes through. As an earlier rule it shields the call from later ones.
+    /// No fault. As an earlier rule, this exempts the call from later ones.
     Pass,
     /// The process ends before the request leaves.
     CrashBefore,
@@ -99,7 +98,6 @@ pub enum Fault {
     Truncate {
         /// How many bytes of the body arrive.
         after_bytes: u64,
-        /// What follows them.
         end: End,
     },
 }
@@ -112,18 +110,15 @@ pub enum End {
     Error,
     /// As if it were complete.
     Eof,
-    /// Not at all: no byte and no end, the silent stall of a watch.
+    /// It never ends, like a watch that has silently stalled.
     Stall,
 }
 
 /// An answer that did not come from the server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answer {
-    /// Its status.
     pub status: StatusCode,
-    /// Its headers.
     pub headers: HeaderMap,
-    /// Its body.
     pub body: Bytes,
 }
 
@@ -160,7 +155,7 @@ impl Answer {
 }
 
 impl Fault {
-    /// The ways in which a call fails without a crash, each once and for good.
+    /// Every way for a call to fail without a crash, each as a one-off and as a permanent fault.
     pub fn matrix() -> Vec<(Self, Nth)> {
         let answer = |status, reason| Answer::kubernetes(status, reason, "injected");
         let throttled = answer(StatusCode::TOO_MANY_REQUESTS, "TooManyRequests");

@@ -16,10 +16,10 @@ use super::{
     layer::{self, Protocol},
 };
 
-/// What is to happen to the calls of a run, and what did. Clones are the same plan.
+/// The faults to inject into a run, and the trace of its calls. Clones share their state.
 ///
-/// Rules may be added at any time. Every rule counts the calls that match it, across clients and
-/// processes, whether or not it is the one that decides; the first whose turn it is decides.
+/// Rules may be added at any time. Each rule counts all matching calls, across clients and
+/// processes, even those that another rule decides. The first rule whose count is reached decides.
 #[derive(Clone)]
 pub struct FaultPlan {
     shared: Arc<Shared>,
@@ -27,14 +27,14 @@ pub struct FaultPlan {
 
 struct Shared {
     state: Mutex<State>,
-    /// The last process that has ended. Sent to only with the state locked, so that no call is let
+    /// The last process that has ended. Only updated with the state locked, so that no call gets
     /// through after a crash.
     ended: watch::Sender<u64>,
 }
 
 struct State {
     rules: Vec<(Rule, u32)>,
-    /// Calls, and how many more of them the server may take before the process ends.
+    /// The calls to count, and how many more the server may accept before the process ends.
     countdown: Option<(Calls, u32)>,
     aliases: Vec<(String, String)>,
     body_limit: Option<usize>,
@@ -50,7 +50,7 @@ impl Default for FaultPlan {
 }
 
 impl FaultPlan {
-    /// A plan without faults: a trace.
+    /// A plan without faults, which only records a trace.
     pub fn new() -> Self {
         let state = State {
             rules: Vec::new(),
@@ -64,13 +64,13 @@ impl FaultPlan {
         Self { shared: Arc::new(Shared { state: Mutex::new(state), ended: watch::Sender::new(0) }) }
     }
 
-    /// Adds a rule behind those there are.
+    /// Appends a rule.
     pub fn inject(&self, calls: Calls, nth: Nth, fault: Fault) {
         self.lock().rules.push((Rule { calls, nth, fault }, 0));
     }
 
-    /// Ends the process once the server has taken `count` more of these calls. Unlike a rule, this
-    /// does not count the calls that the server refuses.
+    /// Ends the process once the server has accepted `count` more of these calls. Unlike a rule,
+    /// this ignores calls that the server rejects.
     pub fn crash_after_taken(&self, calls: Calls, count: u32) {
         self.lock().countdown = Some((calls, count));
     }
@@ -87,8 +87,8 @@ impl FaultPlan {
 
     /// Shows `real` as `shown` wherever it is part of a namespace, name, host or path.
     ///
-    /// For what differs from run to run, such as a test's namespace or a port of loopback. Rules and
-    /// traces then speak of `shown` only.
+    /// Use this for names that differ between runs, such as a test's namespace or a loopback port.
+    /// Rules and traces then only see `shown`.
     pub fn alias(&self, real: &str, shown: &str) {
         if !real.is_empty() {
             self.lock().aliases.push((real.to_owned(), shown.to_owned()));
@@ -105,7 +105,7 @@ impl FaultPlan {
         Trace { calls: self.lock().calls.clone() }
     }
 
-    /// Looks at the calls so far without a copy of them. No call goes through meanwhile.
+    /// Inspects the calls so far without copying them. New calls block meanwhile.
     pub fn look<T>(&self, look: impl FnOnce(&[Call]) -> T) -> T {
         look(&self.lock().calls)
     }
@@ -145,8 +145,8 @@ impl FaultPlan {
 
     /// Begins the next process, ending the current one if it has not crashed.
     ///
-    /// Clients that are made from now on belong to it; those made before stay silent. Rules go on
-    /// counting and the trace goes on.
+    /// Clients created from now on belong to the new process, and older ones stay silent. Rule
+    /// counts and the trace continue.
     pub fn restart(&self) {
         let mut state = self.lock();
         self.shared.end(state.process);
@@ -159,7 +159,7 @@ impl FaultPlan {
 }
 
 impl Shared {
-    /// Only with the state locked.
+    /// The caller must hold the state's lock.
     fn end(&self, process: u64) {
         self.ended.send_if_modified(|ended| {
             let later = process > *ended;
@@ -197,15 +197,15 @@ impl Life {
         *self.plan.shared.ended.borrow() >= self.process
     }
 
-    /// Waits for that.
+    /// Waits until the process has ended.
     pub(crate) async fn ended(&self) {
         let mut ended = self.plan.shared.ended.subscribe();
-        // The sender is in the plan and thus cannot be gone.
+        // The plan owns the sender, so this cannot fail.
         let _ = ended.wait_for(|ended| *ended >= self.process).await;
     }
 
-    /// The future's result, or nothing for ever once the process has ended. The future is then
-    /// dropped, as an ended process' connections are.
+    /// Awaits `future`, but drops it and stays pending forever if the process ends first, as a real
+    /// process's connections would.
     pub(crate) async fn outlive<F: Future>(&self, future: F) -> F::Output {
         let result = tokio::select! {
             biased;
@@ -224,7 +224,7 @@ impl Life {
         self.plan.shared.end(self.process);
     }
 
-    /// Notes a call and decides what becomes of it. `None` if the process has ended before.
+    /// Records a call and chooses its fault. Returns `None` if the process has already ended.
     pub(crate) fn admit<B: 'static>(
         &self,
         protocol: &Protocol,
@@ -269,7 +269,7 @@ pub(crate) struct Record {
 }
 
 impl Record {
-    /// Notes what the server said, once.
+    /// Records the outcome. Later calls do nothing.
     pub(crate) fn close(&self, outcome: Outcome) {
         let state = &mut *self.plan.lock();
         if let Some(call) = state.calls.get_mut(self.index)
@@ -296,13 +296,12 @@ impl Drop for Record {
     }
 }
 
-/// All plans with a single fault for a run that makes these calls: for each call in order, each
-/// fault in order.
+/// Returns one plan for each combination of a call in `trace` and a fault, ordered by call.
 ///
-/// The call is told by its identity, not by its place, so calls of independent tasks may come in
-/// another order than in the reference run. A trace may be narrowed before
-/// (`plans_for(&trace.writes(), …)`). After a run, an empty `plan.trace().faults()` says that the
-/// fault was never met. Aliases are not part of a trace: give each plan those of its run.
+/// Calls are matched by identity, not position, so independent tasks may interleave differently
+/// than in the reference run. Filter the trace first to get fewer plans
+/// (`plans_for(&trace.writes(), …)`). If `plan.trace().faults()` is empty after a run, the fault
+/// never triggered. A trace has no aliases, so set them on each plan.
 pub fn plans_for(trace: &Trace, faults: &[Fault]) -> Vec<FaultPlan> {
     let single = |call: &Call, fault: &Fault| {
         let plan = FaultPlan::new();
@@ -313,7 +312,7 @@ pub fn plans_for(trace: &Trace, faults: &[Fault]) -> Vec<FaultPlan> {
     calls.flat_map(|call| faults.iter().map(move |fault| single(call, fault))).collect()
 }
 
-/// Its rules.
+/// Displays the rules.
 impl fmt::Display for FaultPlan {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let rules: Vec<String> = self.rules().iter().map(Rule::to_string).collect();

@@ -1,9 +1,8 @@
-//! A plan's faults in front of a server that is not the API server.
+//! A reverse proxy that injects a plan's faults, for servers other than the API server.
 //!
-//! What is tested makes its own HTTP client, from a URL. The relay is that URL: it passes every
-//! request through the plan's layer to the server behind it. It is one address for all processes of a
-//! run, for addresses end up in objects that outlive a process (the registry of an image, say), and
-//! each connection belongs to the process that was the plan's when it was made.
+//! It is for code that builds its own HTTP client from a URL. All processes of a run use the same
+//! address, because addresses end up in objects that outlive a process, such as an image's
+//! registry. Each connection belongs to the process that was current when it was opened.
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
@@ -29,7 +28,7 @@ use tower::{BoxError, Layer as _, Service as _};
 use super::{FaultBody, FaultPlan, Faulty, ReqwestService};
 use crate::TestbedError;
 
-/// What concerns one connection only.
+/// Hop-by-hop headers.
 const OF_THE_CONNECTION: [HeaderName; 6] =
     [CONNECTION, HeaderName::from_static("keep-alive"), TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
 
@@ -42,11 +41,10 @@ pub struct Relay {
 }
 
 impl Relay {
-    /// Starts one on a free port, on the current runtime. `upstream` is the server behind it,
-    /// `HOST:PORT`, asked without TLS; in traces its calls are to that host.
+    /// Starts a relay on a free port, on the current runtime. `upstream` is `HOST:PORT` of a server
+    /// without TLS. Traces show that host.
     ///
-    /// A connection whose process has ended is closed; a call that crashed is therefore never
-    /// answered.
+    /// A connection is closed when its process ends, so a call that crashed is never answered.
     ///
     /// # Errors
     /// [`TestbedError::NoPort`], or [`TestbedError::Client`] where `upstream` is no host.
@@ -70,12 +68,12 @@ impl Relay {
         Ok(Self { host: address.to_string(), _accepting: accepting })
     }
 
-    /// Where it is, `HOST:PORT`.
+    /// The relay's `HOST:PORT`.
     pub fn host(&self) -> &str {
         &self.host
     }
 
-    /// Where it is, as a URL without a path.
+    /// The relay's URL, without a path.
     pub fn url(&self) -> String {
         format!("http://{}", self.host)
     }
@@ -90,12 +88,12 @@ async fn accept(
     let mut connections = JoinSet::new();
     loop {
         let Ok((stream, _)) = listener.accept().await else {
-            // Out of file handles, say: let connections end before the next try.
+            // Perhaps out of file descriptors. Wait for some connections to close.
             crate::wait::pause().await;
             continue;
         };
         while connections.try_join_next().is_some() {}
-        // A small answer must not wait for the acknowledgement of the one before it.
+        // Avoid Nagle's delay on small responses.
         let _ = stream.set_nodelay(true);
         let faulty = plan.http().layer(service.clone());
         let plan = plan.clone();
@@ -112,7 +110,7 @@ async fn connection(
     ended: impl Future<Output = ()>,
 ) {
     let mut ended = pin!(ended);
-    // From its first poll on it is about the process of this moment.
+    // The first poll binds the future to the current process.
     if ended.as_mut().now_or_never().is_some() {
         return;
     }
@@ -120,7 +118,7 @@ async fn connection(
     let serve = http1::Builder::new().serve_connection(TokioIo::new(stream), service);
     tokio::select! {
         () = ended => {}
-        // An error is a client that went away, or a server behind us that did.
+        // An error means that the client or the upstream server disconnected.
         _ = serve => {}
     }
 }

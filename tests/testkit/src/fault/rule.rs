@@ -1,10 +1,10 @@
-//! Which calls a fault is for.
+//! Selects the calls that get a fault.
 
 use std::fmt;
 
 use super::{CallId, Fault, Target, Verb};
 
-/// A set of calls, by what they have in common. What is not said does not matter.
+/// A filter for calls. Unset fields match everything.
 #[derive(Debug, Clone, Default)]
 pub struct Calls {
     writes: bool,
@@ -19,12 +19,11 @@ pub struct Calls {
 }
 
 impl Calls {
-    /// All calls.
     pub fn any() -> Self {
         Self::default()
     }
 
-    /// The calls that are the same as this one, whatever its count.
+    /// The calls that equal this one, apart from `nth`.
     pub fn same_as(id: &CallId) -> Self {
         Self { same: Some(id.clone()), ..Self::default() }
     }
@@ -36,7 +35,6 @@ impl Calls {
         self
     }
 
-    /// Only those with this verb.
     #[must_use]
     pub fn verb(mut self, verb: Verb) -> Self {
         self.verb = Some(verb);
@@ -89,7 +87,6 @@ impl Calls {
         self
     }
 
-    /// Whether the call is one of them.
     pub fn contains(&self, id: &CallId) -> bool {
         let Self { writes, verb, group, resource, namespace, name, host, path, same } = self;
         let of = |wanted: &Option<String>, found: Option<&str>| {
@@ -116,16 +113,15 @@ impl Calls {
     }
 }
 
-/// Which of the calls that match, counted from 1.
+/// Which of the matching calls get the fault, counted from 1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Nth {
     /// This one alone.
     Only(u32),
     /// This one and all that follow.
     From(u32),
-    /// So many, then no more.
+    /// The first so many.
     First(u32),
-    /// All.
     Every,
 }
 
@@ -146,9 +142,7 @@ impl Nth {
 pub struct Rule {
     /// The calls that are counted.
     pub calls: Calls,
-    /// Which of them get the fault.
     pub nth: Nth,
-    /// What becomes of these.
     pub fault: Fault,
 }
 

@@ -7,25 +7,23 @@ use http::StatusCode;
 
 use super::{CallId, Calls, Fault, Target, call::Plain};
 
-/// What the server said to a call.
+/// The server's response to a call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outcome {
-    /// Nothing, for the fault kept the request back.
+    /// The fault prevented the request from being sent.
     NotSent,
-    /// Nothing yet.
+    /// There is no response yet.
     InFlight,
-    /// This, whatever the caller got.
+    /// The server's status, even if the caller got something else.
     Status(StatusCode),
-    /// Nothing: the connection failed for this reason.
+    /// The connection failed with this error.
     Failed(String),
-    /// Nothing before the caller, or its process, gave up.
+    /// The caller gave up, or its process ended, before the response.
     Dropped,
 }
 
-/// One call.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Call {
-    /// Which it is.
     pub id: CallId,
     /// The process that made it, from 1; see [`super::FaultPlan::restart`].
     pub process: u64,
@@ -33,14 +31,12 @@ pub struct Call {
     pub query: Vec<(String, String)>,
     /// The beginning of its body, if the plan keeps bodies and the body was no stream.
     pub body: Option<Bytes>,
-    /// The fault it met.
+    /// The injected fault.
     pub fault: Option<Fault>,
-    /// What the server said.
     pub outcome: Outcome,
 }
 
-/// Parts of a query that say what a call means and are the same in every run, unlike for example
-/// a resourceVersion.
+/// The query parameters that matter and are the same in every run, unlike `resourceVersion`.
 const TELLING: [&str; 8] = [
     "fieldManager",
     "force",
@@ -53,7 +49,7 @@ const TELLING: [&str; 8] = [
 ];
 
 impl Call {
-    /// Whether the server said yes, whatever the client heard.
+    /// Whether the server accepted the call, whatever the client saw.
     pub fn is_taken(&self) -> bool {
         matches!(self.outcome, Outcome::Status(status) if status.is_success())
     }
@@ -113,7 +109,6 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// The calls.
     pub fn calls(&self) -> &[Call] {
         &self.calls
     }
@@ -123,19 +118,18 @@ impl Trace {
         self.calls.iter().filter(|call| calls.contains(&call.id)).count()
     }
 
-    /// Those in this set.
     #[must_use]
     pub fn of(&self, calls: &Calls) -> Self {
         self.filter(|call| calls.contains(&call.id))
     }
 
-    /// Those that change something when they are granted ([`CallId::is_write`]), sent or not.
+    /// The calls that are writes ([`CallId::is_write`]), whether or not they were sent.
     #[must_use]
     pub fn writes(&self) -> Self {
         self.filter(|call| call.id.is_write())
     }
 
-    /// Those that met a fault.
+    /// The calls that got a fault.
     #[must_use]
     pub fn faults(&self) -> Self {
         self.filter(|call| call.fault.is_some())
@@ -147,7 +141,6 @@ impl Trace {
         self.filter(|call| call.process == process)
     }
 
-    /// Those the test chooses.
     #[must_use]
     pub fn filter(&self, mut keep: impl FnMut(&Call) -> bool) -> Self {
         Self { calls: self.calls.iter().filter(|call| keep(call)).cloned().collect() }

@@ -2,7 +2,6 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What an account is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum AccountKind {
     User,
@@ -19,7 +18,6 @@ impl AccountKind {
     }
 }
 
-/// An account.
 #[derive(Debug, Clone)]
 pub(crate) struct Account {
     pub(crate) id: u64,

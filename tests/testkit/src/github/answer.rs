@@ -1,4 +1,4 @@
-//! Answers and refusals in GitHub's shapes, entity tags and pages.
+//! Responses and errors in GitHub's format, with ETags and pagination.
 
 use http::{
     HeaderMap, HeaderName, HeaderValue, StatusCode,
@@ -9,7 +9,7 @@ use sha2::{Digest as _, Sha256};
 
 use super::{auth::hex, jwt};
 
-/// Where errors of paths that GitHub does not document point to.
+/// The documentation link in errors for unknown paths.
 pub(crate) const DOCS: &str = "https://docs.github.com/rest";
 const LIMIT_DOCS: &str = "https://docs.github.com/rest/overview/rate-limits-for-the-rest-api";
 /// The largest page.
@@ -41,7 +41,7 @@ impl Answer {
         Self { status, headers, body: text.as_bytes().to_vec() }
     }
 
-    /// An error as every GitHub endpoint words it.
+    /// An error in GitHub's standard format.
     pub(crate) fn error(status: StatusCode, message: &str, docs: &str) -> Self {
         let code = status.as_u16().to_string();
         let body = json!({ "message": message, "documentation_url": docs, "status": code });
@@ -68,10 +68,11 @@ impl Answer {
         self
     }
 
-    /// Adds a weak entity tag of the body and of whoever asks, and turns the answer into a 304
-    /// when the client named that tag, or named none and a date that is not before `Last-Modified`.
+    /// Adds a weak ETag that depends on the body and the caller. Turns the response into a 304 if
+    /// `If-None-Match` has that tag or, without that header, if `If-Modified-Since` is not before
+    /// `Last-Modified`.
     ///
-    /// That a tag fits one token only is GitHub's behaviour (github/docs issue 34689).
+    /// GitHub's ETags are also valid for only one token (github/docs issue 34689).
     pub(crate) fn tagged(
         self,
         fingerprint: &str,
@@ -98,7 +99,6 @@ impl Answer {
     }
 }
 
-/// Why a route does not do what it was asked.
 #[derive(Debug)]
 pub(crate) enum Refusal {
     /// Missing, or private: GitHub does not tell which.
@@ -110,19 +110,31 @@ pub(crate) enum Refusal {
     /// The credential may not do this.
     Forbidden(&'static str),
     /// The organisation demands single sign-on.
-    SingleSignOn { organization: String },
+    SingleSignOn {
+        organization: String,
+    },
     /// Renamed or transferred.
-    Moved { to: String, read: bool },
-    /// The body is no JSON object.
+    Moved {
+        to: String,
+        read: bool,
+    },
     Unparsable,
     /// `x-github-api-version` names a version that is not served.
-    Version { asked: String },
+    Version {
+        asked: String,
+    },
     /// The body is no valid request.
-    Invalid { message: String, errors: Option<Value> },
+    Invalid {
+        message: String,
+        errors: Option<Value>,
+    },
     /// The state of the repository forbids it.
     Conflict(String),
     /// The primary limit is used up.
-    Limited { status: StatusCode, whose: String },
+    Limited {
+        status: StatusCode,
+        whose: String,
+    },
 }
 
 impl Refusal {
@@ -197,7 +209,7 @@ pub(crate) struct Page {
 }
 
 impl Page {
-    /// Reads `per_page` and `page`; what makes no sense counts as not given, too much as the most.
+    /// Reads `per_page` and `page`. Invalid values are ignored, and `per_page` is capped.
     pub(crate) fn of(query: &[(String, String)]) -> Self {
         let number = |name: &str| {
             let value = query.iter().find(|(key, _)| key == name).map(|(_, value)| value);

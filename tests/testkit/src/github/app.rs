@@ -8,7 +8,6 @@ use serde::{Serialize, Serializer};
 
 use super::{auth::Grants, error::GitHubError};
 
-/// An App as the server knows it.
 #[derive(Debug, Clone)]
 pub(crate) struct App {
     pub(crate) id: u64,
@@ -20,7 +19,6 @@ pub(crate) struct App {
     pub(crate) created_at: Timestamp,
 }
 
-/// An App installed on an account.
 #[derive(Debug, Clone)]
 pub(crate) struct Installation {
     pub(crate) id: u64,
@@ -33,14 +31,14 @@ pub(crate) struct Installation {
     pub(crate) tokens: u64,
 }
 
-/// What an App's owner has: the ids and the private key. The server keeps only the public one.
+/// An App's IDs and private key, as its owner has them. The server keeps only the public key.
 #[derive(Clone, Serialize)]
 pub struct AppCredentials {
     /// The App's id, the issuer of its JWTs.
     pub id: u64,
     /// Its name in URLs.
     pub slug: String,
-    /// Its client id, an issuer as good as the id.
+    /// The client ID, which is also accepted as the issuer.
     pub client_id: String,
     /// PEM, PKCS#8.
     pub private_key: PrivateKey,
@@ -52,7 +50,7 @@ impl fmt::Debug for AppCredentials {
     }
 }
 
-/// A private key that is shown only on purpose.
+/// A private key that `Debug` does not print.
 #[derive(Clone)]
 pub struct PrivateKey(String);
 
@@ -75,7 +73,7 @@ impl Serialize for PrivateKey {
     }
 }
 
-/// Draws a key pair: the private half as PEM, the public one as PKCS#1 DER.
+/// Generates a key pair: the private key as PEM, and the public key as PKCS#1 DER.
 pub(crate) fn key_pair(slug: &str) -> Result<(PrivateKey, Vec<u8>), GitHubError> {
     let pair = KeyPair::generate_rsa_for(&PKCS_RSA_SHA256, RsaKeySize::_2048)
         .map_err(|source| GitHubError::Key { slug: slug.to_owned(), source })?;

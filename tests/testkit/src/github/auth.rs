@@ -1,4 +1,4 @@
-//! Who asks: personal access tokens, Apps with their JWTs, and installation tokens.
+//! Authentication: personal access tokens, Apps' JWTs, and installation tokens.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -19,22 +19,15 @@ pub enum Credential {
     /// No `authorization` header.
     Anonymous,
     /// A personal access token.
-    Token {
-        /// The label it was made with.
-        label: String,
-    },
+    Token { label: String },
     /// A token of an App's installation.
     Installation {
-        /// The installation.
         id: u64,
         /// Counts the tokens of this installation from 1.
         serial: u64,
     },
     /// An App, by a JWT it signed.
-    App {
-        /// The App.
-        slug: String,
-    },
+    App { slug: String },
     /// Something the server does not accept.
     Rejected {
         /// The scheme of the header, in lower case.
@@ -78,9 +71,7 @@ impl fmt::Display for Credential {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Level {
-    /// May read.
     Read,
-    /// May read and write.
     Write,
 }
 
@@ -89,7 +80,7 @@ pub enum Level {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rights {
-    /// `OWNER/NAME` of each repository; none stands for all, of the account where there is one.
+    /// `OWNER/NAME` of each repository. `None` means all, within the account if there is one.
     #[serde(default)]
     pub repositories: Option<Vec<String>>,
     /// Permission names and levels.
@@ -107,17 +98,17 @@ impl Rights {
             .with("deployments", Level::Read)
     }
 
-    /// Also writes them: the right to push, by which drafts are seen.
+    /// Also grants write access, which makes drafts visible.
     pub fn write<R: Into<String>>(repositories: impl IntoIterator<Item = R>) -> Self {
         Self::read(repositories).with("contents", Level::Write).with("deployments", Level::Write)
     }
 
-    /// Nothing beyond what is public: such a token only buys the higher limit.
+    /// Public data only. Such a token just raises the rate limit.
     pub fn public() -> Self {
         Self { repositories: Some(Vec::new()), ..Self::default() }
     }
 
-    /// The same for every repository.
+    /// Extends the rights to every repository.
     #[must_use]
     pub fn everywhere(self) -> Self {
         Self { repositories: None, ..self }
@@ -170,7 +161,6 @@ impl Grants {
 pub(crate) struct Token {
     secret: String,
     pub(crate) credential: Credential,
-    /// The account that acts.
     pub(crate) actor: String,
     pub(crate) grants: Grants,
     pub(crate) expires: Option<Timestamp>,
@@ -206,12 +196,11 @@ pub(crate) fn random_hex<const N: usize>() -> Result<String, GitHubError> {
     Ok(hex(&bytes))
 }
 
-/// Lower-case hex.
 pub(crate) fn hex(bytes: &[u8]) -> String {
     data_encoding::HEXLOWER.encode(bytes)
 }
 
-/// What a request's `authorization` stands for.
+/// The identity behind a request's `authorization` header.
 #[derive(Debug, Clone)]
 pub(crate) struct Identity {
     pub(crate) credential: Credential,
@@ -219,7 +208,7 @@ pub(crate) struct Identity {
     pub(crate) grants: Grants,
     /// The App, for a JWT.
     pub(crate) app: Option<u64>,
-    /// The words of the 401 or 404 that a credential which is not accepted gets.
+    /// The error to return, if the credential was rejected.
     pub(crate) refusal: Option<jwt::Refused>,
     /// Tells two tokens of one owner apart: ETags are tied to it.
     pub(crate) fingerprint: String,

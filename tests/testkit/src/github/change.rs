@@ -1,5 +1,5 @@
-//! Changes by the control endpoint and the command: what tests in Rust do with methods of
-//! [`GitHub`](super::GitHub).
+//! The changes that the control endpoint and the command can make. Tests in Rust use the methods of
+//! [`GitHub`](super::GitHub) instead.
 
 use std::time::Duration;
 
@@ -21,15 +21,12 @@ use super::{
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Change {
-    /// Creates a repository.
     CreateRepository {
         /// `OWNER/NAME`
         repo: String,
-        /// Whether it is private.
         #[serde(default)]
         private: bool,
     },
-    /// Deletes a repository.
     DeleteRepository {
         /// `OWNER/NAME`
         repo: String,
@@ -50,23 +47,18 @@ pub enum Change {
     Visibility {
         /// `OWNER/NAME`
         repo: String,
-        /// Whether it is private.
         private: bool,
     },
     /// Publishes a release; a repository that is not there is created, public.
     Publish {
         /// `OWNER/NAME`
         repo: String,
-        /// The release.
         release: NewRelease,
     },
-    /// Edits a release.
     Edit {
         /// `OWNER/NAME`
         repo: String,
-        /// Its tag.
         tag: String,
-        /// What changes.
         edit: ReleaseEdit,
     },
     /// Deletes a release, or takes it back to a draft.
@@ -79,13 +71,11 @@ pub enum Change {
         #[serde(default)]
         to_draft: bool,
     },
-    /// Creates a branch or changes how it stands to the default branch.
+    /// Creates a branch, or changes its state relative to the default branch.
     Branch {
         /// `OWNER/NAME`
         repo: String,
-        /// The branch.
         branch: String,
-        /// How it stands.
         #[serde(default)]
         base: Base,
     },
@@ -95,18 +85,14 @@ pub enum Change {
         repo: String,
         /// A branch, a tag or a commit.
         r#ref: String,
-        /// The context.
         context: String,
-        /// Its state.
         state: CommitState,
     },
-    /// Adds a status to a deployment, as whoever carries it out does.
+    /// Adds a status to a deployment, as a workflow would.
     DeploymentStatus {
         /// `OWNER/NAME`
         repo: String,
-        /// The deployment's id.
         deployment: u64,
-        /// The state.
         state: DeploymentState,
     },
     /// Sets the primary limits; fields that are left out have GitHub's values.
@@ -117,67 +103,38 @@ pub enum Change {
         credential: String,
     },
     /// Moves the clock ahead.
-    Advance {
-        /// By so many seconds.
-        seconds: u64,
-    },
+    Advance { seconds: u64 },
     /// Makes a personal access token.
     Token {
-        /// Its label.
         label: String,
-        /// What it may do.
         #[serde(default)]
         rights: Rights,
     },
-    /// Makes the tokens of a label bad.
+    /// Revokes the tokens with a label.
     Revoke {
         /// The label of a token, or `installation-ID`.
         label: String,
     },
     /// Creates an App.
-    App {
-        /// Its name.
-        slug: String,
-        /// Whose it is.
-        owner: String,
-    },
+    App { slug: String, owner: String },
     /// Installs an App on an account.
     Install {
-        /// The App.
         app: String,
-        /// The account.
         account: String,
-        /// What it may do there.
         #[serde(default)]
         rights: Rights,
     },
-    /// Suspends an installation, or ends that.
-    Suspend {
-        /// The installation's id.
-        installation: u64,
-        /// Whether it is suspended.
-        suspended: bool,
-    },
-    /// Demands single sign-on of personal access tokens, or ends that.
-    SingleSignOn {
-        /// The organisation.
-        owner: String,
-        /// Whether it is demanded.
-        required: bool,
-    },
+    /// Suspends or unsuspends an installation.
+    Suspend { installation: u64, suspended: bool },
+    /// Sets whether personal access tokens need single sign-on.
+    SingleSignOn { owner: String, required: bool },
     /// Sets the secret that webhooks are signed with.
-    WebhookSecret {
-        /// The secret.
-        secret: String,
-    },
+    WebhookSecret { secret: String },
     /// Scripts answers.
     Script {
-        /// Which requests.
         #[serde(default)]
         matching: Matching,
-        /// For how long.
         times: Times,
-        /// The answer.
         reply: Reply,
     },
     /// Ends all scripts.
@@ -199,7 +156,7 @@ impl Change {
         serde_json::from_value(json!({ name: fields }))
     }
 
-    /// Carries it out; the answer holds ids and secrets of what was made.
+    /// Applies the change. The result has the IDs and secrets of anything created.
     pub(crate) fn apply(self, state: &mut State) -> Result<Value, GitHubError> {
         let done = |()| json!({});
         let id = |id: u64| json!({ "id": id });

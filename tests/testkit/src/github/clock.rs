@@ -12,7 +12,7 @@ pub enum Clock {
     /// The machine's clock: for clients that compare times with their own.
     #[default]
     Machine,
-    /// A time that stands still until it is moved: for tests that compare times exactly.
+    /// A fixed time that only changes when it is advanced, for tests that compare times exactly.
     Standing(Timestamp),
 }
 

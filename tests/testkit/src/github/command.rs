@@ -17,7 +17,6 @@ use crate::wait;
 /// The environment variable that names a running server.
 pub const URL_VARIABLE: &str = "BELAY_GITHUB_URL";
 
-/// What to do.
 #[derive(Debug, Clone, Subcommand)]
 pub enum GithubCommand {
     /// Serve until the command is interrupted or terminated
@@ -35,7 +34,6 @@ pub enum GithubCommand {
         /// Make it private
         #[arg(long)]
         private: bool,
-        /// The server.
         #[command(flatten)]
         server: Running,
     },
@@ -45,7 +43,6 @@ pub enum GithubCommand {
         repo: String,
         /// The new OWNER/NAME
         to: String,
-        /// The server.
         #[command(flatten)]
         server: Running,
     },
@@ -53,7 +50,6 @@ pub enum GithubCommand {
     Recreate {
         /// OWNER/NAME
         repo: String,
-        /// The server.
         #[command(flatten)]
         server: Running,
     },
@@ -63,7 +59,6 @@ pub enum GithubCommand {
     Advance {
         /// By so many seconds
         seconds: u64,
-        /// The server.
         #[command(flatten)]
         server: Running,
     },
@@ -77,7 +72,6 @@ pub enum GithubCommand {
         /// Let it write there as well
         #[arg(long)]
         write: bool,
-        /// The server.
         #[command(flatten)]
         server: Running,
     },
@@ -93,11 +87,10 @@ pub enum GithubCommand {
         /// Let it write deployments
         #[arg(long)]
         write: bool,
-        /// The server.
         #[command(flatten)]
         server: Running,
     },
-    /// Add a status to a deployment, as whoever carries it out does
+    /// Add a status to a deployment, as a workflow would
     Report {
         /// OWNER/NAME
         repo: String,
@@ -106,7 +99,6 @@ pub enum GithubCommand {
         /// error, failure, inactive, in_progress, queued, pending or success
         #[arg(value_parser = state)]
         state: DeploymentState,
-        /// The server.
         #[command(flatten)]
         server: Running,
     },
@@ -116,10 +108,9 @@ pub enum GithubCommand {
         repo: String,
         /// The branch
         branch: String,
-        /// How it stands to the default branch
+        /// Its state relative to the default branch
         #[arg(long, value_enum, default_value = "current")]
         base: Base,
-        /// The server.
         #[command(flatten)]
         server: Running,
     },
@@ -132,19 +123,16 @@ pub enum GithubCommand {
         /// Its fields
         #[arg(default_value = "{}")]
         fields: String,
-        /// The server.
         #[command(flatten)]
         server: Running,
     },
-    /// Print what there is, as JSON
+    /// Print the server's state, as JSON
     State {
-        /// The server.
         #[command(flatten)]
         server: Running,
     },
     /// Print the requests so far, as JSON
     Log {
-        /// The server.
         #[command(flatten)]
         server: Running,
     },
@@ -200,7 +188,6 @@ pub struct Publish {
     /// A file name of an asset; repeatable
     #[arg(long)]
     asset: Vec<String>,
-    /// The server.
     #[command(flatten)]
     server: Running,
 }
@@ -230,7 +217,6 @@ pub struct Edit {
     /// Whether it becomes the latest
     #[arg(long, value_enum)]
     make_latest: Option<MakeLatest>,
-    /// The server.
     #[command(flatten)]
     server: Running,
 }
@@ -245,7 +231,6 @@ pub struct Withdraw {
     /// Leave a draft instead of deleting it
     #[arg(long)]
     to_draft: bool,
-    /// The server.
     #[command(flatten)]
     server: Running,
 }
@@ -253,7 +238,7 @@ pub struct Withdraw {
 /// Options of `limits`.
 #[derive(Debug, Clone, Args)]
 pub struct Limits {
-    /// No limits at all, as GitHub Enterprise Server comes
+    /// No limits, which is GitHub Enterprise Server's default
     #[arg(long)]
     off: bool,
     /// Requests an hour without a credential
@@ -268,7 +253,6 @@ pub struct Limits {
     /// Use up the quota of this credential: a token's label, installation-ID, app-SLUG, anonymous
     #[arg(long)]
     exhaust: Option<String>,
-    /// The server.
     #[command(flatten)]
     server: Running,
 }
@@ -289,7 +273,6 @@ pub struct Webhook {
     /// How it is signed
     #[arg(long, value_enum, default_value = "valid")]
     signature: Signature,
-    /// The server.
     #[command(flatten)]
     server: Running,
 }
@@ -300,9 +283,6 @@ fn state(text: &str) -> Result<DeploymentState, String> {
 }
 
 /// Runs a command to its end.
-///
-/// # Errors
-/// What it could not do, and why.
 pub fn run(command: GithubCommand) -> anyhow::Result<()> {
     match command {
         GithubCommand::Serve(options) => serve(&options),

@@ -19,7 +19,6 @@ use super::{
     webhook::{Event, Signature, Webhook},
 };
 
-/// Where it is.
 pub(crate) const PREFIX: &str = "/_belay/";
 
 /// A webhook to be sent.
@@ -86,7 +85,7 @@ async fn deliver(shared: &Shared, deliver: Deliver) -> Result<Value, GitHubError
     Ok(json!({ "status": status, "delivery": webhook.delivery() }))
 }
 
-/// What there is, without secrets.
+/// Summarizes the server's state, without secrets.
 fn summary(state: &State) -> Value {
     let repositories = state.repositories().map(|it| {
         let releases = it.newest_first(true).into_iter().map(|release| {

@@ -32,7 +32,7 @@ impl State {
         Ok(secret)
     }
 
-    /// Makes every token of a bucket (a label, or `installation-ID`) bad.
+    /// Revokes every token of a bucket (a label, or `installation-ID`).
     pub(crate) fn revoke(&mut self, label: &str) -> Result<(), GitHubError> {
         let before = self.tokens.len();
         self.tokens.retain(|token| token.credential.bucket() != label);

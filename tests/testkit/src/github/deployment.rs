@@ -8,19 +8,13 @@ use serde_json::Value;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DeploymentState {
-    /// It could not be done.
     Error,
-    /// It was tried and failed.
     Failure,
     /// A later one took its place.
     Inactive,
-    /// It runs.
     InProgress,
-    /// It waits for its turn.
     Queued,
-    /// It waits.
     Pending,
-    /// It is there.
     Success,
 }
 
@@ -50,7 +44,6 @@ impl DeploymentState {
     }
 }
 
-/// A deployment.
 #[derive(Debug, Clone)]
 pub(crate) struct Deployment {
     pub(crate) id: u64,
@@ -71,8 +64,8 @@ pub(crate) struct Deployment {
 }
 
 impl Deployment {
-    /// Whether a later success in the same environment makes it inactive: it must be neither
-    /// transient nor production and its last word must be success.
+    /// Whether a later success in this environment makes it inactive. It must be neither transient
+    /// nor production, and its last status must be success.
     pub(crate) fn is_superseded_in(&self, environment: &str) -> bool {
         !self.transient
             && !self.production
@@ -81,7 +74,6 @@ impl Deployment {
     }
 }
 
-/// One word on how a deployment goes.
 #[derive(Debug, Clone)]
 pub(crate) struct DeploymentStatus {
     pub(crate) id: u64,

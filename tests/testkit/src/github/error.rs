@@ -1,4 +1,4 @@
-//! What can go wrong while the scripted GitHub is started, changed or asked.
+//! Errors of the scripted GitHub.
 
 use std::io;
 
@@ -8,74 +8,31 @@ use thiserror::Error;
 #[derive(Debug, Error)]
 #[non_exhaustive]
 pub enum GitHubError {
-    /// No socket.
     #[error("could not listen on 127.0.0.1:{port}")]
     Listen {
         /// The port that was asked for, 0 for any.
         port: u16,
-        /// Why.
         source: io::Error,
     },
-    /// No thread or no runtime for the server.
     #[error("could not start the thread of the scripted GitHub")]
     Thread(#[source] io::Error),
-    /// The key pair of an App could not be made.
     #[error("could not generate the key pair of the App {slug}")]
-    Key {
-        /// The App.
-        slug: String,
-        /// Why.
-        source: rcgen::Error,
-    },
-    /// Random bytes for a token or an id could not be had.
+    Key { slug: String, source: rcgen::Error },
     #[error("could not draw random bytes")]
     Random,
-    /// Something that was named is not there.
     #[error("there is no {kind} {name}")]
-    Missing {
-        /// What kind of thing.
-        kind: &'static str,
-        /// Its name.
-        name: String,
-    },
-    /// Something that was to be created is there already.
+    Missing { kind: &'static str, name: String },
     #[error("there is a {kind} {name} already")]
-    Exists {
-        /// What kind of thing.
-        kind: &'static str,
-        /// Its name.
-        name: String,
-    },
+    Exists { kind: &'static str, name: String },
     /// A value that GitHub could not have.
     #[error("{what} cannot be {value:?}: {why}")]
-    Invalid {
-        /// Which field.
-        what: &'static str,
-        /// What was given.
-        value: String,
-        /// What is expected.
-        why: &'static str,
-    },
+    Invalid { what: &'static str, value: String, why: &'static str },
     /// A webhook or a change could not be sent.
     #[error("could not send {what} to {url}")]
-    Send {
-        /// What was to be sent.
-        what: String,
-        /// Where to.
-        url: String,
-        /// Why.
-        source: reqwest::Error,
-    },
+    Send { what: String, url: String, source: reqwest::Error },
     /// The control endpoint refused a change.
     #[error("the scripted GitHub refused {what} ({status}): {why}")]
-    Refused {
-        /// The change.
-        what: String,
-        /// The status it answered.
-        status: u16,
-        /// Its words.
-        why: String,
-    },
+    Refused { what: String, status: u16, why: String },
 }
 
 impl GitHubError {

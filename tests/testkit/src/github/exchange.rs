@@ -19,7 +19,7 @@ pub(crate) const ENTERPRISE_PREFIX: &str = "/api/v3";
 /// The one version of the REST API that is modelled, and GitHub's default.
 const API_VERSION: &str = "2022-11-28";
 
-/// What is done with the connection.
+/// What to do with the connection.
 #[derive(Debug)]
 pub(crate) enum Outcome {
     Send(Answer),
@@ -218,15 +218,15 @@ fn whose(state: &State, identity: &Identity) -> String {
     }
 }
 
-/// Whether the primary limit is charged: not for asking for the quota, and for a 304 only when the
-/// request had no accepted credential (GitHub's best practices on conditional requests).
+/// Whether a request counts against the primary limit. `/rate_limit` never does, and a 304 only
+/// without an accepted credential (see GitHub's best practices for conditional requests).
 fn is_charged(matched: Option<&Matched>, identity: &Identity, status: StatusCode) -> bool {
     let free = matched.is_some_and(|matched| matched.info.route == Route::RateLimit);
     let unchanged = status == StatusCode::NOT_MODIFIED && identity.credential.is_authenticated();
     !free && !unchanged
 }
 
-/// Adds what every answer has, and does to it what the script says.
+/// Adds the common headers, and applies any scripted fault.
 fn finish(
     state: &mut State,
     request: &Incoming<'_>,

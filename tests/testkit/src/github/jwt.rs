@@ -24,7 +24,7 @@ pub(crate) enum Refused {
 }
 
 impl Refused {
-    /// GitHub's words.
+    /// GitHub's error message.
     pub(crate) fn message(self) -> &'static str {
         match self {
             Self::BadCredentials => "Bad credentials",
@@ -69,7 +69,7 @@ impl Issuer {
 
 /// The App that signed a JWT which is valid now.
 pub(crate) fn verify<'a>(apps: &'a [App], jwt: &str, now: Timestamp) -> Result<&'a App, Refused> {
-    // The issuer decides which key to verify with, so it is read before anything is proven.
+    // The issuer selects the verification key, so it is read before the signature is checked.
     let unproven = insecure_decode::<Claims>(jwt).map_err(|_| Refused::Undecodable)?;
     let app = apps.iter().find(|app| unproven.claims.iss.names(app)).ok_or(Refused::UnknownApp)?;
     // Times are compared below, by the scripted clock instead of the machine's.

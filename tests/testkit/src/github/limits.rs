@@ -37,7 +37,7 @@ impl Default for LimitSettings {
 }
 
 impl LimitSettings {
-    /// As GitHub Enterprise Server comes: no limits.
+    /// No limits, which is GitHub Enterprise Server's default.
     pub fn off() -> Self {
         Self { enabled: false, ..Self::default() }
     }

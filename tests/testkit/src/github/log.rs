@@ -8,7 +8,7 @@ use serde::Serialize;
 
 use super::{auth::Credential, routes::Route};
 
-/// Requests that are kept; older ones are forgotten, their numbers are not given again.
+/// How many requests are kept. Older ones are dropped, and their numbers are not reused.
 const KEPT: usize = 50_000;
 
 /// One request and its answer. It never holds a secret: `authorization` is reduced to the kind and
@@ -27,7 +27,6 @@ pub struct Request {
     pub query: String,
     /// Header names in lower case, with their values, in the order they arrived.
     pub headers: Vec<(String, String)>,
-    /// Who asked.
     pub credential: Credential,
     /// Which route took it; none for a path GitHub does not have.
     pub route: Option<Route>,
@@ -74,27 +73,23 @@ pub struct Mark(u64);
 pub struct Log(Vec<Request>);
 
 impl Log {
-    /// Every request.
     pub fn requests(&self) -> &[Request] {
         &self.0
     }
 
-    /// The last request.
     pub fn last(&self) -> Option<&Request> {
         self.0.last()
     }
 
-    /// How many requests there are.
     pub fn len(&self) -> usize {
         self.0.len()
     }
 
-    /// Whether there is none.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
 
-    /// How many requests a test cares for.
+    /// Counts the requests that match.
     pub fn count(&self, wanted: impl Fn(&Request) -> bool) -> usize {
         self.0.iter().filter(|request| wanted(request)).count()
     }

@@ -1,8 +1,8 @@
 //! GitHub's published OpenAPI description, read as JSON Schema.
 //!
-//! The description is OpenAPI 3.0.3, whose schemas differ from JSON Schema 2020-12 in `nullable` and
-//! in that a `$ref` hides what stands beside it. It leaves objects open; here a property that it
-//! does not name is refused, so that a misspelt name of an optional property is found.
+//! The description is OpenAPI 3.0.3, which differs from JSON Schema 2020-12 in `nullable`, and in
+//! that `$ref` hides its siblings. It allows unknown properties, but this translation rejects them
+//! to catch misspelt optional ones.
 
 use std::{collections::BTreeSet, fs::File, io, io::BufReader, path::Path};
 
@@ -34,9 +34,6 @@ pub struct Description(Value);
 
 impl Description {
     /// Reads the JSON file.
-    ///
-    /// # Errors
-    /// When it is not there or no JSON.
     pub fn read(path: &Path) -> Result<Self, DescriptionError> {
         let failed = |source| DescriptionError { path: path.display().to_string(), source };
         let file = File::open(path).map_err(failed)?;
@@ -57,8 +54,8 @@ impl Description {
         let Some(response) = response.map(|response| self.resolve(response)) else {
             return Described::Unmentioned;
         };
-        // The list's own copy of the schema asks of an account to be a user and an enterprise at
-        // once, which none can be; an item is what the single installation is.
+        // The list's inline schema requires an account to be both a user and an enterprise, which
+        // is impossible. Use the schema of a single installation instead.
         let listed = json!({
             "type": "array", "items": { "$ref": "#/components/schemas/installation" },
         });
@@ -169,7 +166,7 @@ impl Translation<'_> {
                 "type" | "required" | "enum" | "format" | "pattern" | "minLength" | "maxLength"
                 | "minItems" | "maxItems" | "uniqueItems" | "minimum" | "maximum"
                 | "minProperties" | "maxProperties" => value.clone(),
-                // Words for people, and `nullable`, which is seen to below.
+                // Skip descriptions, and `nullable`, which is handled below.
                 _ => continue,
             };
             translated.insert(keyword.clone(), value);

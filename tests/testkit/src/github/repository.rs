@@ -28,12 +28,10 @@ pub enum MakeLatest {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct NewRelease {
-    /// The tag.
     pub tag: String,
     /// The title; the tag where none is given.
     #[serde(default)]
     pub name: Option<String>,
-    /// The release notes.
     #[serde(default)]
     pub notes: String,
     /// Seen only by those who may push.
@@ -81,7 +79,7 @@ impl NewRelease {
         Self { prerelease: true, ..self }
     }
 
-    /// With another say on the latest release.
+    /// Sets whether it becomes the latest release.
     #[must_use]
     pub fn make_latest(self, make_latest: MakeLatest) -> Self {
         Self { make_latest, ..self }
@@ -107,15 +105,12 @@ impl NewRelease {
     }
 }
 
-/// What to change about a release; what is none stays.
+/// Changes to a release. `None` leaves a field unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ReleaseEdit {
-    /// Another tag.
     pub tag: Option<String>,
-    /// Another title.
     pub name: Option<String>,
-    /// Other notes.
     pub notes: Option<String>,
     /// Publish it, or take it back to a draft.
     pub draft: Option<bool>,
@@ -125,7 +120,6 @@ pub struct ReleaseEdit {
     pub make_latest: Option<MakeLatest>,
 }
 
-/// A release.
 #[derive(Debug, Clone)]
 pub(crate) struct Release {
     pub(crate) id: u64,
@@ -154,7 +148,7 @@ pub(crate) struct Asset {
     pub(crate) name: String,
 }
 
-/// How a branch stands to the default branch, for `auto_merge` of a deployment.
+/// A branch's state relative to the default branch, for a deployment's `auto_merge`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum Base {
@@ -185,7 +179,6 @@ pub enum CommitState {
     Failure,
 }
 
-/// A repository.
 #[derive(Debug, Clone)]
 pub(crate) struct Repository {
     pub(crate) id: u64,
@@ -234,8 +227,8 @@ impl Repository {
         releases
     }
 
-    /// The release `releases/latest` answers: the one that was published as the latest while it is
-    /// still fit to be, else the one with the newest commit, the higher version of two.
+    /// The release that `releases/latest` returns: the one marked as latest if it is still
+    /// eligible, or else the one with the newest commit, with ties going to the higher version.
     pub(crate) fn latest(&self) -> Option<&Release> {
         let fit = || self.releases.iter().filter(|release| release.may_be_latest());
         fit().find(|release| Some(release.id) == self.latest).or_else(|| {
@@ -243,7 +236,7 @@ impl Repository {
         })
     }
 
-    /// Takes a release's say on the latest one into account.
+    /// Applies a release's `make_latest`.
     pub(crate) fn settle_latest(&mut self, id: u64, make_latest: MakeLatest) {
         match make_latest {
             MakeLatest::True => self.latest = Some(id),

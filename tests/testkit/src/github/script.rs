@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::auth::Credential;
 
-/// Which requests a script answers; what is none fits every request.
+/// Selects the requests that a script answers. `None` matches everything.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Matching {
@@ -77,12 +77,10 @@ pub enum Times {
 pub enum Reply {
     /// Exactly this.
     Answer {
-        /// The status.
         status: u16,
         /// Names and values; they replace those the server would send.
         #[serde(default)]
         headers: Vec<(String, String)>,
-        /// The body as it is.
         #[serde(default)]
         body: String,
     },
@@ -98,13 +96,10 @@ pub enum Reply {
     SingleSignOn,
     /// A bare 403 of an organisation with an IP allow list.
     AddressNotAllowed,
-    /// The real answer with its JSON cut off in the middle, complete as far as HTTP goes.
+    /// The real response with truncated JSON, but a complete HTTP body.
     Garbage,
     /// The real answer padded with blanks to at least so many bytes, still valid JSON.
-    Padded {
-        /// The size.
-        bytes: usize,
-    },
+    Padded { bytes: usize },
     /// The head of the real answer and so many bytes of its body, then the end of the connection.
     Truncated {
         /// Bytes of the body that are sent.

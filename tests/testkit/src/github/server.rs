@@ -37,7 +37,7 @@ pub(crate) struct Shared {
 }
 
 impl Shared {
-    /// A test that panics elsewhere must not take the server down with it.
+    /// Ignores poisoning, so that one test's panic does not take the server down.
     pub(crate) fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -95,11 +95,11 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) {
     let Ok(listener) = tokio::net::TcpListener::from_std(listener) else { return };
     loop {
         let Ok((stream, _)) = listener.accept().await else {
-            // Out of file handles, say: let connections end before the next try.
+            // Perhaps out of file descriptors. Wait for some connections to close.
             wait::pause().await;
             continue;
         };
-        // A small answer must not wait for the acknowledgement of the one before it.
+        // Avoid Nagle's delay on small responses.
         let _ = stream.set_nodelay(true);
         tokio::spawn(serve(TokioIo::new(stream), Arc::clone(&shared)));
     }

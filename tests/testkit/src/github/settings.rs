@@ -62,7 +62,7 @@ impl State {
         Ok(())
     }
 
-    /// Adds a status to a deployment as whoever carries it out does.
+    /// Adds a status to a deployment, as a workflow would.
     pub(crate) fn report_deployment(
         &mut self,
         slug: &str,

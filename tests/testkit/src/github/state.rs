@@ -24,7 +24,7 @@ use super::{
 
 /// Who publishes releases here.
 const AUTHOR: &str = "release-bot";
-/// The first id. One counter serves all kinds, so that no id of one kind fits another.
+/// One counter serves all kinds, so that an ID of one kind is never valid for another.
 const FIRST_ID: u64 = 1_001;
 
 #[derive(Debug)]

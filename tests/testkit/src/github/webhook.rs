@@ -1,4 +1,4 @@
-//! Signed webhooks, right ones and wrong ones.
+//! Webhooks with valid and invalid signatures.
 
 use std::fmt;
 
@@ -63,7 +63,7 @@ impl ReleaseAction {
     }
 }
 
-/// What a webhook tells of.
+/// The event that a webhook reports.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Event {
@@ -128,7 +128,7 @@ pub enum Signature {
     Short,
     /// The right one and two digits more.
     Long,
-    /// As long as a right one, of letters that are no digits.
+    /// The right length, but not hexadecimal.
     NotHex,
     /// The right digits without `sha256=`.
     NoPrefix,
@@ -137,7 +137,7 @@ pub enum Signature {
 }
 
 impl Signature {
-    /// Every way but the right one.
+    /// All invalid signatures.
     pub const WRONG: [Self; 9] = [
         Self::Missing,
         Self::Empty,
@@ -174,7 +174,8 @@ impl fmt::Debug for Webhook {
 }
 
 impl Webhook {
-    /// Signed with the server's secret. Fails when what the event tells of is not there.
+    /// Builds a webhook signed with the server's secret. Fails if the event's object does not
+    /// exist.
     pub(crate) fn of(state: &State, origin: &str, event: &Event) -> Result<Self, GitHubError> {
         let urls = Urls { api: base(origin, false) };
         let slug = event.repository();
@@ -243,9 +244,6 @@ impl Webhook {
     }
 
     /// Sends it and returns the status it was answered with.
-    ///
-    /// # Errors
-    /// [`GitHubError::Send`] when nothing answers.
     pub async fn deliver(&self, url: &str) -> Result<u16, GitHubError> {
         let what = format!("the {} webhook", self.event);
         let failed = |source| GitHubError::Send { what, url: url.to_owned(), source };

@@ -1,4 +1,5 @@
-//! From the operator's pod to the command of a process. Pure; free ports are handed in.
+//! Translates the operator's pod into a host command. It does no I/O: the caller supplies free
+//! ports.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +23,7 @@ pub(super) struct HostCommand {
     pub(super) program: String,
     pub(super) args: Vec<String>,
     pub(super) env: BTreeMap<String, String>,
-    /// Where it listens; a pod that runs to its end listens nowhere.
+    /// `None` for a pod that runs to completion.
     pub(super) addresses: Option<Addresses>,
 }
 
@@ -36,7 +37,7 @@ pub(super) struct Addresses {
 }
 
 impl HostCommand {
-    /// The command of the one container of `pod`. The error says what of it has no counterpart here.
+    /// Translates the pod's only container. Fails on anything that a host process cannot imitate.
     pub(super) fn of(
         pod: &PodSpec,
         namespace: &str,
@@ -67,7 +68,7 @@ impl HostCommand {
     }
 }
 
-/// Moves one address to a free port of this host; returns what it was and what it is.
+/// Rebinds a flag's address to a free port. Returns the old and the new address.
 fn rebind(
     args: &mut [String],
     flag: &str,

@@ -1,12 +1,11 @@
 //! The operator as its chart installs it, with the real program as a process of the host.
 //!
-//! Helm installs `charts/belay`; what the API server then holds is read back, and the program is
-//! started with command, arguments, environment and ServiceAccount of that Deployment's container,
-//! hence with exactly the rights that the chart gives. The operator's own pod is looked after by a
-//! scripted kubelet, which reports it Ready exactly while the process answers its readiness probe:
-//! `helm install --wait` ends only then. The nodes' kubelet leaves that pod alone.
+//! Helm installs `charts/belay`. The program is then started with the command, arguments,
+//! environment and ServiceAccount of the resulting Deployment, and so has exactly the chart's
+//! permissions. A scripted kubelet reports the operator's pod Ready only while the process passes
+//! its readiness probe, so `helm install --wait` works. The nodes' kubelet ignores that pod.
 //!
-//! What differs from a node, and nothing else does:
+//! These are the only differences from a real node:
 //!
 //! * **Addresses.** The values of `--health-bind` and `--admin-bind` become free ports of 127.0.0.1.
 //! * **Mounts.** Volumes from Secrets and ConfigMaps (also projected) and `emptyDir` become folders of
@@ -21,8 +20,8 @@
 //! * **Restarts.** A process that ends is not started again: a test says when. Neither does a changed
 //!   Deployment restart it: see [`HostedOperator::restart`].
 //!
-//! Where somebody else installs the chart, as the commands of the guide do, a [`ChartNode`] runs its
-//! pods in the same way, and follows upgrades and the end.
+//! If something else installs the chart, as the guide's commands do, a [`ChartNode`] runs its pods
+//! in the same way, and follows upgrades and uninstalls.
 
 mod container;
 mod mounts;
@@ -63,7 +62,7 @@ use crate::{
 /// The label of every pod of the chart: the nodes' kubelet leaves these alone.
 pub const LABEL: (&str, &str) = ("app.kubernetes.io/name", "belay");
 
-/// What a pod that runs to its end lacks.
+/// The error for a pod that runs to completion.
 const NO_ADDRESSES: &str = "its pod runs to its end, so it listens nowhere";
 
 /// How long Helm may wait for the operator; a busy machine takes a few seconds.
@@ -115,7 +114,7 @@ impl Installation {
         Self { program: Some(program.to_owned()), ..self }
     }
 
-    /// By whom this kubeconfig is for, in place of the administrator.
+    /// Installs with this kubeconfig instead of the administrator's.
     #[must_use]
     pub fn installed_by(self, kubeconfig: &Path) -> Self {
         Self { kubeconfig: Some(kubeconfig.to_owned()), ..self }
@@ -132,7 +131,7 @@ impl Installation {
 /// An installed operator. Dropping it kills the process and leaves Helm's release as it is.
 #[derive(Debug)]
 pub struct HostedOperator<'c> {
-    // Dropped in this order: nobody is to report a pod ready whose process has been killed.
+    // Dropped in this order, so that a pod is never reported ready after its process is killed.
     readiness: Readiness,
     running: Mutex<Option<Arc<Running>>>,
     cluster: &'c Cluster,
@@ -146,15 +145,15 @@ pub struct HostedOperator<'c> {
 #[derive(Debug)]
 struct Running {
     process: Process,
-    /// None where the pod runs to its end.
+    /// `None` for a pod that runs to completion.
     addresses: Option<Addresses>,
     access: Access,
     grace: Duration,
 }
 
 impl Running {
-    /// Starts the program of `pod` as `name`, with a new token of its ServiceAccount; `program` stands
-    /// for the one beside the test.
+    /// Starts the program of `pod` as `name`, with a new ServiceAccount token. `program` overrides
+    /// the one built beside the test.
     async fn launch(
         cluster: &Cluster,
         name: &str,
@@ -186,7 +185,7 @@ impl Running {
         Ok(Self { process, addresses: host.addresses, access, grace })
     }
 
-    /// SIGTERM, and the wait of a kubelet for the end; it still runs where this is an error.
+    /// Sends SIGTERM and waits for the grace period. After an error, the process is still running.
     async fn terminate(&self) -> Result<ExitStatus, TestbedError> {
         if let Some(pid) = i32::try_from(self.process.id()).ok().and_then(Pid::from_raw) {
             // An error means that it has ended already.
@@ -223,8 +222,8 @@ impl<'c> HostedOperator<'c> {
             operator.start().await?;
             if operator.installation.wait { operator.ready().await } else { Ok(()) }
         };
-        // Whichever fails first ends the other: Helm would wait for a program that is gone, and the
-        // test bed for a Deployment that Helm never makes.
+        // Stop at the first failure. Otherwise Helm would wait for a dead program, or the test bed
+        // for a Deployment that Helm never creates.
         tokio::try_join!(helm, host)?;
         Ok(operator)
     }
@@ -269,9 +268,6 @@ impl<'c> HostedOperator<'c> {
     }
 
     /// Waits until the program answers its readiness probe.
-    ///
-    /// # Errors
-    /// [`TestbedError::Died`] with its last words, or [`TestbedError::NotReady`].
     pub async fn ready(&self) -> Result<(), TestbedError> {
         let running = self.running()?;
         let http = reqwest::Client::new();
@@ -298,9 +294,6 @@ impl<'c> HostedOperator<'c> {
     }
 
     /// Stops it if it runs, starts it as the Deployment says now, and waits until it is ready.
-    ///
-    /// # Errors
-    /// As [`HostedOperator::stop`], [`HostedOperator::start`] and [`HostedOperator::ready`].
     pub async fn restart(&self) -> Result<(), TestbedError> {
         if self.lock().is_some() {
             self.stop().await?;
@@ -318,9 +311,6 @@ impl<'c> HostedOperator<'c> {
     }
 
     /// All that it has printed since it was installed, restarts included.
-    ///
-    /// # Errors
-    /// When the log cannot be read.
     pub fn logs(&self) -> Result<String, TestbedError> {
         let log = self.cluster.logs().join(format!("{}.log", self.name));
         let bytes = fs::read(&log).map_err(TestbedError::file("read", &log))?;
@@ -328,43 +318,28 @@ impl<'c> HostedOperator<'c> {
     }
 
     /// Process id of the program.
-    ///
-    /// # Errors
-    /// When it does not run.
     pub fn process_id(&self) -> Result<u32, TestbedError> {
         Ok(self.running()?.process.id())
     }
 
     /// The address that its readiness probe asks.
-    ///
-    /// # Errors
-    /// When it does not run.
     pub fn ready_url(&self) -> Result<String, TestbedError> {
         let running = self.running()?;
         Ok(self.addresses(&running)?.ready_url)
     }
 
     /// `http://HOST:PORT` of its admin port.
-    ///
-    /// # Errors
-    /// When it does not run.
     pub fn admin_url(&self) -> Result<String, TestbedError> {
         let running = self.running()?;
         Ok(self.addresses(&running)?.admin_url)
     }
 
-    /// What it shows the API server, for clients that act as the operator.
-    ///
-    /// # Errors
-    /// When it does not run.
+    /// The operator's credentials, for clients that act as it.
     pub fn access(&self) -> Result<Access, TestbedError> {
         Ok(self.running()?.access.clone())
     }
 
     /// The token of its ServiceAccount.
-    ///
-    /// # Errors
-    /// When it does not run.
     pub fn token(&self) -> Result<String, TestbedError> {
         match self.access()?.credential {
             Credential::Token(token) => Ok(token),
@@ -416,8 +391,8 @@ fn selector(release: &str) -> String {
 
 /// A program of the workspace, built beside the executable that runs.
 ///
-/// Cargo tells a test only of the programs of its own package, hence the search. Tests lie in a
-/// folder below the programs.
+/// Cargo only tells a test about its own package's programs, so this searches. Test executables are
+/// one folder below the programs.
 fn beside_this_test(name: &str) -> Result<PathBuf, String> {
     let this = std::env::current_exe().map_err(|error| format!("find this test: {error}"))?;
     let file = format!("{name}{}", std::env::consts::EXE_SUFFIX);

@@ -21,8 +21,8 @@ pub(super) struct Mounts(Vec<(String, PathBuf)>);
 type Files = BTreeMap<String, String>;
 
 impl Mounts {
-    /// Fills a folder below `folder` for each mount of the first container, anew. The error says what
-    /// a kubelet would wait for, or what has no counterpart here.
+    /// Recreates a folder under `folder` for each mount of the first container. Fails on a volume
+    /// that a kubelet would wait for, or that the test bed cannot imitate.
     pub(super) async fn make(
         client: &Client,
         namespace: &str,
@@ -60,7 +60,8 @@ impl Mounts {
         Self(mounts.map(|(point, folder)| (point.to_owned(), folder.into())).into())
     }
 
-    /// An argument or variable with paths of this host: `/etc/x/file`, also after `--flag=`.
+    /// Rewrites a mounted path in an argument or variable, such as `/etc/x/file` or
+    /// `--flag=/etc/x/file`, to its host path.
     pub(super) fn on_host(&self, word: &str) -> String {
         let (flag, path) = match word.split_once('=') {
             Some((flag, path)) => (format!("{flag}="), path),

@@ -1,5 +1,4 @@
-//! The pods of the chart `belay`, whoever makes them: `helm install` as somebody types it, an upgrade,
-//! a hook.
+//! Runs the pods of the `belay` chart, whether `helm install`, an upgrade or a hook created them.
 //!
 //! Each pod that is scheduled is run as [`operator`](super) says, with the command, the environment and
 //! the ServiceAccount that the pod itself has. It is reported Ready exactly while its process answers
@@ -24,7 +23,7 @@ use crate::{
     kubelet::{Kubelet, Pace},
 };
 
-/// Between two looks at the pods and their processes.
+/// Interval for checking the pods and their processes.
 const LOOK: Duration = Duration::from_millis(100);
 
 /// Where a pod has the token of its ServiceAccount.
@@ -44,9 +43,6 @@ pub struct ChartNode {
 
 impl ChartNode {
     /// Looks after all pods of the chart from now on, in all namespaces.
-    ///
-    /// # Errors
-    /// When no client or thread can be made.
     pub fn start(cluster: &'static Cluster) -> Result<Self, TestbedError> {
         let selector = format!("{}={}", LABEL.0, LABEL.1);
         let kubelet = Kubelet::of_pods(cluster.admin_access(), None, &selector, Pace::WhenTold)?;
@@ -61,7 +57,7 @@ impl ChartNode {
         let trouble = Arc::<Mutex<String>>::default();
         let (started, processes) = watch::channel(BTreeMap::new());
         let told = Arc::clone(&trouble);
-        // A thread and runtime of its own: it serves tests that each have another runtime.
+        // It needs its own thread and runtime, because each test has a different runtime.
         let thread = std::thread::Builder::new()
             .name("chart-node".to_owned())
             .spawn(move || runtime.block_on(serve(cluster, &kubelet, &told, &started, stopped)))
@@ -74,7 +70,7 @@ impl ChartNode {
         self.processes.borrow().get(hostname).copied()
     }
 
-    /// Why the last pod that did not start did not; empty where every pod was started.
+    /// The last error in starting a pod. Empty if all pods started.
     pub fn trouble(&self) -> String {
         self.trouble.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
@@ -84,7 +80,7 @@ impl Drop for ChartNode {
     fn drop(&mut self) {
         self.stop.send_replace(true);
         if let Some(thread) = self.thread.take() {
-            // A panic in there has been printed by its own thread.
+            // If the thread panicked, it has already printed that.
             let _ = thread.join();
         }
     }
@@ -129,7 +125,7 @@ async fn serve(
     }
 }
 
-/// Whether it is on a node, and neither leaves it nor has ended.
+/// Whether the pod is scheduled, and neither terminating nor finished.
 fn is_due(pod: &Pod) -> bool {
     let scheduled = pod.spec.as_ref().is_some_and(|spec| spec.node_name.is_some());
     let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());

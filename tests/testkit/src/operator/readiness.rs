@@ -14,11 +14,11 @@ use crate::{
     kubelet::{Kubelet, Pace},
 };
 
-/// Between two probes while the last one failed: a test waits for the first that succeeds.
+/// Probe interval while the probe fails. Tests are waiting for the first success.
 const EAGER: Duration = Duration::from_millis(100);
 
-/// Between two probes while they succeed; a kubelet asks less often. An end that the test brings about
-/// is told at once: [`Readiness::look_at`].
+/// Probe interval while the probe succeeds. When a test stops the process, it reports that at once
+/// through [`Readiness::look_at`].
 const CALM: Duration = Duration::from_secs(1);
 
 /// The kubelet of one release's pods, and the thread that tells it what to report.
@@ -55,7 +55,7 @@ impl Readiness {
         Ok(Self { url, stop, thread: Some(thread) })
     }
 
-    /// From now on this address is asked.
+    /// Sets the address to probe.
     pub(super) fn look_at(&self, url: Option<String>) {
         self.url.send_replace(url);
     }
@@ -65,13 +65,13 @@ impl Drop for Readiness {
     fn drop(&mut self) {
         self.stop.send_replace(true);
         if let Some(thread) = self.thread.take() {
-            // A panic in there has been printed by its own thread.
+            // If the thread panicked, it has already printed that.
             let _ = thread.join();
         }
     }
 }
 
-/// Asks once; the error says what came instead of 200.
+/// Probes once. The error describes any response other than 200.
 pub(super) async fn probe(http: &reqwest::Client, url: &str) -> Result<(), String> {
     let answer = http.get(url).send().await.map_err(|error| chain(&error))?;
     match answer.status().as_u16() {
@@ -100,7 +100,7 @@ async fn serve(
             Some(url) => probe(&http, url).await.is_ok(),
             None => false,
         };
-        // What was asked may have been stopped meanwhile.
+        // The process may have been stopped during the probe.
         let still = ready && *urls.borrow() == url;
         let fate = if still { Fate::Ready } else { Fate::NeverReady };
         for pod in kubelet.pods(namespace) {

@@ -1,10 +1,10 @@
 //! Processes that never outlive the test that started them.
 //!
-//! A [`Run`] is one folder and one process group. The group's leader is a small shell, the
-//! supervisor, that reads from a pipe whose only other end is held by the owner. However the owner
-//! ends (return, panic, `exit`, SIGKILL), the pipe closes; the supervisor then kills what it was told
-//! of, keeps the logs, and removes the folder. Should the supervisor be killed too, the next start
-//! finds a folder whose lock nobody holds and does the same: see [`stale`].
+//! A [`Run`] is one folder and one process group. The group's leader is the supervisor, a small
+//! shell that reads from a pipe that only the owner holds open. However the owner ends (return,
+//! panic, `exit`, SIGKILL), the pipe closes. The supervisor then kills the registered processes,
+//! keeps the logs, and removes the folder. If the supervisor is killed too, the next run finds the
+//! unlocked folder and does the same: see [`stale`].
 
 mod stale;
 mod supervisor;
@@ -52,9 +52,6 @@ pub struct Process {
 
 impl Run {
     /// Makes a new run below `cache`, after clearing away what killed runs left behind.
-    ///
-    /// # Errors
-    /// When the folder cannot be made or no shell can be started.
     pub fn start(cache: &Cache, name: &str) -> Result<Self, TestbedError> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let runs = cache.runs();
@@ -86,9 +83,6 @@ impl Run {
     }
 
     /// Starts a program in the run's process group with both outputs in one log file.
-    ///
-    /// # Errors
-    /// When it cannot be started.
     pub fn spawn(&self, name: &str, mut command: Command) -> Result<Process, TestbedError> {
         let log = self.logs.join(format!("{name}.log"));
         let output = File::options()
@@ -118,25 +112,19 @@ impl Run {
 }
 
 impl Process {
-    /// Its name in messages and in the log folder.
     pub fn name(&self) -> &str {
         &self.name
     }
 
-    /// Its process id.
     pub fn id(&self) -> u32 {
         self.child().id()
     }
 
-    /// Its log file.
     pub fn log(&self) -> &Path {
         &self.log
     }
 
     /// Waits until `look` says ready; a process that ends meanwhile is an error at once.
-    ///
-    /// # Errors
-    /// [`TestbedError::Died`] with its last words, or [`TestbedError::NotReady`].
     pub async fn ready<F>(
         &self,
         within: Duration,
@@ -199,18 +187,14 @@ impl Drop for Process {
     }
 }
 
-/// Where test servers listen: below the range from which systems give ports to outgoing connections
-/// (32768 and up on Linux, 49152 and up elsewhere), so that none of these takes a port between our
-/// look and its server's start.
+/// The ports for test servers. They are below the ephemeral range (from 32768 on Linux, 49152
+/// elsewhere), so that no outgoing connection takes one between our check and the server's start.
 const PORTS: std::ops::Range<u32> = 10_240..32_000;
 
 /// A loopback port that was free a moment ago, never the same twice from one process.
 ///
 /// Each process begins elsewhere in the range. Should another one still take the port before its
 /// server listens, that shows as a component that died with "address already in use".
-///
-/// # Errors
-/// [`TestbedError::NoPort`] when every port of the range is taken.
 pub fn free_port() -> Result<u16, TestbedError> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let size = PORTS.end - PORTS.start;
@@ -228,9 +212,6 @@ pub fn free_port() -> Result<u16, TestbedError> {
 }
 
 /// Fails if `port` is in use.
-///
-/// # Errors
-/// [`TestbedError::PortTaken`].
 pub fn require_port(name: &str, port: u16) -> Result<(), TestbedError> {
     TcpListener::bind((Ipv4Addr::LOCALHOST, port))
         .map(drop)

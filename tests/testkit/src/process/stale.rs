@@ -41,7 +41,7 @@ pub(super) fn record(folder: &Path, pid: u32) {
         .append(true)
         .open(folder.join("pids"))
         .and_then(|mut file| writeln!(file, "{pid}"));
-    // Only the second line of defence depends on it.
+    // Ignore errors: only the fallback cleanup needs this.
     drop(appended);
 }
 

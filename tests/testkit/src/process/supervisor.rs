@@ -12,9 +12,9 @@ use crate::TestbedError;
 
 /// Reads `+PID` and `-PID` until its input ends, then kills, keeps the logs, removes the folder.
 ///
-/// A child that has ended stays a zombie until its owner reaps it and says `-PID`, so no number in
-/// the list can belong to another process while the owner lives. The last line ends whatever else
-/// is in the group, the shell itself included.
+/// A child that has exited stays a zombie until its owner reaps it and sends `-PID`, so no listed
+/// ID can be reused while the owner lives. The last line kills the rest of the group, including the
+/// shell.
 const SCRIPT: &str = r#"
 trap '' HUP INT TERM
 pids=' '

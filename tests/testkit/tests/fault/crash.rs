@@ -22,7 +22,7 @@ use tower::{Layer as _, Service as _};
 
 use crate::support::{Fake, Server, applies, apply, endless, get, in_time, try_call};
 
-/// A process that makes three calls and then is done.
+/// A process that makes three calls and exits.
 async fn operator(client: Client) -> kube::Result<()> {
     let maps: Api<ConfigMap> = Api::namespaced(client, "shop");
     maps.get("web").await?;
@@ -253,7 +253,7 @@ fn a_restart_ends_a_process_that_has_not_crashed() {
     plan.restart();
     assert!(try_call(&mut old, apply()).is_none());
     assert!(try_call(&mut fake.below(&plan), apply()).is_some());
-    // A wait that has not begun is for the process there is now.
+    // A future that was not yet polled waits for the current process.
     assert!(crashed.now_or_never().is_none());
 }
 

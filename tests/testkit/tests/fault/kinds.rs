@@ -82,7 +82,7 @@ async fn outcome(plan: &FaultPlan, call: impl Future<Output = Seen> + Send + 'st
     .await
     .unwrap();
     if stuck {
-        // Room for a wrong answer to come through.
+        // Allow time for a wrong answer to arrive.
         let late = tokio::time::timeout(Duration::from_millis(50), call).await;
         return late.map_or(Seen::Nothing, Result::unwrap);
     }

@@ -160,7 +160,7 @@ pub(crate) fn try_call(
     Some(result.map(|response| response.status()).map_err(|error| error.to_string()))
 }
 
-/// The future's result. A test whose crash does not come is to fail, not to hang.
+/// Awaits the future with a timeout, so that a missing crash fails the test instead of hanging it.
 pub(crate) async fn in_time<T>(future: impl Future<Output = T>) -> T {
     tokio::time::timeout(SOON, future).await.unwrap()
 }

@@ -1,4 +1,4 @@
-//! A client that follows nothing and hides nothing.
+//! An HTTP client that shows responses as they are.
 
 use belay_testkit::github::AppCredentials;
 use http::HeaderMap;

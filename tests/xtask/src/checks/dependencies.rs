@@ -6,7 +6,7 @@ use super::{Finding, duplicates, licence, metadata::Metadata};
 
 const CHECK: &str = "dependencies";
 
-/// The only origin of crates that are not ours.
+/// The only allowed source of third-party crates.
 pub(super) const CRATES_IO: &str = "registry+https://github.com/rust-lang/crates.io-index";
 
 /// Packages that no build may compile, with what to use instead.
@@ -17,11 +17,10 @@ const BANNED: [(&str, &str); 4] = [
     ("serde_yaml", "it is archived; yaml_serde is its maintained successor"),
 ];
 
-/// What the check looks at.
 #[derive(Debug)]
 pub(super) struct Input<'a> {
     pub(super) metadata: &'a Metadata,
-    /// Name and version of what is compiled: fewer crates than the metadata lists.
+    /// The name and version of each crate that is compiled. The metadata lists more.
     pub(super) built: &'a BTreeSet<(String, String)>,
     /// The text of the top Cargo.toml.
     pub(super) manifest: &'a str,
@@ -37,7 +36,7 @@ pub(super) fn check(input: &Input<'_>) -> Vec<Finding> {
     findings
 }
 
-/// The whole lock file, not only what is compiled: a lock entry from elsewhere is downloaded as well.
+/// Checks the whole lock file, because crates that are never compiled are downloaded too.
 fn origins_and_licences(input: &Input<'_>) -> Vec<Finding> {
     let mut findings = Vec::new();
     let foreign = input.metadata.packages.iter().filter(|p| !input.metadata.is_member(p));
@@ -84,8 +83,8 @@ fn banned(built: &BTreeSet<(String, String)>) -> Vec<Finding> {
         .collect()
 }
 
-/// Every entry of `[workspace.dependencies]` has a comment above it, or above the lines it stands in without
-/// a blank line between, or is named in a decision. Crates of this workspace explain themselves.
+/// Checks that each entry of `[workspace.dependencies]` is named in a decision, or has a comment
+/// above it or above its block of lines. This workspace's own crates are exempt.
 fn reasons(manifest: &str, decisions: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut inside = false;

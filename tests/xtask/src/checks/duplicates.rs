@@ -8,14 +8,13 @@ use super::Finding;
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Accepted {
     pub(super) name: &'static str,
-    /// The series of versions, as [`series`] names them.
+    /// The duplicated series of versions, as [`series`] returns them.
     pub(super) series: &'static [&'static str],
-    /// When the reason was last looked at.
+    /// When the reason was last checked.
     pub(super) date: &'static str,
     pub(super) reason: &'static str,
 }
 
-/// Every accepted duplicate.
 pub(super) const ACCEPTED: [Accepted; 17] = [
     Accepted {
         name: "base64",
@@ -121,11 +120,11 @@ pub(super) const ACCEPTED: [Accepted; 17] = [
     },
 ];
 
-/// Crates of which a second version breaks something: types that no longer fit, a TLS provider that is not
-/// installed, a second pool of connections. No reason makes a duplicate of these acceptable.
+/// Crates that break if there are two versions: incompatible types, a missing TLS provider, or a
+/// second connection pool. These duplicates are never accepted.
 pub(super) const ONLY_ONE: [&str; 5] = ["hyper", "k8s-openapi", "kube", "reqwest", "rustls"];
 
-/// Versions that cargo takes for compatible: the same first number that is not zero.
+/// Returns the prefix that semver-compatible versions share, up to the first non-zero number.
 pub(super) fn series(version: &str) -> &str {
     let numbers = version.split(['+', '-']).next().unwrap_or(version);
     let mut end = 0;
@@ -139,7 +138,7 @@ pub(super) fn series(version: &str) -> &str {
     numbers
 }
 
-/// Duplicates that nobody accepted, and accepted ones that are no longer what was accepted.
+/// Finds duplicates that are not accepted, and accepted entries that are out of date.
 pub(super) fn check(built: &BTreeSet<(String, String)>, accepted: &[Accepted]) -> Vec<Finding> {
     const CHECK: &str = "dependencies";
     let mut versions: BTreeMap<&str, BTreeSet<&str>> = BTreeMap::new();

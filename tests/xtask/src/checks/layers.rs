@@ -1,4 +1,4 @@
-//! Which crate may use which, what a pure crate may not touch, and what stands at the top of the repository.
+//! Checks the dependencies between crates, the purity of the pure crates, and the top-level files.
 //!
 //! The rules are those of docs/architecture.md: `api ← ownership ← engine ← adapters ← controller`.
 
@@ -12,7 +12,7 @@ use super::{
 
 const CHECK: &str = "layers";
 
-/// Crates outside of tests/, each with those of this workspace that it may use.
+/// The crates outside tests/, each with the workspace crates that it may use.
 const LAYERS: [(&str, &[&str]); 8] = [
     ("belay-api", &[]),
     ("belay-connect", &[]),
@@ -27,11 +27,11 @@ const LAYERS: [(&str, &[&str]); 8] = [
     ("kubectl-release", &["belay-api", "belay-connect", "belay-ownership", "belay-engine"]),
 ];
 
-/// Crates that neither wait nor speak to anything. belay-api has kube for its derive macros.
+/// Crates that do no I/O. belay-api depends on kube only for its derive macros.
 const WITHOUT_IO: [&str; 3] = ["belay-api", "belay-engine", "belay-ownership"];
 const IO_CRATES: [&str; 3] = ["hyper", "reqwest", "tokio"];
 
-/// Crates whose answer depends on their arguments alone.
+/// Crates whose results depend only on their arguments.
 const PURE: [&str; 2] = ["belay-engine", "belay-ownership"];
 const IMPURE: [&str; 9] = [
     "Instant::now",
@@ -45,7 +45,7 @@ const IMPURE: [&str; 9] = [
     "std::process",
 ];
 
-/// What may stand at the top, beside names that start with a dot.
+/// The allowed top-level entries, apart from dotfiles.
 const TOP: [&str; 12] = [
     "CHANGELOG.md",
     "Cargo.lock",
@@ -61,7 +61,7 @@ const TOP: [&str; 12] = [
     "tests",
 ];
 
-/// A crate with fewer lines of code than this is a promise, not a crate.
+/// A crate with fewer lines of code than this is an empty shell.
 const SHELL: usize = 20;
 
 /// Checks the workspace's crates, the paths of all files, and all Rust sources.
@@ -189,7 +189,7 @@ mod tests {
         *,
     };
 
-    /// Findings about one crate beside the test crates, each with enough code.
+    /// Checks one crate in a workspace that also has the test crates.
     fn whats(folder: &str, name: &str, uses: &[(&str, &str)], source: &str) -> Vec<String> {
         let packages = vec![
             member(folder, name, uses),

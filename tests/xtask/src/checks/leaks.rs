@@ -1,13 +1,14 @@
-//! What belongs to one machine and not into the repository: absolute paths, hosts of package registries.
+//! Finds machine-specific text: absolute paths and the hosts of package registries.
 
 use super::{Finding, source};
 
 const CHECK: &str = "leaks";
 
-/// Folders of one machine. In pieces, as this file is checked as well.
+/// Written in pieces, because this file is checked too.
 const FOLDERS: [&str; 3] = [concat!("/", "root"), concat!("/", "work"), concat!("/", "home/")];
 
-/// Hosts that package managers talk to: the user's configuration says which, not a file of ours.
+/// Package registries. The user's configuration chooses these, so the repository must not name
+/// them.
 const HOSTS: [&str; 9] = [
     concat!("conda.", "anaconda.org"),
     concat!("files.", "pythonhosted.org"),
@@ -20,12 +21,12 @@ const HOSTS: [&str; 9] = [
     concat!("sum.", "golang.org"),
 ];
 
-/// Lock files are written by package managers, in their own words.
+/// Lock files are exempt, because package managers write them.
 pub(super) fn is_checked(path: &str) -> bool {
     !matches!(path.rsplit('/').next(), Some("Cargo.lock" | "go.sum"))
 }
 
-/// Checks one file of any kind; a binary one is left alone.
+/// Checks one file. Binary files are skipped.
 pub(super) fn check(path: &str, bytes: &[u8]) -> Vec<Finding> {
     let Ok(text) = std::str::from_utf8(bytes) else { return Vec::new() };
     let mut findings = Vec::new();
@@ -52,7 +53,7 @@ pub(super) fn check(path: &str, bytes: &[u8]) -> Vec<Finding> {
     findings
 }
 
-/// Whether the path starts here, and its last part ends here.
+/// Whether the match is the start of an absolute path, and a whole path component.
 fn is_absolute(text: &str, at: usize, folder: &str) -> bool {
     let part_of_a_name = |next: char| next.is_alphanumeric() || "_-".contains(next);
     let before = text[..at].chars().next_back();
@@ -92,7 +93,7 @@ mod tests {
         assert_eq!(check("a", fill(text).as_bytes()), []);
     }
 
-    /// The words are put together here, as the file they stand in is checked too.
+    /// Assembles the forbidden words at run time, because this file is checked too.
     fn fill(text: &str) -> String {
         [
             ("root", "root"),

@@ -1,9 +1,9 @@
-//! SPDX licence expressions: whether the licences we accept are enough for a crate.
+//! Evaluates SPDX licence expressions against the accepted licences.
 //!
-//! Grammar: SPDX specification 2.3, annex D, with the older `MIT/Apache-2.0` of crates published before cargo
-//! took SPDX over, where `/` means `OR`.
+//! The grammar is that of SPDX 2.3, annex D, plus the `/` for `OR` that older crates use, as in
+//! `MIT/Apache-2.0`.
 
-/// What we accept, each with an exception that belongs to it, if any.
+/// The accepted licences, each with its exception, if any.
 const ALLOWED: [(&str, Option<&str>); 10] = [
     ("Apache-2.0", None),
     ("Apache-2.0", Some("LLVM-exception")),
@@ -13,7 +13,7 @@ const ALLOWED: [(&str, Option<&str>); 10] = [
     ("CDLA-Permissive-2.0", None),
     ("ISC", None),
     ("MIT", None),
-    // MIT without the duty to name the author.
+    // MIT without the attribution clause.
     ("MIT-0", None),
     ("Unicode-3.0", None),
     ("Zlib", None),
@@ -21,8 +21,7 @@ const ALLOWED: [(&str, Option<&str>); 10] = [
 
 /// Whether a crate under `expression` may be used under the accepted licences alone.
 ///
-/// # Errors
-/// What about the expression cannot be read.
+/// Fails if the expression cannot be parsed.
 pub(super) fn is_accepted(expression: &str) -> Result<bool, String> {
     let spaced = expression.replace('/', " OR ").replace('(', " ( ").replace(')', " ) ");
     let tokens: Vec<&str> = spaced.split_whitespace().collect();

@@ -1,6 +1,6 @@
 //! Links between the pages of this repository, and the paths that docs/architecture.md names.
 //!
-//! Links to other hosts are not followed: a check that needs the network fails for reasons of its own.
+//! External links are not checked, because a check that needs the network would be flaky.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use super::{Finding, markdown::Page};
 
 const CHECK: &str = "links";
 
-/// The page in which code that looks like a path is a promise that the path exists.
+/// On this page, inline code that looks like a path must exist.
 const MAP: &str = "docs/architecture.md";
 
 /// Signs of a pattern or a placeholder rather than a path.
@@ -50,7 +50,7 @@ fn folders(files: &BTreeSet<String>) -> BTreeSet<&str> {
     parents.collect()
 }
 
-/// Whether its first part is a folder at the top, and nothing in it stands for something else.
+/// Whether the text starts with a top-level folder and has no placeholder.
 fn looks_like_a_path(code: &str, folders: &BTreeSet<&str>) -> bool {
     let plain = !PLACEHOLDERS.iter().any(|sign| code.contains(sign));
     plain && code.split_once('/').is_some_and(|(top, _)| folders.contains(top))
@@ -90,7 +90,7 @@ fn has_scheme(target: &str) -> bool {
     })
 }
 
-/// The path from the top of the repository of a target relative to a page.
+/// Resolves a link on a page to a path from the top of the repository.
 fn resolve(page: &str, target: &str) -> Result<String, String> {
     if target.starts_with('/') {
         return Err("is absolute".to_owned());
@@ -109,7 +109,7 @@ fn resolve(page: &str, target: &str) -> Result<String, String> {
     Ok(parts.join("/"))
 }
 
-/// Percent-encoding undone; what is not valid stays as it is.
+/// Decodes percent-encoding. Invalid sequences are left unchanged.
 fn decode(text: &str) -> String {
     let mut bytes = Vec::new();
     let mut rest = text.as_bytes();

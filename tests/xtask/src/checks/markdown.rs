@@ -1,17 +1,18 @@
 //! The part of Markdown that the link check needs: links, headings, code.
 //!
-//! Headings are those with `#`; links stand on one line. The repository's pages are written so.
+//! Only `#` headings and single-line links are supported, which is all that the repository's pages
+//! use.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a page links to, and what can be linked to in it.
+/// A page's links and anchors.
 #[derive(Debug, Default)]
 pub(super) struct Page {
-    /// Line, counted from 1, and target as written, without a title.
+    /// Each link's line, counted from 1, and its target without the title.
     pub(super) links: Vec<(usize, String)>,
     /// As GitHub derives them from headings, and `id` or `name` of HTML elements.
     pub(super) anchors: BTreeSet<String>,
-    /// Line and content of code within a line.
+    /// Each inline code span, with its line.
     pub(super) code: Vec<(usize, String)>,
 }
 
@@ -66,7 +67,7 @@ fn fence_of(line: &str) -> Option<&str> {
     (length >= 3 && !inline).then(|| &line[..length])
 }
 
-/// The line with code replaced by blanks, and the code.
+/// Returns the line with its code spans blanked, and the code spans.
 fn split_code(line: &str) -> (String, Vec<String>) {
     let mut visible = String::new();
     let mut code = Vec::new();

@@ -1,4 +1,4 @@
-//! What cargo says about the crates of this workspace and those it depends on.
+//! Queries cargo about the workspace's crates and their dependencies.
 
 use std::{
     collections::BTreeSet,
@@ -32,7 +32,7 @@ pub(super) struct Package {
 
 #[derive(Debug, Deserialize)]
 pub(super) struct Dependency {
-    /// The package's name, whatever name the manifest gives it.
+    /// The package's name, even if the manifest renames it.
     pub(super) name: String,
     /// Absent for a normal dependency.
     pub(super) kind: Option<Kind>,
@@ -61,7 +61,7 @@ impl Metadata {
         self.packages.iter().filter(|package| self.is_member(package))
     }
 
-    /// A member's folder from the top of the work tree, with `/` between the parts.
+    /// Returns a member's folder relative to the work tree, with `/` as the separator.
     pub(super) fn folder(&self, package: &Package) -> String {
         let folder = package.manifest_path.parent().unwrap_or(&package.manifest_path);
         let inside = folder.strip_prefix(&self.workspace_root).unwrap_or(folder);
@@ -71,10 +71,10 @@ impl Metadata {
 
 /// Name and version of every crate that some build of this workspace compiles, on any platform.
 ///
-/// `cargo metadata` cannot say this. It prints the resolution of the lock file, in which a weak feature
-/// (`ring?/std`) counts as if it turned its dependency on: `ring` is a node there, with an edge from
-/// rustls-webpki, although no build ever compiles it (cargo's "features" chapter, under resolver version 2, and
-/// cargo issue 10801). `cargo tree` runs the same feature resolver as a build and leaves such crates out.
+/// `cargo metadata` cannot provide this. It prints the lock file's resolution, in which a weak
+/// feature (`ring?/std`) enables its dependency. So it lists `ring` under rustls-webpki although no
+/// build compiles it (see cargo issue 10801). `cargo tree` uses the same feature resolver as a
+/// build, and omits such crates.
 pub(super) fn built_crates(root: &Path) -> Result<BTreeSet<(String, String)>> {
     let output = cargo(
         root,

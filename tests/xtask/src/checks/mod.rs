@@ -1,7 +1,7 @@
 //! The static checks: dependencies, layers, honest tests, links.
 //!
-//! Each check is a function over what was read before, so that its tests show how it fails; [`run_all`]
-//! is the one place that reads the work tree and asks cargo.
+//! Each check is a pure function, so that tests can show how it fails. Only [`run_all`] reads the
+//! work tree and runs cargo.
 
 mod dependencies;
 mod duplicates;
@@ -25,7 +25,7 @@ use self::{
     repository::Repository,
 };
 
-/// Something that a static check does not accept.
+/// A violation that a static check found.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Finding {
     /// The check that found it.
@@ -48,13 +48,13 @@ impl fmt::Display for Finding {
     }
 }
 
-/// Runs every check over the work tree whose top is `root`; nothing found means all is well.
+/// Runs all checks on the work tree at `root`.
 ///
-/// Files that git would track are looked at, new ones included; ignored ones are not.
+/// It checks the files that git tracks or would track, and skips ignored ones.
 ///
 /// # Errors
-/// When git or cargo cannot be asked, or a file cannot be read: a check that did not run is not a check
-/// that passed.
+///
+/// Fails if git or cargo fails, or a file cannot be read.
 pub fn run_all(root: &Path) -> Result<Vec<Finding>> {
     let repository = Repository::open(root)?;
     let metadata = Metadata::read(root)?;

@@ -1,20 +1,19 @@
-//! What others run: workflow files, which may hold no step of their own, and the Dockerfile, which
-//! names the toolchain a second time.
+//! Checks the files that others run. Workflows may only call xtask, and the Dockerfile must use the
+//! pinned toolchain.
 
 use super::Finding;
 
 const CHECK: &str = "outside";
 
-/// What a step may run.
+/// The prefix of every allowed workflow command.
 const TASK: &str = "cargo xtask ";
 
 /// The one exception: Ubuntu forbids the user namespaces that the groups `pod` and `packages` need.
 const ALLOW_NAMESPACES: &str = "sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0";
 
-/// Where workflow files are.
 pub(super) const WORKFLOWS: &str = ".github/workflows/";
 
-/// Every command of a workflow is a task of this repository, so that it can be run anywhere.
+/// Checks that every command in a workflow is an xtask, so that it can be run anywhere.
 pub(super) fn workflow(path: &str, text: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
@@ -29,8 +28,8 @@ pub(super) fn workflow(path: &str, text: &str) -> Vec<Finding> {
     findings
 }
 
-/// The Dockerfile builds with the pinned toolchain, and has a numeric user other than root: the
-/// chart sets `runAsNonRoot` and names no user.
+/// Checks that the Dockerfile uses the pinned toolchain and a numeric non-root user. The chart sets
+/// `runAsNonRoot` but no user.
 pub(super) fn dockerfile(dockerfile: &str, toolchain: &str) -> Vec<Finding> {
     let mut findings = Vec::new();
     let channel = value_of(toolchain, "channel = \"").and_then(|rest| rest.split('"').next());
@@ -48,7 +47,7 @@ pub(super) fn dockerfile(dockerfile: &str, toolchain: &str) -> Vec<Finding> {
     findings
 }
 
-/// The rest of the first line that begins with `start`, but for blanks.
+/// Returns the rest of the first line that begins with `start`, ignoring indentation.
 fn value_of<'t>(text: &'t str, start: &str) -> Option<&'t str> {
     text.lines().find_map(|line| line.trim_start().strip_prefix(start))
 }

@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::{Context as _, Result, ensure};
 
-/// The files of a work tree, by their path from its top with `/` between the parts.
+/// The files of a work tree, as relative paths with `/` as the separator.
 #[derive(Debug)]
 pub(super) struct Repository {
     root: PathBuf,

@@ -1,13 +1,13 @@
-//! Rust source as the checks see it: code without comments and literals, functions that are tests.
+//! A minimal scanner for Rust source. It blanks comments and literals, and finds tests.
 //!
-//! A scanner of this size needs no parser crate, which `xtask` would have to compile before everything else; what
-//! it cannot know is noted at each function.
+//! It avoids a parser crate, which `xtask` would have to compile before everything else. Each
+//! function notes its limits.
 
 use std::ops::Range;
 
 /// The text with every comment and every string or character literal replaced by blanks.
 ///
-/// Offsets and line numbers stay what they were.
+/// Offsets and line numbers are unchanged.
 pub(super) fn code_only(text: &str) -> String {
     let bytes = text.as_bytes();
     let mut code = bytes.to_vec();
@@ -139,7 +139,7 @@ pub(super) fn closing(code: &str, open: usize) -> usize {
     code.len()
 }
 
-/// Where `word` stands as a word of its own.
+/// Finds the whole-word occurrences of `word`.
 pub(super) fn words<'a>(code: &'a str, word: &'a str) -> impl Iterator<Item = usize> + 'a {
     code.match_indices(word).map(|(at, _)| at).filter(move |&at| {
         let bytes = code.as_bytes();
@@ -149,12 +149,12 @@ pub(super) fn words<'a>(code: &'a str, word: &'a str) -> impl Iterator<Item = us
     })
 }
 
-/// The next byte from `at` on that is not white space, and where it stands.
+/// Finds the next non-whitespace byte at or after `at`, with its offset.
 pub(super) fn next_byte(code: &str, at: usize) -> Option<(usize, u8)> {
     code.bytes().enumerate().skip(at).find(|(_, byte)| !byte.is_ascii_whitespace())
 }
 
-/// The attributes `#[…]` and `#![…]`, each with its place and what stands between the brackets.
+/// Finds the attributes `#[…]` and `#![…]`, each with its offset and content.
 pub(super) fn attributes(code: &str) -> impl Iterator<Item = (usize, &str)> {
     code.match_indices('#').filter_map(|(at, _)| {
         let rest = &code[at + 1..];
@@ -177,9 +177,9 @@ pub(super) struct Test<'a> {
     pub(super) body: Range<usize>,
 }
 
-/// Every test, whether a plain one, of an async runtime, a table of rstest, or inside `proptest!`.
+/// Finds all tests: plain, async, rstest and `proptest!`.
 ///
-/// Tests that a macro of our own would generate are not seen.
+/// It misses tests that other macros generate.
 pub(super) fn tests(code: &str) -> Vec<Test<'_>> {
     let mut tests: Vec<Test<'_>> = Vec::new();
     for (at, attribute) in attributes(code) {
@@ -211,7 +211,7 @@ fn function_after(code: &str, at: usize) -> Option<Test<'_>> {
     Some(Test { name, body: open..closing(code, open) + 1 })
 }
 
-/// The code with everything that only tests compile replaced by blanks.
+/// Blanks the code that is compiled only for tests.
 pub(super) fn without_tests(code: &str) -> String {
     let mut bytes = code.as_bytes().to_vec();
     for (at, attribute) in attributes(code) {

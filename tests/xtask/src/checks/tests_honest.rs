@@ -1,4 +1,4 @@
-//! Tests that do not do what their name says: ignored, left early, waiting blindly, unable to fail.
+//! Finds tests that are ignored, return early, sleep, or cannot fail.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::{
 
 const CHECK: &str = "tests";
 
-/// Calls that let time pass without looking at anything.
+/// Calls that wait without checking a condition.
 const SLEEPS: [&str; 5] = ["park_timeout", "sleep", "sleep_for", "sleep_ms", "sleep_until"];
 
 /// Files that may sleep, with the reason.
@@ -108,10 +108,10 @@ impl File<'_> {
         }
     }
 
-    /// A test that returns from its middle passes without having asked its question.
+    /// A test that returns early passes without checking anything.
     ///
-    /// Returns of closures, nested functions and spawned tasks are theirs, not the test's; a block that
-    /// `block_on` runs is the test's own.
+    /// Returns inside closures, nested functions and spawned tasks are allowed. A block that
+    /// `block_on` runs counts as the test's own code.
     fn early_returns(&self, test: &Test<'_>, findings: &mut Vec<Finding>) {
         for at in words(&self.code[test.body.clone()], "return") {
             let at = test.body.start + at;
@@ -125,7 +125,7 @@ impl File<'_> {
         }
     }
 
-    /// Whether a closure, a function or a task inside the test is what encloses the offset.
+    /// Whether the offset is inside a closure, function or task within the test.
     fn is_nested(&self, test: &Test<'_>, offset: usize) -> bool {
         let inner = &self.code[test.body.start + 1..offset];
         inner.match_indices('{').any(|(at, _)| {
@@ -191,7 +191,7 @@ impl File<'_> {
     }
 }
 
-/// Whether what follows `return` is nothing, or a success without content.
+/// Whether `return` is followed by nothing, `()` or `Ok(())`.
 fn returns_nothing(code: &str, after: usize) -> bool {
     let rest: String = code[after..].chars().filter(|char| !char.is_whitespace()).take(9).collect();
     rest.starts_with([';', '}', ',']) || rest.starts_with("Ok(())") || rest.starts_with("().")

@@ -1,4 +1,4 @@
-//! One run of a test executable: the tests that it has in one group.
+//! One run of a test executable, for its tests in one group.
 
 use std::{
     collections::BTreeMap,
@@ -20,22 +20,20 @@ use crate::{
     dist::{self, PROGRAMS_VARIABLE},
 };
 
-/// Something to run.
 pub(super) struct Job {
     pub(super) group: Group,
     pub(super) name: String,
     command: Command,
-    /// How many tests it must report; `None` where only its exit code counts.
+    /// The number of tests that it must report. `None` if only the exit code matters.
     expected: Option<usize>,
 }
 
-/// What came of a job.
 pub(super) struct Finished {
     pub(super) group: Group,
     pub(super) name: String,
     pub(super) passed: usize,
     pub(super) failures: Vec<Failure>,
-    /// Tests that timed out, and passed alone.
+    /// Tests that timed out, but passed when run alone.
     pub(super) flaky: Vec<Failure>,
     pub(super) time: Duration,
     pub(super) log: PathBuf,
@@ -66,14 +64,15 @@ impl Job {
         let mut command = cargo.child(&binary.executable);
         // Tests that wait for servers may outnumber the cores.
         command.args((group != Group::Units).then_some("--test-threads=6"));
-        // Else every look that finds nothing yet would walk the stack. Panics keep their backtrace.
+        // Otherwise every failed poll would capture a backtrace. Panics keep theirs.
         command.env("RUST_LIB_BACKTRACE", "0");
         command.current_dir(&binary.folder).arg("--exact").args(tests);
         if group == Group::Packages {
             let given = std::env::var_os(PROGRAMS_VARIABLE).map(PathBuf::from);
             command.env(PROGRAMS_VARIABLE, dist::programs(cargo, given)?);
         } else {
-            // Only `cargo install` reaches a public host, and a debug build is slow to read the system's authorities.
+            // Only `cargo install` contacts a public host, and a debug build is slow to load the
+            // system's CAs.
             command
                 .env("SSL_CERT_FILE", cargo.root().join("tests/xtask/no-authority.pem"))
                 .env_remove("SSL_CERT_DIR");
@@ -123,7 +122,7 @@ impl Job {
 }
 
 impl Finished {
-    /// Runs each test that timed out once more; `alone` says whether it passes then.
+    /// Reruns each test that timed out. `alone` runs one test and returns whether it passed.
     pub(super) fn retry(&mut self, mut alone: impl FnMut(&str) -> Result<bool>) -> Result<()> {
         for failure in std::mem::take(&mut self.failures) {
             if failure.is_timeout() && alone(&failure.test)? {

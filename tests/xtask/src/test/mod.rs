@@ -19,10 +19,10 @@ use crate::{
     cross,
 };
 
-/// Executables that run side by side: most of them wait for servers much of the time.
+/// How many executables run at once. Most of them mainly wait for servers.
 const LANES: usize = 2;
 
-/// More timeouts than this in one run are not chance, and retrying each alone would take long.
+/// With more timeouts than this, chance is not the cause, and retrying each would take too long.
 const MOST_RETRIES: usize = 5;
 
 /// Seconds that each fuzz target gets at least.
@@ -108,7 +108,7 @@ fn jobs(
             );
         }
         if selection.groups().contains(&Group::Exhaustive) {
-            // In the profile that is built anyway.
+            // Use the debug profile, which is built anyway.
             let mut fuzz = cargo.program("fuzz", Profile::Debug)?;
             fuzz.args(["all", "--seconds", FUZZ_SECONDS, "--seed", "1"]);
             jobs.push(Job::program(Group::Exhaustive, "fuzzing", fuzz));
@@ -119,7 +119,7 @@ fn jobs(
     Ok(jobs)
 }
 
-/// Takes jobs from the end, so that the short units fill the time beside the last long job.
+/// Takes jobs from the end, so that the short unit tests run beside the last long job.
 fn run_all(jobs: Vec<Job>, logs: &Path) -> Result<Vec<Finished>> {
     report::heading();
     let queue = Mutex::new(jobs);
@@ -158,7 +158,7 @@ fn retry(
     Ok(())
 }
 
-/// The number of tests may not fall unnoticed.
+/// Checks that the number of tests has not fallen.
 fn floors(cargo: &Cargo, counts: &BTreeMap<String, u64>, selection: &Selection) -> Result<()> {
     let path = cargo.root().join(floors::FILE);
     let text = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;

@@ -1,13 +1,13 @@
 //! Reads what a test executable printed: how many tests passed, which failed, and why.
 
-/// Lines that are shown of one failure.
+/// Limit on the lines shown per failure.
 const LINES: usize = 20;
-/// Characters that are shown of a line: some hold whole objects.
+/// Limit on the characters shown per line. Some lines hold whole objects.
 const WIDTH: usize = 500;
 
-/// What the test bed says when a wait runs out (`TestbedError::Timeout` and `NotReady`).
+/// Parts of the test bed's timeout messages (`TestbedError::Timeout` and `NotReady`).
 const TIMEOUTS: [&str; 2] = ["; last seen: ", " was not ready within "];
-/// What shows that the product did something wrong, whatever else timed out.
+/// Parts of messages that show a real failure, even if something also timed out.
 const VERDICTS: [&str; 2] = ["broken rule", "\nassertion "];
 
 /// A test that failed.

@@ -1,4 +1,4 @@
-//! Runs a test again in namespaces and cgroups of its own, where a kubelet cannot change the machine.
+//! Reruns a test in its own namespaces and cgroups, where a kubelet cannot change the machine.
 
 use std::{
     env, fs,
@@ -89,7 +89,8 @@ pub(super) struct Inside {
 }
 
 impl Inside {
-    /// `None` outside. The variable alone is not trusted with the machine's sysctls.
+    /// Returns `None` outside the namespaces. The variable alone is not enough proof to risk the
+    /// machine's sysctls.
     pub(super) fn check() -> Result<Option<Self>> {
         let Some(folder) = env::var_os(FOLDER_VARIABLE) else { return Ok(None) };
         for (path, _) in SYSCTLS {
@@ -108,11 +109,11 @@ impl Inside {
     }
 }
 
-/// Runs the test of this executable that is named `test` inside, and fails if it does.
+/// Runs the named test of this executable inside the namespaces, and fails if it fails.
 pub(super) async fn run(components: &Components, test: &str) -> Result<()> {
     let run = Run::start(components.cache(), "node")?;
     let (folder, cache) = (run.folder(), run.folder().join("cache"));
-    // Runs inside have other process ids, so they must not meet those of the machine.
+    // Process IDs differ inside the namespaces, so those runs need their own cache folder.
     fs::create_dir(&cache)?;
     symlink(components.cache().root().join("components"), cache.join("components"))?;
     let (before, cgroups) = (sysctls()?, Cgroups::create()?);
@@ -185,7 +186,7 @@ fn hierarchies(text: &str) -> impl Iterator<Item = (&str, &str)> {
     })
 }
 
-/// One group below the present one in each hierarchy, so that the node stays within its limits.
+/// A child of the current cgroup in each hierarchy, so that the node inherits its limits.
 struct Cgroups(Vec<PathBuf>);
 
 impl Cgroups {
@@ -219,7 +220,7 @@ impl Cgroups {
 impl Drop for Cgroups {
     fn drop(&mut self) {
         for group in &self.0 {
-            // What is left after an error, the next run removes.
+            // After an error, the next run removes what is left.
             let _ = remove(group);
         }
     }

@@ -1,7 +1,8 @@
 //! A real node: kubelet, containerd and runc, with real pods. It needs root.
 //!
-//! The whole test runs in namespaces of its own, with its control plane, registry and GitHub. They
-//! listen on loopback as elsewhere; pods reach them through addresses that exist only in there.
+//! The whole test runs in its own namespaces, with its control plane, registry and GitHub. They
+//! listen on loopback as usual, and pods reach them through addresses that exist only in those
+//! namespaces.
 
 mod isolation;
 mod runtime;
@@ -53,17 +54,12 @@ pub struct RealNode {
     _forwards: JoinSet<()>,
     /// Holds the images that pods pull.
     pub registry: Registry,
-    /// The scripted GitHub.
     pub github: GitHub,
-    /// The control plane.
     pub cluster: Cluster,
 }
 
 /// Runs `body` with a real node. `test` is the full name of the calling test, which is started again
 /// inside the namespaces.
-///
-/// # Errors
-/// What the machine lacks, or how `body` failed.
 pub async fn isolated(test: &str, body: impl AsyncFnOnce(&RealNode) -> Result<()>) -> Result<()> {
     let cgroups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     isolation::require(rustix::process::geteuid().is_root(), &cgroups)?;

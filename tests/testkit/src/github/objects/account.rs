@@ -32,7 +32,7 @@ fn simple_user(account: &Account, urls: &Urls) -> Value {
     })
 }
 
-/// The account with this login; every login that objects hold was made an account before.
+/// Returns the account with this login. Every login in an object has one.
 pub(crate) fn account(state: &State, login: &str, urls: &Urls) -> Value {
     let unknown = || Account { id: 0, login: login.to_owned(), kind: AccountKind::User };
     let account = state.account(login).cloned().unwrap_or_else(unknown);

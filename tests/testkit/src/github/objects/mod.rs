@@ -14,7 +14,7 @@ pub(crate) use self::{
     repository::{full_repository, repository},
 };
 
-/// Where pages for people are; nothing listens there.
+/// The base of `html_url` links. Nothing is sent there.
 pub(crate) const HTML: &str = "https://github.com";
 
 /// The addresses that answers contain.

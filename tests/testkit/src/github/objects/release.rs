@@ -10,7 +10,8 @@ use crate::github::{
     state::State,
 };
 
-/// What stands for itself in a path (RFC 3986, section 2.3): `v1.2.3` is not written `v1%2E2%2E3`.
+/// Leaves the unreserved characters of RFC 3986 unescaped, so that `v1.2.3` does not become
+/// `v1%2E2%2E3`.
 const PATH_SEGMENT: &AsciiSet =
     &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
@@ -63,7 +64,7 @@ fn asset(state: &State, full_name: &str, of: &Release, asset: &Asset, urls: &Url
         "state": "uploaded",
         "size": name.len(),
         "digest": format!("sha256:{}", hex(&Sha256::digest(name))),
-        // Somebody downloads it every second, and so its entity tag keeps changing.
+        // The count rises every second, so that the release's ETag keeps changing.
         "download_count": state.now().duration_since(of.updated_at).as_secs().max(0),
         "created_at": rfc3339(of.created_at),
         "updated_at": rfc3339(of.updated_at),

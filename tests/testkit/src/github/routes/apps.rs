@@ -13,7 +13,6 @@ use crate::github::{
     state::Named,
 };
 
-/// `GET /app`
 pub(super) fn app(call: &Call<'_>) -> Result<Answer, Refusal> {
     Ok(Answer::ok(&objects::app(call.state, authenticated(call)?, call.urls)))
 }

@@ -25,7 +25,7 @@ struct NewDeployment {
     task: String,
     #[serde(default = "yes")]
     auto_merge: bool,
-    /// None asks for every context there is, an empty list for none.
+    /// `None` requires all contexts, and an empty list requires none.
     #[serde(default)]
     required_contexts: Option<Vec<String>>,
     #[serde(default)]

@@ -82,7 +82,7 @@ impl Call<'_> {
         Ok(repository)
     }
 
-    /// The same for the parts that a permission guards. What is public needs none to be read.
+    /// Like `repository`, but also requires a read permission unless the repository is public.
     pub(crate) fn readable(&self, permission: &str) -> Result<&Repository, Refusal> {
         if matches!(self.identity.credential, Credential::App { .. }) {
             return Err(Refusal::Forbidden(INTEGRATION));
@@ -94,7 +94,7 @@ impl Call<'_> {
         Ok(repository)
     }
 
-    /// The same for changes.
+    /// Like `readable`, but requires write permission.
     pub(crate) fn writable(&self, permission: &str) -> Result<&Repository, Refusal> {
         let repository = self.readable(permission)?;
         if self.identity.credential == Credential::Anonymous {
@@ -104,7 +104,7 @@ impl Call<'_> {
         Ok(repository)
     }
 
-    /// Whether the credential may push, which is what drafts are shown by.
+    /// Whether the credential has push access, which makes drafts visible.
     pub(crate) fn may_push(&self, repository: &Repository) -> bool {
         self.covers(repository) && self.identity.grants.allows("contents", Level::Write)
     }

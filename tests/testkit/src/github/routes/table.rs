@@ -7,48 +7,30 @@ use serde::Serialize;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Route {
-    /// The quota.
     RateLimit,
-    /// The App itself.
     App,
-    /// The App's installations.
     Installations,
-    /// One of them.
     Installation,
-    /// A token for one of them.
     CreateInstallationToken,
     /// The installation that covers a repository.
     RepositoryInstallation,
-    /// A repository.
     Repository,
-    /// Its releases.
     Releases,
-    /// The latest.
     LatestRelease,
-    /// The published one of a tag.
     ReleaseByTag,
-    /// One by its id.
     Release,
-    /// Its tags, with their commits.
     Tags,
-    /// Deployments.
     Deployments,
-    /// A new one.
     CreateDeployment,
-    /// One of them.
     Deployment,
-    /// Its statuses.
     DeploymentStatuses,
-    /// A new one.
     CreateDeploymentStatus,
-    /// One of them.
     DeploymentStatus,
 }
 
 /// One row of the table.
 #[derive(Debug, Clone, Copy)]
 pub struct RouteInfo {
-    /// Which.
     pub route: Route,
     /// The method; `HEAD` goes with `GET`.
     pub method: &'static str,
