@@ -1,10 +1,10 @@
-//! Decides what Belay does for one target: from what was observed to at most one step.
+//! Decides what Belay does for one target: it turns observations into at most one step.
 //!
-//! Everything here is a pure and total function of its arguments, of which time is one: bad input
-//! gives a decision that says so, never an error that ends a pass and never a panic. Nothing is
-//! remembered between calls; what the next decision needs stands in the objects of the cluster.
+//! Every function here is pure and total, and takes the time as an argument. Bad input gives a
+//! decision that reports it, never a panic or an error that aborts the reconcile. No state is kept
+//! between calls: whatever the next decision needs is stored in the cluster's objects.
 //!
-//! This crate is the inside of Belay's programs. Its items may change in any version.
+//! This crate is internal to Belay's programs. Its items may change in any version.
 
 #![allow(missing_docs, reason = "not a public library")]
 
@@ -30,5 +30,5 @@ mod time;
 pub mod version;
 pub mod workload;
 
-/// A point in time, as Kubernetes' own types hold it.
+/// The timestamp type that `k8s-openapi` uses.
 pub use jiff::Timestamp;
