@@ -1,30 +1,26 @@
-//! Field managers by name: whose images may be replaced.
+//! Recognizes field managers by name, and parses the annotations that allow overwriting their
+//! images.
 
 use belay_api::limits;
 
-/// The most managers that `take-over` may name.
+/// Limit on the managers in `take-over`.
 const MAX_MANAGERS: usize = 20;
 
-/// What is taken over once.
+/// The `adopt` annotation: a one-time takeover.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Adopt {
-    /// The image, from this manager while it holds this value.
-    Image {
-        /// The field manager.
-        manager: String,
-        /// The image string.
-        value: String,
-    },
-    /// The target, from the operator with this Lease.
+    /// Take the image from this field manager, as long as it still has this value.
+    Image { manager: String, value: String },
+    /// Take the target from the operator with this Lease.
     Instance {
-        /// Namespace and name of the Lease, `NAMESPACE/NAME`.
+        /// `NAMESPACE/NAME`.
         lease: String,
     },
 }
 
-/// Whether a manager is a GitOps controller, which would put its own image back.
+/// Whether a manager is a GitOps controller, which would revert Belay's image.
 pub fn is_gitops(manager: &str) -> bool {
-    // Argo CD's own managers all begin so; the name alone is what its older versions used.
+    // Older versions of Argo CD use plain `argocd`.
     manager == "argocd"
         || manager.starts_with("argocd-")
         || matches!(manager, "kustomize-controller" | "helm-controller")
@@ -35,7 +31,7 @@ pub fn is_kubectl(manager: &str) -> bool {
     manager.starts_with("kubectl")
 }
 
-/// Reads `take-over`: a comma list of exact names.
+/// Parses `take-over`, a comma-separated list of exact names.
 pub(super) fn take_over(value: &str) -> Result<Vec<String>, String> {
     let mut managers: Vec<String> = Vec::new();
     for name in value.split(',').map(str::trim) {
@@ -59,7 +55,7 @@ pub(super) fn take_over(value: &str) -> Result<Vec<String>, String> {
     Ok(managers)
 }
 
-/// Reads `adopt`: `MANAGER=VALUE` or `instance=NAMESPACE/NAME`.
+/// Parses `adopt`: `MANAGER=VALUE` or `instance=NAMESPACE/NAME`.
 pub(super) fn adopt(value: &str) -> Result<Adopt, String> {
     let expected = || "expected MANAGER=IMAGE or instance=NAMESPACE/NAME".to_owned();
     let (manager, value) = value.split_once('=').ok_or_else(expected)?;

@@ -1,7 +1,7 @@
-//! Reading of a target's annotations.
+//! Parses a target's annotations.
 //!
-//! What users write is read here once, into types; whatever cannot be read gives a [`Problem`] that
-//! names key and value, and the target is not moved.
+//! Annotations are parsed only here. An invalid one gives a [`Problem`] with its key and value, and
+//! stops the target's updates.
 
 mod containers;
 mod managers;
@@ -28,56 +28,47 @@ use crate::{
     version::{Range, TagPattern, TagTemplate},
 };
 
-/// What a target's annotations ask for, with the defaults of those that are absent.
+/// A target's parsed annotations, with defaults applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TargetSettings {
-    /// The GitHub repository that is followed.
     pub repo: RepoSlug,
-    /// The image repository; absent for the one last asked for, else the live one.
+    /// The image repository. If absent, Belay uses the one it last applied, or else the live one.
     pub image: Option<Repository>,
-    /// The containers that are moved, in the order of the annotation.
+    /// The containers to update, in the annotation's order.
     pub containers: Vec<ContainerName>,
-    /// Containers of the same image repository that are not moved.
+    /// Containers that use the same image repository but are not updated.
     pub left_out: Vec<ContainerName>,
-    /// The name under which Releases and Rollbacks are filed.
     pub target: TargetName,
     /// The ScaledObject to pause.
     pub scaled_object: Option<String>,
-    /// Which release tags count.
     pub tag_pattern: TagPattern,
-    /// Whether `tag-pattern` was written, so that releases are listed.
+    /// Whether `tag-pattern` is set, which requires listing releases.
     pub lists_releases: bool,
-    /// Which image tag belongs to a release; absent to keep the form of the running tag.
+    /// If absent, Belay keeps the form of the running tag.
     pub tag_template: Option<TagTemplate>,
-    /// Which versions are followed; absent for GitHub's latest release.
+    /// If absent, Belay follows GitHub's latest release.
     pub range: Option<Range>,
-    /// Whether prereleases count.
     pub prereleases: bool,
-    /// How long a release must have been published.
+    /// The minimum time since a release was published.
     pub min_age: Duration,
-    /// Whether the digest is written behind the tag; absent to do as the running image does.
+    /// Whether to append the digest to the tag. If absent, Belay follows the running image.
     pub digest: Option<bool>,
-    /// Whether the registry is asked.
     pub image_check: ImageCheck,
-    /// How the ScaledObject is paused; absent if that was not written.
+    /// `None` if the annotation is not set.
     pub pause: Option<PauseMode>,
-    /// The longest time without progress.
+    /// How long a rollout may go without progress.
     pub deadline: Duration,
-    /// How long success must hold.
+    /// How long the new pods must stay available.
     pub bake: Duration,
     /// Whether a rollout fails early even while the workload stays available.
     pub fail_fast: bool,
-    /// What follows a failed rollout.
     pub on_failure: OnFailure,
-    /// Whether workloads are written.
     pub mode: Mode,
-    /// What a person holds the target at.
     pub hold: Option<Hold>,
     /// The tag of a blocked Release that may be tried once more.
     pub allow: Option<String>,
-    /// Managers, by exact name, whose images are replaced.
+    /// The field managers whose images Belay may overwrite.
     pub take_over: Vec<String>,
-    /// What is taken over once.
     pub adopt: Option<Adopt>,
     /// The group that the workload moves with.
     pub group: Option<String>,
@@ -86,18 +77,18 @@ pub struct TargetSettings {
 }
 
 impl TargetSettings {
-    /// Whether pages of releases are listed, rather than GitHub asked for its latest alone.
+    /// Whether releases must be listed, because GitHub's latest release is not enough.
     pub fn lists_all(&self) -> bool {
         self.range.is_some() || self.lists_releases
     }
 }
 
-/// A person pins the target.
+/// The `hold` annotation, with which a person stops updates.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Hold {
-    /// To what runs.
+    /// Hold at whatever is running.
     Here,
-    /// To this tag, of the release or of the image.
+    /// Hold at this release tag or image tag.
     Tag(String),
 }
 

@@ -1,14 +1,15 @@
-//! Which annotation a misspelt one may have been meant to be.
+//! Suggests the annotation that a misspelt one was meant to be.
 
 use belay_api::{NamedValue as _, annotations::TargetAnnotation};
 
-/// The annotation whose name is nearest to `name`, if it is near enough to be meant.
+/// Returns the annotation with the most similar name, if it is similar enough.
 pub fn nearest(name: &str) -> Option<TargetAnnotation> {
     let length = name.chars().count();
     let near = |known: &TargetAnnotation| {
         let known = known.as_str();
         let distance = distance(name, known);
-        // One slip in a short name, two in a longer one; never as many as there are letters.
+        // Allow one typo in a short name and two in a longer one, but never a wholly different
+        // word.
         let most = if length.min(known.len()) < 5 { 1 } else { 2 };
         (distance <= most && distance < known.len()).then_some(distance)
     };
@@ -20,8 +21,7 @@ pub fn nearest(name: &str) -> Option<TargetAnnotation> {
         .map(|(_, known)| known)
 }
 
-/// How many characters must be inserted, removed, replaced, or exchanged with their neighbour.
-/// Case, and whether words are joined by `-`, `_` or nothing, is no difference.
+/// The edit distance, counting a swap of neighbours as one edit. Ignores case, `-`, `_` and `.`.
 fn distance(one: &str, other: &str) -> usize {
     let letters = |text: &str| {
         let all = text.chars().filter(|c| !matches!(c, '-' | '_' | '.'));
@@ -30,7 +30,7 @@ fn distance(one: &str, other: &str) -> usize {
     strsim::osa_distance(&letters(one), &letters(other))
 }
 
-/// Longer than any known name; the rest of a hostile one makes no difference.
+/// Names are truncated to this length, which exceeds every known name, to bound the work.
 const MAX_LENGTH: usize = 40;
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! All annotations of one workload.
+//! Parses all annotations of one workload.
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
@@ -22,52 +22,45 @@ use crate::{
     version::{Range, TagPattern, TagTemplate},
 };
 
-/// Kubernetes' own deadline where a workload sets none, and ours where its kind has none.
+/// Kubernetes' default for `progressDeadlineSeconds`, also used for kinds without that field.
 const DEFAULT_DEADLINE: Duration = Duration::from_secs(600);
 
-/// A workload, as far as its annotations are about it.
+/// The parts of a workload that its annotations refer to.
 #[derive(Debug, Clone, Copy)]
 pub struct Subject<'a> {
-    /// Its kind: `Deployment`.
     pub kind: &'a str,
-    /// Its name.
     pub name: &'a str,
-    /// All of its annotations.
     pub annotations: &'a BTreeMap<String, String>,
-    /// The containers of its pod template.
+    /// The containers of the pod template.
     pub containers: &'a [LiveContainer],
-    /// Its `progressDeadlineSeconds`.
+    /// `progressDeadlineSeconds`.
     pub progress_deadline: Option<i32>,
 }
 
-/// What this operator can and may do.
+/// The optional features that this operator has enabled.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Support {
     /// Whether ScaledObjects can be paused.
     pub scaled_objects: bool,
-    /// Whether targets may do without the registry's answer.
+    /// Whether targets may set `image-check: skip`.
     pub image_check_skip: bool,
 }
 
-/// What a workload's annotations say.
+/// The result of parsing a workload's annotations.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Reading {
-    /// It has no `repo`: it is not followed.
+    /// The workload has no `repo` annotation.
     NotFollowed,
-    /// It is followed.
     Followed {
-        /// What is asked for.
         settings: Box<TargetSettings>,
-        /// Names under the prefix that mean nothing here, sorted: misspellings, or of another
-        /// version.
+        /// Unknown names under the prefix, sorted. They are typos or belong to another version.
         unknown: Vec<String>,
     },
-    /// It would be followed, but for these problems: at least one, sorted as the reference lists
-    /// the annotations.
+    /// The workload has `repo`, but some annotations are invalid. Never empty, and in the
+    /// reference's order.
     Problems(Vec<Problem>),
 }
 
-/// Reads the annotations of a workload.
 pub fn read(prefix: &AnnotationPrefix, subject: Subject<'_>, support: Support) -> Reading {
     let ours = subject.annotations.iter();
     let ours = ours.filter_map(|(key, value)| Some((prefix.strip(key)?, value.as_str())));
@@ -84,7 +77,7 @@ pub fn read(prefix: &AnnotationPrefix, subject: Subject<'_>, support: Support) -
     }
 }
 
-/// The names, without prefix, of all annotations that users write on a workload.
+/// The names of all annotations that users set on a workload, without the prefix.
 pub fn user_annotations() -> impl Iterator<Item = &'static str> {
     let target = TargetAnnotation::ALL.iter().map(|one| one.as_str());
     target
@@ -92,7 +85,7 @@ pub fn user_annotations() -> impl Iterator<Item = &'static str> {
         .chain(GroupAnnotation::ALL.iter().map(|one| one.as_str()))
 }
 
-/// The target name of a workload that is followed, whatever else is wrong with its annotations.
+/// Returns a followed workload's target name, even if its other annotations are invalid.
 pub fn target_name(
     prefix: &AnnotationPrefix,
     kind: &str,
@@ -104,7 +97,7 @@ pub fn target_name(
     named(written.map(String::as_str), kind, name).ok()
 }
 
-/// The target name that is written, or follows from the workload's own name.
+/// Parses the `target` annotation, or derives the default from the workload's name.
 fn named(written: Option<&str>, kind: &str, name: &str) -> Result<TargetName, &'static str> {
     match written {
         Some(text) => text.parse().map_err(|_| "expected a DNS name of at most 245 characters"),
@@ -115,7 +108,7 @@ fn named(written: Option<&str>, kind: &str, name: &str) -> Result<TargetName, &'
 
 struct Reader<'a> {
     prefix: &'a AnnotationPrefix,
-    /// Names, without the prefix, and values.
+    /// The names, without the prefix, and their values.
     ours: Vec<(&'a str, &'a str)>,
     problems: Vec<Problem>,
 }
@@ -131,7 +124,7 @@ impl<'a> Reader<'a> {
         self.problems.push(Problem::new(key, self.value(annotation), problem));
     }
 
-    /// The value of an annotation that was read by `read`, if it is there and can be read.
+    /// Parses an annotation with `read` if it is present, and records any problem.
     fn with<T>(
         &mut self,
         annotation: impl Annotation,
@@ -157,7 +150,7 @@ impl<'a> Reader<'a> {
         self.with(annotation, |text| text.parse().map_err(problem))
     }
 
-    /// One of a closed set, or the documented default.
+    /// Parses an annotation whose values are an enum.
     fn word<T>(&mut self, annotation: TargetAnnotation) -> Option<T>
     where
         T: belay_api::NamedValue,
@@ -227,7 +220,7 @@ impl<'a> Reader<'a> {
         let mode = self.word(Key::Mode).unwrap_or_default();
         let hold = self.tag(Key::Hold).and_then(|text| match text.as_str() {
             "true" => Some(Hold::Here),
-            // Who writes this means "not held"; no tag of a release is called so.
+            // `false` means "not held". No release would have that tag.
             "false" => None,
             _ => Some(Hold::Tag(text)),
         });
@@ -330,7 +323,7 @@ impl<'a> Reader<'a> {
                 Ok(_) => Err("it must be at least 1s".to_owned()),
                 Err(_) => Err(duration_problem()),
             });
-        // Kubernetes reads the highest number as "no deadline".
+        // Kubernetes treats `i32::MAX` as "no deadline".
         let own = progress_deadline
             .filter(|seconds| *seconds < i32::MAX)
             .and_then(|seconds| u64::try_from(seconds).ok());

@@ -10,14 +10,13 @@ use std::{
 const MAX_OWNER: usize = 100;
 const MAX_NAME: usize = 100;
 
-/// A GitHub repository by name: `owner/name`. It prints as it was written; GitHub does not tell
-/// capitals apart, and neither does the comparison.
+/// A GitHub repository as `owner/name`. It displays as written but, like GitHub, ignores case in
+/// comparisons.
 #[derive(Debug, Clone)]
 pub struct RepoSlug {
     text: String,
 }
 
-/// Text that is no repository name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("read {text:?} as a GitHub repository: expected owner/name")]
 pub struct InvalidRepo {
@@ -30,12 +29,10 @@ impl RepoSlug {
         &self.text
     }
 
-    /// Before the slash.
     pub fn owner(&self) -> &str {
         self.text.split_once('/').map_or("", |(owner, _)| owner)
     }
 
-    /// Behind the slash.
     pub fn name(&self) -> &str {
         self.text.split_once('/').map_or("", |(_, name)| name)
     }

@@ -1,35 +1,29 @@
-//! A fact, or the lack of one.
+//! The result of a read that may have failed.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// Something that was read, or could not be.
+/// A value with the time at which it was read, or the reason why the read failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Fact<T> {
-    /// It was read.
     Known {
-        /// What was read.
         value: T,
-        /// When.
         read: Timestamp,
     },
-    /// It could not be read; that never means that it is absent.
+    /// The read failed. This never means that the object is absent.
     Unknown {
-        /// Why, in words for people.
+        /// A human-readable reason.
         why: String,
-        /// When it was tried.
         read: Timestamp,
     },
 }
 
 impl<T> Fact<T> {
-    /// A fact that was read at `read`.
     pub fn known(value: T, read: Timestamp) -> Self {
         Self::Known { value, read }
     }
 
-    /// What was read, if it was.
     pub fn value(&self) -> Option<&T> {
         match self {
             Self::Known { value, .. } => Some(value),
@@ -37,17 +31,13 @@ impl<T> Fact<T> {
         }
     }
 
-    /// When it was read or tried.
+    /// When the read succeeded or failed.
     pub fn read(&self) -> Timestamp {
         match self {
             Self::Known { read, .. } | Self::Unknown { read, .. } => *read,
         }
     }
 
-    /// What was read.
-    ///
-    /// # Errors
-    /// Why it could not be read.
     pub fn get(&self) -> Result<&T, &str> {
         match self {
             Self::Known { value, .. } => Ok(value),

@@ -1,8 +1,7 @@
-//! What was observed for one pass over one target.
+//! The inputs to one reconcile of one target.
 //!
-//! Each fact carries the time at which it was read, and a read that failed is `Unknown`, never
-//! "absent". Nothing here holds a secret: an [`Observed`] is written to files as the format of a bug
-//! report.
+//! Each fact has the time at which it was read. A failed read is `Unknown`, never "absent". Nothing
+//! here may hold a secret, because users attach a saved [`Observed`] to bug reports.
 
 mod fact;
 mod scaler;
@@ -30,269 +29,240 @@ use crate::{
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Observed {
-    /// The namespace.
     pub namespace: String,
-    /// The workload; `None` if it is gone.
+    /// `None` if the workload was deleted.
     pub workload: Fact<Option<WorkloadFacts>>,
-    /// The ReleaseTarget under the target's name; `None` if there is none.
+    /// The target's ReleaseTarget, if it exists.
     pub target: Fact<Option<TargetRecord>>,
-    /// The namespace's Releases of this target.
+    /// The target's Releases.
     pub releases: Fact<Vec<Release>>,
-    /// The namespace's Rollbacks of this target.
+    /// The target's Rollbacks.
     pub rollbacks: Fact<Vec<Rollback>>,
-    /// GitHub's answer about the repository that is followed.
+    /// GitHub's response for the followed repository.
     pub forge: Fact<Forge>,
-    /// The registry's answers, by image string.
+    /// The registry's responses, by image reference.
     #[serde(default)]
     pub images: BTreeMap<String, Fact<ImageAnswer>>,
-    /// The image that runs, and the registry's last answer about it, without platforms.
+    /// The running image and the registry's last response for it, without a platform check.
     #[serde(default)]
     pub running_tag: Option<(String, Fact<ImageAnswer>)>,
-    /// The workload's pods; needed only while a rollout is under way.
+    /// The workload's pods. Needed only during a rollout.
     pub pods: Fact<Vec<PodFacts>>,
-    /// The target's ScaledObject and its HPA, read afresh; absent where no pass has asked for it
+    /// A fresh read of the target's ScaledObject and HPA. Absent unless a plan requested it
     /// ([`Look::Scaler`](crate::plan::Look::Scaler)).
     #[serde(default)]
     pub scaler: Option<Fact<Scaler>>,
-    /// Pauses of ScaledObjects of the namespace that are claimed for this target, by whatever
-    /// operator, as the watch shows them.
+    /// The pause claims for this target by any operator, from the watch cache.
     #[serde(default)]
     pub claims: Vec<ClaimFacts>,
-    /// What other objects say about this one.
+    /// Relevant facts about other objects.
     #[serde(rename = "surroundings")]
     pub neighbours: Fact<Neighbours>,
-    /// The answer to the last apply of this operator process, if it was refused. Lost with the
-    /// process; then the apply is tried again.
+    /// Set if this process's last apply was refused. After a restart the apply is simply retried.
     #[serde(default)]
     pub refused: Option<Refused>,
-    /// The answer to the last write of a pause of this operator process, if it was refused, or changed
-    /// nothing of what it was to change. Lost with the process; then the write is tried again.
+    /// Set if this process's last pause write was refused or had no effect. After a restart the
+    /// write is simply retried.
     #[serde(default)]
     pub pause_refused: Option<PauseRefused>,
-    /// What is done without a right that is missing.
+    /// The fallbacks in use because a permission is missing.
     #[serde(default)]
     #[serde(rename = "handicaps")]
     pub limitations: Limitations,
-    /// Its policies and analysis.
     #[serde(default)]
     pub automation: Automation,
 }
 
-/// What can roll a target back, beside its rollout and people.
+/// The policies and analysis that can roll a target back.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Automation {
-    /// The policies that name it.
+    /// The policies for this target.
     pub policies: Vec<AutomatedRollbackPolicy>,
-    /// Absent while analysis is switched off.
+    /// Absent if analysis is disabled.
     pub analysis: Option<AnalysisFacts>,
 }
 
-/// All facts about a target that no followed workload has.
+/// All facts about a target that a pipeline deploys.
 #[derive(Debug, Clone, Default)]
 pub struct PipelineFacts {
-    /// The namespace.
     pub namespace: String,
-    /// Its Releases.
     pub releases: Vec<Release>,
-    /// Its Rollbacks.
     pub rollbacks: Vec<Rollback>,
-    /// Its policies and analysis.
     pub automation: Automation,
-    /// The namespace's annotation `release-limit`.
+    /// The namespace's `release-limit` annotation.
     pub release_limit: ReleaseLimit,
-    /// Which drivers it may use.
+    /// The drivers that the target may use.
     pub drivers: Drivers,
-    /// What a driver said last, to which request, and when.
+    /// The last driver request, with its answer and the time of that answer.
     pub deployment: Option<(Request, Answer, Timestamp)>,
 }
 
-/// A ReleaseTarget.
+/// The parts of a ReleaseTarget that the plan needs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct TargetRecord {
-    /// Its uid.
     pub uid: String,
-    /// Its status.
     pub status: TargetStatus,
 }
 
-/// What GitHub says.
+/// GitHub's response for a repository.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Forge {
-    /// The repository and its releases.
     Found {
-        /// The numeric id, which survives a rename.
+        /// The numeric ID, which survives a rename.
         repository_id: i64,
-        /// The releases.
         releases: GithubReleases,
-        /// Whether GitHub was asked without a credential.
+        /// Whether the request had no credential.
         #[serde(default)]
         is_anonymous: bool,
-        /// Whether little is left of the credential's rate limit.
+        /// Whether the credential's rate limit is nearly used up.
         #[serde(default)]
         is_low: bool,
     },
-    /// No such repository, for the operator's credential.
+    /// The repository does not exist, or the operator's credential cannot see it.
     NotFound,
-    /// The operator's configuration does not permit it.
+    /// The operator's allow-list forbids the repository.
     NotAllowed,
-    /// GitHub asked not to be called before then.
-    Throttled {
-        /// When it may be called again.
-        until: Timestamp,
-    },
+    /// GitHub's rate limit forbids requests until this time.
+    Throttled { until: Timestamp },
 }
 
-/// What a registry says about an image. That it cannot be reached is [`Fact::Unknown`].
+/// A registry's response for an image. An unreachable registry is [`Fact::Unknown`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ImageAnswer {
-    /// It is there.
     Present {
-        /// Its digest, where the registry gave one.
+        /// The digest, if the registry returned one.
         #[serde(default)]
         digest: Option<String>,
-        /// Platforms that it lacks, of the nodes that the workload's pods can run on.
+        /// The platforms that the image lacks, among the nodes that the pods can run on.
         #[serde(default)]
         missing_platforms: Vec<String>,
     },
-    /// It is not there (404).
     Missing,
-    /// The credential is refused.
+    /// The registry denied access.
     Denied {
         /// The pull secret that was used.
         #[serde(default)]
         secret: Option<String>,
     },
-    /// The operator's configuration does not permit it.
+    /// The operator's allow-list forbids the registry.
     NotAllowed,
-    /// The registry asked not to be called before then.
+    /// The registry's rate limit forbids requests until this time.
     Throttled {
-        /// When it may be called again.
         until: Timestamp,
     },
 }
 
-/// What other objects say about a target.
+/// Facts about other objects that affect a target.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Neighbours {
-    /// The older workload that has this targetName, `Kind/name`.
+    /// An older workload with the same target name, as `Kind/name`.
     pub duplicate_of: Option<String>,
-    /// The older workload whose target has this ScaledObject, `Kind/name`.
+    /// An older workload that uses the same ScaledObject, as `Kind/name`.
     pub scaled_object_of: Option<String>,
-    /// Leases of other operators that are held now, `NAMESPACE/NAME`.
+    /// The Leases that other operators currently hold, as `NAMESPACE/NAME`.
     pub held_leases: Vec<String>,
-    /// How many rollouts of other targets are under way.
+    /// The number of other targets' rollouts in progress.
     pub rollouts_elsewhere: u32,
-    /// Release tags of the same repository that failed for their own fault on other targets of the
-    /// namespace, and have succeeded nowhere since.
+    /// Release tags of this repository that failed through their own fault on other targets in the
+    /// namespace, and have not succeeded anywhere since.
     pub failed_elsewhere: Vec<String>,
-    /// The namespace's annotation `release-limit`.
+    /// The namespace's `release-limit` annotation.
     #[serde(default)]
     pub release_limit: ReleaseLimit,
-    /// Which registries images may be of.
+    /// The registries that images may come from.
     pub registries: Registries,
 }
 
-/// What a namespace says about how many Releases are kept.
+/// A namespace's limit on the Releases that are kept.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum ReleaseLimit {
-    /// Nothing, so the default counts.
+    /// There is no annotation, so the default applies.
     #[default]
     Unset,
-    /// The annotation as it is written.
+    /// The annotation's unparsed value.
     Set(String),
     /// The namespace could not be read, so no Release is deleted.
-    Unknown {
-        /// Why not.
-        why: String,
-    },
+    Unknown { why: String },
 }
 
-/// Which registries the operator's configuration permits.
+/// The registries that the operator's configuration allows.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Registries {
-    /// It names none: those of the images that run.
+    /// There is no allow-list, so only the registries of the running images are allowed.
     #[default]
     OfLiveImages,
-    /// Those that it names.
+    /// There is an allow-list.
     Listed {
-        /// Images of the target's Releases that are of none of them, as they were asked for.
+        /// The images of the target's Releases that the list forbids, as Belay applied them.
         refused: Vec<String>,
     },
 }
 
-/// What the operator has no right to see, and does without.
+/// The fallbacks that the operator uses for missing permissions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Limitations {
-    /// Why pods are listed from time to time instead of watched.
+    /// If pods are polled instead of watched, the reason.
     pub pods_listed: Option<String>,
-    /// Whether the first list of the pods has neither arrived nor failed.
+    /// Whether the initial list of pods is still in progress.
     pub pods_pending: bool,
-    /// Whether nodes are not read, so that platforms of images are not checked.
+    /// Whether nodes cannot be read, so that images' platforms are not checked.
     pub no_platforms: bool,
 }
 
-/// An apply that was refused.
+/// A refused apply.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Refused {
-    /// The name of the Release that was to be applied.
+    /// The name of the Release that was being applied.
     pub release: String,
-    /// The attempt of a Rollback that it was; absent for a forward move.
+    /// The Rollback's attempt, or `None` for an update.
     #[serde(default)]
     pub attempt: Option<i32>,
-    /// How often in a row it was refused, from 1.
+    /// The number of consecutive refusals.
     #[serde(default)]
     pub times: u32,
-    /// The workload's generation then; the answer is worth nothing for another one.
+    /// The workload's generation at the time. The refusal does not apply to another generation.
     pub generation: i64,
-    /// When.
     pub at: Timestamp,
-    /// Why.
     pub cause: Refusal,
 }
 
-/// A write of a pause that was refused.
+/// A refused write to a ScaledObject's pause.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PauseRefused {
-    /// The ScaledObject.
     pub scaled_object: String,
-    /// Whether a pause was to be dropped or removed, rather than claimed.
+    /// Whether the write was to remove a pause rather than claim one.
     #[serde(default)]
     pub is_drop: bool,
-    /// How often in a row it was refused, from 1.
+    /// The number of consecutive refusals.
     #[serde(default)]
     pub times: u32,
-    /// When.
     pub at: Timestamp,
-    /// Why.
     pub cause: Refusal,
 }
 
-/// Why an apply was refused.
+/// Why a write was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Refusal {
-    /// These managers own fields of ours, and the apply was not forced.
-    Conflict {
-        /// Their names.
-        managers: Vec<String>,
-    },
-    /// The API server or an admission check says no.
+    /// These field managers own the fields, and the apply was not forced.
+    Conflict { managers: Vec<String> },
+    /// The API server or admission control rejected it.
     Denied {
-        /// Its words, clipped.
+        /// The truncated error message.
         message: String,
     },
-    /// The call failed, and may succeed later.
+    /// The request failed, and may succeed later.
     Failed {
-        /// What happened, clipped.
+        /// The truncated error message.
         message: String,
     },
 }

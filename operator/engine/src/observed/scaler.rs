@@ -1,5 +1,4 @@
-//! KEDA's side of a target as it was observed: the ScaledObject, the HPA that KEDA made of it, and
-//! claims of a pause.
+//! The observed state of a target's ScaledObject, its HPA, and pause claims.
 
 use belay_api::annotations::PauseMode;
 use jiff::Timestamp;
@@ -7,15 +6,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::pause::Claim;
 
-/// What a fresh read of a ScaledObject and of its HPA found.
+/// The result of a fresh read of a ScaledObject and its HPA.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Scaler {
-    /// The cluster serves no ScaledObjects.
+    /// The cluster does not serve ScaledObjects.
     NoKeda,
-    /// There is no ScaledObject of this name.
     Missing,
-    /// It is there.
     Found(Box<ScalerFacts>),
 }
 
@@ -23,32 +20,29 @@ pub enum Scaler {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ScalerFacts {
-    /// Its name.
     pub name: String,
-    /// Its uid.
     pub uid: String,
-    /// Its resourceVersion, the precondition of a write.
+    /// Used as the precondition of a write.
     pub resource_version: String,
-    /// Whether it is being deleted.
     #[serde(default)]
     pub deleting: bool,
-    /// Kind of what it scales; `Deployment` where it does not say.
+    /// `scaleTargetRef.kind`, which defaults to `Deployment`.
     pub scales_kind: String,
-    /// Name of what it scales; empty where it does not say.
+    /// `scaleTargetRef.name`, or empty.
     pub scales_name: String,
-    /// KEDA's pause annotations that it has, whoever wrote them.
+    /// KEDA's pause annotations on it, whoever set them.
     #[serde(default)]
     pub pauses: Vec<PauseKey>,
-    /// The claim that it carries, ours or another operator's.
+    /// The pause claim of this or another operator.
     #[serde(default)]
     pub claim: Option<ClaimFacts>,
-    /// Its condition `Paused` is True.
+    /// Whether its `Paused` condition is True.
     #[serde(default)]
     pub is_paused: bool,
-    /// The scale-down policy that its own spec asks for.
+    /// The scale-down policy in the ScaledObject's own spec.
     #[serde(default)]
     pub scale_down: Option<String>,
-    /// The HPA that its status names; absent if it names none, or if there is none of that name.
+    /// The HPA that its status names, if it names one and that exists.
     #[serde(default)]
     pub hpa: Option<HpaFacts>,
 }
@@ -57,19 +51,16 @@ pub struct ScalerFacts {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PauseKey {
-    /// Which one.
     pub kind: PauseKind,
-    /// Its value.
     pub value: String,
-    /// Whether our manager for pauses owns it.
+    /// Whether this operator's pause field manager owns it.
     #[serde(default)]
     pub is_ours: bool,
-    /// Whether somebody else owns it, alone or with us, or nobody does.
+    /// Whether another manager owns or co-owns it, or it has no owner.
     #[serde(default)]
     pub is_others: bool,
 }
 
-/// Which pause annotation of KEDA's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum PauseKind {
@@ -84,7 +75,6 @@ pub enum PauseKind {
 }
 
 impl PauseKind {
-    /// The annotation's key.
     pub fn key(self) -> &'static str {
         match self {
             Self::Paused => "autoscaling.keda.sh/paused",
@@ -94,7 +84,7 @@ impl PauseKind {
         }
     }
 
-    /// The annotation by which a mode pauses; none for [`PauseMode::None`].
+    /// The annotation that implements a mode. `None` for [`PauseMode::None`].
     pub fn of(mode: PauseMode) -> Option<Self> {
         match mode {
             PauseMode::ScaleIn => Some(Self::ScaleIn),
@@ -104,14 +94,13 @@ impl PauseKind {
     }
 }
 
-/// An HPA.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HpaFacts {
     /// `spec.behavior.scaleDown.selectPolicy`.
     #[serde(default)]
     pub scale_down: Option<String>,
-    /// `metadata.generation`; servers before 1.37 give none.
+    /// `metadata.generation`, which API servers before 1.37 do not set for an HPA.
     #[serde(default)]
     pub generation: Option<i64>,
     /// `status.observedGeneration`.
@@ -119,26 +108,23 @@ pub struct HpaFacts {
     pub observed_generation: Option<i64>,
 }
 
-/// A claim as it stands on a ScaledObject.
+/// A pause claim on a ScaledObject.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClaimFacts {
-    /// The ScaledObject.
     pub scaled_object: String,
-    /// Its uid.
     pub uid: String,
-    /// Its resourceVersion.
     pub resource_version: String,
-    /// What the annotation `pause-owner` says; absent if it cannot be read as a claim.
+    /// The parsed `pause-owner` annotation. `None` if it is invalid.
     #[serde(default)]
     pub claim: Option<Claim>,
-    /// What the annotation `pause-expires` says; absent if that is missing or no time.
+    /// The parsed `pause-expires` annotation. `None` if it is missing or invalid.
     #[serde(default)]
     pub expires: Option<Timestamp>,
-    /// Which pause of KEDA's our manager owns there; absent if somebody took it away.
+    /// The pause that this operator's field manager owns. `None` if somebody removed it.
     #[serde(default)]
     pub mode: Option<PauseMode>,
-    /// Annotations there by which an earlier operator marked a pause of its own
+    /// The annotations with which a previous operator marked its own pause
     /// (`migrateFrom.pauseMarks`).
     #[serde(default)]
     pub marks: Vec<String>,
