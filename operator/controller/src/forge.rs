@@ -96,9 +96,10 @@ fn read_of<'r>(
         releases.items.extend(list.items.iter().cloned());
         releases.truncated = list.truncated;
     }
-    if ask.wants.recent {
-        let Some(recent) = &reading.recent else { return Err(&NOT_READ) };
-        releases.items.extend(recent.as_ref()?.iter().cloned());
+    let pages = [(ask.wants.recent, &reading.recent), (ask.wants.backport, &reading.backport)];
+    for (_, page) in pages.into_iter().filter(|(is_wanted, _)| *is_wanted) {
+        let Some(page) = page else { return Err(&NOT_READ) };
+        releases.items.extend(page.as_ref()?.iter().cloned());
     }
     for tag in &ask.wants.tags {
         match reading.tags.get(tag) {

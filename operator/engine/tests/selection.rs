@@ -130,7 +130,7 @@ fn gates(selection: &Selection) -> Vec<String> {
 #[case::next("v1.1.0 v1.0.0", "1.0.0", Some("v1.1.0"))]
 #[case::the_same("v1.0.0", "1.0.0", None)]
 #[case::a_backport_became_latest("v1.0.5 v1.1.0", "1.1.0", None)]
-#[case::only_latest_counts("v1.0.1 v1.2.0", "1.0.0", Some("v1.0.1"))]
+#[case::only_latest_counts("v1.0.1@10 v1.2.0@20", "1.0.0", Some("v1.0.1"))]
 #[case::latest_is_lower_than_a_manual_hotfix("v1.1.0", "1.1.1", None)]
 #[case::latest_is_a_prerelease_by_version("v1.1.0-rc.1", "1.0.0", None)]
 #[case::a_prerelease_runs("v1.1.0", "1.1.0-rc.9", Some("v1.1.0"))]
@@ -196,6 +196,14 @@ const ANY: &[(&str, &str)] = &[("range", "*"), ("prereleases", "true")];
 #[case::builds_do_not_fall(ANY, "1.6.0-r10 1.6.0-r9", "1.6.0-r10", None)]
 #[case::the_last_of_one_version(ANY, "v1.6.0 v1.6.0-1", "1.5.0", Some("1.6.0"))]
 #[case::backport_is_latest(&[], "v1.5.4 v1.7.0 v1.6.0", "1.6.0", Some("1.7.0"))]
+#[case::backport_is_above(&[], "v1.5.4 v1.7.0 v1.5.3", "1.5.3", Some("1.7.0"))]
+#[case::backport_runs(&[], "v1.5.4 v1.7.0 v1.5.3", "1.5.4", Some("1.7.0"))]
+#[case::backport_in_the_same_second(&[], "v1.5.4@9 v2.0.0@9 v1.5.3@8", "1.5.3", Some("2.0.0"))]
+#[case::backport_and_a_preview(&[], "v1.5.4@9 v1.8.0@10 v1.7.0@8", "1.5.3", Some("1.7.0"))]
+#[case::above_are_only_others(
+    &[], "v1.5.4 v1.7.0~ v1.8.0! v1.9.0-rc.1 cli-v3.0.0 v1.6.0-gpu", "1.5.3", Some("1.5.4")
+)]
+#[case::numbering_restarted(&[], "v1.2.0 v1.1.0 v20.1", "1.0.0", Some("1.2.0"))]
 #[case::too_young(
     &[("min-age", "48h")],
     "v1.6.4@999 v2.0.0@900 v1.6.3@975 v1.6.2@951 v1.6.1@927", "1.6.0", Some("1.6.2")
@@ -215,6 +223,7 @@ fn the_next_image_is_a_higher_one_of_the_same_kind(
 #[case::sorts_below(&[], "1.6.0-0a1b2c3@20 1.6.0-f1e2d3c@10", "1.6.0-f1e2d3c", "published later")]
 #[case::commits_of_digits(&[], "9876543@10 1234567@20", "1234567", "published earlier")]
 #[case::unknown_suffix(&[], "v1.7.0-acme.1 v1.6.0", "1.6.0", "belay.dev/tag-pattern")]
+#[case::backport_of_another_major_runs(&[], "v1.5.4 v2.0.0 v1.5.3", "1.5.4", "belay.dev/range")]
 #[case::numbering_restarted(&[], "v1.5.4@30 v1.6.0@20 v20.1@10", "1.6.0", "belay.dev/range")]
 fn in_doubt_it_stays_and_says_so(
     #[case] annotations: &[(&str, &str)],

@@ -131,6 +131,11 @@ impl Client {
         })
     }
 
+    /// Drops the remembered answers whose path begins with `prefix`.
+    pub(super) fn forget_below(&self, prefix: &str) {
+        lock(&self.etags).forget_below(prefix);
+    }
+
     /// One GET, or with a body one POST, that is neither remembered nor repeated. Returns the status and
     /// the JSON that came with it; a rate limit is 429.
     pub(super) async fn send(

@@ -88,6 +88,10 @@ impl Etags {
         Some(entry.clone())
     }
 
+    pub(crate) fn forget_below(&mut self, prefix: &str) {
+        self.entries.retain(|(_, path), _| !path.starts_with(prefix));
+    }
+
     /// Keeps what was read.
     pub(crate) fn put<T: Send + Sync + 'static>(
         &mut self,

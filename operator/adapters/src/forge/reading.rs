@@ -136,6 +136,8 @@ pub struct Reading {
     pub list: Option<Result<GithubReleases, Unknown>>,
     /// The first page; only if it was wanted.
     pub recent: Option<Result<Vec<GithubRelease>, Unknown>>,
+    /// The first page if the latest release is a backport, else empty; only if it was wanted.
+    pub backport: Option<Result<Vec<GithubRelease>, Unknown>>,
     /// The commits of the releases in this reading, by tag; only if they were wanted.
     pub commits: Option<Result<BTreeMap<String, String>, Unknown>>,
     /// Each tag that was wanted, with its release or `None`.
@@ -162,6 +164,7 @@ impl Reading {
             latest: wants.latest.then(|| Err(why.clone())),
             list: wants.list.then(|| Err(why.clone())),
             recent: wants.recent.then(|| Err(why.clone())),
+            backport: wants.backport.then(|| Err(why.clone())),
             commits: wants.commits.then(|| Err(why.clone())),
             tags: wants.tags.iter().map(|tag| (tag.clone(), Err(why.clone()))).collect(),
             requests: Requests::default(),
@@ -173,7 +176,7 @@ impl Reading {
         let latest = self.latest.iter().filter_map(|it| it.as_ref().err());
         let list = self.list.iter().filter_map(|it| it.as_ref().err());
         let tags = self.tags.values().filter_map(|it| it.as_ref().err());
-        let recent = self.recent.iter().filter_map(|it| it.as_ref().err());
+        let recent = self.recent.iter().chain(&self.backport).filter_map(|it| it.as_ref().err());
         let commits = self.commits.iter().filter_map(|it| it.as_ref().err());
         let parts = latest.chain(list).chain(recent).chain(tags).chain(commits);
         self.identity.as_ref().err().into_iter().chain(parts).next()
@@ -181,8 +184,9 @@ impl Reading {
 
     /// Whether it says the same, at another time.
     pub fn says_the_same(&self, other: &Self) -> bool {
-        let Self { at: _, identity, latest, list, recent, commits, tags, requests: _ } = self;
+        let Self { at: _, identity, latest, list, recent, backport, commits, tags, requests: _ } =
+            self;
         (identity, latest, list, tags) == (&other.identity, &other.latest, &other.list, &other.tags)
-            && (recent, commits) == (&other.recent, &other.commits)
+            && (recent, backport, commits) == (&other.recent, &other.backport, &other.commits)
     }
 }

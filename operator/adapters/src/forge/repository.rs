@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use belay_engine::selection::{GithubRelease, GithubReleases};
+use belay_engine::selection::{GithubRelease, GithubReleases, is_backport};
 use jiff::Timestamp;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
@@ -58,6 +58,8 @@ struct Place {
     has_no_releases: bool,
     missing_tags: BTreeSet<String>,
     recent: Option<Arc<Recent>>,
+    /// The latest release, once the first page has shown that it is no backport.
+    no_backport: Option<String>,
 }
 
 /// The first page of releases, as it was read last.
@@ -201,9 +203,19 @@ impl Attempt<'_> {
         let recent = if wants.recent {
             Some(self.recent(&base, place, latest.as_ref()).await?)
         } else {
-            place.recent = None;
             None
         };
+        let backport = match &latest {
+            _ if !wants.backport => None,
+            Some(Ok(Some(latest))) => {
+                Some(self.backport(&base, place, latest, recent.clone()).await?)
+            }
+            _ => Some(Ok(Some(Vec::new()))),
+        };
+        let is_backport = matches!(&backport, Some(Ok(Some(page))) if !page.is_empty());
+        if !(wants.list || wants.recent || is_backport) && place.recent.take().is_some() {
+            self.client.forget_below(&format!("{base}/releases?"));
+        }
         let is_unchanged = place.is_verified(at);
         place.missing_tags.retain(|tag| is_unchanged && wants.tags.contains(tag));
         let mut tags = BTreeMap::new();
@@ -222,7 +234,8 @@ impl Attempt<'_> {
         let commits = if wants.commits {
             let single = latest.iter().chain(tags.values()).flatten().flatten();
             let listed = list.iter().flatten().flatten().flat_map(|listing| &listing.items);
-            let all = single.chain(listed).chain(recent.iter().flatten().flatten().flatten());
+            let page = recent.iter().chain(&backport).flatten().flatten().flatten();
+            let all = single.chain(listed).chain(page);
             let wanted = all.filter(|one| !one.draft).map(|one| one.tag.clone()).collect();
             Some(self.commits(&base, place, wanted).await?)
         } else {
@@ -241,6 +254,7 @@ impl Attempt<'_> {
             latest: latest.map(&settle),
             list: list.map(|part| listed(part, &identity)),
             recent: recent.map(|part| listed(part, &identity)),
+            backport: backport.map(|part| listed(part, &identity)),
             commits: commits.map(|part| listed(part, &identity)),
             tags: tags.into_iter().map(|(tag, part)| (tag, settle(part))).collect(),
             identity,
@@ -307,6 +321,28 @@ impl Attempt<'_> {
             place.recent = Some(Arc::new(Recent { items, latest, repeated }));
         }
         Ok(part)
+    }
+
+    /// The first page if `latest` is a backport, else no releases. The usual answer, no, holds until
+    /// another release is the latest, so it costs nothing at rest.
+    async fn backport(
+        &mut self,
+        base: &str,
+        place: &mut Place,
+        latest: &GithubRelease,
+        page: Option<Part<Vec<GithubRelease>>>,
+    ) -> Result<Part<Vec<GithubRelease>>, Again> {
+        if place.no_backport.as_ref() != Some(&latest.tag) {
+            let page = match page {
+                Some(page) => page,
+                None => self.recent(base, place, Some(&Ok(Some(latest.clone())))).await?,
+            };
+            if !matches!(&page, Ok(Some(items)) if !is_backport(latest, items)) {
+                return Ok(page);
+            }
+            place.no_backport = Some(latest.tag.clone());
+        }
+        Ok(Ok(Some(Vec::new())))
     }
 
     /// The commits of the `wanted` tags. A release names only the branch that its tag was made from.
@@ -416,7 +452,7 @@ impl Attempt<'_> {
         let before = place.identity.replace(identity.clone());
         if before.is_some_and(|before| before.id != identity.id) {
             // The content may be the former repository's.
-            place.recent = None;
+            (place.recent, place.no_backport) = (None, None);
             return Err(Again);
         }
         place.verified = Some(now);

@@ -31,7 +31,8 @@ impl Polled {
 
     async fn a_minute_later(&self, repo: &str, running: &str) -> Reading {
         self.github.advance(Duration::from_mins(1));
-        let wants = Wants { latest: true, tags: [running.to_owned()].into(), ..Wants::default() };
+        let tags = [running.to_owned()].into();
+        let wants = Wants { latest: true, backport: true, tags, ..Wants::default() };
         self.forge.read(&slug(repo), &wants).await
     }
 
@@ -92,6 +93,31 @@ async fn recent_releases_and_commits_cost_little_at_rest_although_assets_are_dow
     polled.github.publish(REPO, NewRelease::new("v1.2.0").make_latest(MakeLatest::False)).unwrap();
     polled.github.advance(Duration::from_hours(1));
     assert_eq!(newest().await, "v1.2.0");
+}
+
+#[tokio::test]
+async fn a_new_latest_release_is_checked_once_and_a_backport_stays_cheap() {
+    let polled = Polled::new();
+    let page = async || polled.a_minute_later(REPO, "v1.1.0").await.backport.unwrap().unwrap();
+    for _ in 0..3 {
+        assert_eq!(page().await, []);
+    }
+    let lists = polled.github.log().count(|request| request.path.ends_with("/releases"));
+    assert_eq!(lists, 1);
+    polled.github.publish(REPO, NewRelease::new("v1.2.0").asset("web.tgz")).unwrap();
+    polled.github.publish(REPO, NewRelease::new("v1.1.1")).unwrap();
+    page().await;
+    page().await;
+    let mark = polled.github.mark();
+    for _ in 0..120 {
+        assert!(page().await.iter().any(|release| release.tag == "v1.2.0"));
+    }
+    // As at rest, and the running release, which is no longer the latest.
+    let counted = polled.github.log().since(mark).count(|request| request.counted);
+    assert!(counted <= 5, "{counted}");
+    polled.github.withdraw(REPO, "v1.2.0").unwrap();
+    polled.github.advance(Duration::from_hours(1));
+    assert_eq!(page().await, []);
 }
 
 #[tokio::test]

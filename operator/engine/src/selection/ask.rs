@@ -35,6 +35,8 @@ pub struct Wants {
     pub list: bool,
     /// Whether the first page is needed, because the latest release does not settle what is next.
     pub recent: bool,
+    /// Whether the first page is needed if it shows that the latest release is a backport.
+    pub backport: bool,
     /// Whether the commits of the releases are needed.
     pub commits: bool,
     /// The tags whose releases are needed beside: of what runs or ran last, or of what could have
@@ -48,6 +50,7 @@ impl Wants {
         self.latest |= other.latest;
         self.list |= other.list;
         self.recent |= other.recent;
+        self.backport |= other.backport;
         self.commits |= other.commits;
         self.tags.extend(other.tags.iter().cloned());
     }
@@ -76,7 +79,7 @@ impl ForgeAsk {
         let live = live.unwrap_or_default();
         let annotated = workload.annotations.get(&settings.prefix.key(OwnAnnotation::Release));
         let (tags, release_tag) = recorded_tags(releases, live, annotated, &target);
-        let mut wants = Wants { latest: true, commits, tags, ..Wants::default() };
+        let mut wants = Wants { latest: true, backport: true, commits, tags, ..Wants::default() };
         let image = live.parse::<ImageRef>().ok();
         let image_tag = image.as_ref().and_then(ImageRef::tag);
         let unexplained = image_tag.filter(|_| release_tag.is_none());
@@ -91,13 +94,14 @@ impl ForgeAsk {
             {
                 wants.tags.insert(format!("{}{}", latest.prefix, own.numbers));
             }
-            let known = GithubReleases { items: vec![latest], ..GithubReleases::default() };
+            let tag = Some(latest.tag.clone());
+            let known = GithubReleases { items: vec![latest], latest: tag, truncated: false };
             let running = RunningVersion::of(Running { release_tag, image_tag }, &known, &target);
             // A build's suffix has many spellings, which a guess may miss.
             let has_build = |one: Version| one.has_suffix() && one.is_final();
             let is_hard = |tag| commits || !is_plain || Version::find(tag).is_some_and(has_build);
             wants.recent = unexplained.is_some_and(is_hard)
-                || Scope::of(&target, &running, known.items.first(), now) != Scope::Latest;
+                || Scope::of(&target, &running, &known, now) != Scope::Latest;
         }
         Some(Self { repo: target.repo, wants })
     }

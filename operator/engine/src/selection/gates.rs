@@ -216,7 +216,8 @@ impl Gates<'_> {
     /// that one of those is wanted.
     fn older_line(&self, one: &Ranked<'_>) -> Option<Refusal> {
         let running = &self.running.rank;
-        let (own, version) = one.rank.versions(running).filter(|_| self.scope == Scope::Recent)?;
+        let is_listed = matches!(self.scope, Scope::Recent | Scope::BeforeLatest);
+        let (own, version) = one.rank.versions(running).filter(|_| is_listed)?;
         let is_older = one.rank.published? < running.published?;
         (is_older && own.major() != version.major()).then(|| {
             let message = format!(

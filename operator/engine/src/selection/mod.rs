@@ -15,6 +15,7 @@ pub use self::{
     ask::{ForgeAsk, Wants},
     form::TagForm,
     running::{Running, RunningVersion},
+    scope::is_backport,
     select::{Context, Missing, select},
 };
 use crate::version::Rank;

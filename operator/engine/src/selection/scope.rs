@@ -3,15 +3,22 @@
 
 use jiff::Timestamp;
 
-use super::{GithubRelease, RunningVersion};
-use crate::{annotations::TargetSettings, time, version::Rank};
+use super::{GithubRelease, GithubReleases, RunningVersion};
+use crate::{
+    annotations::TargetSettings,
+    time,
+    version::{Rank, Version},
+};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
     Latest,
     /// The latest is younger than `min-age`, and may always be if releases are frequent.
     UpToLatest,
-    /// The latest is a backport, or of another product or variant.
+    /// The latest is a backport, but not below the running release. Higher releases that were
+    /// published after it do not count: the project chose not to mark them as the latest.
+    BeforeLatest,
+    /// The latest is below the running release, or of another product or variant.
     Recent,
     All,
 }
@@ -20,24 +27,49 @@ impl Scope {
     pub(super) fn of(
         settings: &TargetSettings,
         running: &RunningVersion,
-        latest: Option<&GithubRelease>,
+        releases: &GithubReleases,
         now: Timestamp,
     ) -> Self {
         if settings.lists_all() {
             return Self::All;
         }
-        let Some(latest) = latest.filter(|one| running.tag.as_ref() != Some(&one.tag)) else {
+        let Some(latest) = releases.latest.as_deref().and_then(|tag| releases.get(tag)) else {
             return Self::Latest;
         };
+        let is_new = running.tag.as_ref() != Some(&latest.tag);
         let rank = Rank::of(&latest.tag, &settings.tag_pattern, None);
         let is_young = settings.min_age.as_secs() > 0
             && latest.published.is_some_and(|time| now < time::after(time, settings.min_age));
-        if running.mismatch(latest, settings).is_some() || rank.is_below(&running.rank) {
+        if is_new && (running.mismatch(latest, settings).is_some() || rank.is_below(&running.rank))
+        {
             Self::Recent
-        } else if is_young {
+        } else if is_backport(latest, &releases.items) {
+            Self::BeforeLatest
+        } else if is_new && is_young {
             Self::UpToLatest
         } else {
             Self::Latest
         }
     }
+}
+
+/// Whether a higher release of the same product and variant existed when `latest` was published.
+pub fn is_backport(latest: &GithubRelease, releases: &[GithubRelease]) -> bool {
+    let Some(own) = Version::find(&latest.tag) else { return false };
+    let others = releases.iter().filter(|one| !one.draft && !one.prerelease);
+    let others = others.filter(|one| one.tag != latest.tag).filter_map(|one| {
+        let version = Version::find(&one.tag).filter(|version| !version.is_prerelease())?;
+        let is_alike = version.product() == own.product() && version.variant() == own.variant();
+        is_alike.then_some((version, one.published?))
+    });
+    let others: Vec<_> = others.collect();
+    // Higher versions from before this major version began are of an abandoned numbering.
+    let same_major = others.iter().filter(|(version, _)| version.major() == own.major());
+    let began = same_major.map(|(_, published)| *published).min();
+    others.iter().any(|(version, published)| {
+        *version > own
+            && !version.is_sibling_of(&own)
+            && Some(*published) <= latest.published
+            && Some(*published) >= began
+    })
 }

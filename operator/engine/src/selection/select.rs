@@ -44,7 +44,7 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
     let releases = context.releases;
     let running = RunningVersion::of(context.running, releases, settings);
     let latest = releases.latest.as_deref().and_then(|tag| releases.get(tag));
-    let scope = Scope::of(settings, &running, latest, context.now);
+    let scope = Scope::of(settings, &running, releases, context.now);
     let ranked = |release| Ranked::of(release, &running, settings);
     let mut all =
         considered(releases.items.iter().map(ranked), latest.map(ranked).as_ref(), scope, &running);
@@ -107,6 +107,9 @@ fn considered<'a>(
         Scope::Latest => false,
         Scope::UpToLatest => {
             is_next(one) && latest.is_some_and(|latest| one.rank.is_below(&latest.rank))
+        }
+        Scope::BeforeLatest => {
+            is_next(one) && latest.is_some_and(|latest| one.rank.published <= latest.rank.published)
         }
         Scope::Recent => is_next(one),
     })

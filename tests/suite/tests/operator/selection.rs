@@ -50,6 +50,13 @@ async fn a_backport_that_github_calls_latest_is_not_taken() -> Result<()> {
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("2.0.0"));
     roll(&bed, "v2.0.1").await?;
+    operator.stop().await?;
+    // A backport above the running release, which appears while the operator is down.
+    bed.release("v2.1.0").await?;
+    bed.release("v2.0.2").await?;
+    let operator = bed.operator()?;
+    bed.wait_for_healthy("web", "v2.1.0").await?;
+    gated(&bed, "web", "v2.0.2", Gate::Lower).await?;
     operator.stop().await
 }
 

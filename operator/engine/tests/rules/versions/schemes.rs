@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use belay_api::{annotations::TargetAnnotation, conditions::find};
-use belay_engine::selection::{GithubRelease, GithubReleases};
+use belay_engine::selection::{GithubRelease, GithubReleases, is_backport};
 
 use crate::{
     ask::ask,
@@ -50,6 +50,7 @@ const SCHEMES: &str = "
     20260930101500 20261001080000 20261002080000             | =
     2026.07.0 2026.10.0b1,2026.09.1 2026.10.0                | 2026.07.0 2026.09.1 2026.10.0
     v2.4.0 v2.5.0,v2.3.9 v2.6.0,v2.5.1,v2.3.10               | 2.4.0-slim 2.5.0-slim 2.6.0-slim
+    v1.5.3 v1.7.0,v1.5.4 v2.0.0,v1.7.1,v1.5.5                | 1.5.3 1.7.0 2.0.0
 
     f1e2d3c 0a1b2c3 9876543  | sha-f1e2d3c sha-0a1b2c3 sha-9876543
     v5.0.0 v5.1.0 v5.2.0     | 5.0.0-c0ffee0 5.1.0-c0ffee1 5.2.0-c0ffee2 | {version}-{short-commit}
@@ -70,8 +71,9 @@ fn publish(case: &mut Case, source: &mut Vec<GithubRelease>, tags: &str) {
         let (items, tag) = (vec![latest.clone()], Some(latest.tag.clone()));
         *case.github() = GithubReleases { items, latest: tag, truncated: false };
         let wants = ask(case).unwrap().wants;
+        let is_listed = wants.recent || (wants.backport && is_backport(&latest, source));
         let is_read = |one: &&GithubRelease| {
-            wants.recent || wants.tags.contains(&one.tag) || one.tag == latest.tag
+            is_listed || wants.tags.contains(&one.tag) || one.tag == latest.tag
         };
         let read = |one: &GithubRelease| GithubRelease {
             commit: one.commit.clone().filter(|_| wants.commits),
