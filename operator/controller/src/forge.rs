@@ -79,6 +79,10 @@ fn read_of<'r>(
     if !is_allowed {
         return Ok(Forge::NotAllowed);
     }
+    // A limit that began in a part that this target does not need delays its next poll all the same.
+    if let Some(throttled @ Unknown::Throttled { .. }) = reading.problem() {
+        return Err(throttled);
+    }
     let mut releases = GithubReleases::default();
     if ask.wants.latest {
         match &reading.latest {
