@@ -1,18 +1,24 @@
 //! The small OCI registry, and a way to put images into it that need no container engine.
 
-use std::{path::PathBuf, process::Command};
+mod front;
+
+use std::{future::ready, path::PathBuf, process::Command};
 
 use belay_components::Binary;
 use data_encoding::HEXLOWER;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 
+pub use self::front::Front;
 use crate::{
     TestbedError,
     cluster::{Cluster, chain},
     process::{Process, Run, free_port},
     wait,
 };
+
+const MANIFEST: &str = "application/vnd.oci.image.manifest.v1+json";
 
 /// A running registry. Dropping it stops it; its content is in memory.
 #[derive(Debug)]
@@ -103,6 +109,48 @@ impl Registry {
         self.push_image(repository, tag, "amd64", &config, &[]).await
     }
 
+    /// Gives one image many tags, much faster than [`Registry::push`] would.
+    ///
+    /// # Errors
+    /// [`TestbedError::Tool`] with the registry's answer.
+    pub async fn push_tags(
+        &self,
+        repository: &str,
+        tags: impl IntoIterator<Item = String>,
+    ) -> Result<(), TestbedError> {
+        let mut tags = tags.into_iter();
+        let Some(first) = tags.next() else { return Ok(()) };
+        self.push(repository, &first).await?;
+        let http = reqwest::Client::new();
+        let url = |tag: &str| format!("http://{}/v2/{repository}/manifests/{tag}", self.host);
+        let copy = async {
+            let manifest = http.get(url(&first)).send().await?.error_for_status()?.bytes().await?;
+            let put = |tag: String| {
+                let request = http.put(url(&tag)).header("content-type", MANIFEST);
+                request.body(manifest.clone()).send()
+            };
+            let answers = stream::iter(tags).map(put).buffer_unordered(4);
+            answers.try_for_each(|answer| ready(answer.error_for_status().map(drop))).await
+        };
+        copy.await.map_err(|error| TestbedError::Tool {
+            command: format!("tag {repository}:{first}"),
+            status: "failed".to_owned(),
+            stderr: chain(&error),
+        })
+    }
+
+    /// A proxy that serves `repository` under every name, and demands a user and password if given one.
+    ///
+    /// # Errors
+    /// Why no port could be opened.
+    pub async fn front(
+        &self,
+        repository: &str,
+        login: Option<(&str, &str)>,
+    ) -> std::io::Result<Front> {
+        Front::start(format!("http://{}/v2/{repository}", self.host), login).await
+    }
+
     /// Puts an image for Linux there and returns its digest. `config` has its entrypoint, user and so on.
     ///
     /// # Errors
@@ -131,15 +179,14 @@ impl Registry {
             json!({ "mediaType": kind, "digest": blob.digest, "size": blob.bytes.len() })
         };
         let layers: Vec<_> = layers.iter().map(|layer| describe("layer.v1.tar", layer)).collect();
-        let kind = "application/vnd.oci.image.manifest.v1+json";
         let manifest: Value = json!({
-            "schemaVersion": 2, "mediaType": kind,
+            "schemaVersion": 2, "mediaType": MANIFEST,
             "config": describe("config.v1+json", &config), "layers": layers,
         });
         let manifest = manifest.to_string().into_bytes();
         let own = digest(&manifest);
         let path = format!("/v2/{repository}/manifests/{tag}");
-        self.send(reqwest::Method::PUT, &path, kind, manifest).await?;
+        self.send(reqwest::Method::PUT, &path, MANIFEST, manifest).await?;
         Ok(own)
     }
 

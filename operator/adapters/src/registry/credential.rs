@@ -46,6 +46,15 @@ impl PullCredential {
     }
 }
 
+/// The same user and password, whichever Secret they are from.
+impl PartialEq for PullCredential {
+    fn eq(&self, other: &Self) -> bool {
+        self.fingerprint() == other.fingerprint()
+    }
+}
+
+impl Eq for PullCredential {}
+
 impl fmt::Debug for PullCredential {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("PullCredential").field("secret", &self.secret).finish_non_exhaustive()

@@ -13,6 +13,8 @@ pub enum Stage {
     Manifest,
     /// The image's configuration.
     Blob,
+    /// For a page of tags.
+    Tags,
 }
 
 impl fmt::Display for Stage {
@@ -21,6 +23,7 @@ impl fmt::Display for Stage {
             Self::Token => "a token",
             Self::Manifest => "the manifest",
             Self::Blob => "the image's configuration",
+            Self::Tags => "the tags",
         })
     }
 }

@@ -17,8 +17,8 @@ use reqwest::Url;
 use tokio::sync::OnceCell;
 
 use super::{
-    HostPolicy, Identity, Lookup, Platform, Refusal, RegistryError, Stage, hosts::place,
-    identity::Tokens, patience::Patience, resolver::CheckedResolver,
+    HostPolicy, Identity, Lookup, Platform, PullCredential, Refusal, RegistryError, Stage,
+    hosts::place, identity::Tokens, patience::Patience, resolver::CheckedResolver,
 };
 use crate::{
     body::{self, BodyError},
@@ -94,6 +94,14 @@ pub struct Access {
     pub(crate) at: Box<Url>,
     /// The fingerprint of the credential whose rate limit applies.
     pub(crate) who: Option<[u8; 32]>,
+}
+
+impl Access {
+    /// For the first request, which learns how the credential is to be shown.
+    pub(super) fn anonymous(base: &Url, credential: Option<&PullCredential>) -> Self {
+        let who = credential.map(PullCredential::fingerprint);
+        Self { auth: RegistryAuth::Anonymous, at: base.clone().into(), who }
+    }
 }
 
 impl fmt::Debug for Access {

@@ -1,7 +1,7 @@
 //! Checks whether an image exists.
 
 use data_encoding::HEXLOWER;
-use futures::{Stream, StreamExt as _, stream};
+use futures::stream;
 use http::{HeaderMap, Method, StatusCode};
 use oci_client::{manifest, secrets::RegistryAuth};
 use reqwest::Url;
@@ -11,6 +11,7 @@ use super::{
     Image, PullCredential, Registry, RegistryError, Stage,
     challenge::{self, Challenge},
     exchange::{Access, Ask, Reply},
+    own::{Credentials, Tried, try_each},
     realm::is_akin,
 };
 
@@ -42,34 +43,42 @@ pub struct Checked {
     pub secret: Option<String>,
 }
 
+impl From<Tried<Head>> for Checked {
+    fn from(Tried { found, secret }: Tried<Head>) -> Self {
+        Self { head: found.map(|head| head.unwrap_or(Head::Missing)), secret }
+    }
+}
+
 impl Registry {
     /// Checks an image with each credential from [`Keyring::lookup`](super::Keyring::lookup) in
     /// order, or anonymously if there are none. After a denial or a 404 it tries the next one,
     /// because some registries hide images that a credential may not read.
     pub async fn check(&self, image: &Image, credentials: &[PullCredential]) -> Checked {
-        self.check_each(image, stream::iter(credentials.to_vec())).await
+        let find = |credential| self.find(image, credential);
+        try_each(stream::iter(credentials.to_vec()), find).await.into()
     }
 
-    /// Like `check`, but fetches each credential only when it is needed.
-    pub(super) async fn check_each(
+    /// [`Registry::check`] with the pod's credentials, and then with the operator's.
+    ///
+    /// # Errors
+    /// Which of the operator's credentials cannot be had, unless the image was found without it.
+    pub async fn check_as_operator(
         &self,
         image: &Image,
-        mut credentials: impl Stream<Item = PullCredential> + Unpin,
-    ) -> Checked {
-        let (mut missing, mut denied) = (None, None);
-        while let Some(credential) = credentials.next().await {
-            let head = self.head(image, Some(&credential)).await;
-            let checked = Checked { head, secret: Some(credential.secret().to_owned()) };
-            match checked.head {
-                Ok(Head::Missing) => missing = Some(checked),
-                Err(RegistryError::Denied { .. }) => denied = Some(checked),
-                _ => return checked,
-            }
-        }
-        match missing.or(denied) {
-            Some(checked) => checked,
-            None => Checked { head: self.head(image, None).await, secret: None },
-        }
+        pod: Vec<PullCredential>,
+    ) -> Result<Checked, String> {
+        let credentials = Credentials { pod, as_operator: true };
+        let find = |credential| self.find(image, credential);
+        self.with_credentials(image, credentials, find).await.map(Checked::from)
+    }
+
+    async fn find(
+        &self,
+        image: &Image,
+        credential: Option<PullCredential>,
+    ) -> Result<Option<Head>, RegistryError> {
+        let head = self.head(image, credential.as_ref()).await?;
+        Ok(Some(head).filter(|head| !matches!(head, Head::Missing)))
     }
 
     /// Checks an image with one credential, or anonymously. It sends a HEAD and, if challenged,
@@ -89,25 +98,10 @@ impl Registry {
         credential: Option<&PullCredential>,
     ) -> Result<Head, RegistryError> {
         let base = self.base(image.host(), Stage::Manifest)?;
-        let who = credential.map(PullCredential::fingerprint);
-        let mut access = Access { auth: RegistryAuth::Anonymous, at: base.clone().into(), who };
+        let mut access = Access::anonymous(&base, credential);
         let mut reply = self.probe(&base, image, &access).await?;
         if reply.status == StatusCode::UNAUTHORIZED {
-            // After a redirect to another owner's host, fetch only an anonymous token.
-            let credential = credential.filter(|_| is_akin(&base, &reply.url));
-            *access.at = reply.url.clone();
-            access.auth = match (challenge::of(&reply.headers), credential) {
-                (Challenge::Bearer { realm, service }, _) => {
-                    let challenge = (realm.as_str(), service.as_deref());
-                    self.token(&reply.url, challenge, image, credential).await?
-                }
-                (Challenge::Basic, Some(it)) => {
-                    RegistryAuth::Basic(it.username().to_owned(), it.password().to_owned())
-                }
-                (Challenge::Basic, None) | (Challenge::None, _) => {
-                    return Err(reply.trouble());
-                }
-            };
+            access = self.authenticate(&base, reply, image, credential).await?;
             reply = self.probe(&base, image, &access).await?;
         }
         if reply.status == StatusCode::NOT_FOUND {
@@ -122,6 +116,30 @@ impl Registry {
             return Err(reply.unreadable("the answer has another digest than was asked for"));
         }
         Ok(Head::Found { digest, access })
+    }
+
+    /// Answers the challenge of a 401.
+    pub(super) async fn authenticate(
+        &self,
+        base: &Url,
+        reply: Reply,
+        image: &Image,
+        credential: Option<&PullCredential>,
+    ) -> Result<Access, RegistryError> {
+        let access = Access::anonymous(&reply.url, credential);
+        // After a redirect to another owner's host, fetch only an anonymous token.
+        let credential = credential.filter(|_| is_akin(base, &reply.url));
+        let auth = match (challenge::of(&reply.headers), credential) {
+            (Challenge::Bearer { realm, service }, _) => {
+                let challenge = (realm.as_str(), service.as_deref());
+                self.token(&reply.url, challenge, image, credential).await?
+            }
+            (Challenge::Basic, Some(it)) => {
+                RegistryAuth::Basic(it.username().to_owned(), it.password().to_owned())
+            }
+            (Challenge::Basic, None) | (Challenge::None, _) => return Err(reply.trouble()),
+        };
+        Ok(Access { auth, ..access })
     }
 
     /// Sends a HEAD, or a GET if the registry does not support HEAD.

@@ -1,4 +1,4 @@
-//! Checks whether an image exists in a registry, and reads its digest and platforms.
+//! Checks whether an image exists in a registry, reads its digest and platforms, and lists tags.
 //!
 //! - [`Keyring`] finds the credentials that a kubelet would use for an image.
 //! - [`HostPolicy`] decides which hosts may be contacted. A name is resolved once, and the
@@ -25,6 +25,7 @@ mod platforms;
 mod pull_secret;
 mod realm;
 mod resolver;
+mod tags;
 mod token;
 
 pub use self::{
@@ -36,6 +37,7 @@ pub use self::{
     identity::{Cloud, Identity},
     image::{Image, InvalidImage, Platform},
     keyring::Keyring,
+    own::{Credentials, Tried},
     pull_secret::{PullSecret, UnreadableSecret},
     resolver::Lookup,
 };

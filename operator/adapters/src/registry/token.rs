@@ -43,10 +43,9 @@ impl Registry {
                 query.append_pair("service", service);
             }
             // A redirect may have changed the repository's name.
-            let path = registry
-                .path()
-                .strip_prefix("/v2/")
-                .and_then(|path| path.rsplit_once("/manifests/"));
+            let path = registry.path().strip_prefix("/v2/").and_then(|path| {
+                path.rsplit_once("/manifests/").or_else(|| path.rsplit_once("/tags/list"))
+            });
             let repository = path.map_or(image.repository(), |(repository, _)| repository);
             // Ignore the challenge's scope, so that the token never grants more than this pull.
             query.append_pair("scope", &format!("repository:{repository}:pull"));

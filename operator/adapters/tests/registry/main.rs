@@ -14,4 +14,5 @@ mod own;
 mod platforms;
 mod quirks;
 mod real;
+mod tags;
 mod tls;

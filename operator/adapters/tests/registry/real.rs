@@ -1,10 +1,13 @@
 //! The registry of go-containerregistry.
 
-use belay_adapters::registry::{Head, Image, Registry};
+use belay_adapters::registry::{Head, Image, PullCredential, Registry};
 use belay_components::{Binary, Component, Components};
 use belay_testkit::{process::Run, registry};
 
-use crate::fake::{access, settings};
+use crate::{
+    fake::{access, bob, eve, settings},
+    tags::highest,
+};
 
 struct World {
     server: registry::Registry,
@@ -73,4 +76,24 @@ async fn an_index_is_found_as_an_index() {
     let platforms = world.client.platforms(&image, &digest, &access).await.unwrap();
     let platforms: Vec<_> = platforms.iter().map(ToString::to_string).collect();
     assert_eq!(platforms, ["linux/amd64", "linux/arm64"]);
+}
+
+/// This registry sends no `Link`, and the number of tags is a multiple of the page size.
+#[tokio::test]
+async fn twenty_thousand_tags_are_listed_with_a_password() {
+    let world = World::new().await;
+    let signatures = (0..5_000).map(|number| format!("sha256-{number:064x}.sig"));
+    let versions = (0..14_999).map(|number| format!("1.{}.{}", number / 100, number % 100));
+    // The highest version is on the last page.
+    let tags = signatures.chain(versions).chain(["v2.0.0".to_owned()]);
+    world.server.push_tags("acme/web", tags).await.unwrap();
+    let front = world.server.front("acme/web", Some(("bob", "hunter2"))).await.unwrap();
+    let client = Registry::new(settings(&[&format!("http://{}", front.host())])).unwrap();
+    let image = Image::parse(&format!("{}/acme/web", front.host())).unwrap();
+    let list = async |pod: &[PullCredential]| highest(&client, &image, pod).await;
+    assert_eq!(list(&[eve(), bob()]).await, "v2.0.0");
+    assert_eq!(front.pages(), 21);
+    assert!(list(&[eve()]).await.contains("401"));
+    assert!(list(&[]).await.contains("401"));
+    assert_eq!(highest(&world.client, &world.image("acme/nothing"), &[]).await, "missing");
 }

@@ -6,6 +6,8 @@ mod gates;
 mod running;
 mod scope;
 mod select;
+mod shape;
+mod shortlist;
 
 use belay_api::gates::{Gate, WaitReason};
 use jiff::Timestamp;
@@ -17,6 +19,7 @@ pub use self::{
     running::{Running, RunningVersion},
     scope::is_backport,
     select::{Context, Missing, select},
+    shortlist::{Shortlist, TagFilter},
 };
 use crate::version::Rank;
 

@@ -158,6 +158,11 @@ impl Version {
         join(suffix::variant(&self.suffix))
     }
 
+    /// Its suffix without a prerelease, and with `#` for each build number and commit.
+    pub(crate) fn suffix_shape(&self) -> String {
+        suffix::shape(&self.suffix)
+    }
+
     pub(crate) fn major(&self) -> u64 {
         self.number(0)
     }

@@ -39,6 +39,11 @@ pub(super) enum Stage {
 }
 
 impl Token {
+    /// One short hash in 27 has no letter.
+    pub(super) fn may_be_commit(&self) -> bool {
+        matches!(self, Self::Commit(_) | Self::Number(1_000_000..10_000_000))
+    }
+
     fn is_in(&self, words: &[&str]) -> bool {
         matches!(self, Self::Word(word) if words.contains(&word.as_str()))
     }
@@ -115,6 +120,23 @@ pub(super) fn variant(tokens: &[Token]) -> Vec<&Token> {
         variant.extend(counts.then_some(token));
     }
     variant
+}
+
+/// `debian-12-r-#` for `rc.1-debian-12-r4`.
+pub(super) fn shape(tokens: &[Token]) -> String {
+    let (mut is_platform, mut is_prerelease) = (false, false);
+    let mut parts = Vec::new();
+    for (index, token) in tokens.iter().enumerate() {
+        if matches!(token, Token::Word(_)) {
+            (is_platform, is_prerelease) =
+                (token.is_in(PLATFORMS), is_prerelease_at(tokens, index));
+        }
+        let is_kept = matches!(token, Token::Word(_)) || is_platform && !token.may_be_commit();
+        if !is_prerelease {
+            parts.push(if is_kept { token.to_string() } else { "#".to_owned() });
+        }
+    }
+    parts.join("-")
 }
 
 /// Whether two suffixes differ only in their numbers and commits.
