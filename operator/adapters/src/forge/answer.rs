@@ -1,4 +1,4 @@
-//! What GitHub says to one request.
+//! GitHub's response to one request.
 
 use std::sync::Arc;
 
@@ -7,36 +7,32 @@ use jiff::Timestamp;
 
 use super::{ForgeError, Unknown};
 
-/// A value of an answer, with what was beside it.
+/// One page of a response.
 #[derive(Debug)]
 pub struct Page<T> {
-    /// The value.
     pub value: Arc<T>,
     /// Whether another page follows.
     pub more: bool,
 }
 
-/// What GitHub says. A transport that failed or an answer that makes no sense is a
-/// [`ForgeError`] instead.
+/// GitHub's response. A failed connection or a malformed response is a [`ForgeError`] instead.
 #[derive(Debug)]
 pub enum Answer<T> {
-    /// 200, or 304 for what was read the last time.
+    /// 200, or 304 with the cached value.
     Found {
-        /// The value.
         page: Page<T>,
         /// Whether it was a 200.
         fresh: bool,
     },
-    /// 404: not there, or not for this credential.
+    /// 404: the resource does not exist, or this credential cannot see it.
     Missing,
-    /// 301, 302, 307 or 308: the repository has another name now.
-    /// It has the numeric id of the new place, if that is on the same server; no other is followed.
+    /// 301, 302, 307 or 308: the repository was renamed. Holds its numeric id if the redirect stays
+    /// on the same server. Other redirects are not followed.
     Moved(Option<u64>),
-    /// A limit, a refusal or a failure.
+    /// A rate limit, a denial or a failure.
     Unknown {
-        /// Which of them.
         why: Unknown,
-        /// Whether GitHub was asked at all. After a limit it is not.
+        /// Whether a request was sent. It is not while a rate limit lasts.
         asked: bool,
     },
 }
@@ -46,7 +42,8 @@ impl<T> Answer<T> {
         Self::Unknown { why: Unknown::Throttled { until }, asked }
     }
 
-    /// A 4xx is a bad credential, a missing permission or single sign-on; anything else is GitHub's fault.
+    /// A 4xx means a bad credential, a missing permission or required single sign-on. Any other
+    /// status is a failure of GitHub.
     pub(super) fn refused(status: u16) -> Self {
         let why = match status {
             400..=499 => Unknown::Denied { status },
@@ -55,7 +52,7 @@ impl<T> Answer<T> {
         Self::Unknown { why, asked: true }
     }
 
-    /// Whether GitHub gave up on the answer, as it does after ten seconds.
+    /// Whether GitHub timed out, which it does after ten seconds.
     pub(super) fn took_too_long(&self) -> bool {
         matches!(self, Self::Unknown { why, .. } if [502, 504].map(upstream).contains(why))
     }
@@ -71,16 +68,16 @@ impl<T> From<Result<Self, ForgeError>> for Answer<T> {
     }
 }
 
-/// Whether another page is named.
+/// Whether the `Link` header names a next page.
 pub(crate) fn has_next(headers: &HeaderMap) -> bool {
     let mut links = headers.get_all(header::LINK).iter().filter_map(|link| link.to_str().ok());
     links.any(|links| links.split(',').any(|link| link.contains("rel=\"next\"")))
 }
 
-/// The repository that a redirect leads to.
+/// Returns the id of the repository that a redirect points to.
 ///
-/// Only a place below `base` that has the form `/repositories/ID…` counts: the id is what survives a
-/// rename, and a request to another host would carry no credential, or the wrong one.
+/// Only a location of the form `/repositories/ID…` under `base` is accepted. The id survives a
+/// rename, and a request to another host would have no credential or the wrong one.
 pub(crate) fn moved_to(headers: &HeaderMap, base: &reqwest::Url) -> Option<u64> {
     let location = headers.get(header::LOCATION)?.to_str().ok()?;
     let to = base.join(location).ok()?;

@@ -1,4 +1,4 @@
-//! What is left of a credential's rate limit, and how long GitHub asks to wait.
+//! Tracks a credential's rate limit, and the delays that GitHub asks for.
 
 use std::time::Duration;
 
@@ -10,58 +10,57 @@ use crate::{
     retry_after,
 };
 
-/// The wait for a secondary limit that names none, and the longest it becomes by doubling.
+/// The delay after a secondary rate limit that names none. It doubles up to the ceiling.
 const SECONDARY: Duration = Duration::from_mins(1);
 const SECONDARY_CEILING: Duration = Duration::from_hours(1);
-/// The wait for a primary limit that does not say when it ends.
+/// The delay after a primary rate limit that names no reset time.
 const PRIMARY: Duration = Duration::from_mins(1);
-/// The longest wait after 401. GitHub locks an account out after many requests with a bad token.
+/// The maximum delay after a 401. GitHub locks an account out after many requests with a bad token.
 const REJECTED_CEILING: Duration = Duration::from_mins(10);
-/// Below this share of the limit the budget is low.
+/// The budget is low when less than `1 / LOW` of the limit is left.
 const LOW: u64 = 10;
 
-/// What `x-ratelimit-*` say, in the machine's time.
+/// The `x-ratelimit-*` headers, with the reset converted to the local clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Quota {
-    /// Requests an hour.
+    /// Requests per hour.
     pub limit: u64,
-    /// Requests that are left.
     pub remaining: u64,
     /// When the window ends.
     pub reset: Timestamp,
 }
 
-/// The budget of one credential. Pure: the time is an argument.
+/// The rate-limit state of one credential. It does no I/O, and takes the time as an argument.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Budget {
     quota: Option<Quota>,
     not_before: Option<Timestamp>,
     strikes: u32,
-    /// The first and the last of an unbroken series of 401s.
+    /// The first and the last of the current run of 401s.
     rejected: Option<(Timestamp, Timestamp)>,
 }
 
 impl Budget {
-    /// Whether GitHub rejects the credential, and it is too early to try again. The wait is as long as
-    /// the rejection has lasted, so it doubles.
+    /// Whether GitHub rejected the credential and it is too early to retry. The delay equals the
+    /// time for which rejections have lasted, so it doubles.
     pub fn is_rejected(&self, now: Timestamp) -> bool {
         self.rejected.is_some_and(|(first, last)| {
             now < after(last, between(first, last).clamp(Duration::from_secs(2), REJECTED_CEILING))
         })
     }
 
-    /// Until when GitHub must not be called.
+    /// Returns the end of the delay, if GitHub must not be called now.
     pub fn closed_until(&self, now: Timestamp) -> Option<Timestamp> {
         let used_up = self.quota.filter(|quota| quota.remaining == 0).map(|quota| quota.reset);
         self.not_before.max(used_up).filter(|until| now < *until)
     }
 
-    /// What the last answers said is left, while that window lasts.
+    /// Returns the last reported quota, unless its window has ended.
     pub fn quota(&self, now: Timestamp) -> Option<Quota> {
         self.quota.filter(|quota| now < quota.reset)
     }
 
-    /// Whether GitHub may be called, but little is left.
+    /// Whether GitHub may be called, but few requests are left.
     pub fn is_low(&self, now: Timestamp) -> bool {
         self.closed_until(now).is_none()
             && self
@@ -69,11 +68,11 @@ impl Budget {
                 .is_some_and(|quota| quota.remaining.saturating_mul(LOW) < quota.limit)
     }
 
-    /// Takes in an answer. `says_limit` is whether its body speaks of a rate limit: a secondary
-    /// limit does not always name a time, and is then told from a plain refusal by its words alone.
+    /// Records a response. `says_limit` is whether its body mentions a rate limit, which is all
+    /// that tells some secondary limits from a plain denial.
     ///
-    /// Returns until when to wait: the longest of `Retry-After`, the window's end where nothing is
-    /// left, and, where neither is named, a minute that doubles with each time in a row.
+    /// Returns the time to wait until: the later of `Retry-After` and the reset of an exhausted
+    /// quota. Without either, the delay starts at a minute and doubles with each consecutive limit.
     pub fn note(
         &mut self,
         status: StatusCode,
@@ -95,7 +94,7 @@ impl Budget {
             return None;
         }
         let asked = retry_after::of(headers, now).map(|wait| after(now, wait));
-        // One second more: the window's end is told in whole seconds.
+        // Add a second, because the reset time is in whole seconds.
         let used_up = quota
             .filter(|quota| quota.remaining == 0)
             .map(|quota| after(quota.reset.max(now), Duration::from_secs(1)));
@@ -107,27 +106,28 @@ impl Budget {
                 self.strikes = self.strikes.saturating_add(1);
                 after(now, SECONDARY.saturating_mul(factor).min(SECONDARY_CEILING))
             }
-            // Single sign-on, an IP allow list, a permission: waiting does not help.
+            // Single sign-on, an IP allow list or a missing permission: waiting does not help.
             None => return None,
         };
         self.not_before = self.not_before.max(Some(until));
         Some(until)
     }
 
-    /// A new token has a window of its own. A wait that was asked for stays: the secondary limit
-    /// belongs to whoever asks, not to the token.
+    /// Forgets the quota, because a new token has its own. A requested delay stays, because
+    /// secondary limits apply to the caller, not to the token.
     pub fn renew(&mut self) {
         (self.quota, self.rejected) = (None, None);
     }
 
-    /// Puts a window back: that of an answer which belonged to another bucket counts for nothing.
+    /// Restores the quota after a response that reported another bucket's.
     pub(crate) fn set_quota(&mut self, quota: Option<Quota>) {
         self.quota = quota;
     }
 
-    /// Answers overtake each other: in one window the smallest number is the latest.
+    /// Merges a reported quota. Responses can arrive out of order, so within one window the lowest
+    /// remaining count is the latest.
     fn learn(&mut self, new: Quota) {
-        // A second of tolerance: the reset is converted by two clocks.
+        // Converting the reset between two clocks makes it vary by a second or so.
         let slack = Duration::from_secs(2);
         self.quota = Some(match self.quota {
             Some(old) if after(new.reset, slack) < old.reset => old,
@@ -147,10 +147,10 @@ fn quota(headers: &HeaderMap, now: Timestamp) -> Option<Quota> {
     let remaining = number(headers, "x-ratelimit-remaining")?;
     let limit = number(headers, "x-ratelimit-limit").unwrap_or(remaining);
     let reset = number(headers, "x-ratelimit-reset")?;
-    // A time that cannot be told is far away.
+    // Treat a time that is out of range as far in the future.
     let reset = i64::try_from(reset).ok().and_then(|reset| Timestamp::from_second(reset).ok());
     let reset = reset.unwrap_or(Timestamp::MAX);
-    // By the server's own clock, which need not be this machine's; at most the day that is believed.
+    // Measure the delay on the server's clock, which may differ from ours, and cap it at a day.
     let wait = between(retry_after::date(headers).unwrap_or(now), reset);
     Some(Quota { limit, remaining, reset: after(now, wait.min(retry_after::CEILING)) })
 }
@@ -268,7 +268,7 @@ mod tests {
     #[test]
     fn a_server_whose_clock_is_off_is_read_by_its_own_date() {
         let mut budget = Budget::default();
-        // Its clock is an hour ahead.
+        // The server's clock is an hour ahead.
         let headers = with(rate(0, 3600 + 100), "date", "Sun, 01 Mar 2026 13:00:00 GMT");
         let wait = budget.note(StatusCode::FORBIDDEN, &headers, false, now()).unwrap();
         assert_eq!(wait, at(101));

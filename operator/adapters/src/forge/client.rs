@@ -1,4 +1,4 @@
-//! One request to GitHub: bounded, conditional, within the budget, never twice.
+//! Sends conditional requests to GitHub within the rate limit, with a size limit and no retries.
 
 use std::{
     fmt,
@@ -20,7 +20,7 @@ use super::{
     wire::{WireError, says_limit},
 };
 
-/// Asks GitHub with one credential.
+/// A GitHub client for one credential.
 pub struct Client {
     pub(super) settings: Settings,
     base: http::Uri,
@@ -31,10 +31,10 @@ pub struct Client {
 }
 
 impl Client {
-    /// A client that has asked nothing yet.
+    /// Builds the client without sending a request.
     ///
     /// # Errors
-    /// [`ForgeError::Transport`] when the base is no HTTP address.
+    /// [`ForgeError::Transport`] if the base URL is invalid.
     pub fn new(settings: Settings) -> Result<Self, ForgeError> {
         let base = http::Uri::try_from(settings.base.as_str().trim_end_matches('/'))
             .map_err(|error| transport(settings.base.as_str(), error))?;
@@ -48,12 +48,11 @@ impl Client {
         })
     }
 
-    /// What is left, as far as is known now.
+    /// A snapshot of the rate-limit state.
     pub fn budget(&self) -> Budget {
         lock(&self.budget).clone()
     }
 
-    /// Whether it asks without a credential.
     pub fn is_anonymous(&self) -> bool {
         self.settings.credential.is_anonymous()
     }
@@ -62,17 +61,14 @@ impl Client {
         self.settings.clock.now()
     }
 
-    /// Reads `path`, which starts with `/` and stands below the base. An answer that was remembered
-    /// is asked for conditionally.
-    ///
-    /// # Errors
-    /// Why there is no answer.
+    /// Gets `path`, which starts with `/` and is relative to the base URL. The request is
+    /// conditional if a response is cached.
     pub async fn get<T>(&self, path: &str) -> Result<Answer<T>, ForgeError>
     where
         T: DeserializeOwned + Send + Sync + 'static,
     {
         let session = self.session().await?;
-        // A closed semaphore would let everybody through; nobody closes it.
+        // `acquire` fails only on a closed semaphore, and this one is never closed.
         let slot = self.slots.acquire().await;
         if let Some(until) = self.budget().closed_until(self.now()) {
             return Ok(Answer::throttled(until, false));
@@ -94,7 +90,7 @@ impl Client {
             Ok(answer) => answer.into_parts(),
             Err(error) => return self.failed(path, error),
         };
-        // Wire has read it.
+        // The `wire` layer has already buffered the body.
         let body = body.collect().await.map(http_body_util::Collected::to_bytes);
         let body = body.map_err(|error| transport(path, error))?;
         let refused = self.note(head.status, &head.headers, says_limit(&body));
@@ -136,8 +132,8 @@ impl Client {
         lock(&self.etags).forget_below(prefix);
     }
 
-    /// One GET, or with a body one POST, that is neither remembered nor repeated. Returns the status and
-    /// the JSON that came with it; a rate limit is 429.
+    /// Sends one GET, or one POST if there is a body, without caching or retries. Returns the
+    /// status and the JSON body. Every rate limit is reported as 429.
     pub(super) async fn send(
         &self,
         path: &str,
@@ -177,7 +173,7 @@ impl Client {
         lock(&self.budget).note(status, headers, says_limit, now)
     }
 
-    /// The session of the credential as it is now.
+    /// Returns the session for the current credential, and starts a new one if it has changed.
     async fn session(&self) -> Result<Arc<Session>, ForgeError> {
         let mut current = self.session.lock().await;
         let loaded = self.settings.credential.load().await?;
@@ -199,12 +195,11 @@ impl Client {
         Ok(session)
     }
 
-    /// What a request that brought no answer comes to.
+    /// Classifies a failed request.
     fn failed<T>(&self, path: &str, error: octocrab::Error) -> Result<Answer<T>, ForgeError> {
         let path = path.to_owned();
         let octocrab::Error::Service { source, .. } = error else {
-            // A token that is not what GitHub documents ends here as well; what octocrab says of it
-            // may quote the answer.
+            // This includes a malformed token response. Drop octocrab's error, which may quote it.
             let problem = "octocrab cannot use it";
             return Err(ForgeError::Unreadable { path, problem });
         };
@@ -217,7 +212,8 @@ impl Client {
             WireError::Deadline => Err(ForgeError::Deadline { path, within: self.settings.within }),
             WireError::TooLarge => Err(ForgeError::TooLarge { path, limit: self.settings.limit }),
             WireError::Token { status, headers, says_limit } => {
-                // A refused token closes this credential too, but its numbers are those of the App.
+                // A rate limit on the token request delays this client too, but its quota headers
+                // are the App's, not the installation's.
                 let (now, mut budget) = (self.now(), lock(&self.budget));
                 let before = budget.quota(now);
                 let wait = budget.note(status, &headers, says_limit, now);
@@ -225,7 +221,7 @@ impl Client {
                 if let Some(until) = wait {
                     return Ok(Answer::throttled(until, true));
                 }
-                // An installation that is gone says 404; what it would read is not missing.
+                // A 404 here means that the installation is gone, not that the resource is missing.
                 Ok(Answer::refused(status.as_u16()))
             }
         }
@@ -242,7 +238,7 @@ fn transport(path: &str, source: impl Into<tower::BoxError>) -> ForgeError {
     ForgeError::Transport { path: path.to_owned(), source: source.into() }
 }
 
-/// The words of serde_json quote what they do not like; an answer's text is not repeated.
+/// Parses a body. serde_json's message is dropped, because it quotes the response.
 fn decode<T: DeserializeOwned>(path: &str, body: &[u8]) -> Result<T, ForgeError> {
     serde_json::from_slice(body).map_err(|error| {
         let problem = match error.classify() {
@@ -254,7 +250,7 @@ fn decode<T: DeserializeOwned>(path: &str, body: &[u8]) -> Result<T, ForgeError>
     })
 }
 
-/// What is behind these locks stays sound if a holder panics.
+/// Ignores poisoning: the guarded values stay consistent if a holder panics.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

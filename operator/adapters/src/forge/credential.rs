@@ -1,4 +1,4 @@
-//! Where GitHub's credential comes from.
+//! Loads the credential for GitHub.
 
 use std::{
     io::ErrorKind,
@@ -12,41 +12,36 @@ use sha2::{Digest as _, Sha256};
 use super::ForgeError;
 use crate::credential_file;
 
-/// No token and no key is longer.
+/// The size limit of a token or key file. Real ones are much shorter.
 const LONGEST: usize = 64 << 10;
 
-/// What GitHub is asked with. Files are read anew before each use: a Secret that is mounted changes
-/// under its name.
+/// How Belay authenticates to GitHub. Files are read before each use, because a mounted Secret can
+/// be rotated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Credential {
-    /// Without one: 60 requests an hour for the address.
+    /// GitHub allows 60 anonymous requests per hour for each IP address.
     Anonymous,
-    /// A token in a file.
     TokenFile(PathBuf),
-    /// A GitHub App.
     App(AppKey),
 }
 
 impl Credential {
-    /// Whether GitHub is asked without one.
     pub fn is_anonymous(&self) -> bool {
         *self == Self::Anonymous
     }
 }
 
-/// An App, one of its installations, and the file of its private key (PEM).
+/// A GitHub App, one of its installations, and the file with its private key (PEM).
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AppKey {
-    /// The App's id.
     pub app: u64,
-    /// The installation's id. Without one, a client speaks as the App itself, and a forge finds each
-    /// owner's installation.
+    /// Without an installation, a client authenticates as the App itself, and a `Forge` looks up
+    /// each owner's installation.
     pub installation: Option<u64>,
-    /// The file.
     pub key_file: PathBuf,
 }
 
-/// A credential as it was read, and what tells it from another one.
+/// A loaded credential, with a hash that shows when it changes.
 pub(crate) struct Loaded {
     pub(crate) secret: Secret,
     pub(crate) fingerprint: [u8; 32],
@@ -59,7 +54,7 @@ pub(crate) enum Secret {
 }
 
 impl Credential {
-    /// Reads it. What cannot be read is an error, never "no credential".
+    /// Reads the credential. An unreadable file is an error, never a reason to go on anonymously.
     pub(crate) async fn load(&self) -> Result<Loaded, ForgeError> {
         match self {
             Self::Anonymous => Ok(Loaded { secret: Secret::None, fingerprint: [0; 32] }),

@@ -11,9 +11,8 @@ use serde_json::Value;
 
 use super::{Client, Forge};
 
-/// Why a call has no result.
 enum Failure {
-    /// The repository has another name.
+    /// The repository was renamed.
     Moved,
     Other(Box<Answer>),
 }
@@ -25,8 +24,8 @@ impl From<Answer> for Failure {
 }
 
 impl Forge {
-    /// Takes the next step of a request, and says how it goes. `may_deploy` is asked about the new name
-    /// of a repository that was renamed.
+    /// Takes the next step of a request and reports its state. If the repository was renamed,
+    /// `may_deploy` must allow its new name.
     pub async fn deploy(
         &self,
         deployment: &Deployment,
@@ -47,7 +46,8 @@ impl Forge {
         self.deploy_to(&renamed, request, refusal).await.unwrap_or_else(unfollowed)
     }
 
-    /// `None` if the repository has another name. With a `refusal`, no deployment is created.
+    /// Returns `None` if the repository was renamed. If `refusal` is set, it is returned instead of
+    /// creating a deployment.
     async fn deploy_to(
         &self,
         deployment: &Deployment,
@@ -96,7 +96,7 @@ impl Client {
         let id = if let Some(id) = request.id.as_ref().and_then(|id| id.parse().ok()) {
             id
         } else {
-            // The list comes first, because the answer to an earlier POST may have been lost.
+            // List first, because the response to an earlier POST may have been lost.
             let reference = deployment.body["ref"].as_str().unwrap_or_default();
             let reference = utf8_percent_encode(reference, NON_ALPHANUMERIC).to_string();
             let listed = read(format!("{path}?ref={reference}&per_page=100")).await?;
@@ -111,7 +111,7 @@ impl Client {
         };
         match read(format!("{path}/{id}/statuses?per_page=100")).await {
             Ok(statuses) => Ok(deployment.answer(id, &statuses)),
-            // The list may lag behind, so the id must not be lost.
+            // Keep the id, because the list may not show the new deployment yet.
             Err(Failure::Other(answer)) => Ok(Answer { id: Some(id.to_string()), ..*answer }),
             Err(Failure::Moved) => Err(Failure::Moved),
         }

@@ -1,8 +1,8 @@
-//! Entity tags, each with the value it stands for.
+//! Caches responses with their ETags.
 //!
-//! A tag and its value live and die together, so a 304 always has a value to answer with. The key has
-//! the credential in it: GitHub's tags belong to the token, and what one credential may read is not
-//! for another.
+//! An ETag and its value are stored and evicted together, so there is always a value for a 304. The
+//! key includes the credential, because GitHub's ETags depend on the token and one credential's
+//! responses must not be served to another.
 
 use std::{any::Any, collections::HashMap, sync::Arc, time::Duration};
 
@@ -12,29 +12,29 @@ use jiff::Timestamp;
 use super::Page;
 use crate::clock::after;
 
-/// For how long a date is relied on. It cannot tell that an older release became the latest one.
+/// How long `Last-Modified` is trusted. It cannot show that an older release became the latest one.
 const DATE_HOLDS: Duration = Duration::from_hours(2);
 
-/// What makes a request conditional.
+/// The validators of a cached response, for conditional requests.
 #[derive(Clone)]
 pub(crate) struct Validator {
     etag: HeaderValue,
-    /// `Last-Modified` of a release, and until when it is used. The entity tag of a release changes
-    /// with every download of an asset, and each change costs a request of the rate limit.
+    /// A release's `Last-Modified`, and until when it is used. It is preferred because a release's
+    /// ETag changes with every asset download, and each change costs a request of the rate limit.
     modified: Option<(HeaderValue, Timestamp)>,
 }
 
 impl Validator {
     pub(crate) fn of(path: &str, headers: &HeaderMap, now: Timestamp) -> Option<Self> {
         let modified = headers.get(header::LAST_MODIFIED).filter(|modified| {
-            // More may change within the second of the answer.
+            // A release that changed in the same second as the response may change again unnoticed.
             path.contains("/releases/") && headers.get(header::DATE) != Some(modified)
         });
         let modified = modified.map(|date| (date.clone(), after(now, DATE_HOLDS)));
         Some(Self { etag: headers.get(header::ETAG)?.clone(), modified })
     }
 
-    /// Only one header: GitHub ignores the date if it gets both.
+    /// Returns only one header, because GitHub ignores the date if it gets both.
     pub(crate) fn header(&self, now: Timestamp) -> (HeaderName, HeaderValue) {
         match &self.modified {
             Some((date, until)) if now < *until => (header::IF_MODIFIED_SINCE, date.clone()),
@@ -42,7 +42,7 @@ impl Validator {
         }
     }
 
-    /// Whether a 304 is about another release than the one that is remembered.
+    /// Whether a 304 refers to a different release than the cached one.
     pub(crate) fn is_contradicted(&self, headers: &HeaderMap) -> bool {
         self.modified
             .as_ref()
@@ -51,7 +51,7 @@ impl Validator {
     }
 }
 
-/// What was read the last time.
+/// A cached response.
 #[derive(Clone)]
 pub(crate) struct Entry {
     pub(crate) validator: Validator,
@@ -61,14 +61,14 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// The page, if it is of this type.
+    /// Returns the page, if it holds a `T`.
     pub(crate) fn page<T: Send + Sync + 'static>(&self) -> Option<Page<T>> {
         let value = self.value.clone().downcast().ok()?;
         Some(Page { value, more: self.more })
     }
 }
 
-/// At most so many entries; the one that was used longest ago goes first.
+/// An LRU cache of responses, by credential and path.
 pub(crate) struct Etags {
     entries: HashMap<(u64, String), Entry>,
     limit: usize,
@@ -80,7 +80,6 @@ impl Etags {
         Self { entries: HashMap::new(), limit: limit.max(1), uses: 0 }
     }
 
-    /// What was read with this credential from this path.
     pub(crate) fn get(&mut self, credential: u64, path: &str) -> Option<Entry> {
         self.uses += 1;
         let entry = self.entries.get_mut(&(credential, path.to_owned()))?;
@@ -92,7 +91,6 @@ impl Etags {
         self.entries.retain(|(_, path), _| !path.starts_with(prefix));
     }
 
-    /// Keeps what was read.
     pub(crate) fn put<T: Send + Sync + 'static>(
         &mut self,
         credential: u64,
@@ -111,12 +109,11 @@ impl Etags {
         }
     }
 
-    /// Forgets what is no longer true of a path.
     pub(crate) fn forget(&mut self, credential: u64, path: &str) {
         self.entries.remove(&(credential, path.to_owned()));
     }
 
-    /// Forgets everything that another credential read.
+    /// Drops the entries of all other credentials.
     pub(crate) fn keep_only(&mut self, credential: u64) {
         self.entries.retain(|(owner, _), _| *owner == credential);
     }

@@ -11,7 +11,7 @@ use serde::Deserialize;
 use super::{Answer, AppKey, Client, Credential, Settings, Unknown};
 use crate::clock::between;
 
-/// For how long the list is used. Reading it again is free while it has not changed.
+/// How long the list is cached. Reading an unchanged list costs no rate limit.
 const FRESH: Duration = Duration::from_mins(1);
 const PAGES: u32 = 10;
 
@@ -24,20 +24,22 @@ struct Installation {
 
 #[derive(Debug, Clone, Deserialize)]
 struct Account {
-    /// An enterprise has none.
+    /// An enterprise account has no login.
     login: Option<String>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Installations {
-    /// When the list was last asked for. Locked meanwhile, so that callers share one request.
+    /// When the list was last requested. The lock is held during the request, so that callers share
+    /// it.
     listed: tokio::sync::Mutex<Option<Timestamp>>,
-    /// The oldest first.
+    /// Oldest first.
     known: Mutex<Vec<(Installation, Arc<Client>)>>,
 }
 
 impl Installations {
-    /// The client of an owner's installation. Without one, any other can still read public repositories.
+    /// Returns the client of the owner's installation. If there is none, it returns any active one,
+    /// which can still read public repositories.
     pub(super) fn of(&self, owner: &str) -> Option<Arc<Client>> {
         let known = self.known();
         let accounts = || {
@@ -54,7 +56,7 @@ impl Installations {
         self.known().iter().map(|(_, client)| client.clone()).collect()
     }
 
-    /// Reads the list if it is old or empty. After a failure the last one stays.
+    /// Reloads the list if it is stale or empty. After a failure, the previous list stays.
     pub(super) async fn refresh(&self, app: &Client, key: &AppKey) -> Result<(), Unknown> {
         let mut listed = self.listed.lock().await;
         let now = app.now();

@@ -1,12 +1,13 @@
-//! GitHub: which releases a repository has, and which repository it is.
+//! Reads a GitHub repository's releases and identity.
 //!
-//! * [`Client`] sends one request with one credential: bounded, conditional, within the
-//!   credential's [`Budget`], never twice. It answers with an [`Answer`].
-//! * [`Forge`] reads what is known of one repository: its identity, its latest release, its listed
-//!   pages; a rename is followed by the numeric id.
-//! * [`Poller`] reads each repository once for all of its followers, when [`next_poll`] says.
+//! - [`Client`] sends one conditional request with one credential, within its [`Budget`], and
+//!   returns an [`Answer`]. It never retries.
+//! - [`Forge`] reads one repository: its identity, its latest release and its list of releases. It
+//!   follows a rename by the numeric id.
+//! - [`Poller`] polls each repository once for all its followers, at the time that [`next_poll`]
+//!   computes.
 //!
-//! Whatever could not be read is an [`Unknown`] with the reason; only what GitHub said is a value.
+//! Anything that could not be read is an [`Unknown`] with the reason, never an empty value.
 
 mod answer;
 mod budget;

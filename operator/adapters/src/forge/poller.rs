@@ -1,4 +1,4 @@
-//! One reading of each repository, for all who follow it.
+//! Polls each repository once for all the targets that follow it.
 
 use std::{
     collections::BTreeMap,
@@ -16,20 +16,19 @@ use super::{
 };
 use crate::clock::{after, between};
 
-/// The longest sleep: a clock that is set ahead is noticed within it.
+/// The maximum sleep, so that a forward jump of the clock is noticed.
 const NAP: Duration = Duration::from_mins(1);
 
-/// The least time between two polls of a repository that hints ask for.
+/// The minimum interval between two polls of a repository that hints trigger.
 const HINTS: Duration = Duration::from_secs(5);
 
-/// How a [`Poller`] works.
 #[derive(Debug, Clone, Copy)]
 pub struct PollerSettings {
-    /// The shortest interval between two readings of a repository.
+    /// The minimum interval between two polls of a repository.
     pub interval: Duration,
-    /// How many repositories are read at a time.
+    /// How many repositories are polled concurrently.
     pub at_once: usize,
-    /// Makes the random part of the intervals this process's own.
+    /// Seeds the jitter, so that processes do not poll in step.
     pub seed: u64,
 }
 
@@ -39,22 +38,20 @@ impl Default for PollerSettings {
     }
 }
 
-/// The last reading of a repository.
+/// The result of a repository's last poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct View {
-    /// What it says.
     pub reading: Reading,
-    /// When the next one is due.
+    /// When the next poll is due.
     pub next: Timestamp,
-    /// Whether little was left of the credential's rate limit then.
+    /// Whether the credential's rate limit was nearly exhausted at the time.
     pub is_low: bool,
 }
 
-/// Called with each repository whose reading says something else than the one before, and its
-/// followers.
+/// Called with a repository and its followers when a poll's result differs from the previous one.
 type OnChange = Box<dyn Fn(&RepoSlug, &[String]) + Send + Sync>;
 
-/// Reads repositories for their followers. It works while [`Poller::run`] does.
+/// Polls repositories for their followers while [`Poller::run`] is running.
 pub struct Poller {
     forge: Forge,
     settings: PollerSettings,
@@ -70,27 +67,26 @@ struct State {
     totals: Totals,
 }
 
-/// Sums of all requests since the start, for metrics.
+/// Counters since the start, for metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Totals {
-    /// Readings.
     pub readings: u64,
-    /// Requests that were answered.
+    /// Requests that were sent.
     pub requests: u64,
-    /// Of these with 304.
+    /// Requests that got a 304.
     pub not_modified: u64,
-    /// When a repository was last read without trouble.
+    /// When a repository was last read without an error.
     pub last_success: Option<Timestamp>,
 }
 
 #[derive(Default)]
 struct Entry {
     wants: Wants,
-    /// None while it is being read.
+    /// `None` while a poll is in flight.
     due: Option<Timestamp>,
-    /// More is wanted than the reading under way will say.
+    /// The followers want more than the poll in flight will return, so another must follow it.
     again: bool,
-    /// When the poll for the last hint is, or was, due.
+    /// When the poll for the last hint is or was due.
     hinted: Option<Timestamp>,
     failures: u32,
     readings: u64,
@@ -98,7 +94,7 @@ struct Entry {
 }
 
 impl Poller {
-    /// A poller that nobody uses yet. `on_change` must return at once.
+    /// `on_change` must not block.
     pub fn new(
         forge: Forge,
         settings: PollerSettings,
@@ -113,12 +109,12 @@ impl Poller {
         }
     }
 
-    /// What it reads with.
     pub fn forge(&self) -> &Forge {
         &self.forge
     }
 
-    /// Somebody follows this now, and nothing else. What nobody has read yet is read at once.
+    /// Sets what `follower` follows, replacing its previous repository. Anything that has not been
+    /// read yet is polled at once.
     pub fn follow(&self, follower: &str, followed: ForgeAsk) {
         let now = self.forge.client().now();
         let mut state = self.state();
@@ -131,7 +127,6 @@ impl Poller {
         self.wake.notify_one();
     }
 
-    /// Somebody follows nothing any more.
     pub fn unfollow(&self, follower: &str) {
         let now = self.forge.client().now();
         let mut state = self.state();
@@ -141,7 +136,7 @@ impl Poller {
         self.leave(gone);
     }
 
-    /// Polls a repository now, if anybody follows it. Hints that come too soon share one later poll.
+    /// Polls a repository now, if it has followers. Hints in quick succession share one later poll.
     pub fn hint(&self, repo: &RepoSlug) {
         self.forge.expire(repo);
         let now = self.forge.client().now();
@@ -160,17 +155,16 @@ impl Poller {
         }
     }
 
-    /// The last reading of a repository, if there is one.
+    /// Returns the result of a repository's last poll, if there was one.
     pub fn view(&self, repo: &RepoSlug) -> Option<Arc<View>> {
         self.state().repositories.get(repo)?.view.clone()
     }
 
-    /// How many requests there were.
     pub fn totals(&self) -> Totals {
         self.state().totals
     }
 
-    /// Reads until `stop` ends. Readings under way are dropped then.
+    /// Polls until `stop` completes. Polls in flight are then cancelled.
     pub async fn run(&self, stop: impl Future<Output = ()>) {
         let mut stop = std::pin::pin!(stop);
         let mut running = FuturesUnordered::new();
@@ -183,7 +177,7 @@ impl Poller {
                     (repo, wants, reading)
                 });
             }
-            // A full house wakes when a reading ends.
+            // With all slots busy, only a finished poll needs to wake the loop.
             let nap = if running.len() < self.settings.at_once.max(1) { next } else { None };
             tokio::select! {
                 () = &mut stop => return,
@@ -195,7 +189,7 @@ impl Poller {
         }
     }
 
-    /// Ends when somebody follows something, or the time has come.
+    /// Waits for a new follower or a hint, or until `time`.
     async fn woken(&self, time: Option<Timestamp>) {
         let now = self.forge.client().now();
         let wait = time.map_or(NAP, |time| between(now, time).min(NAP));
@@ -206,7 +200,7 @@ impl Poller {
         let now = self.forge.client().now();
         let client = self.forge.client();
         let budget = self.forge.budget(repo);
-        // Those that back off need little, which matters only without a token.
+        // Repositories in back-off send few requests, so count them only for the anonymous limit.
         let counts = |entry: &&Entry| entry.failures == 0 || client.is_anonymous();
         let pace = |state: &State| Pace {
             interval: self.settings.interval,
@@ -221,7 +215,7 @@ impl Poller {
         state.totals.add(&reading);
         let pace = pace(&state);
         let Some(entry) = state.repositories.get_mut(repo) else {
-            // Nobody follows it any more, and this reading has remembered it again.
+            // The last follower left during the poll, which put the repository back into the cache.
             drop(state);
             self.forge.forget(repo);
             return;
@@ -230,7 +224,8 @@ impl Poller {
         let outcome = entry.outcome(&reading);
         let seed = seed(self.settings.seed, repo, entry.readings);
         let next = next_poll(now, outcome, &pace, seed);
-        // Also under a rate limit: the client then sends nothing, and the follower learns why.
+        // Poll again even under a rate limit: the client sends nothing, and the follower learns
+        // why.
         let next = if std::mem::take(&mut entry.again) { now } else { next };
         let next = entry.hinted.filter(|due| *due > reading.at).map_or(next, |due| due.min(next));
         entry.due = Some(next);
@@ -264,7 +259,8 @@ impl State {
         followers.map(|(follower, _)| follower.clone()).collect()
     }
 
-    /// Makes the entry of a repository what its followers want. Returns one that has none any more.
+    /// Updates a repository's entry to what its followers want. Returns the repository if it has no
+    /// followers left.
     fn settle(&mut self, repo: Option<RepoSlug>, now: Timestamp) -> Option<RepoSlug> {
         let repo = repo?;
         let followers = self.followers.values().filter(|followed| followed.repo == repo);
@@ -287,8 +283,8 @@ impl State {
         entry.wants = wants;
         if more {
             match &mut entry.due {
-                // What GitHub asked for holds for the additional request as well; the client sees to
-                // that, and says so in the reading.
+                // This cannot exceed a rate limit: the client enforces it, and reports it in the
+                // result.
                 Some(due) => *due = now,
                 None => entry.again = true,
             }
@@ -296,10 +292,10 @@ impl State {
         None
     }
 
-    /// Takes up to `free` repositories that are due; also says when the next one is.
+    /// Takes up to `free` repositories that are due, and returns when the next one is due.
     fn take(&mut self, now: Timestamp, free: usize) -> (Vec<(RepoSlug, Wants)>, Option<Timestamp>) {
         for entry in self.repositories.values_mut() {
-            // After the clock was set back, the next poll would be as far away.
+            // If the clock went back, the next poll would be delayed by as much.
             if entry.view.as_ref().is_some_and(|view| between(now, view.reading.at) > NAP) {
                 (entry.due, entry.hinted) = (entry.due.map(|_| now), None);
             }
@@ -337,7 +333,7 @@ impl Totals {
 impl Entry {
     fn outcome(&mut self, reading: &Reading) -> Outcome {
         match reading.problem() {
-            // After 401 the client itself sends nothing for a while, and a new token counts at once.
+            // After a 401 the client backs off by itself, and a new token should be tried at once.
             None | Some(Unknown::Denied { status: 401 }) => {
                 self.failures = 0;
                 Outcome::Read

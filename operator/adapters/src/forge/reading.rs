@@ -1,4 +1,4 @@
-//! What is known of a repository after it was read.
+//! The result of reading a repository.
 
 use std::collections::BTreeMap;
 
@@ -9,11 +9,11 @@ use serde::{Deserialize, Deserializer, de};
 use super::ForgeError;
 use crate::object::Object;
 
-/// A release as GitHub sends it; its notes and assets are not kept.
+/// A release from GitHub's API, without its notes and assets.
 #[derive(Debug)]
 pub struct ReleaseBody(pub GithubRelease);
 
-/// Longer texts are no tag that git accepts.
+/// Git accepts no longer tag.
 const LONGEST_TAG: usize = 1_024;
 
 impl<'de> Deserialize<'de> for ReleaseBody {
@@ -55,7 +55,7 @@ impl<'de> Deserialize<'de> for ReleaseBody {
     }
 }
 
-/// An item of `/repos/…/tags`. It names the commit, also for an annotated tag.
+/// An item of `/repos/…/tags`. It names the commit even for an annotated tag.
 #[derive(Debug, Deserialize)]
 pub(crate) struct TagBody {
     pub(crate) name: String,
@@ -67,20 +67,19 @@ pub(crate) struct CommitBody {
     pub(crate) sha: String,
 }
 
-/// Which repository answers to a name.
+/// The repository that a name currently refers to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// The numeric id, which survives a rename. Another repository under the same name has another.
+    /// The numeric id. It survives a rename, and differs for a new repository with the same name.
     pub id: u64,
-    /// `owner/name` as GitHub has it now.
+    /// The current `owner/name`.
     pub full_name: String,
-    /// Whether it is private.
     pub private: bool,
-    /// Whether the name that was asked for is an old one that is redirected here, or is gone.
+    /// Whether the requested name is an old one, which redirects here or no longer exists.
     pub moved: bool,
 }
 
-/// What `/repos/…` and `/repositories/…` answer.
+/// The response of `/repos/…` and `/repositories/…`.
 #[derive(Debug, Deserialize)]
 pub(crate) struct RepositoryBody {
     pub(crate) id: u64,
@@ -88,27 +87,20 @@ pub(crate) struct RepositoryBody {
     pub(crate) private: bool,
 }
 
-/// Why something is not known. None of these says that it is not there.
+/// Why something could not be read. No variant means that it does not exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Unknown {
-    /// The repository is missing or private: GitHub tells these in the same words, and so does
-    /// Belay.
+    /// The repository is missing or private. GitHub does not distinguish the two, so Belay cannot.
     Hidden,
-    /// GitHub asks not to be called before then.
-    Throttled {
-        /// From when on it may be called again.
-        until: Timestamp,
-    },
-    /// GitHub refuses the credential or its permissions.
-    Denied {
-        /// The status.
-        status: u16,
-    },
-    /// GitHub fails, cannot be reached, or says what makes no sense.
+    /// GitHub asked for no more requests before `until`.
+    Throttled { until: Timestamp },
+    /// GitHub rejected the credential, or it lacks a permission.
+    Denied { status: u16 },
+    /// GitHub failed, is unreachable, or sent a malformed response.
     Failed {
-        /// In words for people, without the text of the answer.
+        /// A message for users. It never quotes the response.
         why: String,
-        /// For metrics.
+        /// A label for metrics.
         category: &'static str,
     },
 }
@@ -123,40 +115,38 @@ impl From<&ForgeError> for Unknown {
     }
 }
 
-/// What is known of a repository, each part by itself.
+/// The result of reading a repository. Each part can fail separately, and the optional ones are
+/// `None` unless they were requested.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reading {
-    /// When.
     pub at: Timestamp,
-    /// Which repository it is. The other parts are of this one.
+    /// The repository that the other parts belong to.
     pub identity: Result<Identity, Unknown>,
-    /// GitHub's latest release, `None` where the repository has none; only if it was wanted.
+    /// GitHub's latest release, or `Ok(None)` if the repository has none.
     pub latest: Option<Result<Option<GithubRelease>, Unknown>>,
-    /// The listed pages; only if they were wanted.
+    /// The list of releases, up to the page limit.
     pub list: Option<Result<GithubReleases, Unknown>>,
-    /// The first page; only if it was wanted.
+    /// The first page of releases.
     pub recent: Option<Result<Vec<GithubRelease>, Unknown>>,
     /// The first page if the latest release is a backport, else empty; only if it was wanted.
     pub backport: Option<Result<Vec<GithubRelease>, Unknown>>,
-    /// The commits of the releases in this reading, by tag; only if they were wanted.
+    /// The commits of the releases that were read, by tag.
     pub commits: Option<Result<BTreeMap<String, String>, Unknown>>,
-    /// Each tag that was wanted, with its release or `None`.
+    /// The release of each requested tag, or `None` if it has none.
     pub tags: BTreeMap<String, Result<Option<GithubRelease>, Unknown>>,
-    /// Requests that were answered, and how many of these with 304.
     pub requests: Requests,
 }
 
-/// How GitHub answered, for metrics.
+/// Request counts, for metrics.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Requests {
-    /// All.
     pub all: u32,
-    /// 304.
+    /// Requests that got a 304.
     pub not_modified: u32,
 }
 
 impl Reading {
-    /// A reading of which nothing is known, for one reason.
+    /// Returns a result in which every requested part failed for the same reason.
     pub(crate) fn unknown(at: Timestamp, wants: &Wants, why: &Unknown) -> Self {
         Self {
             at,
@@ -171,7 +161,7 @@ impl Reading {
         }
     }
 
-    /// The first reason for which a part is not known.
+    /// Returns the first reason why a part is unknown.
     pub fn problem(&self) -> Option<&Unknown> {
         let latest = self.latest.iter().filter_map(|it| it.as_ref().err());
         let list = self.list.iter().filter_map(|it| it.as_ref().err());
@@ -182,7 +172,7 @@ impl Reading {
         self.identity.as_ref().err().into_iter().chain(parts).next()
     }
 
-    /// Whether it says the same, at another time.
+    /// Compares two results, ignoring the time and the request counts.
     pub fn says_the_same(&self, other: &Self) -> bool {
         let Self { at: _, identity, latest, list, recent, backport, commits, tags, requests: _ } =
             self;

@@ -1,8 +1,8 @@
-//! Reads a repository: content first, then which repository it is.
+//! Reads a repository's content first, and its identity second.
 //!
-//! In that order a name that changes hands in between yields the content of the former repository
-//! under the id of the new one, which nobody follows; the other way round it would be the content of a
-//! stranger under the id that is trusted.
+//! The order matters if the name changes owner in between. The old repository's content then gets
+//! the new one's id, which no target trusts. In the reverse order, a stranger's content would get
+//! the trusted id.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
@@ -23,19 +23,19 @@ use super::{
 };
 use crate::{clock::between, object::Object};
 
-/// Releases a page: the first, and what a page that is too large or too slow is asked for instead.
+/// Page sizes: the default, then the fallbacks for a page that is too large or too slow.
 const PER_PAGE: [u32; 3] = [100, 30, 10];
-/// Pages that are read at most.
+/// The maximum number of pages in a list.
 const PAGES: u32 = 10;
-/// A name is looked up again at least so often, although nothing changed.
+/// A name is looked up at least this often, even if nothing changed.
 const RECHECK: Duration = Duration::from_hours(1);
-/// A repository may be read by name, then by the id it moved to, then by the name that somebody
-/// else took meanwhile.
+/// A read can go by name, then by the id after a rename, then by name again if someone has taken
+/// it.
 const ATTEMPTS: u32 = 3;
-/// What stands for itself in a path.
+/// The characters to escape in a path segment.
 const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-/// Reads repositories with one credential, and remembers where they went.
+/// Reads repositories with one credential, and remembers renames.
 #[derive(Debug)]
 pub struct Forge {
     client: Arc<Client>,
@@ -43,17 +43,18 @@ pub struct Forge {
     places: Mutex<HashMap<RepoSlug, Place>>,
 }
 
-/// What is remembered of a name.
+/// The cached state of one repository name.
 #[derive(Debug, Clone, Default)]
 struct Place {
-    /// The repository has another name now and is read by its id.
+    /// Set if the repository was renamed and is read by its id.
     by_id: Option<u64>,
     identity: Option<Identity>,
-    /// When the identity was looked up; none while content was read that it does not cover.
+    /// When the identity was looked up. It is `None` if content was read since then.
     verified: Option<Timestamp>,
-    /// Index into [`PER_PAGE`], and since when it is used.
+    /// An index into [`PER_PAGE`], and since when it has been in use.
     size: Option<(usize, Timestamp)>,
-    /// What answered 404 last time. Each 404 counts against the rate limit, so these are asked for less.
+    /// This and the next two fields record what returned 404 last time. Each 404 counts against the
+    /// rate limit, so these are requested less often.
     is_hidden: bool,
     has_no_releases: bool,
     missing_tags: BTreeSet<String>,
@@ -62,26 +63,27 @@ struct Place {
     no_backport: Option<String>,
 }
 
-/// The first page of releases, as it was read last.
+/// The cached first page of releases.
 #[derive(Debug)]
 struct Recent {
     items: Vec<GithubRelease>,
-    /// The latest release at that time.
+    /// The latest release when the page was read.
     latest: Option<Part<GithubRelease>>,
     /// When GitHub sent the page again although no release had changed.
     repeated: Option<Timestamp>,
 }
 
 impl Place {
-    /// Whether nothing has changed since a recent look at the identity.
+    /// Whether the identity was checked recently and nothing has changed since.
     fn is_verified(&self, now: Timestamp) -> bool {
         self.verified.is_some_and(|at| between(at, now) < RECHECK)
     }
 
-    /// The content of an answer, unless the repository has moved.
+    /// Extracts the content of a response, or asks for a retry if the repository was renamed.
     fn take<T>(&mut self, answer: Answer<T>) -> Result<Part<super::Page<T>>, Again> {
         if matches!(answer, Answer::Found { fresh: true, .. } | Answer::Missing) {
-            // Until the name was looked up, also if that fails now and the next content is a 304.
+            // Stays unset until the name is looked up, even if that fails and the next read is a
+            // 304.
             self.verified = None;
         }
         Ok(match answer {
@@ -97,11 +99,10 @@ impl Place {
     }
 }
 
-/// The attempt must be made again, with what the place says now.
+/// The cached state has changed, so the read must start over.
 struct Again;
 
 impl Forge {
-    /// A forge that has read nothing yet.
     pub fn new(client: Client) -> Self {
         Self {
             client: Arc::new(client),
@@ -110,12 +111,11 @@ impl Forge {
         }
     }
 
-    /// What it asks with.
     pub fn client(&self) -> &Client {
         &self.client
     }
 
-    /// The client for an owner's repositories.
+    /// Returns the client for an owner's repositories.
     pub(super) async fn client_of(&self, owner: &str) -> Result<Arc<Client>, Unknown> {
         let Credential::App(key @ AppKey { installation: None, .. }) =
             &self.client.settings.credential
@@ -131,14 +131,15 @@ impl Forge {
         self.installations.of(repo.owner()).as_ref().unwrap_or(&self.client).budget()
     }
 
-    /// The rate limit of which least is left.
+    /// Returns the quota with the fewest remaining requests.
     pub fn lowest_quota(&self, now: Timestamp) -> Option<Quota> {
         let clients = self.installations.clients();
         let quotas = clients.iter().chain([&self.client]).filter_map(|one| one.budget().quota(now));
         quotas.min_by_key(|quota| quota.remaining)
     }
 
-    /// Reads what is wanted of a repository. What could not be read is in the answer, as such.
+    /// Reads the requested parts of a repository. Failures are reported in the result, part by
+    /// part.
     pub async fn read(&self, repo: &RepoSlug, wants: &Wants) -> Reading {
         let client = match self.client_of(repo.owner()).await {
             Ok(client) => client,
@@ -156,12 +157,12 @@ impl Forge {
         Reading { requests: attempt.requests, ..Reading::unknown(self.client.now(), wants, &why) }
     }
 
-    /// Forgets what is remembered of a name that nobody follows any more.
+    /// Drops the cached state of a name that has no followers left.
     pub fn forget(&self, repo: &RepoSlug) {
         self.places().remove(repo);
     }
 
-    /// Makes the next reading list the recent releases, if it wants them.
+    /// Drops the cached first page, so that the next read fetches it.
     pub(super) fn expire(&self, repo: &RepoSlug) {
         if let Some(place) = self.places().get_mut(repo) {
             place.recent = None;
@@ -178,7 +179,7 @@ struct Attempt<'a> {
     requests: Requests,
 }
 
-/// A part of a reading: a value, `None` for 404, or why it is not known.
+/// One part of a result: a value, `None` for 404, or the reason why it is unknown.
 type Part<T> = Result<Option<T>, Unknown>;
 
 impl Attempt<'_> {
@@ -245,7 +246,7 @@ impl Attempt<'_> {
         place.is_hidden = identity == Err(Unknown::Hidden);
         let settle = |part: Part<GithubRelease>| match (part, &identity) {
             (_, Err(Unknown::Hidden)) => Err(Unknown::Hidden),
-            // 404 means "none" only where the repository itself can be read.
+            // A 404 means "no such release" only if the repository itself is readable.
             (Ok(None), Err(why)) => Err(why.clone()),
             (part, _) => part,
         };
@@ -262,7 +263,8 @@ impl Attempt<'_> {
         })
     }
 
-    /// After a 404 the list tells "no releases" from "no permission", and is free to poll while it is empty.
+    /// Reads the latest release. After a 404, the list distinguishes "no releases" from "no
+    /// permission". Polling the list costs no rate limit while it stays empty.
     async fn latest(
         &mut self,
         base: &str,
@@ -296,8 +298,9 @@ impl Attempt<'_> {
         Ok(part.map(|page| page.map(|page| page.value.0.clone())))
     }
 
-    /// The first page of releases. Its entity tag changes with every download of an asset, so polling
-    /// it can cost a request each time. Such a page is read once an hour, and when the latest changes.
+    /// Reads the first page of releases. Its ETag changes with every asset download, so every poll
+    /// can cost a request. A page that behaves like that is read only once an hour, and when the
+    /// latest release changes.
     async fn recent(
         &mut self,
         base: &str,
@@ -345,7 +348,8 @@ impl Attempt<'_> {
         Ok(Ok(Some(Vec::new())))
     }
 
-    /// The commits of the `wanted` tags. A release names only the branch that its tag was made from.
+    /// Reads the commits of the `wanted` tags. A release names only the branch that its tag was
+    /// made from.
     async fn commits(
         &mut self,
         base: &str,
@@ -379,8 +383,8 @@ impl Attempt<'_> {
         place: &mut Place,
         pages: u32,
     ) -> Result<Part<GithubReleases>, Again> {
-        // A smaller size is remembered only if it helps: in an outage every size fails. It is tried again
-        // later, because short pages show fewer releases.
+        // Remember a smaller page size only if it helps, because in an outage every size fails. Go
+        // back to the default after a while, because smaller pages cover fewer releases.
         let now = self.client.now();
         place.size.take_if(|(_, since)| between(*since, now) >= RECHECK);
         let (mut size, since) = place.size.unwrap_or((0, now));
@@ -413,7 +417,7 @@ impl Attempt<'_> {
         }
     }
 
-    /// Which repository it is: from memory while nothing changed, else by its name.
+    /// Returns the cached identity if nothing has changed, and otherwise looks the name up.
     async fn identity(
         &mut self,
         repo: &RepoSlug,
@@ -427,7 +431,8 @@ impl Attempt<'_> {
         let found = match by_name {
             Answer::Found { page, .. } => {
                 if place.by_id.is_some_and(|id| id != page.value.0.id) {
-                    // Somebody else has the name now. What was read by the id is not theirs.
+                    // Someone else has the name now, so the content that was read by id is not
+                    // theirs.
                     *place = Place { size: place.size, ..Place::default() };
                     return Err(Again);
                 }
@@ -451,7 +456,7 @@ impl Attempt<'_> {
         };
         let before = place.identity.replace(identity.clone());
         if before.is_some_and(|before| before.id != identity.id) {
-            // The content may be the former repository's.
+            // The content may belong to the previous repository.
             (place.recent, place.no_backport) = (None, None);
             return Err(Again);
         }
@@ -484,7 +489,7 @@ impl Attempt<'_> {
     }
 }
 
-/// A repository that can be read has its lists, even if they are empty.
+/// A readable repository always has its lists, even if empty, so a 404 means a missing permission.
 fn listed<T>(part: Part<T>, identity: &Result<Identity, Unknown>) -> Result<T, Unknown> {
     match (part, identity) {
         (_, Err(Unknown::Hidden)) => Err(Unknown::Hidden),

@@ -1,4 +1,4 @@
-//! When a repository is read again.
+//! Computes when to poll a repository next.
 
 use std::time::Duration;
 
@@ -8,54 +8,50 @@ use sha2::{Digest as _, Sha256};
 use super::Quota;
 use crate::clock::{after, between};
 
-/// Without a credential an address has 60 requests an hour: one a minute, and some to spare.
+/// The interval between anonymous requests. GitHub allows 60 an hour, and this leaves some spare.
 const ANONYMOUS: Duration = Duration::from_secs(75);
-/// With one, requests are spread so far even where the budget has no bottom: GitHub's secondary
-/// limit is 900 a minute.
+/// The interval between authenticated requests, whatever the quota. GitHub's secondary limit is 900
+/// a minute.
 const SPACING: Duration = Duration::from_millis(100);
-/// The longest interval after failures.
+/// The maximum back-off after failures.
 const CEILING: Duration = Duration::from_mins(10);
 
-/// How the last reading went.
+/// The outcome of the last poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Outcome {
-    /// Everything that was wanted is known.
+    /// Everything was read.
     Read,
-    /// So many readings in a row failed, this one included.
+    /// The poll failed.
     Failed {
-        /// From 1.
+        /// Consecutive failures, including this one.
         in_a_row: u32,
     },
-    /// GitHub asks not to be called before then.
-    Throttled {
-        /// From when on it may be called again.
-        until: Timestamp,
-    },
+    /// GitHub asked for no more requests before `until`.
+    Throttled { until: Timestamp },
 }
 
-/// What the time of the next reading depends on.
+/// The inputs of the polling interval.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pace {
-    /// The shortest interval.
+    /// The configured minimum interval.
     pub interval: Duration,
-    /// Whether GitHub is asked without a credential.
     pub anonymous: bool,
-    /// Repositories that are read with this credential.
+    /// How many repositories share this credential.
     pub repositories: u32,
-    /// Requests that the last reading took.
+    /// How many requests the last poll took.
     pub requests: u32,
-    /// What is left of the budget.
+    /// The remaining rate limit.
     pub quota: Option<Quota>,
 }
 
-/// When a repository is to be read again.
+/// Returns when to poll a repository next.
 ///
-/// The interval is 60 s unless set otherwise; without a credential 75 s for each request of a round, where
-/// that is longer; longer while less than a tenth of the budget is left, so that it lasts until the
-/// window ends; doubled for each failure in a row, up to ten minutes. It is shortened at random by up
-/// to a tenth, so that readings spread; a time that GitHub asked for is never shortened.
+/// The configured interval is stretched so that a round over all repositories fits the rate limit,
+/// which without a credential means 75 s per request. With less than a tenth of the quota left, it
+/// is stretched to last until the window ends. It doubles with each consecutive failure, up to ten
+/// minutes. Jitter shortens it by up to a tenth, but never shortens a delay that GitHub asked for.
 ///
-/// `seed` should differ between repositories and between readings.
+/// `seed` should differ between repositories and between polls.
 pub fn next_poll(now: Timestamp, outcome: Outcome, pace: &Pace, seed: u64) -> Timestamp {
     let repositories = pace.repositories.max(1);
     let requests = repositories.saturating_mul(pace.requests.max(1));
@@ -74,7 +70,7 @@ pub fn next_poll(now: Timestamp, outcome: Outcome, pace: &Pace, seed: u64) -> Ti
     }
     match outcome {
         Outcome::Throttled { until } => {
-            // Not all at the same moment, and none of them early.
+            // Add jitter after the deadline, so that polls neither bunch up nor come early.
             let spread = scaled(interval, part(seed));
             after(until.max(now), spread.min(CEILING))
         }
@@ -85,13 +81,13 @@ pub fn next_poll(now: Timestamp, outcome: Outcome, pace: &Pace, seed: u64) -> Ti
     }
 }
 
-/// A number below 2^16 that follows from the seed.
+/// Derives a pseudo-random number from the seed.
 fn part(seed: u64) -> u16 {
     let [first, second, ..]: [u8; 32] = Sha256::digest(seed.to_le_bytes()).into();
     u16::from_le_bytes([first, second])
 }
 
-/// So many parts of 2^16 of a duration.
+/// Returns `duration * part / 2^16`.
 fn scaled(duration: Duration, part: u16) -> Duration {
     let nanos = duration.as_nanos().saturating_mul(u128::from(part)) >> 16;
     Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))

@@ -1,6 +1,7 @@
-//! octocrab with one credential, built by hand from its public layers.
+//! Builds an octocrab client for one credential from octocrab's public layers.
 //!
-//! Its own builder sends two `User-Agent`s; its retries, redirects, cache and TLS are not compiled.
+//! Its default builder sends two `User-Agent` headers. Its features for retries, redirects, caching
+//! and TLS are not enabled.
 
 use std::sync::Arc;
 
@@ -18,20 +19,20 @@ use super::{
     wire::{Signer, Wire},
 };
 
-/// A credential in use.
+/// An octocrab client for one version of the credential.
 pub(crate) struct Session {
     crab: Octocrab,
-    /// What tells it from the credential that was there before.
+    /// Shows whether the credential has changed.
     pub(crate) fingerprint: [u8; 32],
-    /// Counts credentials; part of the key of entity tags.
+    /// Goes up with each new credential. It is part of the ETag cache's key.
     pub(crate) serial: u64,
-    /// Held while a token is fetched, so that callers who need one at a time fetch one; `None` where
-    /// none is ever fetched.
+    /// Held while an installation token is fetched, so that concurrent callers share one request.
+    /// It is `None` for credentials that need no such token.
     minting: Option<Mutex<()>>,
 }
 
 impl Session {
-    /// Must run inside a tokio runtime.
+    /// Must be called inside a Tokio runtime.
     pub(crate) fn new(
         settings: &Settings,
         base: &http::Uri,
@@ -72,7 +73,7 @@ impl Session {
         Ok(Self { crab, fingerprint, serial, minting })
     }
 
-    /// The client, with a token that is good for half a minute at least.
+    /// Returns the client, with a token that is valid for at least another 30 seconds.
     pub(crate) async fn ready(&self) -> Result<&Octocrab, octocrab::Error> {
         if let Some(minting) = &self.minting {
             let _one = minting.lock().await;

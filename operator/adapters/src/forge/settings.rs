@@ -1,33 +1,30 @@
-//! How GitHub is asked.
+//! Settings of the GitHub client.
 
 use std::{fmt, time::Duration};
 
 use super::Credential;
 use crate::clock::Clock;
 
-/// How GitHub is asked.
 #[derive(Clone)]
 pub struct Settings {
-    /// The base of the API: `https://api.github.com`, or `https://HOST/api/v3`.
+    /// The API's base URL: `https://api.github.com` or `https://HOST/api/v3`.
     pub base: reqwest::Url,
-    /// The credential.
     pub credential: Credential,
-    /// The time that one request has, to the last byte of its answer.
+    /// The timeout of one request, including the response body.
     pub within: Duration,
-    /// The most bytes of an answer that are read.
+    /// The size limit of a response, in bytes.
     pub limit: usize,
-    /// How many requests may be under way at a time. GitHub asks for few.
+    /// The maximum number of concurrent requests. GitHub asks clients to keep it low.
     pub at_once: usize,
-    /// How many answers are remembered by their entity tag.
+    /// The capacity of the ETag cache.
     pub remembered: usize,
-    /// What the requests go through, see [`crate::egress`].
+    /// The HTTP client, from [`crate::egress`].
     pub http: reqwest::Client,
-    /// The time.
     pub clock: Clock,
 }
 
 impl Settings {
-    /// The defaults, for a server and a credential.
+    /// The default settings, for this server and credential.
     pub fn new(base: reqwest::Url, credential: Credential, http: reqwest::Client) -> Self {
         Self {
             base,

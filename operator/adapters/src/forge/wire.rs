@@ -1,7 +1,7 @@
-//! The innermost service: one request over the wire, bounded in time and size.
+//! The innermost tower service. It sends one request, with a timeout and a size limit.
 //!
-//! octocrab sends requests of its own, for installation tokens, and reads those answers without a
-//! bound. Here every one of them passes.
+//! octocrab sends requests of its own for installation tokens, and reads their responses without a
+//! limit. At this layer, the limits cover those too.
 
 use std::{
     pin::Pin,
@@ -25,7 +25,8 @@ use crate::{
     object::Object,
 };
 
-/// Signs requests as the App. octocrab signs by the node's clock, and GitHub refuses that if it is a minute ahead.
+/// Signs requests as the App. octocrab would use the node's clock, and GitHub rejects the JWT if
+/// that is a minute fast.
 pub(crate) struct Signer {
     pub(crate) app: u64,
     pub(crate) key: EncodingKey,
@@ -33,7 +34,8 @@ pub(crate) struct Signer {
 }
 
 impl Signer {
-    /// Dated a minute back, as GitHub advises, and within its limit of ten minutes.
+    /// Creates a JWT that is backdated by a minute, as GitHub advises, and expires within its
+    /// ten-minute limit.
     fn bearer(&self) -> Result<HeaderValue, BoxError> {
         let now = self.clock.now().as_second();
         let claims = json!({ "iss": self.app, "iat": now - 60, "exp": now + 540 });
@@ -44,7 +46,6 @@ impl Signer {
     }
 }
 
-/// Why there is no answer.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum WireError {
     #[error("send the request")]
@@ -53,7 +54,7 @@ pub(crate) enum WireError {
     Deadline,
     #[error("read an answer that is too large")]
     TooLarge,
-    /// The token that the request needs is refused.
+    /// GitHub refused to issue the installation token that the request needs.
     #[error("fetch an installation token")]
     Token { status: StatusCode, headers: HeaderMap, says_limit: bool },
 }
@@ -111,7 +112,7 @@ impl Service<Request<OctoBody>> for Wire {
     }
 }
 
-/// Whether a refusal speaks of a rate limit. GitHub's documentation tells to look at the message.
+/// Whether an error body mentions a rate limit. GitHub's documentation says to check the message.
 pub(crate) fn says_limit(body: &[u8]) -> bool {
     #[derive(serde::Deserialize)]
     struct Message {
@@ -121,7 +122,7 @@ pub(crate) fn says_limit(body: &[u8]) -> bool {
         .is_ok_and(|Object(it)| it.message.to_ascii_lowercase().contains("rate limit"))
 }
 
-/// The cause itself: octocrab prints a backtrace with its own errors.
+/// Unwraps the cause, because octocrab's own errors print a backtrace.
 fn transport(error: octocrab::Error) -> WireError {
     WireError::Transport(match error {
         octocrab::Error::Reqwest { source, .. } => Box::new(source.without_url()),

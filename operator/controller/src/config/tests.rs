@@ -1,4 +1,4 @@
-//! What options mean together.
+//! Tests of combinations of options.
 
 use rstest::rstest;
 
@@ -52,7 +52,7 @@ fn the_scope_is_the_cluster_or_the_own_namespace(
     assert_eq!(config(words).unwrap().scope.namespace(), expected);
 }
 
-/// Only a credential that several namespaces share shows them what they may not see.
+/// Only a credential that several namespaces share can show one of them too much.
 #[rstest]
 #[case("", true)]
 #[case("--github-token-file /token", false)]
