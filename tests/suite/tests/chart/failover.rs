@@ -52,24 +52,28 @@ async fn the_standby_finishes_what_a_killed_leader_began() -> Result<()> {
     Ok(())
 }
 
-#[tokio::test]
-async fn a_leader_that_was_frozen_for_a_minute_ends_without_a_write() -> Result<()> {
-    let company = Company::start().await?;
-    let first = interrupt(&company, Signal::STOP).await?;
-    let (frozen, minute) = (Instant::now(), Duration::from_mins(1));
-    wait::until("a minute to pass", 2 * minute, || async {
-        (frozen.elapsed() >= minute).then_some(()).ok_or("less")
-    })
-    .await?;
-    let objects = || kubectl(&company.shop, &["get", "deployments,belay", "-o", "yaml"]);
-    let before = objects().await?;
-    send(&company, &first, Signal::CONT)?;
-    wait::until("it to end", wait::SOON, || async {
-        company.node.process_id(&first).map_or(Ok(()), Err)
-    })
-    .await?;
-    let log = company.log(&first)?;
-    ensure!(log.contains("has taken the Lease"), "{log}");
-    assert_eq!(objects().await?, before, "{log}");
-    Ok(())
+mod exhaustive {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_leader_that_was_frozen_for_a_minute_ends_without_a_write() -> Result<()> {
+        let company = Company::start().await?;
+        let first = interrupt(&company, Signal::STOP).await?;
+        let (frozen, minute) = (Instant::now(), Duration::from_mins(1));
+        wait::until("a minute to pass", 2 * minute, || async {
+            (frozen.elapsed() >= minute).then_some(()).ok_or("less")
+        })
+        .await?;
+        let objects = || kubectl(&company.shop, &["get", "deployments,belay", "-o", "yaml"]);
+        let before = objects().await?;
+        send(&company, &first, Signal::CONT)?;
+        wait::until("it to end", wait::SOON, || async {
+            company.node.process_id(&first).map_or(Ok(()), Err)
+        })
+        .await?;
+        let log = company.log(&first)?;
+        ensure!(log.contains("has taken the Lease"), "{log}");
+        assert_eq!(objects().await?, before, "{log}");
+        Ok(())
+    }
 }

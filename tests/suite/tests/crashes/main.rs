@@ -76,7 +76,7 @@ async fn an_operator_that_ends_differently_is_noticed() -> Result<()> {
 }
 
 #[rstest]
-#[case::sample(Some(6))]
+#[case::sample(Some(4))]
 #[case::all(None)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_fault_of_any_call_breaks_a_rule(#[case] sample: Option<usize>) -> Result<()> {

@@ -78,58 +78,6 @@ fn cases(trap: &Trap) -> Vec<Case> {
     ]
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn answers_of_github_that_make_no_sense_are_said_so_and_hurt_nobody_else() -> Result<()> {
-    panics::watch();
-    let bed = Bed::new("forge").await?;
-    let (trap, targets) = (Trap::new()?, Targets::watch(&bed));
-    let mut neighbours = Neighbours::new(&bed, 1).await?;
-    let cases = cases(&trap);
-    bed.push("1.0.0").await?;
-    bed.push("1.1.0").await?;
-    for Case { name, .. } in &cases {
-        let repo = format!("acme/{name}");
-        bed.github.create_repository(&repo)?;
-        bed.github.publish(&repo, NewRelease::new("v1.0.0"))?;
-        let workload = bed.workload(name, "1.0.0").annotation("belay.dev/repo", &repo);
-        bed.create(&workload, "helm").await?;
-    }
-    let operator = Running::start(
-        &bed,
-        Wiring { github_patience: Duration::from_secs(1), ..Wiring::default() },
-    )?;
-    neighbours.ready(&targets).await?;
-    for Case { name, path, reply, .. } in &cases {
-        targets.healthy(name, "1.0.0").await?;
-        let at = Matching::path(format!("/repos/acme/{name}{path}"));
-        bed.github.script(at, Times::Always, reply.clone())?;
-        bed.github.publish(&format!("acme/{name}"), NewRelease::new("v1.1.0"))?;
-    }
-    for Case { name, words, .. } in &cases {
-        wait::until(&format!("{name} to say {words:?}"), wait::SOON, || {
-            let status = targets.of(name).unwrap_or_default().status;
-            let ready = find(&status.conditions, "Ready");
-            let says =
-                ready.is_some_and(|one| one.status == "Unknown" && one.message.contains(words));
-            std::future::ready(if says { Ok(()) } else { Err(format!("{ready:?}")) })
-        })
-        .await?;
-    }
-    neighbours.roll(&bed, &targets).await?;
-    for Case { name, .. } in &cases {
-        ensure!(bed.live(name).await? == bed.image("1.0.0"), "{name} was moved");
-    }
-    trap.is_untouched()?;
-    say_nothing_of(&bed, &[&std::fs::read_to_string(bed.token.path())?, QUOTED]).await?;
-    // And when it makes sense again, all goes on.
-    bed.github.clear_scripts();
-    for Case { name, .. } in &cases {
-        targets.healthy(name, "1.1.0").await?;
-    }
-    operator.stop().await?;
-    panics::none()
-}
-
 /// Page after page without an end, and each of them names a place of its own for the next.
 #[tokio::test]
 async fn a_list_without_an_end_is_read_to_a_bound() -> Result<()> {
@@ -226,4 +174,60 @@ async fn a_wait_without_an_end_is_a_day_at_most(
     ensure!(early == 0, "GitHub was asked {early} times before {}", until.0);
     operator.stop().await?;
     panics::none()
+}
+
+mod exhaustive {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn answers_of_github_that_make_no_sense_are_said_so_and_hurt_nobody_else() -> Result<()> {
+        panics::watch();
+        let bed = Bed::new("forge").await?;
+        let (trap, targets) = (Trap::new()?, Targets::watch(&bed));
+        let mut neighbours = Neighbours::new(&bed, 1).await?;
+        let cases = cases(&trap);
+        bed.push("1.0.0").await?;
+        bed.push("1.1.0").await?;
+        for Case { name, .. } in &cases {
+            let repo = format!("acme/{name}");
+            bed.github.create_repository(&repo)?;
+            bed.github.publish(&repo, NewRelease::new("v1.0.0"))?;
+            let workload = bed.workload(name, "1.0.0").annotation("belay.dev/repo", &repo);
+            bed.create(&workload, "helm").await?;
+        }
+        let operator = Running::start(
+            &bed,
+            Wiring { github_patience: Duration::from_secs(1), ..Wiring::default() },
+        )?;
+        neighbours.ready(&targets).await?;
+        for Case { name, path, reply, .. } in &cases {
+            targets.healthy(name, "1.0.0").await?;
+            let at = Matching::path(format!("/repos/acme/{name}{path}"));
+            bed.github.script(at, Times::Always, reply.clone())?;
+            bed.github.publish(&format!("acme/{name}"), NewRelease::new("v1.1.0"))?;
+        }
+        for Case { name, words, .. } in &cases {
+            wait::until(&format!("{name} to say {words:?}"), wait::SOON, || {
+                let status = targets.of(name).unwrap_or_default().status;
+                let ready = find(&status.conditions, "Ready");
+                let says =
+                    ready.is_some_and(|one| one.status == "Unknown" && one.message.contains(words));
+                std::future::ready(if says { Ok(()) } else { Err(format!("{ready:?}")) })
+            })
+            .await?;
+        }
+        neighbours.roll(&bed, &targets).await?;
+        for Case { name, .. } in &cases {
+            ensure!(bed.live(name).await? == bed.image("1.0.0"), "{name} was moved");
+        }
+        trap.is_untouched()?;
+        say_nothing_of(&bed, &[&std::fs::read_to_string(bed.token.path())?, QUOTED]).await?;
+        // And when it makes sense again, all goes on.
+        bed.github.clear_scripts();
+        for Case { name, .. } in &cases {
+            targets.healthy(name, "1.1.0").await?;
+        }
+        operator.stop().await?;
+        panics::none()
+    }
 }

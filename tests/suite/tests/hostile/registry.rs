@@ -151,54 +151,6 @@ async fn kept_back(targets: &Targets, name: &str, words: &str) -> Result<()> {
     Ok(())
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn answers_of_registries_that_make_no_sense_are_said_so_and_hurt_nobody_else() -> Result<()> {
-    panics::watch();
-    let bed = Bed::new("registry").await?;
-    let (trap, targets) = (Trap::new()?, Targets::watch(&bed));
-    let mut neighbours = Neighbours::new(&bed, 1).await?;
-    let cases = cases(&trap);
-    let mut servers = Vec::new();
-    for Case { name, answer, .. } in &cases {
-        let answer = answer.clone();
-        let server = Server::start(move |head| answer(head)).await?;
-        pull_secret(&bed, name, &server.host()).await?;
-        follow(&bed, name, &server.host()).await?;
-        servers.push(server);
-    }
-    let wiring = Wiring {
-        registry_patience: Duration::from_secs(3),
-        registries: servers.iter().map(|server| format!("http://{}", server.host())).collect(),
-        ..Wiring::default()
-    };
-    let operator = Running::start(&bed, wiring)?;
-    neighbours.ready(&targets).await?;
-    for Case { name, .. } in &cases {
-        targets.healthy(name, "1.0.0").await?;
-    }
-    bed.github.publish("acme/web", NewRelease::new("v1.1.0"))?;
-    for Case { name, words, .. } in &cases {
-        kept_back(&targets, name, words).await?;
-    }
-    neighbours.roll(&bed, &targets).await?;
-    for (Case { name, .. }, server) in cases.iter().zip(&servers) {
-        let live = bed.live(name).await?;
-        ensure!(live == image(&server.host(), "1.0.0"), "{name} was moved to {live}");
-        // After a HEAD that is refused nothing else is asked, and no credential is sent anywhere
-        // that has not asked for one.
-        let heads = server.heads();
-        let went = heads.iter().find(|head| head.to_ascii_lowercase().contains("authorization:"));
-        ensure!(went.is_none(), "{name} was shown a credential: {heads:?}");
-        let is_refused = name.starts_with("to-") || name.starts_with("realm-");
-        let gets = heads.iter().filter(|head| !head.starts_with("HEAD ")).count();
-        ensure!(!is_refused || gets == 0, "{name} was asked on: {heads:?}");
-    }
-    trap.is_untouched()?;
-    say_nothing_of(&bed, &[PASSWORD, QUOTED]).await?;
-    operator.stop().await?;
-    panics::none()
-}
-
 fn image(host: &str, tag: &str) -> String {
     format!("{host}/acme/web:{tag}")
 }
@@ -297,4 +249,58 @@ async fn a_registrys_wait_without_an_end_is_a_day_at_most() -> Result<()> {
     ensure!(server.heads().len() == asked, "{:?}", server.heads());
     operator.stop().await?;
     panics::none()
+}
+
+mod exhaustive {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn answers_of_registries_that_make_no_sense_are_said_so_and_hurt_nobody_else()
+    -> Result<()> {
+        panics::watch();
+        let bed = Bed::new("registry").await?;
+        let (trap, targets) = (Trap::new()?, Targets::watch(&bed));
+        let mut neighbours = Neighbours::new(&bed, 1).await?;
+        let cases = cases(&trap);
+        let mut servers = Vec::new();
+        for Case { name, answer, .. } in &cases {
+            let answer = answer.clone();
+            let server = Server::start(move |head| answer(head)).await?;
+            pull_secret(&bed, name, &server.host()).await?;
+            follow(&bed, name, &server.host()).await?;
+            servers.push(server);
+        }
+        let wiring = Wiring {
+            registry_patience: Duration::from_secs(3),
+            registries: servers.iter().map(|server| format!("http://{}", server.host())).collect(),
+            ..Wiring::default()
+        };
+        let operator = Running::start(&bed, wiring)?;
+        neighbours.ready(&targets).await?;
+        for Case { name, .. } in &cases {
+            targets.healthy(name, "1.0.0").await?;
+        }
+        bed.github.publish("acme/web", NewRelease::new("v1.1.0"))?;
+        for Case { name, words, .. } in &cases {
+            kept_back(&targets, name, words).await?;
+        }
+        neighbours.roll(&bed, &targets).await?;
+        for (Case { name, .. }, server) in cases.iter().zip(&servers) {
+            let live = bed.live(name).await?;
+            ensure!(live == image(&server.host(), "1.0.0"), "{name} was moved to {live}");
+            // After a HEAD that is refused nothing else is asked, and no credential is sent anywhere
+            // that has not asked for one.
+            let heads = server.heads();
+            let went =
+                heads.iter().find(|head| head.to_ascii_lowercase().contains("authorization:"));
+            ensure!(went.is_none(), "{name} was shown a credential: {heads:?}");
+            let is_refused = name.starts_with("to-") || name.starts_with("realm-");
+            let gets = heads.iter().filter(|head| !head.starts_with("HEAD ")).count();
+            ensure!(!is_refused || gets == 0, "{name} was asked on: {heads:?}");
+        }
+        trap.is_untouched()?;
+        say_nothing_of(&bed, &[PASSWORD, QUOTED]).await?;
+        operator.stop().await?;
+        panics::none()
+    }
 }

@@ -228,59 +228,6 @@ fn deploys_all(bed: &Bed, github: &str) -> Result<Wiring> {
     Ok(Wiring { allow, github: Some(github.to_owned()), ..Wiring::default() })
 }
 
-#[tokio::test]
-async fn argo_cd_deploys_once_whichever_answer_is_bad() -> Result<()> {
-    let bed = Bed::new("argocd-faults").await?;
-    let server = Scripted::start(&bed)?;
-    let relay = Relay::start(&server.url).await?;
-    let operator = Running::start(&bed, drivers(&bed, &relay.url)?)?;
-    under_every_fault(&relay, 1, async |target| {
-        roll_back(&bed, target, "acme/web", Driver::Argocd, 600).await?;
-        succeeds_at_once(&bed, target).await?;
-        ensure!(server.of(target, |one| one.read) == "synced");
-        Ok(())
-    })
-    .await?;
-    assert_eq!(writes(&relay, "calm"), [Method::PATCH, Method::POST]);
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn github_deploys_once_whichever_answer_is_bad() -> Result<()> {
-    let bed = Bed::new("github-faults").await?;
-    let repos: Vec<_> =
-        (0..60).map(|number| format!("acme/t{number}")).chain(["acme/calm".to_owned()]).collect();
-    for repo in &repos {
-        bed.github.create_repository(repo)?;
-        bed.github.publish(repo, NewRelease::new("v1"))?;
-    }
-    std::fs::write(&bed.token, bed.github.create_token("deploys", &Rights::write(repos.clone()))?)?;
-    let relay = Relay::start(bed.github.base_url()).await?;
-    let operator = Running::start(&bed, deploys_all(&bed, &relay.url)?)?;
-    under_every_fault(&relay, 2, async |target| {
-        let repo = format!("acme/{target}");
-        roll_back(&bed, target, &repo, Driver::Github, 600).await?;
-        let id =
-            wait_for_rollback(&bed, target, "a deployment", |status| status.deployment_id.clone())
-                .await?;
-        // While another target's 429 holds the client back, a poll makes no call.
-        bed.wait("the first poll", || async {
-            relay
-                .calls(target)
-                .iter()
-                .find(|call| call.path.ends_with("/statuses"))
-                .map(drop)
-                .context("none")
-        })
-        .await?;
-        bed.github.report_deployment(&repo, id.parse()?, DeploymentState::Success)?;
-        succeeds_at_once(&bed, target).await
-    })
-    .await?;
-    assert_eq!(writes(&relay, "calm"), [Method::POST]);
-    operator.stop().await
-}
-
 #[rstest]
 #[case::window(|one: &mut Application| one.windows = "window closed", "a sync window forbids")]
 #[case::window_after_the_patch(|one: &mut Application| one.sync = "sync in a window", "blocked by sync window")]
@@ -484,4 +431,67 @@ async fn each_rollback_and_release_counts_once_although_answers_are_lost() -> Re
     })
     .await?;
     operator.stop().await
+}
+
+mod exhaustive {
+    use super::*;
+
+    #[tokio::test]
+    async fn argo_cd_deploys_once_whichever_answer_is_bad() -> Result<()> {
+        let bed = Bed::new("argocd-faults").await?;
+        let server = Scripted::start(&bed)?;
+        let relay = Relay::start(&server.url).await?;
+        let operator = Running::start(&bed, drivers(&bed, &relay.url)?)?;
+        under_every_fault(&relay, 1, async |target| {
+            roll_back(&bed, target, "acme/web", Driver::Argocd, 600).await?;
+            succeeds_at_once(&bed, target).await?;
+            ensure!(server.of(target, |one| one.read) == "synced");
+            Ok(())
+        })
+        .await?;
+        assert_eq!(writes(&relay, "calm"), [Method::PATCH, Method::POST]);
+        operator.stop().await
+    }
+
+    #[tokio::test]
+    async fn github_deploys_once_whichever_answer_is_bad() -> Result<()> {
+        let bed = Bed::new("github-faults").await?;
+        let repos: Vec<_> = (0..60)
+            .map(|number| format!("acme/t{number}"))
+            .chain(["acme/calm".to_owned()])
+            .collect();
+        for repo in &repos {
+            bed.github.create_repository(repo)?;
+            bed.github.publish(repo, NewRelease::new("v1"))?;
+        }
+        std::fs::write(
+            &bed.token,
+            bed.github.create_token("deploys", &Rights::write(repos.clone()))?,
+        )?;
+        let relay = Relay::start(bed.github.base_url()).await?;
+        let operator = Running::start(&bed, deploys_all(&bed, &relay.url)?)?;
+        under_every_fault(&relay, 2, async |target| {
+            let repo = format!("acme/{target}");
+            roll_back(&bed, target, &repo, Driver::Github, 600).await?;
+            let id = wait_for_rollback(&bed, target, "a deployment", |status| {
+                status.deployment_id.clone()
+            })
+            .await?;
+            // While another target's 429 holds the client back, a poll makes no call.
+            bed.wait("the first poll", || async {
+                relay
+                    .calls(target)
+                    .iter()
+                    .find(|call| call.path.ends_with("/statuses"))
+                    .map(drop)
+                    .context("none")
+            })
+            .await?;
+            bed.github.report_deployment(&repo, id.parse()?, DeploymentState::Success)?;
+            succeeds_at_once(&bed, target).await
+        })
+        .await?;
+        assert_eq!(writes(&relay, "calm"), [Method::POST]);
+        operator.stop().await
+    }
 }

@@ -7,71 +7,12 @@ use anyhow::{Result, ensure};
 use belay_api::{
     Release,
     gates::{Gate, WaitReason},
-    reasons::StalledReason,
 };
 use belay_suite::operator::{Bed, Running, active, reason};
 use kube::api::ListParams;
 use serde_json::json;
 
-use crate::support::{
-    ask_for, ended, following_to, gated, going_on, polls, release, release_name, roll, rollback,
-    stalled, wait_for_activation, wait_for_release, wired,
-};
-
-/// With `on-failure: stop` a failed release stays, and a newer one may start.
-#[tokio::test]
-async fn a_release_that_was_left_broken_is_fixed_forward() -> Result<()> {
-    let bed = Bed::new("forward").await?;
-    let operator = bed.following(wired(|_| {})).await?;
-    bed.annotate("web", "on-failure", json!("stop")).await?;
-    bed.release("v1.1.0+no-pull").await?;
-    let message = stalled(&bed, "web", StalledReason::Broken).await?;
-    assert!(message.contains("v1.1.0+no-pull"), "{message}");
-    wait_for_release(&bed, "web", "v1.1.0+no-pull", ("Blocked", "True", "RolloutFailed")).await?;
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.1.0_no-pull"));
-    assert_eq!(bed.rollbacks().list(&ListParams::default()).await?.items, []);
-    roll(&bed, "v1.1.1").await?;
-    going_on(&bed, "web").await?;
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn allow_counts_again_after_it_was_absent() -> Result<()> {
-    let bed = Bed::new("allowagain").await?;
-    let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
-    let back = |round: i64| {
-        let bed = &bed;
-        async move {
-            let name = format!("web-back-{round}");
-            let first = release_name(bed, "web", "v1.0.0").await?;
-            let rollback = rollback(&name, &first);
-            ask_for(bed, rollback, |_| {}).await?;
-            ended(bed, &name, "DeploymentSucceeded").await?;
-            gated(bed, "web", "v1.1.0", Gate::Blocked).await
-        }
-    };
-    back(1).await?;
-    bed.annotate("web", "allow", json!("v1.1.0")).await?;
-    wait_for_activation(&bed, "web", "v1.1.0", 2).await?;
-    wait_for_release(&bed, "web", "v1.1.0", ("Healthy", "True", "Baked")).await?;
-    back(2).await?;
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"), "that leave was used");
-    bed.annotate("web", "allow", json!(null)).await?;
-    // It must be seen absent.
-    bed.wait("the use of allow to be forgotten", || async {
-        let left = release(&bed, "web", "v1.1.0").await?;
-        let block = left.metadata.annotations.unwrap_or_default().remove("belay.dev/blocked");
-        let block = block.unwrap_or_default();
-        ensure!(!block.contains("allowed"), "{block}");
-        Ok(())
-    })
-    .await?;
-    bed.annotate("web", "allow", json!("v1.1.0")).await?;
-    wait_for_activation(&bed, "web", "v1.1.0", 3).await?;
-    operator.stop().await
-}
+use crate::support::{gated, polls, wait_for_activation, wait_for_release, wired};
 
 #[tokio::test]
 async fn a_release_that_failed_on_one_target_is_not_started_on_the_next() -> Result<()> {

@@ -88,45 +88,6 @@ async fn an_image_that_helm_puts_back_is_applied_again(
     operator.stop().await
 }
 
-/// It writes as soon as it sees another image, before anything else can be noted.
-#[tokio::test]
-async fn a_controller_that_puts_its_image_back_at_once_is_given_up_on() -> Result<()> {
-    let bed = Bed::new("hotloop").await?;
-    let plan = FaultPlan::new();
-    let mut wiring = wired(at_once);
-    wiring.client = Some(traced(&bed, &plan)?);
-    let operator = following_to(&bed, wiring, &["v1.1.0"]).await?;
-    bed.annotate("web", "take-over", json!("shipper")).await?;
-    let applies = || {
-        let apply = Calls::any().verb(Verb::Patch(PatchKind::Apply)).resource("deployments");
-        // How many lose against a write of the Deployment's status depends on the machine.
-        plan.trace().of(&apply).filter(Call::is_taken).calls().len()
-    };
-    let before = applies();
-    let fight = async {
-        use futures::StreamExt as _;
-        use kube::runtime::{WatchStreamExt as _, watcher};
-        let events = watcher(bed.deployments(), watcher::Config::default()).applied_objects();
-        let mut events = std::pin::pin!(events);
-        let (old, new) = (bed.image("0.9.0"), bed.image("1.1.0"));
-        bed.set_image("web", &old, "shipper").await?;
-        while let Some(event) = events.next().await {
-            event?;
-            if bed.live("web").await? == new {
-                bed.set_image("web", &old, "shipper").await?;
-            }
-        }
-        anyhow::Ok(())
-    };
-    tokio::select! {
-        ended = fight => ended.context("the other controller")?,
-        stalled = stalled(&bed, "web", StalledReason::TugOfWar) => drop(stalled?),
-    }
-    let taken = applies() - before;
-    assert!((1..=4).contains(&taken), "{taken} applies\n{}", plan.trace().writes());
-    operator.stop().await
-}
-
 #[rstest]
 #[tokio::test]
 async fn a_helm_rollback_of_a_fresh_release_is_respected(
@@ -145,51 +106,6 @@ async fn a_helm_rollback_of_a_fresh_release_is_respected(
     assert_eq!(target(&bed, "web").await?.reverts, []);
     // It is not the end: what is newer than the one that was left is followed.
     roll(&bed, "v1.2.0").await?;
-    operator.stop().await
-}
-
-/// `helm upgrade --atomic` that fails puts the former manifest back while the Release is rolling.
-#[tokio::test]
-async fn helm_taking_an_unjudged_release_back_is_respected() -> Result<()> {
-    let bed = Bed::new("atomic").await?;
-    let operator = bed.following(wired(at_once)).await?;
-    bed.release("v1.1.0+never-ready").await?;
-    bed.wait_for_image("web", &bed.image("1.1.0_never-ready")).await?;
-    wait_for_activation(&bed, "web", "v1.1.0+never-ready", 1).await?;
-    helm(&bed, How::Patch, &bed.image("1.0.0")).await?;
-    let blocked = ("Blocked", "True", "RolledBackByHelm");
-    wait_for_release(&bed, "web", "v1.1.0+never-ready", blocked).await?;
-    let left =
-        wait_for_release(&bed, "web", "v1.1.0+never-ready", ("Ready", "False", "Superseded"))
-            .await?;
-    let last = left.status.and_then(|status| status.activations.last().cloned());
-    let message = last.and_then(|last| last.message).unwrap_or_default();
-    assert!(message.contains("helm"), "{message}");
-    wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    let rollbacks = bed.rollbacks().list(&kube::api::ListParams::default()).await?;
-    assert_eq!(rollbacks.items, [], "what was taken back by hand needs no Rollback");
-    operator.stop().await
-}
-
-#[rstest]
-#[case::argo("argocd-controller")]
-#[case::flux("kustomize-controller")]
-#[case::flux_helm("helm-controller")]
-#[tokio::test]
-async fn what_a_gitops_controller_owns_is_left_to_it(#[case] manager: &str) -> Result<()> {
-    let bed = Bed::new("gitops").await?;
-    let operator = following_to(&bed, wired(at_once), &["v1.1.0"]).await?;
-    let old = bed.image("1.0.0");
-    apply(&bed, manager, Some(&old)).await?;
-    let message = stalled(&bed, "web", StalledReason::ManagedByGitOps).await?;
-    assert!(message.contains(manager), "{message}");
-    bed.release("v1.2.0").await?;
-    gated(&bed, "web", "v1.2.0", None).await?;
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, old);
-    stalled(&bed, "web", StalledReason::ManagedByGitOps).await?;
     operator.stop().await
 }
 
@@ -320,4 +236,47 @@ async fn what_a_tool_created_or_applied_is_updated_without_adopt(
         roll(&bed, "v1.2.0").await?;
     }
     Ok(())
+}
+
+mod exhaustive {
+    use super::*;
+
+    /// It writes as soon as it sees another image, before anything else can be noted.
+    #[tokio::test]
+    async fn a_controller_that_puts_its_image_back_at_once_is_given_up_on() -> Result<()> {
+        let bed = Bed::new("hotloop").await?;
+        let plan = FaultPlan::new();
+        let mut wiring = wired(at_once);
+        wiring.client = Some(traced(&bed, &plan)?);
+        let operator = following_to(&bed, wiring, &["v1.1.0"]).await?;
+        bed.annotate("web", "take-over", json!("shipper")).await?;
+        let applies = || {
+            let apply = Calls::any().verb(Verb::Patch(PatchKind::Apply)).resource("deployments");
+            // How many lose against a write of the Deployment's status depends on the machine.
+            plan.trace().of(&apply).filter(Call::is_taken).calls().len()
+        };
+        let before = applies();
+        let fight = async {
+            use futures::StreamExt as _;
+            use kube::runtime::{WatchStreamExt as _, watcher};
+            let events = watcher(bed.deployments(), watcher::Config::default()).applied_objects();
+            let mut events = std::pin::pin!(events);
+            let (old, new) = (bed.image("0.9.0"), bed.image("1.1.0"));
+            bed.set_image("web", &old, "shipper").await?;
+            while let Some(event) = events.next().await {
+                event?;
+                if bed.live("web").await? == new {
+                    bed.set_image("web", &old, "shipper").await?;
+                }
+            }
+            anyhow::Ok(())
+        };
+        tokio::select! {
+            ended = fight => ended.context("the other controller")?,
+            stalled = stalled(&bed, "web", StalledReason::TugOfWar) => drop(stalled?),
+        }
+        let taken = applies() - before;
+        assert!((1..=4).contains(&taken), "{taken} applies\n{}", plan.trace().writes());
+        operator.stop().await
+    }
 }

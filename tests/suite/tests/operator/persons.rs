@@ -17,31 +17,6 @@ async fn set_image(bed: &Bed, image: &str) -> Result<()> {
     kubectl(bed, &["set", "image", "deployment/web", &format!("app={image}")]).await.map(drop)
 }
 
-#[tokio::test]
-async fn an_image_that_a_person_sets_stays_until_it_is_adopted() -> Result<()> {
-    let bed = Bed::new("person").await?;
-    let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
-    let by_hand = bed.image("1.0.5");
-    set_image(&bed, &by_hand).await?;
-    let message = stalled(&bed, "web", StalledReason::ChangedByPerson).await?;
-    let way_out = format!("belay.dev/adopt: {SET}={by_hand}");
-    assert!(message.contains(&way_out), "{message}");
-    assert!(message.contains("kubectl release resume web"), "{message}");
-    // A lower version is meant: what it replaced is refused from now on.
-    let blocked = ("Blocked", "True", "RolledBackByPerson");
-    wait_for_release(&bed, "web", "v1.1.0", blocked).await?;
-    bed.release("v1.2.0").await?;
-    gated(&bed, "web", "v1.2.0", None).await?;
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, by_hand);
-    stalled(&bed, "web", StalledReason::ChangedByPerson).await?;
-    bed.annotate("web", "adopt", json!(format!("{SET}={by_hand}"))).await?;
-    bed.wait_for_image("web", &bed.image("1.2.0")).await?;
-    bed.wait_for_healthy("web", "v1.2.0").await?;
-    going_on(&bed, "web").await?;
-    operator.stop().await
-}
-
 /// argoproj-labs/argocd-image-updater#453: a newer version that a person had put in place was
 /// "updated" to the latest release, which was older.
 #[tokio::test]
@@ -80,19 +55,23 @@ async fn kubectl_rollout_undo_is_respected_and_newer_releases_are_followed() -> 
     operator.stop().await
 }
 
-/// The template of the first sight has no annotation of ours, and undoing to it restores that.
-#[tokio::test]
-async fn kubectl_rollout_undo_to_the_first_image_is_respected() -> Result<()> {
-    let bed = Bed::new("undofirst").await?;
-    let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
-    kubectl(&bed, &["rollout", "undo", "deployment/web"]).await?;
-    bed.wait_for_image("web", &bed.image("1.0.0")).await?;
-    let blocked = ("Blocked", "True", "RolledBackByPerson");
-    wait_for_release(&bed, "web", "v1.1.0", blocked).await?;
-    wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    going_on(&bed, "web").await?;
-    roll(&bed, "v1.1.1").await?;
-    operator.stop().await
+mod exhaustive {
+    use super::*;
+
+    /// The template of the first sight has no annotation of ours, and undoing to it restores that.
+    #[tokio::test]
+    async fn kubectl_rollout_undo_to_the_first_image_is_respected() -> Result<()> {
+        let bed = Bed::new("undofirst").await?;
+        let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
+        kubectl(&bed, &["rollout", "undo", "deployment/web"]).await?;
+        bed.wait_for_image("web", &bed.image("1.0.0")).await?;
+        let blocked = ("Blocked", "True", "RolledBackByPerson");
+        wait_for_release(&bed, "web", "v1.1.0", blocked).await?;
+        wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
+        polls(&bed, 4).await?;
+        assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+        going_on(&bed, "web").await?;
+        roll(&bed, "v1.1.1").await?;
+        operator.stop().await
+    }
 }

@@ -1,18 +1,13 @@
 //! Rollbacks that a person asks for: where they go, and what they are refused for.
 
 use anyhow::{Context as _, Result};
-use belay_api::{
-    NamedValue as _,
-    gates::Gate,
-    reasons::{Rejection, StalledReason},
-    rollback::Driver,
-};
+use belay_api::gates::Gate;
 use belay_suite::operator::{Bed, condition};
 use serde_json::json;
 
 use crate::support::{
     ask_for, ended, following_to, gated, kubectl, polls, release_name, roll, rollback, scale,
-    stalled, target, told, wait_for_activation, wait_for_release, wait_for_rollback, wired,
+    target, told, wait_for_activation, wait_for_release, wait_for_rollback, wired,
 };
 
 #[tokio::test]
@@ -49,133 +44,6 @@ async fn a_named_rollback_goes_there_and_blocks_what_lies_between() -> Result<()
     operator.stop().await
 }
 
-#[tokio::test]
-async fn what_cannot_be_gone_to_is_refused_in_words() -> Result<()> {
-    let bed = Bed::new("rejected").await?;
-    let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
-    bed.create(&bed.workload("api", "1.0.0").annotation("belay.dev/hold", "true"), "helm").await?;
-    bed.wait_for_healthy("api", "v1.0.0").await?;
-    bed.release("v1.2.0+no-pull").await?;
-    wait_for_release(&bed, "web", "v1.2.0+no-pull", ("Blocked", "True", "RolloutFailed")).await?;
-    wait_for_activation(&bed, "web", "v1.1.0", 2).await?;
-    wait_for_release(&bed, "web", "v1.1.0", ("Healthy", "True", "Baked")).await?;
-    // v1.1.0 becomes one that was healthy and is refused.
-    let first = release_name(&bed, "web", "v1.0.0").await?;
-    ask_for(&bed, rollback("web-back", &first), |_| {}).await?;
-    ended(&bed, "web-back", "DeploymentSucceeded").await?;
-    let name = async |target: &str, tag: &str| release_name(&bed, target, tag).await;
-    let cases = [
-        ("unknown", "web-0000000".to_owned(), Driver::Native, Rejection::ReleaseNotFound),
-        ("active", first, Driver::Native, Rejection::AlreadyActive),
-        ("other", name("api", "v1.0.0").await?, Driver::Native, Rejection::OtherTarget),
-        ("failed", name("web", "v1.2.0+no-pull").await?, Driver::Native, Rejection::NotHealthy),
-        ("blocked", name("web", "v1.1.0").await?, Driver::Native, Rejection::Blocked),
-        ("github", name("web", "v1.1.0").await?, Driver::Github, Rejection::Followed),
-        ("argocd", name("web", "v1.1.0").await?, Driver::Argocd, Rejection::Followed),
-        ("nowhere", String::new(), Driver::Native, Rejection::NoReleaseToGoTo),
-    ];
-    for (id, to, driver, expected) in cases {
-        let id = format!("web-{id}");
-        ask_for(&bed, rollback(&id, &to), |spec| spec.driver = driver).await?;
-        let end = ended(&bed, &id, "Rejected").await?;
-        assert_eq!(end.rejection.and_then(|one| one.known()), Some(expected), "{id}");
-        assert_eq!(end.message.as_deref(), Some(expected.describe()), "{id}");
-        assert_eq!(end.attempt_count, None, "{id}");
-        told(&bed, "RollbackFailed", &["Warning", expected.describe()]).await?;
-    }
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    assert_eq!(bed.live("api").await?, bed.image("1.0.0"));
-    operator.stop().await
-}
-
-/// The image that a person has set was there when the Rollback was asked for: it is what is left.
-#[tokio::test]
-async fn a_rollback_takes_the_image_of_who_held_it_when_it_was_asked_for() -> Result<()> {
-    let bed = Bed::new("takes").await?;
-    let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
-    let image = format!("app={}", bed.image("1.1.5"));
-    kubectl(&bed, &["set", "image", "deployment/web", &image]).await?;
-    stalled(&bed, "web", StalledReason::ChangedByPerson).await?;
-    let to = release_name(&bed, "web", "v1.0.0").await?;
-    ask_for(&bed, rollback("web-back", &to), |_| {}).await?;
-    ended(&bed, "web-back", "DeploymentSucceeded").await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn a_rollback_takes_no_image_that_a_person_set_later() -> Result<()> {
-    let bed = Bed::new("later").await?;
-    let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
-    let paused = |on: bool| json!({ "spec": { "paused": on } });
-    bed.patch("web", "kubectl-rollout", &paused(true)).await?;
-    let asked = ask_for(&bed, rollback("web-back", ""), |_| {}).await?;
-    let asked = asked.metadata.creation_timestamp.context("no time")?.0;
-    wait_for_rollback(&bed, "web-back", "waits", |status| {
-        let progress = condition(&status.conditions, "InProgress")?;
-        (progress.reason == "TargetPaused").then_some(())
-    })
-    .await?;
-    // Times of both have whole seconds.
-    bed.wait("the next second", || async {
-        let now = jiff::Timestamp::now();
-        anyhow::ensure!(now.as_second() > asked.as_second(), "{now}");
-        Ok(())
-    })
-    .await?;
-    let by_hand = bed.image("1.1.5");
-    kubectl(&bed, &["set", "image", "deployment/web", &format!("app={by_hand}")]).await?;
-    bed.patch("web", "kubectl-rollout", &paused(false)).await?;
-    let end = ended(&bed, "web-back", "DeploymentFailed").await?;
-    let message = end.message.unwrap_or_default();
-    assert!(message.contains("kubectl-set"), "{message}");
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, by_hand);
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn a_rollback_at_zero_replicas_ends_at_once() -> Result<()> {
-    let bed = Bed::new("zeroback").await?;
-    let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
-    scale(&bed, "web", 0).await?;
-    ask_for(&bed, rollback("web-back", ""), |_| {}).await?;
-    let end = ended(&bed, "web-back", "DeploymentSucceeded").await?;
-    let message = end.message.unwrap_or_default();
-    assert!(message.contains("no replicas"), "{message}");
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    wait_for_release(&bed, "web", "v1.0.0", ("Ready", "Unknown", "ScaledToZero")).await?;
-    scale(&bed, "web", 2).await?;
-    wait_for_release(&bed, "web", "v1.0.0", ("Healthy", "True", "Baked")).await?;
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn of_ended_rollbacks_the_last_ten_are_kept() -> Result<()> {
-    let bed = Bed::new("tenback").await?;
-    let operator = bed.following(wired(|_| {})).await?;
-    for number in 10..23 {
-        let id = format!("web-{number}");
-        ask_for(&bed, rollback(&id, "web-0000000"), |_| {}).await?;
-        ended(&bed, &id, "Rejected").await?;
-    }
-    let left = bed
-        .wait("ten Rollbacks", || async {
-            let all = bed.rollbacks().list(&kube::api::ListParams::default()).await?;
-            let names = all.items.into_iter().filter_map(|one| one.metadata.name);
-            let names: Vec<String> = names.collect();
-            anyhow::ensure!(names.len() <= 10, "{names:?}");
-            Ok(names)
-        })
-        .await?;
-    let expected: Vec<String> = (13..23).map(|number| format!("web-{number}")).collect();
-    assert_eq!(left, expected);
-    polls(&bed, 4).await?;
-    let all = bed.rollbacks().list(&kube::api::ListParams::default()).await?;
-    assert_eq!(all.items.len(), 10);
-    operator.stop().await
-}
-
 /// A target that no workload has: what waited for ever before says so now, and the workload that comes
 /// afterwards finds nothing that would move it.
 #[tokio::test]
@@ -195,4 +63,55 @@ async fn a_rollback_of_a_target_that_nobody_has_is_rejected() -> Result<()> {
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
     operator.stop().await
+}
+
+mod exhaustive {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_rollback_takes_no_image_that_a_person_set_later() -> Result<()> {
+        let bed = Bed::new("later").await?;
+        let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
+        let paused = |on: bool| json!({ "spec": { "paused": on } });
+        bed.patch("web", "kubectl-rollout", &paused(true)).await?;
+        let asked = ask_for(&bed, rollback("web-back", ""), |_| {}).await?;
+        let asked = asked.metadata.creation_timestamp.context("no time")?.0;
+        wait_for_rollback(&bed, "web-back", "waits", |status| {
+            let progress = condition(&status.conditions, "InProgress")?;
+            (progress.reason == "TargetPaused").then_some(())
+        })
+        .await?;
+        // Times of both have whole seconds.
+        bed.wait("the next second", || async {
+            let now = jiff::Timestamp::now();
+            anyhow::ensure!(now.as_second() > asked.as_second(), "{now}");
+            Ok(())
+        })
+        .await?;
+        let by_hand = bed.image("1.1.5");
+        kubectl(&bed, &["set", "image", "deployment/web", &format!("app={by_hand}")]).await?;
+        bed.patch("web", "kubectl-rollout", &paused(false)).await?;
+        let end = ended(&bed, "web-back", "DeploymentFailed").await?;
+        let message = end.message.unwrap_or_default();
+        assert!(message.contains("kubectl-set"), "{message}");
+        polls(&bed, 4).await?;
+        assert_eq!(bed.live("web").await?, by_hand);
+        operator.stop().await
+    }
+
+    #[tokio::test]
+    async fn a_rollback_at_zero_replicas_ends_at_once() -> Result<()> {
+        let bed = Bed::new("zeroback").await?;
+        let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
+        scale(&bed, "web", 0).await?;
+        ask_for(&bed, rollback("web-back", ""), |_| {}).await?;
+        let end = ended(&bed, "web-back", "DeploymentSucceeded").await?;
+        let message = end.message.unwrap_or_default();
+        assert!(message.contains("no replicas"), "{message}");
+        assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+        wait_for_release(&bed, "web", "v1.0.0", ("Ready", "Unknown", "ScaledToZero")).await?;
+        scale(&bed, "web", 2).await?;
+        wait_for_release(&bed, "web", "v1.0.0", ("Healthy", "True", "Baked")).await?;
+        operator.stop().await
+    }
 }

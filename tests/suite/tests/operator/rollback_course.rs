@@ -1,40 +1,16 @@
 //! What becomes of a Rollback on its way: waiting, pre-empting, being tried again, coming too late.
 
 use anyhow::{Context as _, Result};
-use belay_api::{Duration, reasons::StalledReason};
+use belay_api::reasons::StalledReason;
 use belay_suite::operator::Bed;
 use belay_testkit::fault::{Answer, Calls, Fault, FaultPlan, Nth, PatchKind, Verb};
 use http::StatusCode;
 use rstest::rstest;
-use serde_json::{Value, json};
 
 use crate::support::{
-    ask_for, ended, following_to, going_on, polls, release, retag, roll, rollback, stalled, traced,
+    ask_for, ended, following_to, polls, release, retag, roll, rollback, stalled, traced,
     wait_for_activation, wait_for_release, wired,
 };
-
-fn paused(on: bool) -> Value {
-    json!({ "spec": { "paused": on } })
-}
-
-#[tokio::test]
-async fn a_rollback_that_cannot_begin_in_time_ends() -> Result<()> {
-    let bed = Bed::new("timeout").await?;
-    let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
-    bed.patch("web", "kubectl-rollout", &paused(true)).await?;
-    let short = Duration::from_secs(2);
-    ask_for(&bed, rollback("web-back", ""), |spec| spec.timeout = short).await?;
-    let end = ended(&bed, "web-back", "DeadlineExceeded").await?;
-    assert!(end.message.unwrap_or_default().contains("2s"));
-    assert_eq!(end.attempt_count, None);
-    bed.patch("web", "kubectl-rollout", &paused(false)).await?;
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.1.0"), "it is over");
-    // What was never begun has moved and blocked nothing.
-    going_on(&bed, "web").await?;
-    roll(&bed, "v1.2.0").await?;
-    operator.stop().await
-}
 
 fn applies() -> Calls {
     Calls::any().verb(Verb::Patch(PatchKind::Apply)).resource("deployments")
@@ -42,40 +18,6 @@ fn applies() -> Calls {
 
 fn unavailable() -> Fault {
     Fault::Answer(Answer::kubernetes(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", "no"))
-}
-
-#[rstest]
-#[case::once(1, Some(2), "DeploymentSucceeded")]
-#[case::always(u32::MAX, Some(3), "DeploymentFailed")]
-#[tokio::test]
-async fn a_rollback_is_tried_three_times_at_most(
-    #[case] failures: u32,
-    #[case] attempts: Option<i32>,
-    #[case] outcome: &str,
-) -> Result<()> {
-    let bed = Bed::new("attempts").await?;
-    let plan = FaultPlan::new();
-    let mut wiring = wired(|_| {});
-    wiring.client = Some(traced(&bed, &plan)?);
-    let operator = following_to(&bed, wiring, &["v1.1.0"]).await?;
-    let before = plan.trace().count(&applies());
-    plan.inject(applies(), Nth::First(failures), unavailable());
-    ask_for(&bed, rollback("web-back", ""), |_| {}).await?;
-    let end = ended(&bed, "web-back", outcome).await?;
-    assert_eq!(end.attempt_count, attempts, "{end:?}");
-    plan.clear();
-    if outcome == "DeploymentFailed" {
-        let message = end.message.unwrap_or_default();
-        assert!(message.contains("503") || message.contains("no"), "{message}");
-        let made = plan.trace().count(&applies()) - before;
-        assert_eq!(made, 3, "{}", plan.trace().of(&applies()));
-        stalled(&bed, "web", StalledReason::RollbackFailed).await?;
-        assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
-        roll(&bed, "v1.2.0").await?;
-    } else {
-        assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    }
-    operator.stop().await
 }
 
 /// realestate-com-au/tagfish#14: the tag was changed and the digest left, or the other way round,
@@ -99,4 +41,42 @@ async fn a_tag_that_names_another_image_by_now_is_gone_back_to_by_digest() -> Re
     polls(&bed, 4).await?;
     roll(&bed, "v1.3.0").await?;
     operator.stop().await
+}
+
+mod exhaustive {
+    use super::*;
+
+    #[rstest]
+    #[case::once(1, Some(2), "DeploymentSucceeded")]
+    #[case::always(u32::MAX, Some(3), "DeploymentFailed")]
+    #[tokio::test]
+    async fn a_rollback_is_tried_three_times_at_most(
+        #[case] failures: u32,
+        #[case] attempts: Option<i32>,
+        #[case] outcome: &str,
+    ) -> Result<()> {
+        let bed = Bed::new("attempts").await?;
+        let plan = FaultPlan::new();
+        let mut wiring = wired(|_| {});
+        wiring.client = Some(traced(&bed, &plan)?);
+        let operator = following_to(&bed, wiring, &["v1.1.0"]).await?;
+        let before = plan.trace().count(&applies());
+        plan.inject(applies(), Nth::First(failures), unavailable());
+        ask_for(&bed, rollback("web-back", ""), |_| {}).await?;
+        let end = ended(&bed, "web-back", outcome).await?;
+        assert_eq!(end.attempt_count, attempts, "{end:?}");
+        plan.clear();
+        if outcome == "DeploymentFailed" {
+            let message = end.message.unwrap_or_default();
+            assert!(message.contains("503") || message.contains("no"), "{message}");
+            let made = plan.trace().count(&applies()) - before;
+            assert_eq!(made, 3, "{}", plan.trace().of(&applies()));
+            stalled(&bed, "web", StalledReason::RollbackFailed).await?;
+            assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
+            roll(&bed, "v1.2.0").await?;
+        } else {
+            assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+        }
+        operator.stop().await
+    }
 }

@@ -17,37 +17,6 @@ use rstest::rstest;
 
 use crate::scene::{Scene, WEB, impatient, until_let_go, wired};
 
-#[rstest]
-#[case::of_scale_in("scale-in", SCALE_IN)]
-#[case::of_everything("full", FULL)]
-#[tokio::test]
-async fn a_rollout_that_is_to_be_paused_waits_for_a_dead_keda(
-    #[case] mode: &str,
-    #[case] key: &str,
-) -> Result<()> {
-    let (scene, operator) = Scene::following_as(
-        "waits",
-        impatient(),
-        |workload| workload.annotation("belay.dev/pause", mode),
-        |object| object,
-    )
-    .await?;
-    scene.scaling.keda.kill();
-    scene.release("v1.1.0").await?;
-    scene.busy(ProgressingReason::Pausing).await?;
-    let words = scene.busy(ProgressingReason::CouldNotFreeze).await?;
-    ensure!(words.contains("belay.dev/pause"), "{words}");
-    assert_eq!(scene.live(WEB).await?, scene.image("1.0.0"));
-    // It stays where it is, and takes hold when KEDA is back.
-    scene.until_claimed(WEB).await?;
-    scene.scaling.keda.start_again().await?;
-    scene.scaling.until_held(WEB, key).await?;
-    scene.wait_for_healthy(WEB, "v1.1.0").await?;
-    ensure!(events(&scene, "RolledUnpaused").await?.is_empty());
-    scene.until_dropped().await?;
-    operator.stop().await
-}
-
 #[tokio::test]
 async fn a_rollout_goes_on_without_a_dead_keda_and_says_so() -> Result<()> {
     let (scene, operator) = Scene::following("goes-on", impatient()).await?;
@@ -73,45 +42,6 @@ async fn told_until_keda_is_back(scene: &Scene, tag: &str) -> Result<()> {
     scene.scaling.keda.start_again().await?;
     scene.scaling.until_resumed(WEB).await?;
     scene.unnoted(Note::ResumeUnproven).await
-}
-
-/// The bake does not wait for ever, and the note stays until autoscaling is seen to resume.
-#[tokio::test]
-async fn a_drop_that_a_dead_keda_does_not_see_is_told_until_it_does() -> Result<()> {
-    let scene = Scene::new("unresumed").await?;
-    // Its pods become ready when the test says so.
-    let node = format!("kubelet-{}", scene.namespace);
-    let kubelet = Kubelet::start(scene.bed.world.cluster, &node, Pace::AtOnce)?;
-    scene.release("v1.0.0").await?;
-    scene.create(&scene.scaled("1.0.0").on_node(&node), "helm").await?;
-    scene.scaling.settle(&scene.scaling.of(WEB)).await?;
-    let operator = Running::start(&scene, impatient())?;
-    scene.wait_for_healthy(WEB, "v1.0.0").await?;
-    kubelet.set_pace(Pace::WhenTold);
-    scene.release("v1.1.0").await?;
-    scene.wait_for_image(WEB, &scene.image("1.1.0")).await?;
-    scene.until_claimed(WEB).await?;
-    scene.scaling.keda.kill();
-    kubelet.set_pace(Pace::AtOnce);
-    told_until_keda_is_back(&scene, "v1.1.0").await?;
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn a_keda_that_is_restarted_in_mid_rollout_changes_nothing() -> Result<()> {
-    let (scene, operator) = Scene::rolling_long("restarted").await?;
-    scene.rolling("1.1.0").await?;
-    let before = scene.until_claimed(WEB).await?;
-    scene.scaling.keda.kill();
-    scene.scaling.keda.start_again().await?;
-    scene.scaling.metric(WEB, 55);
-    scene.scaling.until_replicas(WEB, 6).await?;
-    scene.scaling.metric(WEB, 5);
-    scene.scaling.passes(WEB).await?;
-    assert_eq!(scene.scaling.replicas(WEB).await?, 6);
-    assert_eq!(scene.until_claimed(WEB).await?, before);
-    ensure!(events(&scene, "PauseLost").await?.is_empty());
-    operator.stop().await
 }
 
 /// A cluster without KEDA, in which it is installed later, and removed again.
@@ -168,4 +98,78 @@ async fn keda_may_be_absent_and_come_and_go() -> Result<()> {
     ensure!(condition(&conditions, "Active").is_some_and(|one| one.status == "True"));
     wait_for_target(&bed, WEB, "no pause", |status| status.pause.is_none().then_some(())).await?;
     operator.stop().await
+}
+
+mod exhaustive {
+    use super::*;
+
+    #[rstest]
+    #[case::of_scale_in("scale-in", SCALE_IN)]
+    #[case::of_everything("full", FULL)]
+    #[tokio::test]
+    async fn a_rollout_that_is_to_be_paused_waits_for_a_dead_keda(
+        #[case] mode: &str,
+        #[case] key: &str,
+    ) -> Result<()> {
+        let (scene, operator) = Scene::following_as(
+            "waits",
+            impatient(),
+            |workload| workload.annotation("belay.dev/pause", mode),
+            |object| object,
+        )
+        .await?;
+        scene.scaling.keda.kill();
+        scene.release("v1.1.0").await?;
+        scene.busy(ProgressingReason::Pausing).await?;
+        let words = scene.busy(ProgressingReason::CouldNotFreeze).await?;
+        ensure!(words.contains("belay.dev/pause"), "{words}");
+        assert_eq!(scene.live(WEB).await?, scene.image("1.0.0"));
+        // It stays where it is, and takes hold when KEDA is back.
+        scene.until_claimed(WEB).await?;
+        scene.scaling.keda.start_again().await?;
+        scene.scaling.until_held(WEB, key).await?;
+        scene.wait_for_healthy(WEB, "v1.1.0").await?;
+        ensure!(events(&scene, "RolledUnpaused").await?.is_empty());
+        scene.until_dropped().await?;
+        operator.stop().await
+    }
+
+    /// The bake does not wait for ever, and the note stays until autoscaling is seen to resume.
+    #[tokio::test]
+    async fn a_drop_that_a_dead_keda_does_not_see_is_told_until_it_does() -> Result<()> {
+        let scene = Scene::new("unresumed").await?;
+        // Its pods become ready when the test says so.
+        let node = format!("kubelet-{}", scene.namespace);
+        let kubelet = Kubelet::start(scene.bed.world.cluster, &node, Pace::AtOnce)?;
+        scene.release("v1.0.0").await?;
+        scene.create(&scene.scaled("1.0.0").on_node(&node), "helm").await?;
+        scene.scaling.settle(&scene.scaling.of(WEB)).await?;
+        let operator = Running::start(&scene, impatient())?;
+        scene.wait_for_healthy(WEB, "v1.0.0").await?;
+        kubelet.set_pace(Pace::WhenTold);
+        scene.release("v1.1.0").await?;
+        scene.wait_for_image(WEB, &scene.image("1.1.0")).await?;
+        scene.until_claimed(WEB).await?;
+        scene.scaling.keda.kill();
+        kubelet.set_pace(Pace::AtOnce);
+        told_until_keda_is_back(&scene, "v1.1.0").await?;
+        operator.stop().await
+    }
+
+    #[tokio::test]
+    async fn a_keda_that_is_restarted_in_mid_rollout_changes_nothing() -> Result<()> {
+        let (scene, operator) = Scene::rolling_long("restarted").await?;
+        scene.rolling("1.1.0").await?;
+        let before = scene.until_claimed(WEB).await?;
+        scene.scaling.keda.kill();
+        scene.scaling.keda.start_again().await?;
+        scene.scaling.metric(WEB, 55);
+        scene.scaling.until_replicas(WEB, 6).await?;
+        scene.scaling.metric(WEB, 5);
+        scene.scaling.passes(WEB).await?;
+        assert_eq!(scene.scaling.replicas(WEB).await?, 6);
+        assert_eq!(scene.until_claimed(WEB).await?, before);
+        ensure!(events(&scene, "PauseLost").await?.is_empty());
+        operator.stop().await
+    }
 }

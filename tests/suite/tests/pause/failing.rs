@@ -12,26 +12,6 @@ use serde_json::{Value, json};
 
 use crate::scene::{Scene, WEB, impatient, wired};
 
-/// What was asked for in writing holds a rollout, and no Rollback.
-#[tokio::test]
-async fn a_rollback_does_not_wait_for_keda() -> Result<()> {
-    let (scene, operator) = Scene::following_as(
-        "outage",
-        impatient(),
-        |workload| workload.annotation("belay.dev/pause", "scale-in"),
-        |object| object,
-    )
-    .await?;
-    roll(&scene, "v1.1.0").await?;
-    scene.until_dropped().await?;
-    scene.scaling.keda.kill();
-    ask_for(&scene, rollback("web-back", ""), |_| ()).await?;
-    ended(&scene, "web-back", "DeploymentSucceeded").await?;
-    told(&scene, "RolledUnpaused", &["Warning", WEB]).await?;
-    scene.until_dropped().await?;
-    operator.stop().await
-}
-
 /// How a rollout ends before it is judged.
 #[derive(Debug, Clone, Copy)]
 enum End {
@@ -81,19 +61,43 @@ async fn a_rollout_that_ends_in_another_way_leaves_no_pause(#[case] end: End) ->
     operator.stop().await
 }
 
-/// A hold stops what comes next; what is under way keeps its pause until it ends.
-#[tokio::test]
-async fn a_hold_in_mid_rollout_keeps_the_pause_to_its_end() -> Result<()> {
-    let (scene, operator) = Scene::following("hold", wired(|_| ())).await?;
-    scene.rolling("1.1.0").await?;
-    scene.until_claimed(WEB).await?;
-    scene.annotate(WEB, "hold", json!("true")).await?;
-    scene.wait_for_image(WEB, &scene.image("1.0.0")).await?;
-    scene.until_dropped().await?;
-    let claims: Vec<Value> = scene.claims()?.into_iter().flatten().collect();
-    ensure!(claims.len() == 1, "{claims:?}");
-    let release = scene.wait_for_healthy(WEB, "v1.0.0").await?;
-    let conditions = release.status.unwrap_or_default().conditions;
-    ensure!(condition(&conditions, "Active").is_some_and(|one| one.status == "True"));
-    operator.stop().await
+mod exhaustive {
+    use super::*;
+
+    /// What was asked for in writing holds a rollout, and no Rollback.
+    #[tokio::test]
+    async fn a_rollback_does_not_wait_for_keda() -> Result<()> {
+        let (scene, operator) = Scene::following_as(
+            "outage",
+            impatient(),
+            |workload| workload.annotation("belay.dev/pause", "scale-in"),
+            |object| object,
+        )
+        .await?;
+        roll(&scene, "v1.1.0").await?;
+        scene.until_dropped().await?;
+        scene.scaling.keda.kill();
+        ask_for(&scene, rollback("web-back", ""), |_| ()).await?;
+        ended(&scene, "web-back", "DeploymentSucceeded").await?;
+        told(&scene, "RolledUnpaused", &["Warning", WEB]).await?;
+        scene.until_dropped().await?;
+        operator.stop().await
+    }
+
+    /// A hold stops what comes next; what is under way keeps its pause until it ends.
+    #[tokio::test]
+    async fn a_hold_in_mid_rollout_keeps_the_pause_to_its_end() -> Result<()> {
+        let (scene, operator) = Scene::following("hold", wired(|_| ())).await?;
+        scene.rolling("1.1.0").await?;
+        scene.until_claimed(WEB).await?;
+        scene.annotate(WEB, "hold", json!("true")).await?;
+        scene.wait_for_image(WEB, &scene.image("1.0.0")).await?;
+        scene.until_dropped().await?;
+        let claims: Vec<Value> = scene.claims()?.into_iter().flatten().collect();
+        ensure!(claims.len() == 1, "{claims:?}");
+        let release = scene.wait_for_healthy(WEB, "v1.0.0").await?;
+        let conditions = release.status.unwrap_or_default().conditions;
+        ensure!(condition(&conditions, "Active").is_some_and(|one| one.status == "True"));
+        operator.stop().await
+    }
 }

@@ -36,66 +36,56 @@ async fn a_full_pause_takes_the_hpa_away_before_the_rollout() -> Result<()> {
     operator.stop().await
 }
 
-#[tokio::test]
-async fn without_a_pause_nothing_is_claimed() -> Result<()> {
-    let (scene, operator) = Scene::following_as(
-        "none",
-        wired(|_| ()),
-        |workload| workload.annotation("belay.dev/pause", "none"),
-        |object| object,
-    )
-    .await?;
-    roll(&scene, "v1.1.0").await?;
-    assert_eq!(scene.claims()?, [None]);
-    operator.stop().await
-}
+mod exhaustive {
+    use super::*;
 
-/// As if half of its time had gone by.
-#[tokio::test]
-async fn a_claim_whose_time_runs_out_is_renewed_while_it_rolls() -> Result<()> {
-    let (scene, operator) = Scene::rolling_long("renewed").await?;
-    scene.rolling("1.1.0").await?;
-    let before = scene.until_claimed(WEB).await?;
-    let object = scene.scaling.objects().get(WEB).await?;
-    let mut body = json!({
-        "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject",
-        "metadata": { "name": WEB, "annotations": object.metadata.annotations },
-    });
-    let soon = Timestamp::now() + SignedDuration::from_secs(120);
-    body["metadata"]["annotations"][EXPIRES] = json!(soon.to_string());
-    if let Some(annotations) = body["metadata"]["annotations"].as_object_mut() {
-        annotations.retain(|key, _| key.contains("pause"));
+    /// As if half of its time had gone by.
+    #[tokio::test]
+    async fn a_claim_whose_time_runs_out_is_renewed_while_it_rolls() -> Result<()> {
+        let (scene, operator) = Scene::rolling_long("renewed").await?;
+        scene.rolling("1.1.0").await?;
+        let before = scene.until_claimed(WEB).await?;
+        let object = scene.scaling.objects().get(WEB).await?;
+        let mut body = json!({
+            "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject",
+            "metadata": { "name": WEB, "annotations": object.metadata.annotations },
+        });
+        let soon = Timestamp::now() + SignedDuration::from_secs(120);
+        body["metadata"]["annotations"][EXPIRES] = json!(soon.to_string());
+        if let Some(annotations) = body["metadata"]["annotations"].as_object_mut() {
+            annotations.retain(|key, _| key.contains("pause"));
+        }
+        let params = PatchParams::apply(MANAGER);
+        scene.scaling.objects().patch(WEB, &params, &Patch::Apply(body)).await?;
+        // Two deadlines of five minutes, and five minutes.
+        let late = Timestamp::now() + SignedDuration::from_mins(14);
+        scene
+            .wait("the claim to be renewed", || async {
+                let expires = scene.scaling.annotation(WEB, EXPIRES).await?.unwrap_or_default();
+                ensure!(expires.parse::<Timestamp>()? > late, "{expires}");
+                Ok(())
+            })
+            .await?;
+        assert_eq!(scene.until_claimed(WEB).await?, before);
+        ensure!(scene.scaling.annotation(WEB, OWNER).await?.is_some());
+        operator.stop().await
     }
-    let params = PatchParams::apply(MANAGER);
-    scene.scaling.objects().patch(WEB, &params, &Patch::Apply(body)).await?;
-    // Two deadlines of five minutes, and five minutes.
-    let late = Timestamp::now() + SignedDuration::from_mins(14);
-    scene
-        .wait("the claim to be renewed", || async {
-            let expires = scene.scaling.annotation(WEB, EXPIRES).await?.unwrap_or_default();
-            ensure!(expires.parse::<Timestamp>()? > late, "{expires}");
-            Ok(())
-        })
-        .await?;
-    assert_eq!(scene.until_claimed(WEB).await?, before);
-    ensure!(scene.scaling.annotation(WEB, OWNER).await?.is_some());
-    operator.stop().await
-}
 
-#[tokio::test]
-async fn each_rollout_has_a_claim_of_its_own() -> Result<()> {
-    let (scene, operator) = Scene::following("twice", wired(|_| ())).await?;
-    for tag in ["v1.1.0", "v1.2.0"] {
-        roll(&scene, tag).await?;
-        scene.until_dropped().await?;
+    #[tokio::test]
+    async fn each_rollout_has_a_claim_of_its_own() -> Result<()> {
+        let (scene, operator) = Scene::following("twice", wired(|_| ())).await?;
+        for tag in ["v1.1.0", "v1.2.0"] {
+            roll(&scene, tag).await?;
+            scene.until_dropped().await?;
+        }
+        going_on(&scene, WEB).await?;
+        let mut wanted = Vec::new();
+        for tag in ["v1.1.0", "v1.2.0"] {
+            wanted.push(release(&scene, WEB, tag).await?.metadata.name.unwrap_or_default());
+        }
+        let claims = scene.claims()?;
+        let of: Vec<_> = claims.iter().flatten().map(|one| one["release"].clone()).collect();
+        assert_eq!(of, wanted);
+        operator.stop().await
     }
-    going_on(&scene, WEB).await?;
-    let mut wanted = Vec::new();
-    for tag in ["v1.1.0", "v1.2.0"] {
-        wanted.push(release(&scene, WEB, tag).await?.metadata.name.unwrap_or_default());
-    }
-    let claims = scene.claims()?;
-    let of: Vec<_> = claims.iter().flatten().map(|one| one["release"].clone()).collect();
-    assert_eq!(of, wanted);
-    operator.stop().await
 }

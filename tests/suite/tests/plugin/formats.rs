@@ -119,42 +119,6 @@ fn are_alike(format: &str, ours: &Ran, kubectl: &Finished) -> bool {
 }
 
 #[tokio::test]
-async fn documents_and_templates_print_what_kubectl_prints() -> Result<()> {
-    let scene = Scene::new("formats").await?;
-    three(&scene).await?;
-    let odd = "a) \"b\" <c> & é\nsecond: line\t'x' #";
-    let note = json!({
-        "metadata": {"annotations": {"example.com/note": odd, "empty": "", "number": "012", "no": "no"}},
-    });
-    let status = json!({"status": {"conditions": [
-        condition("Ready", "True", "Ready", odd, 60)?,
-        condition("Stalled", "False", "Idle", "a) \"b\"", 60)?,
-        condition("Progressing", "False", "Idle", "", 60)?,
-    ]}});
-    scene.patch_target("web", note, status).await?;
-    let shell = scene.shell()?;
-    let templates = |all: &'static [&'static str], name: &'static str| {
-        all.iter().map(move |template| (name, format!("-ojsonpath={template}")))
-    };
-    let documents = ["json", "yaml", "name"].map(|format| format!("-o{format}"));
-    let documents =
-        ["web", ""].into_iter().flat_map(|name| documents.clone().map(|one| (name, one)));
-    let all = documents.chain(templates(OF_ONE, "web")).chain(templates(OF_ALL, ""));
-    let mut differences = Vec::new();
-    for (name, format) in all {
-        let words: Vec<&str> =
-            [name, &format].into_iter().filter(|word| !word.is_empty()).collect();
-        let theirs = kubectl(&scene, &shell, &words).await?;
-        let ours = shell.run_words(&[&["status"], words.as_slice()].concat()).await?;
-        if !are_alike(&format, &ours, &theirs) {
-            differences.push(format!("{words:?}\n  ours: {ours:?}\n  kubectl: {theirs:?}"));
-        }
-    }
-    ensure!(differences.is_empty(), "{} differ:\n{}", differences.len(), differences.join("\n"));
-    Ok(())
-}
-
-#[tokio::test]
 async fn a_history_is_a_list_of_the_objects_that_kubectl_gets() -> Result<()> {
     let scene = Scene::new("history-formats").await?;
     crate::status::moved(&scene).await?;
@@ -175,4 +139,49 @@ async fn a_history_is_a_list_of_the_objects_that_kubectl_gets() -> Result<()> {
     theirs["items"] = ours["items"].clone();
     assert_eq!(ours, theirs);
     Ok(())
+}
+
+mod exhaustive {
+    use super::*;
+
+    #[tokio::test]
+    async fn documents_and_templates_print_what_kubectl_prints() -> Result<()> {
+        let scene = Scene::new("formats").await?;
+        three(&scene).await?;
+        let odd = "a) \"b\" <c> & é\nsecond: line\t'x' #";
+        let note = json!({
+            "metadata": {"annotations": {"example.com/note": odd, "empty": "", "number": "012", "no": "no"}},
+        });
+        let status = json!({"status": {"conditions": [
+            condition("Ready", "True", "Ready", odd, 60)?,
+            condition("Stalled", "False", "Idle", "a) \"b\"", 60)?,
+            condition("Progressing", "False", "Idle", "", 60)?,
+        ]}});
+        scene.patch_target("web", note, status).await?;
+        let shell = scene.shell()?;
+        let templates = |all: &'static [&'static str], name: &'static str| {
+            all.iter().map(move |template| (name, format!("-ojsonpath={template}")))
+        };
+        let documents = ["json", "yaml", "name"].map(|format| format!("-o{format}"));
+        let documents =
+            ["web", ""].into_iter().flat_map(|name| documents.clone().map(|one| (name, one)));
+        let all = documents.chain(templates(OF_ONE, "web")).chain(templates(OF_ALL, ""));
+        let mut differences = Vec::new();
+        for (name, format) in all {
+            let words: Vec<&str> =
+                [name, &format].into_iter().filter(|word| !word.is_empty()).collect();
+            let theirs = kubectl(&scene, &shell, &words).await?;
+            let ours = shell.run_words(&[&["status"], words.as_slice()].concat()).await?;
+            if !are_alike(&format, &ours, &theirs) {
+                differences.push(format!("{words:?}\n  ours: {ours:?}\n  kubectl: {theirs:?}"));
+            }
+        }
+        ensure!(
+            differences.is_empty(),
+            "{} differ:\n{}",
+            differences.len(),
+            differences.join("\n")
+        );
+        Ok(())
+    }
 }

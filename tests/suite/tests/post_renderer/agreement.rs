@@ -219,15 +219,20 @@ async fn in_a_pod(#[values(Major::Three, Major::Four)] major: Major) -> Result<(
     compare(major, true, &sample()).await
 }
 
-#[rstest]
-#[tokio::test]
-async fn in_every_combination(
-    #[values(Major::Three, Major::Four)] major: Major,
-    #[values(false, true)] in_pod: bool,
-) -> Result<()> {
-    let pairs = (0..KUBECONFIGS.len())
-        .flat_map(|file| (0..VARIABLES.len()).map(move |variables| (file, variables)));
-    let all = pairs
-        .flat_map(|(file, variables)| (0..FLAGS.len()).map(move |flags| (file, variables, flags)));
-    compare(major, in_pod, &all.collect::<Vec<_>>()).await
+mod exhaustive {
+    use super::*;
+
+    #[rstest]
+    #[tokio::test]
+    async fn in_every_combination(
+        #[values(Major::Three, Major::Four)] major: Major,
+        #[values(false, true)] in_pod: bool,
+    ) -> Result<()> {
+        let pairs = (0..KUBECONFIGS.len())
+            .flat_map(|file| (0..VARIABLES.len()).map(move |variables| (file, variables)));
+        let all = pairs.flat_map(|(file, variables)| {
+            (0..FLAGS.len()).map(move |flags| (file, variables, flags))
+        });
+        compare(major, in_pod, &all.collect::<Vec<_>>()).await
+    }
 }

@@ -34,11 +34,6 @@ async fn the_usual_modes_are_as_the_matrix_says() -> Result<()> {
     check(|mode| USUAL.contains(&mode)).await
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn the_other_modes_are_as_the_matrix_says() -> Result<()> {
-    check(|mode| !USUAL.contains(&mode)).await
-}
-
 async fn check(is_wanted: fn(&str) -> bool) -> Result<()> {
     let matrix = Arc::new(read()?);
     let part = std::env::var("BELAY_MATRIX").unwrap_or_default();
@@ -124,4 +119,13 @@ fn the_guide_has_every_heading_that_the_matrix_names() -> Result<()> {
     let missing: Vec<_> = named.difference(&headings).collect();
     ensure!(missing.is_empty(), "{} has no heading for {missing:?}", path.display());
     Ok(())
+}
+
+mod exhaustive {
+    use super::*;
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn the_other_modes_are_as_the_matrix_says() -> Result<()> {
+        check(|mode| !USUAL.contains(&mode)).await
+    }
 }
