@@ -1,51 +1,102 @@
-//! What a pass runs over.
+//! The keys of the work queue.
 
-use std::{fmt, str::FromStr, sync::Arc};
+use std::{fmt, sync::Arc};
 
-/// A Deployment by namespace and name.
+use belay_engine::workload::WorkloadKind;
+use kube::api::ObjectMeta;
+
+/// The subject of one reconcile.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct Key {
-    namespace: Arc<str>,
-    name: Arc<str>,
+pub(crate) enum Key {
+    /// A target, whether a workload or a pipeline deploys it. All rollouts run under this key.
+    Target(TargetId),
+    /// A workload whose target name is invalid or taken, or that has left a ReleaseTarget behind.
+    Workload(WorkloadId),
+    /// A ScaledObject that no workload names, with a pause that names no target.
+    ScaledObject(NamespacedName),
 }
 
 impl Key {
-    /// The workload of this namespace and name.
-    pub fn new(namespace: &str, name: &str) -> Self {
-        Self { namespace: namespace.into(), name: name.into() }
+    pub(crate) fn namespace(&self) -> &str {
+        match self {
+            Self::Target(id) | Self::ScaledObject(id) => &id.namespace,
+            Self::Workload(id) => &id.namespace,
+        }
     }
 
-    /// Its namespace.
-    pub fn namespace(&self) -> &str {
-        &self.namespace
-    }
-
-    /// Its name.
-    pub fn name(&self) -> &str {
-        &self.name
+    pub(crate) fn target(&self) -> Option<&TargetId> {
+        match self {
+            Self::Target(id) => Some(id),
+            Self::Workload(_) | Self::ScaledObject(_) => None,
+        }
     }
 }
 
 impl fmt::Display for Key {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Target(id) => write!(f, "target {id}"),
+            Self::Workload(id) => id.fmt(f),
+            Self::ScaledObject(id) => write!(f, "ScaledObject {id}"),
+        }
+    }
+}
+
+pub(crate) type TargetId = NamespacedName;
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) struct NamespacedName {
+    pub(crate) namespace: Arc<str>,
+    pub(crate) name: Arc<str>,
+}
+
+impl NamespacedName {
+    pub(crate) fn new(namespace: &str, name: &str) -> Self {
+        Self { namespace: namespace.into(), name: name.into() }
+    }
+
+    pub(crate) fn of(metadata: &ObjectMeta) -> Self {
+        let [namespace, name] = [&metadata.namespace, &metadata.name].map(Option::as_deref);
+        Self::new(namespace.unwrap_or_default(), name.unwrap_or_default())
+    }
+
+    /// The inverse of `Display`.
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        text.split_once('/').map(|(namespace, name)| Self::new(namespace, name))
+    }
+
+    /// Another name in the same namespace.
+    pub(crate) fn sibling(&self, name: &str) -> Self {
+        Self { namespace: self.namespace.clone(), name: name.into() }
+    }
+}
+
+impl fmt::Display for NamespacedName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}/{}", self.namespace, self.name)
     }
 }
 
-/// Text that is no `NAMESPACE/NAME`.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("read {0:?} as a workload: expected NAMESPACE/NAME")]
-pub struct InvalidKey(String);
+#[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord)]
+pub(crate) struct WorkloadId {
+    pub(crate) namespace: Arc<str>,
+    pub(crate) kind: WorkloadKind,
+    pub(crate) name: Arc<str>,
+}
 
-impl FromStr for Key {
-    type Err = InvalidKey;
+impl WorkloadId {
+    pub(crate) fn new(kind: WorkloadKind, id: NamespacedName) -> Self {
+        Self { namespace: id.namespace, kind, name: id.name }
+    }
 
-    fn from_str(text: &str) -> Result<Self, Self::Err> {
-        match text.split_once('/') {
-            Some((namespace, name)) if !namespace.is_empty() && !name.is_empty() => {
-                Ok(Self::new(namespace, name))
-            }
-            _ => Err(InvalidKey(belay_api::limits::clip(text, 100))),
-        }
+    /// Another name in the same namespace.
+    pub(crate) fn sibling(&self, name: &str) -> NamespacedName {
+        NamespacedName { namespace: self.namespace.clone(), name: name.into() }
+    }
+}
+
+impl fmt::Display for WorkloadId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} {}/{}", self.kind, self.namespace, self.name)
     }
 }

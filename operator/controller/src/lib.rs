@@ -5,16 +5,18 @@
 //!
 //! This crate is the inside of a program. Its items may change in any version.
 
+#![allow(missing_docs, reason = "not a public library")]
+
 pub mod admin;
-mod calls;
 pub mod cli;
 pub mod config;
 pub mod exit;
 pub mod explain;
 mod forge;
 mod images;
-pub mod key;
+mod key;
 mod listen;
+mod lookups;
 mod memory;
 pub mod metrics;
 mod namespaces;

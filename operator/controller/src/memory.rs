@@ -1,177 +1,187 @@
-//! What the operator remembers of each workload between passes.
+//! What the operator remembers about each key between reconciles.
 //!
-//! Nothing here is needed for the next step: a process that lost it reads it again.
+//! All of it is disposable: losing it costs a request, a rejected write or a repeated event.
 
 use std::{
-    collections::{BTreeMap, HashMap, HashSet},
+    collections::HashMap,
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use belay_adapters::{
-    cluster::{PodWatch, PodsOf, Steady},
-    forge::ForgeAsk,
-};
+use belay_adapters::cluster::{PodWatch, PodsOf, Steady, TemplatesUnknown};
 use belay_api::target::TargetStatus;
 use belay_engine::{
     Timestamp,
-    observed::{Fact, ImageAnswer, PauseRefused, Refused, Scaler},
+    analysis::{TemplateQuery, Templates},
+    driver::{Answer, Request},
+    observed::{Fact, ImageAnswer, PauseRefused, Refused},
     placement::Placement,
     plan::Notice,
+    selection::ForgeAsk,
 };
-use jiff::SignedDuration;
 use tokio::time::Instant;
 
-use crate::{key::Key, stores::Workload};
+use crate::{
+    key::{Key, WorkloadId},
+    lookups::Lookups,
+    reconcile::Uncounted,
+    scaler::ScalerRead,
+    stores::Workload,
+};
 
-/// How long an answer of a registry is kept that no pass has asked for again.
-const ANSWER_KEPT: SignedDuration = SignedDuration::from_hours(2);
-/// The first wait after a write that failed; doubles each time.
-const FIRST_WAIT: Duration = Duration::from_secs(1);
-const LONGEST_WAIT: Duration = Duration::from_mins(5);
+/// The delay after a failed write doubles from the first to the second.
+const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
+const MAX_RETRY_DELAY: Duration = Duration::from_mins(5);
 
-/// All of it.
 #[derive(Default)]
-pub(crate) struct Memory(Mutex<HashMap<Key, OfWorkload>>);
+pub(crate) struct Memory(Mutex<HashMap<Key, Box<State>>>);
 
-/// What is remembered of one workload.
 #[derive(Default)]
-pub(crate) struct OfWorkload {
-    /// What is read of GitHub for it.
+pub(crate) struct State {
+    // These four belong to the target, and survive a change of its workload.
+    pub(crate) templates: Lookups<Vec<TemplateQuery>, Result<Templates, TemplatesUnknown>>,
+    pub(crate) analysis_error: Option<AnalysisError>,
+    /// The answer is `None` if the operator lost the lead during the call.
+    pub(crate) driver: Lookups<DriverCall, Option<(Request, Answer, Timestamp)>>,
+    pub(crate) uncounted: Uncounted,
+
+    /// The workload that the remaining fields are about.
+    workload: Option<WorkloadId>,
+    /// What the poller reads for this target.
     pub(crate) followed: Option<ForgeAsk>,
-    /// The answer to the last apply, if it was refused.
+    /// Registry answers by image.
+    pub(crate) images: Lookups<String, Fact<ImageAnswer>>,
+    /// The registry's answer about the running image.
+    pub(crate) running_tag: Lookups<String, Fact<ImageAnswer>>,
+    /// By the name of the ScaledObject.
+    pub(crate) scaler: Lookups<String, ScalerRead>,
+    /// The pull secrets, ServiceAccount and placement that `images` were checked with.
+    checked_with: Option<(Vec<String>, String, Placement)>,
+    /// The last apply, if it was refused.
     pub(crate) refused: Option<Refused>,
-    /// The answer to the last write of a pause, if it was refused.
+    /// The last write of a pause, if it was refused.
     pub(crate) pause_refused: Option<PauseRefused>,
-    /// The registry's answers, by image.
-    pub(crate) images: BTreeMap<String, Fact<ImageAnswer>>,
-    /// Images that the registry is being asked for.
-    pub(crate) asking: HashSet<String>,
-    /// What was read of its ScaledObject.
-    pub(crate) scaling: Scaling,
-    /// The last answer about the image that runs.
-    pub(crate) running_tag: Option<(String, Fact<ImageAnswer>)>,
-    pub(crate) is_asking_for_running_tag: bool,
-    /// The pull secrets, the ServiceAccount and the placement that registries are asked with.
-    asked_with: Option<(Vec<String>, String, Placement)>,
-    /// The watch of its pods, while it is open, and of which pods it is. Meanwhile the clock does not jump.
+    /// The open watch of the pods. `Steady` keeps the clock from jumping meanwhile.
     pub(crate) pods: Option<(PodsOf, PodWatch, Steady)>,
-    /// Whether it was told that its pods cannot be watched.
+    /// Whether an event has said that the pods cannot be watched.
     pub(crate) limitation_recorded: bool,
-    /// Since when the pause was claimed that was proven last, so that it counts once.
+    /// The claim time of the last proven pause, so that it is counted once.
     pub(crate) proven: Option<Timestamp>,
-    /// What the last pass wanted to tell, so that it is told once.
+    /// The notices of the last reconcile, so that each is sent once.
     pub(crate) recorded: Vec<Notice>,
-    /// When the write that failed is due again, and after how long a wait.
+    /// When the failed write is due again, and the delay that led there.
     retry: Option<(Instant, Duration)>,
-    /// The last status that the API server did not keep as it was sent.
-    unkept: Option<TargetStatus>,
+    /// The last status that the API server altered. It is not sent again until it changes.
+    pub(crate) altered_status: Option<Box<TargetStatus>>,
 }
 
-/// What was read of a ScaledObject.
-#[derive(Debug)]
-pub(crate) struct Reading {
-    pub(crate) scaled_object: String,
-    pub(crate) found: Fact<Scaler>,
-    /// When the read began.
-    pub(crate) begun: Instant,
+/// Why analysis could not be started.
+#[derive(Clone)]
+pub(crate) struct AnalysisError {
+    pub(crate) why: String,
+    pub(crate) retry_at: Timestamp,
+    /// Whether the cause is that Argo Rollouts is not installed.
+    pub(crate) is_not_installed: bool,
 }
 
-/// What is known of a target's ScaledObject.
-#[derive(Debug, Default)]
-pub(crate) struct Scaling {
-    /// What was read last.
-    pub(crate) known: Option<Reading>,
-    /// The one that is being read, until it is another than it was, and by which look.
-    pub(crate) looking: Option<(String, u64)>,
-    /// Looks that have begun.
-    pub(crate) looks: u64,
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DriverCall {
+    Deploy,
+    /// A policy checks whether the driver could deploy.
+    Probe,
 }
 
 impl Memory {
-    fn all(&self) -> MutexGuard<'_, HashMap<Key, OfWorkload>> {
+    fn all(&self) -> MutexGuard<'_, HashMap<Key, Box<State>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Works on what is remembered of one workload.
-    pub(crate) fn of<T>(&self, key: &Key, work: impl FnOnce(&mut OfWorkload) -> T) -> T {
+    /// Works on the state of a key, and creates it if there is none.
+    pub(crate) fn of<T>(&self, key: &Key, work: impl FnOnce(&mut State) -> T) -> T {
         work(self.all().entry(key.clone()).or_default())
     }
 
-    /// Works on it, unless nothing is remembered.
-    pub(crate) fn peek<T>(&self, key: &Key, work: impl FnOnce(&OfWorkload) -> T) -> Option<T> {
-        self.all().get(key).map(work)
+    /// Works on the state of a key, if there is one.
+    pub(crate) fn with<T>(&self, key: &Key, work: impl FnOnce(&mut State) -> T) -> Option<T> {
+        self.all().get_mut(key).map(|state| work(state))
     }
 
-    /// The same, to change it.
-    pub(crate) fn with<T>(&self, key: &Key, work: impl FnOnce(&mut OfWorkload) -> T) -> Option<T> {
-        self.all().get_mut(key).map(work)
-    }
-
-    /// Forgets a workload that is not followed any more.
-    pub(crate) fn forget(&self, key: &Key) {
-        self.all().remove(key);
-    }
-
-    /// Whether a workload's pods are watched already, or those of fewer than `most` others are.
-    pub(crate) fn may_watch_pods(&self, key: &Key, most: usize) -> bool {
-        let all = self.all();
-        all.get(key).is_some_and(|of| of.pods.is_some())
-            || all.values().filter(|of| of.pods.is_some()).count() < most
-    }
-}
-
-impl OfWorkload {
-    /// Keeps what the registry said, and drops what nobody has asked for lately.
-    pub(crate) fn answer(&mut self, image: &str, answer: Fact<ImageAnswer>) {
-        self.asking.remove(image);
-        let now = answer.read();
-        self.images.retain(|_, one| now.duration_since(one.read()) < ANSWER_KEPT);
-        self.images.insert(image.to_owned(), answer);
-    }
-
-    /// With other credentials a registry that refused may answer otherwise: only what is there stays.
-    pub(crate) fn ask_with(&mut self, workload: &Workload) {
-        let new = (
-            workload.pull_secrets.clone(),
-            workload.service_account.clone(),
-            workload.placement.clone(),
-        );
-        if self.asked_with.as_ref() != Some(&new) {
-            let is_there = |answer: &Fact<ImageAnswer>| matches!(answer.value(), Some(ImageAnswer::Present { missing_platforms, .. }) if missing_platforms.is_empty());
-            self.images.retain(|_, answer| is_there(answer));
-            self.asked_with = Some(new);
+    /// Frees the state of a key that has no workload and nothing else to remember.
+    pub(crate) fn prune(&self, key: &Key) {
+        let mut all = self.all();
+        let is_empty = all.get(key).is_some_and(|state| {
+            state.workload.is_none()
+                && state.templates.is_empty()
+                && state.analysis_error.is_none()
+                && state.driver.is_empty()
+                && state.uncounted.is_empty()
+        });
+        if is_empty {
+            all.remove(key);
         }
     }
 
-    /// Counts a write that failed; returns how long to wait before the next. One that an event has brought
-    /// forward does not count: the events of one rollout would turn seconds of outage into minutes of waiting.
-    pub(crate) fn failed(&mut self, now: Instant) -> Duration {
-        let wait = match self.retry {
-            Some((due, _)) if now < due => return due - now,
-            Some((_, wait)) => (wait * 2).min(LONGEST_WAIT),
-            None => FIRST_WAIT,
-        };
-        self.retry = Some((now + wait, wait));
-        wait
+    /// Whether this key already watches pods, or fewer than `limit` others do.
+    pub(crate) fn may_watch_pods(&self, key: &Key, limit: usize) -> bool {
+        let all = self.all();
+        all.get(key).is_some_and(|state| state.pods.is_some())
+            || all.values().filter(|state| state.pods.is_some()).count() < limit
+    }
+}
+
+impl State {
+    /// Forgets what no longer holds for the key's current workload.
+    pub(crate) fn set_workload(&mut self, workload: Option<&Workload>) {
+        let id = workload.map(|workload| &workload.id);
+        if id.is_none() || id != self.workload.as_ref() {
+            let Self { templates, analysis_error, driver, uncounted, followed, .. } =
+                std::mem::take(self);
+            *self = Self {
+                templates,
+                analysis_error,
+                driver,
+                uncounted,
+                // The poller has to be told, which `Operator::follow` does.
+                followed,
+                workload: id.cloned(),
+                ..Self::default()
+            };
+        }
+        let Some(workload) = workload else { return };
+        let checked_with = Some((
+            workload.pull_secrets.clone(),
+            workload.service_account.clone(),
+            workload.placement.clone(),
+        ));
+        if self.checked_with != checked_with {
+            // With other credentials or nodes, a registry that said no may say yes.
+            self.images.retain_answers(|_, answer| {
+                matches!(
+                    answer.value(),
+                    Some(ImageAnswer::Present { missing_platforms, .. }) if missing_platforms.is_empty()
+                )
+            });
+            self.checked_with = checked_with;
+        }
     }
 
-    /// A write succeeded.
+    /// Counts a failed write and returns the delay before the next. An attempt that an event brought
+    /// forward does not count: the events of one rollout would turn seconds of outage into minutes.
+    pub(crate) fn failed(&mut self, now: Instant) -> Duration {
+        let delay = match self.retry {
+            Some((due, _)) if now < due => return due - now,
+            Some((_, delay)) => (delay * 2).min(MAX_RETRY_DELAY),
+            None => MIN_RETRY_DELAY,
+        };
+        self.retry = Some((now + delay, delay));
+        delay
+    }
+
     pub(crate) fn succeeded(&mut self) {
         self.retry = None;
     }
 
-    /// Remembers a status that was not kept as it was sent.
-    pub(crate) fn settle(&mut self, unkept: Option<TargetStatus>) {
-        self.unkept = unkept;
-    }
-
-    /// Whether a status was sent before and not kept: it is not sent again until it is another.
-    pub(crate) fn is_settled(&self, status: &TargetStatus) -> bool {
-        self.unkept.as_ref() == Some(status)
-    }
-
-    /// Keeps an apply that was refused, counting those in a row.
+    /// Stores a refused apply, and counts how often in a row it was refused.
     pub(crate) fn refuse(&mut self, new: Refused) {
         let times = self
             .refused
@@ -181,7 +191,7 @@ impl OfWorkload {
         self.refused = Some(Refused { times: times.saturating_add(1), ..new });
     }
 
-    /// Keeps a write of a pause that was refused, counting those in a row.
+    /// Stores a refused write of a pause, and counts how often in a row it was refused.
     pub(crate) fn refuse_pause(&mut self, new: PauseRefused) {
         let is_same = |old: &&PauseRefused| {
             old.scaled_object == new.scaled_object && old.is_drop == new.is_drop
@@ -190,7 +200,7 @@ impl OfWorkload {
         self.pause_refused = Some(PauseRefused { times: times.saturating_add(1), ..new });
     }
 
-    /// Which notices of a pass are new.
+    /// Returns the notices that the last reconcile did not have.
     pub(crate) fn new_events(&mut self, notices: Vec<Notice>) -> Vec<Notice> {
         let new_events =
             notices.iter().filter(|one| !self.recorded.contains(one)).cloned().collect();
@@ -199,7 +209,7 @@ impl OfWorkload {
     }
 }
 
-/// The first wait of a workload whose write failed at `now`, until `until`.
+/// Zero if `until` has passed.
 pub(crate) fn wait_until(now: Timestamp, until: Timestamp) -> Duration {
     Duration::try_from(until.duration_since(now)).unwrap_or_default()
 }
@@ -210,11 +220,11 @@ mod tests {
 
     #[test]
     fn the_wait_doubles_only_once_it_has_passed() {
-        let (mut of, start) = (OfWorkload::default(), Instant::now());
+        let (mut state, start) = (State::default(), Instant::now());
         let waits = [0, 0, 0, 1, 2, 3, 7, 8, 15, 31, 63, 127, 255, 511]
-            .map(|second| of.failed(start + Duration::from_secs(second)).as_secs());
+            .map(|second| state.failed(start + Duration::from_secs(second)).as_secs());
         assert_eq!(waits, [1, 1, 1, 2, 1, 4, 8, 7, 16, 32, 64, 128, 256, 300]);
-        of.succeeded();
-        assert_eq!(of.failed(start), FIRST_WAIT);
+        state.succeeded();
+        assert_eq!(state.failed(start), MIN_RETRY_DELAY);
     }
 }

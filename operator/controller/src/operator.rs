@@ -1,6 +1,6 @@
-//! The operator as one: what all passes share.
+//! The state and the clients that all reconciles share.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use belay_adapters::{
     argocd::ArgoCd,
@@ -8,9 +8,9 @@ use belay_adapters::{
     forge::Poller,
 };
 use belay_engine::settings::Settings;
+use tokio::{sync::Semaphore, task::JoinSet};
 
 use crate::{
-    calls::Calls,
     config::{Allow, AnalysisConfig},
     images::Images,
     memory::Memory,
@@ -21,7 +21,6 @@ use crate::{
     stores::Stores,
 };
 
-/// What all passes share.
 pub(crate) struct Operator {
     pub(crate) settings: Settings,
     pub(crate) client: kube::Client,
@@ -40,22 +39,21 @@ pub(crate) struct Operator {
     pub(crate) allow: Allow,
     pub(crate) analysis: Option<AnalysisConfig>,
     pub(crate) argocd: Option<ArgoCd>,
-    pub(crate) calls: Calls,
     pub(crate) namespaces: Namespaces,
     pub(crate) lead: Lead,
     pub(crate) leases: LeaseObserver,
-    /// Held from the facts to the decision, so that two targets never take the same place among the
-    /// rollouts that may be under way.
+    /// Held from observing to planning, so that two targets never take the same rollout slot.
     pub(crate) deciding: Mutex<()>,
-    /// Work beside passes that ends with the operator: questions to registries, and looks at
-    /// ScaledObjects.
-    pub(crate) background: Mutex<tokio::task::JoinSet<()>>,
+    /// Limits background lists, since each one takes a connection to the API server.
+    pub(crate) lists: Semaphore,
+    /// The running lookups. `run` owns them, so they are aborted when it ends or is dropped.
+    pub(crate) background: Weak<Mutex<JoinSet<()>>>,
 }
 
 impl Operator {
-    /// Starts work in the background, and lets go of what has ended.
     pub(crate) fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
-        let mut background = self.background.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some(background) = self.background.upgrade() else { return };
+        let mut background = background.lock().unwrap_or_else(PoisonError::into_inner);
         while background.try_join_next().is_some() {}
         background.spawn(work);
     }

@@ -1,4 +1,4 @@
-//! When which workload is looked at: one pass at a time for each, as soon as something asks for it.
+//! The work queue. Each key has at most one reconcile at a time.
 
 use std::{
     collections::{HashSet, VecDeque},
@@ -12,44 +12,39 @@ use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::key::Key;
 
-/// The longest time until a workload that waits for a time is looked at again. Timers stand still
-/// while a machine sleeps, so no time is waited for at one stretch.
-const LONGEST_NAP: Duration = Duration::from_mins(15);
+/// Longer delays are cut to this, because timers stop while a machine sleeps.
+const MAX_REQUEUE: Duration = Duration::from_mins(15);
 
-/// Asks for passes.
 #[derive(Debug, Clone)]
 pub(crate) struct Queue(mpsc::UnboundedSender<ScheduleRequest<Key>>);
 
-/// What was enqueued.
 pub(crate) type Requests = mpsc::UnboundedReceiver<ScheduleRequest<Key>>;
 
-/// A queue and its other end.
 pub(crate) fn channel() -> (Queue, Requests) {
     let (sender, receiver) = mpsc::unbounded_channel();
     (Queue(sender), receiver)
 }
 
 impl Queue {
-    /// Asks for a pass as soon as possible.
     pub(crate) fn enqueue(&self, key: &Key) {
         self.enqueue_after(key, Duration::ZERO);
     }
 
-    /// Asks for a pass after `wait`. Of several requests for one workload the earliest counts.
+    /// Of several requests for one key, the earliest counts.
     pub(crate) fn enqueue_after(&self, key: &Key, wait: Duration) {
-        let run_at = Instant::now() + wait.min(LONGEST_NAP);
-        // Nobody listens any more while the operator ends.
+        let run_at = Instant::now() + wait.min(MAX_REQUEUE);
+        // The receiver is gone during shutdown.
         let _ = self.0.send(ScheduleRequest { message: key.clone(), run_at });
     }
 }
 
-/// Runs `pass` for every workload that is asked for, at most `at_once` at a time and never two for
-/// one workload, until `stop`; then waits for those that have begun.
+/// Reconciles the queued keys, at most `at_once` at a time, until `stop`. Then waits for the
+/// reconciles that have started.
 pub(crate) async fn run<F, P>(
     requests: Requests,
     at_once: usize,
     stop: impl Future<Output = ()>,
-    pass: F,
+    reconcile: F,
 ) where
     F: Fn(Key) -> P,
     P: Future<Output = ()> + Send + 'static,
@@ -61,8 +56,8 @@ pub(crate) async fn run<F, P>(
     let mut stop = std::pin::pin!(stop);
     let mut running: JoinSet<Key> = JoinSet::new();
     let mut busy: HashSet<Key> = HashSet::new();
-    // Whose time has come, in that order. The scheduler could hold them back itself, but hands them out
-    // in none: one without luck would wait for as long as others ask again and again.
+    // Keys that are due, oldest first. The scheduler could hold them back itself, but it releases
+    // them in no order, so that busy keys could starve another.
     let mut line: VecDeque<Key> = VecDeque::new();
     let mut in_line: HashSet<Key> = HashSet::new();
     loop {
@@ -72,11 +67,11 @@ pub(crate) async fn run<F, P>(
         {
             in_line.remove(&key);
             busy.insert(key.clone());
-            let work = pass(key.clone());
+            let work = reconcile(key.clone());
             running.spawn(async move {
                 // One bad object must not stop the others; the panic itself is on stderr.
                 if AssertUnwindSafe(work).catch_unwind().await.is_err() {
-                    tracing::error!(workload = %key, "a pass panicked; this is a bug of belay");
+                    tracing::error!("the reconcile of {key} panicked; this is a bug in Belay");
                 }
                 key
             });
@@ -112,10 +107,10 @@ mod tests {
     use super::*;
 
     fn key(name: &str) -> Key {
-        Key::new("shop", name)
+        Key::Target(crate::key::TargetId::new("shop", name))
     }
 
-    /// A queue whose passes wait until they are let go, and say how many have begun and ended.
+    /// A queue whose reconciles report their start and then wait for a permit.
     struct Watched {
         begun: mpsc::UnboundedReceiver<Key>,
         go: Arc<Semaphore>,
@@ -140,7 +135,7 @@ mod tests {
                     begin.send(key.clone()).unwrap();
                     gate.acquire().await.unwrap().forget();
                     count.fetch_sub(1, Ordering::SeqCst);
-                    assert_ne!(key.name(), "bad", "a bug");
+                    assert_ne!(key.to_string(), "target shop/bad", "a bug");
                 }
             })
             .await;
@@ -228,10 +223,10 @@ mod tests {
         watched.queue.enqueue_after(&key("web"), Duration::from_secs(5));
         watched.begun.recv().await.unwrap();
         assert!(begun.elapsed() < Duration::from_secs(6));
-        // A far one comes after the longest nap at the latest.
+        // A long delay is cut.
         watched.queue.enqueue_after(&key("api"), Duration::from_hours(24));
         watched.go.add_permits(1);
         watched.begun.recv().await.unwrap();
-        assert!(begun.elapsed() < LONGEST_NAP + Duration::from_mins(1));
+        assert!(begun.elapsed() < MAX_REQUEUE + Duration::from_mins(1));
     }
 }

@@ -1,4 +1,4 @@
-//! The operator from start to end: schema, Lease, watches, passes.
+//! The life of the operator: check the CRDs, take the Lease, start the watches, reconcile.
 
 use std::{
     fmt::Debug,
@@ -21,34 +21,38 @@ use belay_connect::error_chain;
 use belay_engine::{analysis::activation_label, plan::plan, settings::Settings};
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Node};
 use kube::Api;
-use tokio::{sync::mpsc, task::JoinSet};
+use tokio::{
+    sync::{Semaphore, mpsc},
+    task::JoinSet,
+};
 
 use crate::{
     admin::Inspect,
-    calls::Calls,
     config::{Allow, AnalysisConfig, RegistryConfig},
     images::Images,
-    key::Key,
+    key::{Key, NamespacedName, TargetId},
     memory::Memory,
     metrics::Metrics,
     namespaces::Namespaces,
     operator::Operator,
     queue,
-    reconcile::observe::Prefetched,
+    reconcile::observe::{Observation, Prefetched},
     replay::DebugFile,
     slots::Slots,
     stores::{Stores, WatchedRelease},
     watch::Watches,
 };
 
-/// How soon CRDs that do not fit are looked at again.
-const SCHEMA_AGAIN: Duration = Duration::from_secs(10);
+/// Poll interval while the CRDs do not match this version.
+const SCHEMA_POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// Concurrent background lists.
+const MAX_LISTS: usize = 8;
 
-/// Everything that an operator is made of: the outside world and the configuration.
+/// The operator's clients and configuration.
 pub struct Parts {
     /// The API server.
     pub client: kube::Client,
-    /// Its time.
+    /// The API server's time.
     pub clock: ServerClock,
     /// GitHub.
     pub forge: Forge,
@@ -62,13 +66,13 @@ pub struct Parts {
     pub options: Options,
 }
 
-/// What an operator may see and do beyond decisions.
+/// Configuration that decisions do not depend on.
 pub struct Options {
-    /// The one namespace that is followed; all where it is absent.
+    /// The only namespace to follow, or `None` for all.
     pub only: Option<String>,
     /// How registries are asked.
     pub registry: RegistryConfig,
-    /// What tenants may have asked.
+    /// The repositories and registries that tenants may use.
     pub allow: Allow,
     /// Absent while analysis is switched off.
     pub analysis: Option<AnalysisConfig>,
@@ -80,13 +84,13 @@ pub struct Options {
     pub lease: Duration,
     /// How long another installation must be silent before this one takes its targets over.
     pub absence: Duration,
-    /// How many workloads are looked at at a time.
+    /// Concurrent reconciles.
     pub at_once: usize,
-    /// Where counts go.
+    /// The metrics to update.
     pub metrics: Arc<Metrics>,
 }
 
-/// The operator as others see it: whether it lives, whether it is ready, and what it knows.
+/// Gives the health and debug endpoints access to the operator.
 #[derive(Clone)]
 pub struct Handle(Arc<Shared>);
 
@@ -133,10 +137,12 @@ impl Inspect for Handle {
 
     fn debug(&self, namespace: &str, name: &str) -> Option<serde_json::Value> {
         let operator = self.operator()?;
-        let key = Key::new(namespace, name);
-        let seen = operator.stores.look(&key);
-        seen.workload.as_ref()?;
-        let observed = operator.observe(&key, &seen, &Prefetched::default());
+        let key = operator.stores.find(&NamespacedName::new(namespace, name))?;
+        let snapshot = operator.stores.snapshot(&key);
+        let observed = match operator.observe(&key, &snapshot, &Prefetched::default()) {
+            Observation::Workload(observed) => *observed,
+            Observation::Pipeline(..) | Observation::Nothing => return None,
+        };
         let now = operator.clock.now();
         let plan = plan(&observed, &operator.settings, now);
         let settings = operator.settings.clone();
@@ -144,7 +150,7 @@ impl Inspect for Handle {
     }
 }
 
-/// Follows all targets until `stop`; then ends what has begun and gives the Lease back.
+/// Follows all targets until `stop`; then finishes the running reconciles and releases the Lease.
 ///
 /// Dropping the future ends everything at once, as a crash would.
 ///
@@ -158,7 +164,7 @@ pub async fn operate(
     let mut stop = std::pin::pin!(stop);
     tokio::select! {
         () = &mut stop => return Ok(()),
-        () = until_the_schema_fits(&parts.client, &parts.settings, &handle) => {}
+        () = wait_for_crds(&parts.client, &parts.settings, &handle) => {}
     }
     let instance = parts.settings.instance.clone();
     let (namespace, name) = instance.split_once('/').unwrap_or_default();
@@ -215,8 +221,8 @@ async fn follow(
     let poller = {
         let queue = queue.clone();
         Arc::new(Poller::new(forge, poll, move |_, followers| {
-            for key in followers.iter().filter_map(|one| one.parse().ok()) {
-                queue.enqueue(&key);
+            for target in followers.iter().filter_map(|one| TargetId::parse(one)) {
+                queue.enqueue(&Key::Target(target));
             }
         }))
     };
@@ -237,6 +243,7 @@ async fn follow(
         lines: Mutex::default(),
         allow: options.allow.clone(),
     };
+    let background = Arc::default();
     let operator = Arc::new(Operator {
         events: Events::new(client.clone(), &settings.field_manager, &settings.instance),
         leases: LeaseObserver::new(client.clone()).at_least(options.absence),
@@ -255,17 +262,17 @@ async fn follow(
         namespaces: Namespaces::default(),
         analysis: options.analysis,
         argocd: options.argocd,
-        calls: Calls::default(),
+        lists: Semaphore::new(MAX_LISTS),
         deciding: Mutex::default(),
-        background: Mutex::default(),
+        background: Arc::downgrade(&background),
         queue: queue.clone(),
         stores: stores.clone(),
         client: client.clone(),
     });
     let (waiting, due) = (Arc::downgrade(&operator), queue.clone());
     stores.when_freed(move || {
-        for key in waiting.upgrade().iter().flat_map(|operator| operator.slots.waiting()) {
-            due.enqueue(&key);
+        for target in waiting.upgrade().iter().flat_map(|operator| operator.slots.waiting()) {
+            due.enqueue(&Key::Target(target));
         }
     });
     *handle.0.operator.lock().unwrap_or_else(PoisonError::into_inner) = Some(operator.clone());
@@ -279,12 +286,12 @@ async fn follow(
         () = &mut stop => {}
         _ = listed.recv() => {
             handle.unready(None);
-            tracing::info!(targets = operator.stores.keys().len(), "following");
-            let passes = queue::run(requests, options.at_once, &mut stop, |key| {
+            tracing::info!(targets = operator.stores.workload_count(), "following");
+            let reconciles = queue::run(requests, options.at_once, &mut stop, |key| {
                 operator.clone().reconcile(key)
             });
             tokio::select! {
-                () = passes => {}
+                () = reconciles => {}
                 Some(ended) = tasks.join_next() => {
                     anyhow::bail!("a watch ended, which it never should: {ended:?}");
                 }
@@ -296,16 +303,16 @@ async fn follow(
 
 fn stores(settings: &Settings, queue: &queue::Queue) -> Arc<Stores> {
     let queue = queue.clone();
-    let change = Box::new(move |key: &Key| queue.enqueue(key));
-    Arc::new(Stores::new(settings.prefix.clone(), PauseKeys::of(settings), change))
+    let enqueue = Box::new(move |key: &Key| queue.enqueue(key));
+    Arc::new(Stores::new(settings.prefix.clone(), PauseKeys::of(settings), enqueue))
 }
 
 /// Nothing is written while the CRDs in the cluster are older than this operator.
-async fn until_the_schema_fits(client: &kube::Client, settings: &Settings, handle: &Handle) {
+async fn wait_for_crds(client: &kube::Client, settings: &Settings, handle: &Handle) {
     let mut recorded: Option<String> = None;
-    let mut looks = tokio::time::interval(SCHEMA_AGAIN);
+    let mut ticks = tokio::time::interval(SCHEMA_POLL_INTERVAL);
     loop {
-        looks.tick().await;
+        ticks.tick().await;
         let Err(problem) = check_crds(client, &settings.prefix).await else { return };
         let why = error_chain(&problem);
         if recorded.as_ref() != Some(&why) {
@@ -332,11 +339,11 @@ fn start_watches(mut watches: Watches<'_>, operator: &Operator) {
     }
 }
 
-/// Looks at all pause claims once an hour: those of an operator that is gone end only by time.
+/// Queues all pause claims once an hour. Those of an operator that is gone end only by expiring.
 async fn sweep(stores: Arc<Stores>, queue: queue::Queue) {
     let mut sweeps = tokio::time::interval(Duration::from_hours(1));
     loop {
         sweeps.tick().await;
-        stores.claimed().iter().for_each(|key| queue.enqueue(key));
+        stores.keys_with_claims().iter().for_each(|key| queue.enqueue(key));
     }
 }

@@ -1,25 +1,26 @@
-//! Which workloads are starting a rollout, and which wait for others.
+//! Which targets are starting a rollout, and which wait for others.
 
 use std::{
-    collections::{HashMap, HashSet, VecDeque},
+    collections::{HashSet, VecDeque},
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
 use belay_engine::plan::{Demand, Slot};
 
-use crate::{key::Key, stores::TargetId};
+use crate::key::TargetId;
 
 #[derive(Default)]
 pub(crate) struct Slots(Mutex<Inner>);
 
 #[derive(Default)]
 struct Inner {
-    /// The target of each workload whose rollout was decided and does not show in a Release yet.
-    starting: HashMap<Key, TargetId>,
+    /// Targets whose rollout is decided but does not show in a Release yet.
+    starting: HashSet<TargetId>,
     /// Only the first is woken, and wakes the next as it leaves. Waking all at the end of each rollout would
     /// make the cost of a release grow with the square of its targets.
-    line: VecDeque<Key>,
-    waiting_for_success: HashSet<Key>,
+    line: VecDeque<TargetId>,
+    in_line: HashSet<TargetId>,
+    waiting_for_success: HashSet<TargetId>,
 }
 
 impl Slots {
@@ -27,40 +28,34 @@ impl Slots {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records what a workload's plan demands. Returns the workload whose turn it may now be.
-    pub(crate) fn update(
-        &self,
-        key: &Key,
-        target: Option<&TargetId>,
-        demand: Demand,
-    ) -> Option<Key> {
+    /// Records what a target's plan demands. Returns the target whose turn it may now be.
+    pub(crate) fn update(&self, target: &TargetId, demand: Demand) -> Option<TargetId> {
         let mut inner = self.inner();
-        let held = inner.starting.remove(key).is_some();
-        let target =
-            target.filter(|_| demand.slot == Slot::Hold || demand.slot == Slot::Keep && held);
-        inner.starting.extend(target.map(|target| (key.clone(), target.clone())));
+        let held = inner.starting.remove(target);
+        let holds = demand.slot == Slot::Hold || demand.slot == Slot::Keep && held;
+        if holds {
+            inner.starting.insert(target.clone());
+        }
         if demand.waits_for_success {
-            inner.waiting_for_success.insert(key.clone());
+            inner.waiting_for_success.insert(target.clone());
         } else {
-            inner.waiting_for_success.remove(key);
+            inner.waiting_for_success.remove(target);
         }
-        let waited = inner.line.contains(key);
-        if !demand.waits_for_slot {
-            inner.line.retain(|other| other != key);
-        } else if !waited {
-            inner.line.push_back(key.clone());
+        let leaves_line = !demand.waits_for_slot && inner.in_line.remove(target);
+        if leaves_line {
+            inner.line.retain(|other| other != target);
+        } else if demand.waits_for_slot && inner.in_line.insert(target.clone()) {
+            inner.line.push_back(target.clone());
         }
-        let makes_way = held && target.is_none() || waited && !demand.waits_for_slot;
-        inner.line.front().filter(|_| makes_way).cloned()
+        inner.line.front().filter(|_| held && !holds || leaves_line).cloned()
     }
 
-    /// The targets whose rollouts have begun and do not show yet.
     pub(crate) fn starting(&self) -> Vec<TargetId> {
-        self.inner().starting.values().cloned().collect()
+        self.inner().starting.iter().cloned().collect()
     }
 
-    /// The workloads to reconcile when a rollout has ended.
-    pub(crate) fn waiting(&self) -> Vec<Key> {
+    /// The targets to reconcile when a rollout has ended.
+    pub(crate) fn waiting(&self) -> Vec<TargetId> {
         let inner = self.inner();
         inner.line.front().into_iter().chain(&inner.waiting_for_success).cloned().collect()
     }
@@ -70,31 +65,22 @@ impl Slots {
 mod tests {
     use super::*;
 
+    fn target(name: &str) -> TargetId {
+        TargetId::new("shop", name)
+    }
+
     #[test]
-    fn a_slot_is_held_under_the_latest_name_until_it_is_freed() {
-        let (slots, web) = (Slots::default(), Key::new("shop", "web"));
-        for (name, slot, holds) in [
-            (Some("web"), Slot::Keep, false),
-            (Some("web"), Slot::Hold, true),
-            (Some("renamed"), Slot::Keep, true),
-            (None, Slot::Keep, false),
-            (Some("web"), Slot::Hold, true),
-            (Some("web"), Slot::Free, false),
-        ] {
-            let target = name.map(|name| ("shop".to_owned(), name.to_owned()));
-            slots.update(&web, target.as_ref(), Demand { slot, ..Demand::default() });
-            assert_eq!(
-                slots.starting(),
-                Vec::from_iter(target.filter(|_| holds)),
-                "{name:?} {slot:?}"
-            );
+    fn a_slot_is_held_until_it_is_freed() {
+        let slots = Slots::default();
+        for (slot, held) in [(Slot::Keep, 0), (Slot::Hold, 1), (Slot::Keep, 1), (Slot::Free, 0)] {
+            slots.update(&target("web"), Demand { slot, ..Demand::default() });
+            assert_eq!(slots.starting(), vec![target("web"); held], "{slot:?}");
         }
     }
 
     #[test]
     fn those_in_line_are_woken_one_by_one_in_their_order() {
-        let (slots, key, idle) =
-            (Slots::default(), |name| Key::new("shop", name), Demand::default());
+        let (slots, idle) = (Slots::default(), Demand::default());
         let waits = Demand { waits_for_slot: true, ..idle };
         for (name, demand, woken, after_a_rollout) in [
             ("c", waits, None, &["c"][..]),
@@ -108,15 +94,10 @@ mod tests {
             ("a", idle, None, &["b"]),
             ("b", idle, None, &[]),
         ] {
-            let target = ("shop".to_owned(), name.to_owned());
-            assert_eq!(
-                slots.update(&key(name), Some(&target), demand),
-                woken.map(key),
-                "{name} {demand:?}"
-            );
+            assert_eq!(slots.update(&target(name), demand), woken.map(target), "{name} {demand:?}");
             assert_eq!(
                 slots.waiting(),
-                after_a_rollout.iter().copied().map(key).collect::<Vec<_>>()
+                after_a_rollout.iter().copied().map(target).collect::<Vec<_>>()
             );
         }
     }

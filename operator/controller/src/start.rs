@@ -26,7 +26,7 @@ use crate::{
 const LEASE: Duration = Duration::from_secs(15);
 /// Longer than another installation needs to come back from a lost node.
 const ABSENCE: Duration = Duration::from_mins(5);
-/// Passes at a time. Each waits for one answer of the API server at most.
+/// Concurrent reconciles. Each has at most one request to the API server open.
 const AT_ONCE: usize = 16;
 
 /// Runs the operator until `stop`.
@@ -155,7 +155,7 @@ impl Handle {
         let Some(operator) = self.operator() else { return Sample::default() };
         let mut sample = Sample {
             leads: operator.lead.holds(),
-            targets: u64::try_from(operator.stores.keys().len()).unwrap_or(u64::MAX),
+            targets: u64::try_from(operator.stores.workload_count()).unwrap_or(u64::MAX),
             reverted: u64::try_from(operator.stores.reverted()).unwrap_or(u64::MAX),
             forge: ForgeSample::of(&operator.poller, operator.clock.now()),
             ..Sample::default()

@@ -12,14 +12,16 @@ use kube::{
 use serde::de::DeserializeOwned;
 use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
-use crate::stores::{Kept, Stores};
+use crate::{
+    key::NamespacedName,
+    stores::{Kept, Stores},
+};
 
-/// How soon an optional kind that is missing or forbidden is listed again.
-const AGAIN: Duration = Duration::from_secs(30);
+/// Retry delay for an optional kind that is missing or forbidden.
+const RETRY_DELAY: Duration = Duration::from_secs(30);
 /// After so many failures the operator starts without the first list of an optional kind.
-const PATIENCE: u32 = 3;
+const MAX_FAILURES: u32 = 3;
 
-/// Starts watches.
 pub(crate) struct Watches<'a> {
     pub(crate) client: kube::Client,
     /// The one namespace that is followed.
@@ -48,7 +50,7 @@ impl Watches<'_> {
         let feed = Feed { stores: self.stores.clone(), starting, failures: 0, refused: None };
         let config = watcher::Config {
             label_selector: labels,
-            ..watcher::Config::default().page_size(K::PAGE)
+            ..watcher::Config::default().page_size(K::PAGE_SIZE)
         };
         self.tasks.spawn(watch(api, config, feed));
     }
@@ -69,13 +71,14 @@ impl<K: Kept> Cache<K> for Feed {
     }
 
     fn remove(&mut self, object: &K) {
-        let (namespace, name) = object.id();
-        K::remove(&self.stores, &namespace, &name);
+        K::remove(&self.stores, &NamespacedName::of(object.meta()));
     }
 
     fn retain(&mut self, listed: &Names) {
-        for (namespace, name) in K::names(&self.stores).iter().filter(|id| !listed.contains(id)) {
-            K::remove(&self.stores, namespace, name);
+        for id in K::names(&self.stores) {
+            if !listed.contains(&(id.namespace.to_string(), id.name.to_string())) {
+                K::remove(&self.stores, &id);
+            }
         }
         (self.starting, self.refused) = (None, None);
     }
@@ -84,7 +87,7 @@ impl<K: Kept> Cache<K> for Feed {
         let (Some(effect), Some(code @ (403 | 404))) = (K::IF_MISSING, status(&error)) else {
             tracing::warn!(kind = %K::kind(&()), error = error_chain(&error), "watch; it is tried again");
             self.failures = self.failures.saturating_add(1);
-            self.starting.take_if(|_| K::IF_MISSING.is_some() && self.failures >= PATIENCE);
+            self.starting.take_if(|_| K::IF_MISSING.is_some() && self.failures >= MAX_FAILURES);
             return Recovery::Resume;
         };
         let resource = format!("{}.{}", K::plural(&()), K::group(&()));
@@ -97,7 +100,7 @@ impl<K: Kept> Cache<K> for Feed {
             Cache::<K>::retain(self, &Names::new());
         }
         (self.starting, self.refused) = (None, Some(code));
-        tokio::time::sleep_until(Instant::now() + AGAIN).await;
+        tokio::time::sleep_until(Instant::now() + RETRY_DELAY).await;
         Recovery::Relist
     }
 }

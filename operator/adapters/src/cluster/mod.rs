@@ -34,7 +34,7 @@ pub mod watch;
 mod write;
 
 pub use self::{
-    analysis::{AnalysisRun, analysis_templates},
+    analysis::{AnalysisRun, TemplatesUnknown, analysis_templates},
     client::{client, over, transport},
     clock::{ServerClock, Steady},
     error::{Class, WriteError},

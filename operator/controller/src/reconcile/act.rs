@@ -1,4 +1,4 @@
-//! Act: at most one mutation, and what its answer means for the next pass.
+//! Act: at most one write, and what its result means for the next reconcile.
 
 use std::time::Duration;
 
@@ -10,28 +10,39 @@ use belay_engine::{
     plan::{Intent, Notice, PauseIntent, Precondition, RecordKind, Step, refuse_saved_status},
 };
 
-use crate::{key::Key, memory::wait_until, operator::Operator};
+use super::observe::Prefetched;
+use crate::{
+    key::Key,
+    memory::{State, wait_until},
+    operator::Operator,
+    stores::Snapshot,
+};
 
-/// How soon a world that has moved on is looked at again, if no watch says how.
-const AGAIN: Duration = Duration::from_millis(500);
+/// Retry delay after a conflict, in case no watch event follows.
+const CONFLICT_RETRY_DELAY: Duration = Duration::from_millis(500);
+const FIXED_RETRY_DELAY: Duration = Duration::from_secs(15);
 
-/// The same for what has no workload, of which nothing is remembered from one failure to the next.
-const UNFOLLOWED: Duration = Duration::from_secs(15);
+/// When a failed write is tried again.
+#[derive(Clone, Copy)]
+pub(super) enum Retry {
+    Backoff,
+    /// For writes whose failures are not counted: those without a workload, and idle steps.
+    Fixed,
+}
 
-/// What became of a reconcile, or of its step.
+/// The result of a reconcile, or of its step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// There was nothing to do.
     Nothing,
-    /// The workload is not followed.
+    /// There was nothing to do, and there is no workload.
     NotFollowed,
     /// Only the status was written.
     Reported,
-    /// The step was carried out, or had been.
+    /// The step was carried out, now or earlier.
     Written,
-    /// It was refused; the next decision knows why.
+    /// The step was refused, and the next plan learns why.
     Refused,
-    /// It was not carried out, or that is not known.
+    /// The step was not carried out, or its result is unknown.
     Failed,
 }
 
@@ -49,9 +60,39 @@ impl Outcome {
 }
 
 impl Operator {
-    /// Carries out one step; the next pass follows at once where the world has changed.
-    pub(crate) async fn act(&self, key: &Key, place: Place<'_>, step: &Step) -> Outcome {
-        let kind = kind(step);
+    /// Checks again what a step that cannot be undone depends on, and then carries it out.
+    pub(super) async fn act(
+        &self,
+        key: &Key,
+        snapshot: &Snapshot,
+        prefetched: &Prefetched,
+        step: &Step,
+    ) -> Outcome {
+        let mut place = place(key, snapshot);
+        match step {
+            Step::DeleteRelease { .. }
+                if self.limit_has_changed(key, &prefetched.release_limit).await =>
+            {
+                return Outcome::Nothing;
+            }
+            Step::DeleteTarget { uid } => {
+                let former = snapshot.former.iter().map(|record| &record.metadata);
+                let mut deleted = former.filter(|one| one.uid.as_ref() == Some(uid));
+                place.target = deleted.find_map(|one| one.name.as_deref()).unwrap_or(place.target);
+            }
+            _ if place.workload.is_none() && ends_something(step) => {
+                if let Err(outcome) = self.confirm_no_workload(key).await {
+                    return outcome;
+                }
+            }
+            _ => {}
+        }
+        self.write(key, place, step).await
+    }
+
+    /// After a successful write the key is queued again at once.
+    async fn write(&self, key: &Key, place: Place<'_>, step: &Step) -> Outcome {
+        let kind = step_name(step);
         if let Step::Apply(intent) = step
             && let Some(image) = intent.images.iter().find(|one| !self.allow.may_run(&one.image))
         {
@@ -62,8 +103,8 @@ impl Operator {
         self.before_write(key, step);
         let done = self.writer.act(place, step).await;
         if pause_of(step).is_some() {
-            // What was read before it, or meanwhile, says nothing any more.
-            self.memory.with(key, |of| of.scaling.forget());
+            // Reads that started before this write are out of date.
+            self.memory.with(key, |state| state.scaler.clear());
         }
         let done = match done {
             Ok(done) => done,
@@ -71,22 +112,25 @@ impl Operator {
                 if error.class() == Class::Invalid
                     && let Some(mark) = self.refused_restore(place.namespace, step)
                 {
-                    tracing::warn!(workload = %key, error = error_chain(&error), "the saved status cannot be restored");
-                    return Box::pin(self.act(key, place, &mark)).await;
+                    tracing::warn!(
+                        error = error_chain(&error),
+                        "the saved status cannot be restored"
+                    );
+                    return Box::pin(self.write(key, place, &mark)).await;
                 }
                 if let Some(cause) = refusal(&error)
                     && self.is_refused(key, place, step, cause)
                 {
                     self.metrics.wrote(kind, error.category());
-                    tracing::warn!(workload = %key, error = error_chain(&error), "write");
+                    tracing::warn!(error = error_chain(&error), "write");
                     return Outcome::Refused;
                 }
-                return self.failed(key, kind, &error, least_wait(place, step));
+                return self.failed(key, kind, &error, retry(place, step));
             }
         };
         self.metrics.wrote(kind, if matches!(done, Done::Refused(_)) { "refused" } else { "ok" });
-        tracing::info!(workload = %key, step = kind, what = what(step), "carried out");
-        self.memory.of(key, crate::memory::OfWorkload::succeeded);
+        tracing::info!(object = object_name(step), "carried out");
+        self.memory.of(key, State::succeeded);
         match done {
             Done::Release(release) => {
                 self.count_release(key, &release);
@@ -99,32 +143,33 @@ impl Operator {
             Done::Policy(policy) => self.stores.put(*policy),
             Done::AnalysisRun(run) => self.stores.put(*run),
             Done::Applied { workload, surprise } => {
-                self.memory.of(key, |of| of.refused = None);
+                self.memory.of(key, |state| state.refused = None);
                 if let Some(surprise) = surprise {
                     let message = belay_api::limits::clip(&surprise, 1_000);
                     let notice = Notice::of(EventReason::UnexpectedOwnership, message);
-                    tracing::error!(workload = %key, surprise, "fields that belay owns");
+                    tracing::error!(surprise, "fields that belay owns");
                     self.record_events(key, place.workload, vec![notice]).await;
                 }
-                if self.stores.target(key).workload.is_some() {
+                // If the workload is gone by now, the response must not bring it back.
+                if self.stores.snapshot(key).workload.is_some() {
                     self.stores.put(*workload);
                 }
             }
             Done::Paused(object) => {
-                let why = self.stays_as_it_was(step, &object);
+                let why = self.why_ineffective(step, &object);
                 self.stores.put(*object);
                 if let Some(message) = why {
                     let message = message.to_owned();
                     if !self.is_refused(key, place, step, Refusal::Denied { message }) {
-                        self.queue.enqueue_after(key, UNFOLLOWED);
+                        self.queue.enqueue_after(key, FIXED_RETRY_DELAY);
                     }
                     return Outcome::Refused;
                 }
-                self.memory.with(key, |of| of.pause_refused = None);
+                self.memory.with(key, |state| state.pause_refused = None);
             }
             Done::Refused(cause) => {
                 if !self.is_refused(key, place, step, cause) {
-                    self.queue.enqueue_after(key, UNFOLLOWED);
+                    self.queue.enqueue_after(key, FIXED_RETRY_DELAY);
                 }
                 return Outcome::Refused;
             }
@@ -132,14 +177,14 @@ impl Operator {
             Done::Exists if matches!(step, Step::CreateAnalysisRun(_)) => {
                 let message = format!(
                     "the AnalysisRun {} exists, but the operator's watch does not show it",
-                    what(step)
+                    object_name(step)
                 );
                 self.is_refused(key, place, step, Refusal::Failed { message });
                 return Outcome::Refused;
             }
             // The watch has not shown it yet.
             Done::Exists => {
-                self.queue.enqueue_after(key, AGAIN);
+                self.queue.enqueue_after(key, CONFLICT_RETRY_DELAY);
                 return Outcome::Written;
             }
         }
@@ -147,17 +192,9 @@ impl Operator {
         Outcome::Written
     }
 
-    /// Reads the release limit again before a deletion, because `used` may be minutes old. If it has
-    /// changed, the next pass decides anew.
-    pub(super) async fn limit_has_changed(
-        &self,
-        key: &Key,
-        step: &Step,
-        used: &ReleaseLimit,
-    ) -> bool {
-        if !matches!(step, Step::DeleteRelease { .. }) {
-            return false;
-        }
+    /// Reads the release limit again, because `used` may be minutes old. If it has changed, the next
+    /// reconcile decides again.
+    async fn limit_has_changed(&self, key: &Key, used: &ReleaseLimit) -> bool {
         let prefix = &self.settings.prefix;
         let has_changed =
             self.namespaces.read_release_limit(&self.client, prefix, key.namespace()).await
@@ -168,7 +205,7 @@ impl Operator {
         has_changed
     }
 
-    /// The step that follows if this one, which the API server found invalid, restored a saved status.
+    /// If the API server rejected a restored status as invalid, returns the step that marks its copy.
     fn refused_restore(&self, namespace: &str, step: &Step) -> Option<Step> {
         let refuse =
             |kind, metadata: &_| refuse_saved_status(kind, metadata, &self.settings.prefix);
@@ -192,17 +229,17 @@ impl Operator {
 
         let namespace = key.namespace();
         match step {
-            Step::DeleteRelease { name, .. } => self.stores.forget::<Release>(namespace, name),
-            Step::DeleteRollback { name, .. } => self.stores.forget::<Rollback>(namespace, name),
+            Step::DeleteRelease { name, .. } => self.stores.remove::<Release>(namespace, name),
+            Step::DeleteRollback { name, .. } => self.stores.remove::<Rollback>(namespace, name),
             Step::DeleteTarget { .. } => {
-                self.stores.forget::<ReleaseTarget>(namespace, place.target);
+                self.stores.remove::<ReleaseTarget>(namespace, place.target);
             }
             _ => {}
         }
     }
 
-    /// Why a write of a pause would be decided again at once, and without end.
-    fn stays_as_it_was(&self, step: &Step, answer: &ScaledObject) -> Option<&'static str> {
+    /// Detects a write of a pause that had no effect, which would otherwise repeat without end.
+    fn why_ineffective(&self, step: &Step, answer: &ScaledObject) -> Option<&'static str> {
         let (_, from, is_drop) = pause_of(step)?;
         if answer.metadata.resource_version.as_ref() == Some(&from.resource_version) {
             return Some("the write changed nothing");
@@ -226,10 +263,7 @@ impl Operator {
             Refusal::Denied { message } | Refusal::Failed { message },
         ) = (step, &cause)
         {
-            self.analysis_unavailable(
-                &(place.namespace.to_owned(), place.target.to_owned()),
-                message.clone(),
-            );
+            self.analysis_failed(key, message.clone(), false);
             self.queue.enqueue(key);
             return true;
         }
@@ -238,7 +272,7 @@ impl Operator {
         let scaled_object = scaled_object.to_owned();
         let refused =
             PauseRefused { scaled_object, is_drop, times: 0, at: self.clock.now(), cause };
-        self.memory.of(key, |of| of.refuse_pause(refused));
+        self.memory.of(key, |state| state.refuse_pause(refused));
         self.queue.enqueue(key);
         true
     }
@@ -253,30 +287,36 @@ impl Operator {
             at: self.clock.now(),
             cause,
         };
-        self.memory.of(key, |of| of.refuse(refused));
+        self.memory.of(key, |state| state.refuse(refused));
         self.queue.enqueue(key);
     }
 
-    /// Decides by the class of an error alone when to look again; not before `least` where nothing
-    /// says that the world has moved.
-    pub(crate) fn failed(
+    /// Schedules the retry of a failed write by the class of its error.
+    pub(super) fn failed(
         &self,
         key: &Key,
         kind: &'static str,
         error: &WriteError,
-        least: Duration,
+        retry: Retry,
     ) -> Outcome {
         self.metrics.wrote(kind, error.category());
         let wait = match error.class() {
-            Class::Conflict => AGAIN,
-            Class::Throttled { until } => wait_until(self.clock.now(), until).max(AGAIN),
+            Class::Conflict => CONFLICT_RETRY_DELAY,
+            Class::Throttled { until } => {
+                wait_until(self.clock.now(), until).max(CONFLICT_RETRY_DELAY)
+            }
             Class::Gone => {
-                tracing::debug!(workload = %key, error = error_chain(error), "its namespace goes");
+                tracing::debug!(error = error_chain(error), "the namespace is being deleted");
                 return Outcome::Failed;
             }
             Class::Transient | Class::Denied | Class::Invalid | Class::Bug => {
-                tracing::warn!(workload = %key, error = error_chain(error), "write");
-                self.memory.of(key, |of| of.failed(tokio::time::Instant::now())).max(least)
+                tracing::warn!(error = error_chain(error), "write");
+                match retry {
+                    Retry::Backoff => {
+                        self.memory.of(key, |state| state.failed(tokio::time::Instant::now()))
+                    }
+                    Retry::Fixed => FIXED_RETRY_DELAY,
+                }
             }
         };
         self.queue.enqueue_after(key, wait);
@@ -284,8 +324,7 @@ impl Operator {
     }
 }
 
-/// What the engine must know of an apply that failed; nothing where the world moved on, and it is to
-/// be observed again.
+/// The cause that the next plan must know, or `None` if observing again is enough.
 fn refusal(error: &WriteError) -> Option<Refusal> {
     let message = belay_api::limits::clip(&error_chain(error), belay_api::limits::ITEM_MESSAGE);
     match error.class() {
@@ -295,16 +334,30 @@ fn refusal(error: &WriteError) -> Option<Refusal> {
     }
 }
 
-fn least_wait(place: Place<'_>, step: &Step) -> Duration {
-    // Failures of an idle step do not add up, because the pass succeeds before each.
-    if place.workload.is_some() && !matches!(step, Step::SaveStatus { .. }) {
-        Duration::ZERO
-    } else {
-        UNFOLLOWED
+/// Where the writes of a key go.
+pub(super) fn place<'a>(key: &'a Key, snapshot: &'a Snapshot) -> Place<'a> {
+    Place {
+        namespace: key.namespace(),
+        target: snapshot.record_name.as_deref().unwrap_or_default(),
+        workload: snapshot.workload.as_ref().map(|workload| &workload.facts),
     }
 }
 
-/// The ScaledObject of a step, what it was decided from, and whether a pause ends by it.
+fn retry(place: Place<'_>, step: &Step) -> Retry {
+    let is_idle = matches!(step, Step::SaveStatus { .. } | Step::DeleteTarget { .. });
+    if is_idle || place.workload.is_none() { Retry::Fixed } else { Retry::Backoff }
+}
+
+/// Whether a step ends a Rollback or a pause, which would be wrong if the target had a workload after all.
+fn ends_something(step: &Step) -> bool {
+    match step {
+        Step::RollbackStatus { status, .. } => status.is_terminal(),
+        Step::DropPause { .. } | Step::RemovePause { .. } => true,
+        _ => false,
+    }
+}
+
+/// The step's ScaledObject, its precondition, and whether it ends a pause.
 fn pause_of(step: &Step) -> Option<(&str, &Precondition, bool)> {
     match step {
         Step::ClaimPause(intent) => Some((&intent.scaled_object, &intent.from, false)),
@@ -315,7 +368,8 @@ fn pause_of(step: &Step) -> Option<(&str, &Precondition, bool)> {
     }
 }
 
-fn kind(step: &Step) -> &'static str {
+/// The label of a step in metrics and in the log.
+pub(super) fn step_name(step: &Step) -> &'static str {
     match step {
         Step::CreateRelease(_) => "create-release",
         Step::ReleaseStatus { .. } => "release-status",
@@ -337,8 +391,7 @@ fn kind(step: &Step) -> &'static str {
     }
 }
 
-/// The object of a step, for the log.
-fn what(step: &Step) -> &str {
+fn object_name(step: &Step) -> &str {
     match step {
         Step::CreateRelease(release) => release.metadata.name.as_deref().unwrap_or_default(),
         Step::CreateRollback(rollback) => rollback.metadata.name.as_deref().unwrap_or_default(),

@@ -1,57 +1,69 @@
-//! Observing policies and analysis, for both kinds of target.
+//! The facts about a target's policies and analysis.
 
-use belay_adapters::cluster::analysis_templates;
+use std::sync::Arc;
+
+use belay_adapters::cluster::{TemplatesUnknown, analysis_templates};
 use belay_engine::{
     analysis::{AnalysisFacts, TemplateQuery, Templates},
     observed::Automation,
 };
 use jiff::SignedDuration;
 
-use crate::{key::Key, operator::Operator, stores::TargetId};
+use super::observe::Prefetched;
+use crate::{key::Key, memory::AnalysisError, operator::Operator, stores::Snapshot};
 
-/// How soon analysis that could not be started is tried again.
-const AGAIN: SignedDuration = SignedDuration::from_mins(1);
+/// Retry delay for analysis that could not be started.
+const RETRY_DELAY: SignedDuration = SignedDuration::from_mins(1);
 
 impl Operator {
-    pub(super) fn automation(&self, target: &TargetId, templates: Option<Templates>) -> Automation {
+    pub(super) fn automation(
+        &self,
+        key: &Key,
+        snapshot: &Snapshot,
+        prefetched: &Prefetched,
+    ) -> Automation {
+        let Some(target) = &snapshot.id else { return Automation::default() };
         let (policies, runs) = self.stores.automation(target);
         let analysis = self.analysis.as_ref().map(|config| {
-            let (unavailable, is_not_installed) = self.calls.of(target, |calls| {
-                calls.unavailable.take_if(|(_, again)| *again <= self.clock.now());
-                calls.is_not_installed &= calls.unavailable.is_some();
-                (calls.unavailable.clone(), calls.is_not_installed)
+            let error = self.memory.with(key, |state| {
+                state.analysis_error.take_if(|error| error.retry_at <= self.clock.now());
+                state.analysis_error.clone()
             });
-            let instance_id = config.instance_id.clone();
-            AnalysisFacts { runs, instance_id, unavailable, is_not_installed, templates }
+            let error = error.flatten();
+            AnalysisFacts {
+                runs,
+                instance_id: config.instance_id.clone(),
+                is_not_installed: error.as_ref().is_some_and(|error| error.is_not_installed),
+                unavailable: error.map(|error| (error.why, error.retry_at)),
+                templates: prefetched.templates.clone(),
+            }
         });
         Automation { policies, analysis }
     }
 
-    /// Templates are neither watched nor kept: the next reconcile lists them, and drops them.
-    pub(super) fn ask_for_templates(
-        &self,
-        key: &Key,
-        target: &TargetId,
-        queries: &[TemplateQuery],
-    ) {
-        self.calls.of(target, |calls| calls.templates = Some(queries.to_vec()));
-        self.queue.enqueue(key);
-    }
-
-    pub(super) async fn read_templates(&self, target: &TargetId) -> Option<Templates> {
-        let queries = self.calls.of(target, |calls| calls.templates.take())?;
-        let templates = analysis_templates(&self.client, &target.0, queries).await;
-        let unknown = match templates {
-            Ok(templates) => return Some(templates),
-            Err(unknown) => unknown,
+    pub(super) fn look_up_templates(self: &Arc<Self>, key: &Key, queries: &[TemplateQuery]) {
+        let (namespace, own_queries) = (key.namespace().to_owned(), queries.to_vec());
+        let read = move |this: Arc<Self>, _| async move {
+            let _permit = this.lists.acquire().await;
+            analysis_templates(&this.client, &namespace, own_queries).await
         };
-        self.analysis_unavailable(target, unknown.why);
-        self.calls.of(target, |calls| calls.is_not_installed = unknown.is_not_installed);
-        None
+        self.look_up(key, |state| &mut state.templates, queries.to_vec(), read);
     }
 
-    pub(super) fn analysis_unavailable(&self, target: &TargetId, why: String) {
-        let again = self.clock.now().checked_add(AGAIN).ok();
-        self.calls.of(target, |calls| calls.unavailable = Some(why).zip(again));
+    /// Templates are not watched, so each list serves only one reconcile.
+    pub(super) fn take_templates(&self, key: &Key) -> Option<Templates> {
+        match self.memory.with(key, |state| state.templates.take())?? {
+            Ok(templates) => Some(templates),
+            Err(TemplatesUnknown { why, is_not_installed }) => {
+                self.analysis_failed(key, why, is_not_installed);
+                None
+            }
+        }
+    }
+
+    pub(super) fn analysis_failed(&self, key: &Key, why: String, is_not_installed: bool) {
+        let retry_at = self.clock.now().checked_add(RETRY_DELAY).ok();
+        let error = retry_at.map(|retry_at| AnalysisError { why, retry_at, is_not_installed });
+        self.memory.of(key, |state| state.analysis_error = error);
     }
 }

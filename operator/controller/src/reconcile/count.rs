@@ -1,10 +1,6 @@
-//! Counts what ended, once: by the difference that a write made.
+//! Counts each ended rollout, Rollback and pause once, by the difference that a write made.
 
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use belay_api::{
     NamedValue as _, Release, Rollback,
@@ -24,47 +20,47 @@ use crate::{
     key::Key,
     metrics::{PauseProof, RollbackEnded},
     operator::Operator,
-    stores::CachedTarget,
+    stores::Snapshot,
 };
 
 /// Objects as they were before a write of their status. The stores cannot tell afterwards, because the
 /// watch may bring the result before the answer does, or instead of it.
-#[derive(Default)]
-pub(crate) struct Uncounted(Mutex<HashMap<Key, Before>>);
-
-/// By name.
 #[derive(Default, Clone)]
-struct Before {
-    releases: HashMap<String, Arc<Release>>,
-    rollbacks: HashMap<String, Arc<Rollback>>,
+pub(crate) struct Uncounted {
+    releases: BTreeMap<String, Arc<Release>>,
+    rollbacks: BTreeMap<String, Arc<Rollback>>,
 }
 
 impl Uncounted {
-    fn of<T>(&self, key: &Key, work: impl FnOnce(&mut Before) -> T) -> T {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut own = all.remove(key).unwrap_or_default();
-        let result = work(&mut own);
-        if !own.releases.is_empty() || !own.rollbacks.is_empty() {
-            all.insert(key.clone(), own);
-        }
-        result
+    pub(crate) fn is_empty(&self) -> bool {
+        self.releases.is_empty() && self.rollbacks.is_empty()
     }
 }
 
 impl Operator {
+    fn uncounted<T>(&self, key: &Key, work: impl FnOnce(&mut Uncounted) -> T) -> T {
+        self.memory.of(key, |state| {
+            let result = work(&mut state.uncounted);
+            if state.uncounted.is_empty() {
+                // An emptied tree keeps its root node.
+                state.uncounted = Uncounted::default();
+            }
+            result
+        })
+    }
+
     /// Remembers the object whose status a step writes.
     pub(crate) fn before_write(&self, key: &Key, step: &Step) {
-        let (uncounted, namespace) = (&self.calls.uncounted, key.namespace());
         match step {
             Step::ReleaseStatus { name, .. } => {
-                let Some(release) = self.stores.release(namespace, name) else { return };
-                uncounted.of(key, |before| {
+                let Some(release) = self.stores.release(key.namespace(), name) else { return };
+                self.uncounted(key, |before| {
                     before.releases.entry(name.clone()).or_insert(release);
                 });
             }
             Step::RollbackStatus { name, .. } => {
-                let Some(rollback) = self.stores.rollback(namespace, name) else { return };
-                uncounted.of(key, |before| {
+                let Some(rollback) = self.stores.rollback(key.namespace(), name) else { return };
+                self.uncounted(key, |before| {
                     before.rollbacks.entry(name.clone()).or_insert(rollback);
                 });
             }
@@ -72,34 +68,33 @@ impl Operator {
         }
     }
 
-    /// Counts writes whose answer was lost, once the watch shows their result.
+    /// Counts writes whose response was lost, once the watch shows their result.
     pub(crate) fn count_unanswered(&self, key: &Key) {
-        let uncounted = &self.calls.uncounted;
-        let Before { releases, rollbacks } = uncounted.of(key, |before| before.clone());
+        let Uncounted { releases, rollbacks } = self.uncounted(key, |before| before.clone());
         for (name, before) in releases {
             match self.stores.release(key.namespace(), &name) {
                 Some(now) if now.status == before.status => {}
                 Some(now) => self.count_release(key, &now),
-                None => drop(uncounted.of(key, |before| before.releases.remove(&name))),
+                None => drop(self.uncounted(key, |before| before.releases.remove(&name))),
             }
         }
         for (name, before) in rollbacks {
             match self.stores.rollback(key.namespace(), &name) {
                 Some(now) if now.status == before.status => {}
                 Some(now) => self.count_rollback(key, &now),
-                None => drop(uncounted.of(key, |before| before.rollbacks.remove(&name))),
+                None => drop(self.uncounted(key, |before| before.rollbacks.remove(&name))),
             }
         }
     }
 
     /// Counts a Release that a write judged.
     pub(crate) fn count_release(&self, key: &Key, written: &Release) {
-        let before = self.calls.uncounted.of(key, |all| all.releases.remove(&written.name_any()));
+        let before = self.uncounted(key, |all| all.releases.remove(&written.name_any()));
         let judged = |release: &Release| -> Option<(i64, Verdict)> {
             let last = release.status.as_ref()?.activations.last()?;
             Some((last.ordinal, last.verdict.as_ref()?.known()?))
         };
-        // One that had no status is restored from a backup.
+        // A Release without a status is being restored from a backup.
         if let Some(before) = before.filter(|before| before.status.is_some())
             && let Some((ordinal, verdict)) = judged(written)
             && judged(&before) != Some((ordinal, verdict))
@@ -113,7 +108,7 @@ impl Operator {
         let namespace = key.namespace();
         let is_ended =
             |one: &Rollback| one.status.as_ref().is_some_and(RollbackStatus::is_terminal);
-        let before = self.calls.uncounted.of(key, |all| all.rollbacks.remove(&written.name_any()));
+        let before = self.uncounted(key, |all| all.rollbacks.remove(&written.name_any()));
         let Some(before) = before.filter(|before| is_ended(written) && !is_ended(before)) else {
             return;
         };
@@ -142,14 +137,14 @@ impl Operator {
     }
 
     /// Counts a pause under which an image was written, once for each claim.
-    pub(crate) fn count_proof(&self, key: &Key, seen: &CachedTarget, notices: &[Notice]) {
+    pub(crate) fn count_proof(&self, key: &Key, snapshot: &Snapshot, notices: &[Notice]) {
         let instance = &self.settings.instance;
         let ours = |held: &ClaimFacts| {
             let claim = held.claim.as_ref().filter(|claim| claim.instance == *instance)?;
             Some(claim.since)
         };
-        let Some(since) = seen.claims.iter().find_map(|held| ours(held)) else { return };
-        let is_new = self.memory.of(key, |of| of.proven.replace(since) != Some(since));
+        let Some(since) = snapshot.claims.iter().find_map(|held| ours(held)) else { return };
+        let is_new = self.memory.of(key, |state| state.proven.replace(since) != Some(since));
         if is_new && !notices.iter().any(|one| one.reason == Note::RolledUnpaused.as_str()) {
             self.metrics.pause_proof(PauseProof::Proven);
             let took = self.clock.now().duration_since(since);
@@ -157,7 +152,7 @@ impl Operator {
         }
     }
 
-    /// Counts what a status says of proofs that the last one did not.
+    /// Counts the pause proofs that a new status reports.
     pub(crate) fn count_pause(&self, old: Option<&TargetStatus>, new: &TargetStatus) {
         let reason = |status: &TargetStatus| {
             belay_api::conditions::find(&status.conditions, "Progressing")?.reason.parse().ok()
@@ -175,7 +170,7 @@ impl Operator {
         }
     }
 
-    /// Counts proofs that did not come, of which users are told.
+    /// Counts the missing pause proofs that events report.
     pub(crate) fn count_events(&self, new_events: &[Notice]) {
         for notice in new_events {
             if notice.reason == Note::RolledUnpaused.as_str() {

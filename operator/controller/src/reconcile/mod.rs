@@ -1,97 +1,88 @@
-//! One reconcile of one workload: observe, plan, act, report.
+//! One reconcile: observe, plan, act, report.
 
 mod act;
 mod automation;
+mod cleanup;
 mod count;
 pub(crate) mod observe;
 mod pipeline;
 mod report;
 mod schedule;
-mod unfollowed;
+mod span;
 
 use std::{
     sync::{Arc, PoisonError},
     time::{Duration, Instant},
 };
 
-use belay_adapters::cluster::{LEASE_RETRY, Place};
-use belay_engine::plan::{Demand, plan};
+use belay_adapters::cluster::LEASE_RETRY;
+use belay_engine::plan::{Demand, Plan, plan, plan_pipeline};
+use tracing::Instrument as _;
 
-use self::act::Outcome;
 pub(crate) use self::count::Uncounted;
-use crate::{key::Key, operator::Operator, stores::CachedTarget};
+use self::{
+    act::Outcome,
+    observe::{Observation, Prefetched},
+};
+use crate::{key::Key, operator::Operator, stores::Snapshot};
 
-/// Workloads that are adopted at a time. The watch of each one's pods takes two connections and about 110 KiB.
-const ADOPTIONS: usize = 400;
-/// How soon a reconcile that was put off is tried again.
-const LATER: Duration = Duration::from_secs(10);
+/// Workloads that are adopted at a time. Each watch of pods takes two connections and about 110 KiB.
+const MAX_ADOPTIONS: usize = 400;
+const ADOPTION_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 impl Operator {
-    /// Makes at most one write: for the workload, or else for what has its name and no workload.
+    /// Makes at most one write.
     pub(crate) async fn reconcile(self: Arc<Self>, key: Key) {
         if !self.lead.holds() {
             return self.queue.enqueue_after(&key, LEASE_RETRY);
         }
-        let begun = Instant::now();
-        self.count_unanswered(&key);
-        let mut outcome = self.reconcile_workload(&key).await;
-        if matches!(outcome, Outcome::Nothing | Outcome::NotFollowed) {
-            outcome = self.reconcile_unfollowed(&key).await.unwrap_or(outcome);
-        }
-        self.metrics.reconciled(outcome.as_str(), begun.elapsed());
+        let started = Instant::now();
+        let outcome = self.run_stages(&key).instrument(span::open(&key)).await;
+        self.memory.prune(&key);
+        self.metrics.reconciled(outcome.as_str(), started.elapsed());
     }
 
-    async fn reconcile_workload(self: &Arc<Self>, key: &Key) -> Outcome {
-        let seen = self.stores.target(key);
-        self.follow(key, &seen);
-        if seen.workload.is_none() && seen.former.is_empty() {
-            self.memory.forget(key);
-            self.reserve(key, &seen, Demand::default());
-            return Outcome::NotFollowed;
-        }
-        let prefetched = self.prefetch(key, &seen).await;
-        let (seen, observed, mut plan) = {
-            // No two targets may decide by the same count of rollouts.
-            let _deciding = self.deciding.lock().unwrap_or_else(PoisonError::into_inner);
-            let seen = self.stores.look(key);
-            let observed = self.observe(key, &seen, &prefetched);
-            let plan = plan(&observed, &self.settings, self.clock.now());
-            if plan.demand.is_adoption && !self.memory.may_watch_pods(key, ADOPTIONS) {
-                self.reserve(key, &seen, Demand::default());
-                self.queue.enqueue_after(key, LATER);
-                return Outcome::Nothing;
-            }
-            self.reserve(key, &seen, plan.demand);
-            (seen, observed, plan)
-        };
-        self.schedule(key, &seen, &prefetched, &plan);
-        let workload = observed.workload.value().and_then(Option::as_ref);
-        let place = Place { namespace: key.namespace(), target: target_of(&seen), workload };
-        if let (Some(step), Some(neighbours)) = (&plan.step, observed.neighbours.value())
-            && self.limit_has_changed(key, step, &neighbours.release_limit).await
-        {
+    async fn run_stages(self: &Arc<Self>, key: &Key) -> Outcome {
+        self.count_unanswered(key);
+        let prefetched = self.prefetch(key).await;
+        let Some((snapshot, observation, mut plan)) = self.decide(key, &prefetched) else {
+            self.queue.enqueue_after(key, ADOPTION_RETRY_DELAY);
             return Outcome::Nothing;
-        }
+        };
+        span::record_subject(&snapshot, &plan, &self.settings.prefix);
+        self.schedule(key, &snapshot, &prefetched, &plan);
         let acted = match &plan.step {
-            Some(step) => self.act(key, place, step).await,
+            Some(step) => self.act(key, &snapshot, &prefetched, step).await,
             None => Outcome::Nothing,
         };
-        match (plan.idle_step.take(), self.report(key, place, &seen, plan, acted).await) {
-            (Some(step), Outcome::Nothing) => self.act(key, place, &step).await,
-            (_, outcome) => outcome,
+        let idle_step = plan.idle_step.take();
+        match (self.report(key, &snapshot, &observation, plan, acted).await, idle_step) {
+            (Outcome::Nothing, Some(step)) => self.act(key, &snapshot, &prefetched, &step).await,
+            (Outcome::Nothing, None) if snapshot.workload.is_none() => Outcome::NotFollowed,
+            (outcome, _) => outcome,
         }
     }
 
-    fn reserve(&self, key: &Key, seen: &CachedTarget, demand: Demand) {
-        if let Some(next) = self.slots.update(key, seen.id.as_ref(), demand) {
-            self.queue.enqueue(&next);
+    /// Observes and plans. Returns `None` if too many workloads are being adopted.
+    fn decide(&self, key: &Key, prefetched: &Prefetched) -> Option<(Snapshot, Observation, Plan)> {
+        let _deciding = self.deciding.lock().unwrap_or_else(PoisonError::into_inner);
+        let snapshot = self.stores.snapshot(key);
+        self.follow(key, &snapshot);
+        let observation = self.observe(key, &snapshot, prefetched);
+        let now = self.clock.now();
+        let mut plan = match &observation {
+            Observation::Workload(observed) => plan(observed, &self.settings, now),
+            Observation::Pipeline(name, facts) => plan_pipeline(name, facts, &self.settings, now),
+            Observation::Nothing => Plan::default(),
+        };
+        if let Some(step) = self.cleanup_step(&snapshot, prefetched) {
+            plan.idle_step = Some(step);
         }
+        let must_wait = plan.demand.is_adoption && !self.memory.may_watch_pods(key, MAX_ADOPTIONS);
+        let demand = if must_wait { Demand::default() } else { plan.demand };
+        if let Some(next) = key.target().and_then(|id| self.slots.update(id, demand)) {
+            self.queue.enqueue(&Key::Target(next));
+        }
+        (!must_wait).then_some((snapshot, observation, plan))
     }
-}
-
-/// The name of the ReleaseTarget: of a workload that is followed no more, that of the one it had.
-fn target_of(seen: &CachedTarget) -> &str {
-    let followed = seen.record_name.as_ref().map(belay_api::TargetName::as_str);
-    let former = || seen.former.first()?.metadata.name.as_deref();
-    followed.or_else(former).unwrap_or_default()
 }

@@ -1,45 +1,43 @@
-//! Observe: all facts about one target, from the stores, the shared readings and what is remembered.
+//! Observe: all facts about one target, from the stores, the poller and the lookups.
 
-use belay_api::{Release, ReleaseTarget, Rollback};
-use belay_connect::error_chain;
+use belay_adapters::cluster::PodWatch;
+use belay_api::{ReleaseTarget, TargetName};
 use belay_engine::{
     analysis::Templates,
     observed::{
-        Fact, Forge, Limitations, Neighbours, Observed, Registries, ReleaseLimit, TargetRecord,
-        WorkloadFacts,
+        Fact, Forge, Limitations, Neighbours, Observed, PipelineFacts, Registries, ReleaseLimit,
+        TargetRecord,
     },
     selection::ForgeAsk,
 };
-use k8s_openapi::api::apps::v1::Deployment;
-use kube::Api;
 
 use crate::{
     forge::{self, RepoAccess},
     key::Key,
     operator::Operator,
-    stores::{CachedTarget, TargetId, Workload},
+    stores::{Snapshot, Workload},
 };
 
-/// What a pass reads beyond the stores, before it plans.
+/// The input of a plan.
+pub(crate) enum Observation {
+    Workload(Box<Observed>),
+    Pipeline(TargetName, Box<PipelineFacts>),
+    /// There is at most something to clean up.
+    Nothing,
+}
+
+/// What a reconcile reads beyond the stores before it plans.
 #[derive(Default)]
 pub(crate) struct Prefetched {
-    /// A workload that the stores do not keep, since it is not followed.
-    workload: Option<Fact<Option<WorkloadFacts>>>,
-    release_limit: ReleaseLimit,
-    /// The other operator's Lease, if it is held.
-    held_leases: Vec<String>,
-    templates: Option<Templates>,
+    /// The workload that has left a ReleaseTarget, as the API server has it now.
+    pub(super) live_workload: Option<Workload>,
+    pub(super) release_limit: ReleaseLimit,
+    /// The Lease of the other operator that the ReleaseTarget names, if it is held.
+    pub(super) held_lease: Option<String>,
+    pub(super) templates: Option<Templates>,
 }
 
-impl Prefetched {
-    /// Whether another operator's Lease is in the way.
-    pub(crate) fn is_held(&self) -> bool {
-        !self.held_leases.is_empty()
-    }
-}
-
-/// A ReleaseTarget as decisions see it.
-pub(crate) fn record_of(target: &ReleaseTarget) -> TargetRecord {
+pub(super) fn record_of(target: &ReleaseTarget) -> TargetRecord {
     TargetRecord {
         uid: target.metadata.uid.clone().unwrap_or_default(),
         status: target.status.clone().unwrap_or_default(),
@@ -47,146 +45,121 @@ pub(crate) fn record_of(target: &ReleaseTarget) -> TargetRecord {
 }
 
 impl Operator {
-    /// Reads what only some passes need, and the stores do not have.
-    pub(crate) async fn prefetch(&self, key: &Key, seen: &CachedTarget) -> Prefetched {
-        let mut prefetched = Prefetched::default();
-        if seen.workload.is_none() {
-            prefetched.workload = Some(self.read_workload(key).await);
-            return prefetched;
+    pub(super) async fn prefetch(&self, key: &Key) -> Prefetched {
+        let snapshot = self.stores.snapshot(key);
+        let mut prefetched =
+            Prefetched { templates: self.take_templates(key), ..Prefetched::default() };
+        if let Key::Workload(id) = key
+            && !snapshot.former.is_empty()
+        {
+            prefetched.live_workload = self.read_workload(id).await;
         }
-        if let Some(id) = &seen.id {
-            prefetched.templates = self.read_templates(id).await;
-        }
-        // Nothing is removed while there is only one.
-        if seen.releases.len() > 1 {
+        // The only Release is never deleted, whatever the limit is.
+        if snapshot.releases.len() > 1 {
             prefetched.release_limit = self
                 .namespaces
                 .release_limit(&self.client, &self.settings.prefix, key.namespace())
                 .await;
         }
-        let instance =
-            seen.target.as_ref().and_then(|target| target.status.as_ref()?.instance.clone());
-        if let Some(other) = instance.filter(|other| *other != self.settings.instance)
-            && self.leases.look(&other).await.is_held()
+        let record = snapshot.record.as_ref().filter(|_| snapshot.workload.is_some());
+        let instance = record.and_then(|record| record.status.as_ref()?.instance.as_ref());
+        if let Some(other) = instance.filter(|other| **other != self.settings.instance)
+            && self.leases.look(other).await.is_held()
         {
-            prefetched.held_leases.push(other);
+            prefetched.held_lease = Some(other.clone());
         }
         prefetched
     }
 
-    async fn read_workload(&self, key: &Key) -> Fact<Option<WorkloadFacts>> {
-        let api: Api<Deployment> = Api::namespaced(self.client.clone(), key.namespace());
-        let read = api.get_opt(key.name()).await;
-        let now = self.clock.now();
-        match read {
-            Ok(found) => {
-                let facts = found.map(|found| Workload::any(&found, &self.settings.prefix).facts);
-                Fact::known(facts, now)
-            }
-            Err(error) => Fact::Unknown {
-                why: format!("read Deployment {key}: {}", error_chain(&error)),
-                read: now,
-            },
-        }
-    }
-
-    /// All facts, at one moment.
     pub(crate) fn observe(
         &self,
         key: &Key,
-        seen: &CachedTarget,
+        snapshot: &Snapshot,
+        prefetched: &Prefetched,
+    ) -> Observation {
+        if let Some(workload) = &snapshot.workload {
+            let observed = self.observe_workload(key, snapshot, workload, prefetched);
+            return Observation::Workload(Box::new(observed));
+        }
+        // A ReleaseTarget means that the target has a workload: it is deleted only after that
+        // workload, and may belong to an operator with another annotation prefix.
+        match key.target().filter(|_| snapshot.record.is_none()).map(|id| id.name.parse()) {
+            Some(Ok(name)) => {
+                let facts = self.observe_pipeline(key, snapshot, prefetched);
+                Observation::Pipeline(name, Box::new(facts))
+            }
+            Some(Err(_)) | None => Observation::Nothing,
+        }
+    }
+
+    fn observe_workload(
+        &self,
+        key: &Key,
+        snapshot: &Snapshot,
+        workload: &Workload,
         prefetched: &Prefetched,
     ) -> Observed {
         let now = self.clock.now();
-        let workload = match (&seen.workload, &prefetched.workload) {
-            (Some(workload), _) => Fact::known(Some(workload.facts.clone()), now),
-            (None, Some(read)) => read.clone(),
-            (None, None) => {
-                Fact::Unknown { why: format!("Deployment {key} was not read"), read: now }
+        let forge = self.forge_fact(key, snapshot);
+        let scaler = self.scaler(key, workload);
+        let neighbours = self.neighbours(snapshot, prefetched);
+        let automation = self.automation(key, snapshot, prefetched);
+        let releases = snapshot.releases.iter().map(|one| (**one).clone()).collect();
+        let rollbacks = snapshot.rollbacks.iter().map(|one| (**one).clone()).collect();
+        self.memory.of(key, |state| {
+            let watch = state.pods.as_ref().map(|(_, watch, _)| watch);
+            Observed {
+                namespace: key.namespace().to_owned(),
+                workload: Fact::known(Some(workload.facts.clone()), now),
+                target: Fact::known(snapshot.record.as_deref().map(record_of), now),
+                releases: Fact::known(releases, now),
+                rollbacks: Fact::known(rollbacks, now),
+                forge,
+                images: state.images.answers().iter().cloned().collect(),
+                running_tag: state.running_tag.answers().last().cloned(),
+                pods: match watch {
+                    Some(watch) => watch.facts(&workload.facts),
+                    None => Fact::Unknown { why: "the pods are not watched".to_owned(), read: now },
+                },
+                scaler,
+                claims: snapshot.claims.iter().map(|claim| (**claim).clone()).collect(),
+                neighbours: Fact::known(neighbours, now),
+                refused: state.refused.clone(),
+                pause_refused: state.pause_refused.clone(),
+                limitations: Limitations {
+                    pods_listed: watch.and_then(PodWatch::limitation),
+                    pods_pending: workload.pods.is_some() && watch.is_none_or(PodWatch::is_pending),
+                    no_platforms: !self.images.config.check_platforms,
+                },
+                automation,
             }
-        };
-        // Of a workload that is not followed there is nothing but the record that goes.
-        let record = seen.target.as_ref().or(match &seen.workload {
-            Some(_) => None,
-            None => seen.former.first(),
-        });
-        let record = record.map(|record| record_of(record));
-        let releases: Vec<Release> = seen.releases.iter().map(|one| (**one).clone()).collect();
-        let rollbacks: Vec<Rollback> = seen.rollbacks.iter().map(|one| (**one).clone()).collect();
-        let pods = self.memory.peek(key, |of| {
-            let workload = &seen.workload.as_ref()?.facts;
-            of.pods.as_ref().map(|(_, watch, _)| watch.facts(workload))
-        });
-        let not_watched =
-            || Fact::Unknown { why: "the pods are not watched".to_owned(), read: now };
-        let limitations = Limitations {
-            pods_listed: self
-                .memory
-                .peek(key, |of| of.pods.as_ref().and_then(|(_, watch, _)| watch.limitation()))
-                .flatten(),
-            pods_pending: seen.workload.as_ref().is_some_and(|one| one.pods.is_some())
-                && self
-                    .memory
-                    .peek(key, |of| of.pods.as_ref().map(|(_, watch, _)| watch.is_pending()))
-                    .flatten()
-                    .unwrap_or(true),
-            no_platforms: !self.images.config.check_platforms,
-        };
-        let scaler = seen.workload.as_ref().and_then(|one| one.scaled_object.as_ref());
-        let scaler = scaler.and_then(|name| {
-            let changed = self.stores.scaler_changed(key.namespace(), name);
-            self.memory.peek(key, |of| of.scaling.current(name, changed).cloned()).flatten()
-        });
-        let (images, refused, pause_refused) = self
-            .memory
-            .peek(key, |of| (of.images.clone(), of.refused.clone(), of.pause_refused.clone()))
-            .unwrap_or_default();
-        Observed {
-            namespace: key.namespace().to_owned(),
-            forge: self.forge_fact(key, seen),
-            workload,
-            target: Fact::known(record, now),
-            releases: Fact::known(releases, now),
-            rollbacks: Fact::known(rollbacks, now),
-            images,
-            running_tag: self.memory.peek(key, |of| of.running_tag.clone()).flatten(),
-            pods: pods.flatten().unwrap_or_else(not_watched),
-            scaler,
-            claims: seen.claims.iter().map(|claim| (**claim).clone()).collect(),
-            neighbours: Fact::known(self.neighbours(seen, prefetched), now),
-            refused,
-            pause_refused,
-            limitations,
-            automation: seen
-                .id
-                .as_ref()
-                .map(|id| self.automation(id, prefetched.templates.clone()))
-                .unwrap_or_default(),
-        }
+        })
     }
 
-    fn neighbours(&self, seen: &CachedTarget, prefetched: &Prefetched) -> Neighbours {
-        let mut rolling = seen.rolling_elsewhere.clone();
-        let is_elsewhere =
-            |one: &TargetId| Some(one) != seen.id.as_ref() && self.stores.is_followed(one);
-        rolling.extend(self.slots.starting().into_iter().filter(is_elsewhere));
+    fn neighbours(&self, snapshot: &Snapshot, prefetched: &Prefetched) -> Neighbours {
+        let mut rolling = snapshot.rolling_elsewhere.clone();
+        let starting = self.slots.starting().into_iter();
+        rolling.extend(
+            starting
+                .filter(|one| Some(one) != snapshot.id.as_ref() && self.stores.is_followed(one)),
+        );
         Neighbours {
-            duplicate_of: seen.duplicate_of.clone(),
-            scaled_object_of: seen.scaled_object_of.clone(),
-            held_leases: prefetched.held_leases.clone(),
+            duplicate_of: snapshot.duplicate_of.clone(),
+            scaled_object_of: snapshot.scaled_object_of.clone(),
+            held_leases: prefetched.held_lease.iter().cloned().collect(),
             rollouts_elsewhere: u32::try_from(rolling.len()).unwrap_or(u32::MAX),
-            failed_elsewhere: seen.failed_elsewhere.clone(),
+            failed_elsewhere: snapshot.failed_elsewhere.clone(),
             release_limit: prefetched.release_limit.clone(),
-            registries: self.registries(seen),
+            registries: self.registries(snapshot),
         }
     }
 
-    /// Which registries the target's Releases may be run from.
-    fn registries(&self, seen: &CachedTarget) -> Registries {
+    /// The registries from which the target's Releases may run.
+    fn registries(&self, snapshot: &Snapshot) -> Registries {
         if !self.allow.lists_registries() {
             return Registries::OfLiveImages;
         }
-        let statuses = seen.releases.iter().filter_map(|release| release.status.as_ref());
+        let statuses = snapshot.releases.iter().filter_map(|release| release.status.as_ref());
         let images = statuses.flat_map(|status| &status.images).map(|image| &image.asked);
         let mut refused: Vec<String> =
             images.filter(|image| !self.allow.may_run(image)).cloned().collect();
@@ -195,15 +168,15 @@ impl Operator {
         Registries::Listed { refused }
     }
 
-    /// What this target must know of GitHub; `None` where it follows nothing.
-    pub(crate) fn ask(&self, seen: &CachedTarget) -> Option<ForgeAsk> {
-        let workload = seen.workload.as_ref()?;
-        let releases = seen.releases.iter().map(|one| &**one);
+    /// What the target needs from GitHub, or `None` if it follows no repository.
+    pub(super) fn ask(&self, snapshot: &Snapshot) -> Option<ForgeAsk> {
+        let workload = snapshot.workload.as_ref()?;
+        let releases = snapshot.releases.iter().map(|one| &**one);
         let latest = |repo: &_| forge::latest(&self.poller.view(repo)?.reading);
         ForgeAsk::of(&workload.facts, releases, &self.settings, latest, self.clock.now())
     }
 
-    pub(crate) fn access(&self, key: &Key, ask: &ForgeAsk) -> RepoAccess {
+    pub(super) fn access(&self, key: &Key, ask: &ForgeAsk) -> RepoAccess {
         let repo = ask.repo.as_str();
         let may = |is_private| self.allow.may_follow(key.namespace(), repo, is_private);
         RepoAccess {
@@ -213,17 +186,16 @@ impl Operator {
         }
     }
 
-    /// Whether GitHub's answer to what this target must know is still under way, so that the poller
-    /// will ask for another pass.
-    pub(crate) fn awaits_forge(&self, key: &Key, seen: &CachedTarget) -> bool {
-        let Some(ask) = self.ask(seen) else { return false };
+    /// Whether GitHub's answer is still pending. The poller queues the target when it arrives.
+    pub(super) fn awaits_forge(&self, key: &Key, snapshot: &Snapshot) -> bool {
+        let Some(ask) = self.ask(snapshot) else { return false };
         let view = self.poller.view(&ask.repo);
         forge::is_under_way(view.as_deref(), &ask, self.access(key, &ask))
     }
 
-    fn forge_fact(&self, key: &Key, seen: &CachedTarget) -> Fact<Forge> {
+    fn forge_fact(&self, key: &Key, snapshot: &Snapshot) -> Fact<Forge> {
         let now = self.clock.now();
-        let Some(ask) = self.ask(seen) else {
+        let Some(ask) = self.ask(snapshot) else {
             return Fact::Unknown { why: "no repository is followed".to_owned(), read: now };
         };
         let view = self.poller.view(&ask.repo);

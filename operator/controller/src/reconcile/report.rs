@@ -1,7 +1,5 @@
 //! Report: the ReleaseTarget's status, then events for what changed.
 
-use std::time::Duration;
-
 use belay_adapters::cluster::Place;
 use belay_api::{
     NamedValue as _, ReleaseTarget, conditions::find, events::EventReason, reasons::StalledReason,
@@ -11,37 +9,57 @@ use belay_engine::{
     observed::WorkloadFacts,
     plan::{Notice, Plan, Step},
 };
+use k8s_openapi::api::core::v1::ObjectReference;
+use kube::Resource;
 
-use super::act::Outcome;
-use crate::{key::Key, operator::Operator, stores::CachedTarget};
+use super::{
+    act::{Outcome, Retry, place},
+    observe::Observation,
+};
+use crate::{key::Key, operator::Operator, stores::Snapshot};
 
 impl Operator {
-    /// Reports a plan whose step came to `acted`. Only a plan without a step writes the status.
+    /// `acted` is the outcome of the plan's step. Only a plan without a step writes the status.
     pub(super) async fn report(
         &self,
         key: &Key,
-        place: Place<'_>,
-        seen: &CachedTarget,
+        snapshot: &Snapshot,
+        observation: &Observation,
         plan: Plan,
         acted: Outcome,
     ) -> Outcome {
+        if let Observation::Pipeline(_, facts) = observation {
+            // There is no workload and no ReleaseTarget, so events go to the object that was written.
+            let regarding = match &plan.step {
+                Some(Step::RollbackStatus { name, .. }) => reference(&facts.rollbacks, name),
+                Some(Step::ReleaseStatus { name, .. }) => reference(&facts.releases, name),
+                _ => None,
+            };
+            if let (Outcome::Written, Some(regarding)) = (acted, regarding) {
+                log(&plan.notices);
+                self.events.send_about(&regarding, &plan.notices).await;
+            }
+            return acted;
+        }
+        let place = place(key, snapshot);
         self.record_limitation(key, place.workload).await;
-        let record = seen.target.as_deref();
+        let record = snapshot.record.as_deref();
         let instance = record.and_then(|record| record.status.as_ref()?.instance.as_ref());
         match (&plan.step, &plan.status) {
             (Some(step), _) if acted == Outcome::Written => {
                 if matches!(step, Step::Apply(_)) {
-                    self.count_proof(key, seen, &plan.notices);
+                    self.count_proof(key, snapshot, &plan.notices);
                 }
                 self.record_events(key, place.workload, plan.notices).await;
             }
             // After each start GitHub is unknown for a moment, which is not worth two writes to each target.
             (None, Some(_))
-                if instance == Some(&self.settings.instance) && self.awaits_forge(key, seen) => {}
+                if instance == Some(&self.settings.instance)
+                    && self.awaits_forge(key, snapshot) => {}
             (None, Some(status)) => {
                 return self.write_status(key, place, record, status, plan.notices).await;
             }
-            // The ReleaseTarget is another workload's, so only an event can say it.
+            // The ReleaseTarget belongs to another workload, so only an event can report this.
             (None, None) if plan.look.is_empty() => {
                 self.record_events(key, place.workload, plan.notices).await;
             }
@@ -50,12 +68,12 @@ impl Operator {
         acted
     }
 
-    /// Says, once, that the pods can only be listed from time to time.
+    /// Reports once that the pods are polled because they cannot be watched.
     async fn record_limitation(&self, key: &Key, workload: Option<&WorkloadFacts>) {
-        let limitation = self.memory.of(key, |of| {
-            let limitation = of.pods.as_ref().and_then(|(_, watch, _)| watch.limitation());
-            let is_new = limitation.is_some() && !of.limitation_recorded;
-            of.limitation_recorded |= is_new;
+        let limitation = self.memory.of(key, |state| {
+            let limitation = state.pods.as_ref().and_then(|(_, watch, _)| watch.limitation());
+            let is_new = limitation.is_some() && !state.limitation_recorded;
+            state.limitation_recorded |= is_new;
             limitation.filter(|_| is_new)
         });
         if let (Some(message), Some(workload)) = (limitation, workload) {
@@ -64,7 +82,7 @@ impl Operator {
         }
     }
 
-    /// Writes the ReleaseTarget, if it says anything else, and then the events.
+    /// Writes the status if it has changed, and then sends the events.
     async fn write_status(
         &self,
         key: &Key,
@@ -79,18 +97,18 @@ impl Operator {
             owner.is_some_and(|owner| Some(&owner.uid) != place.workload.map(|one| &one.uid))
         };
         if old == Some(status) && !is_foreign() {
-            self.memory.of(key, |of| {
-                of.succeeded();
-                of.recorded = notices;
+            self.memory.of(key, |state| {
+                state.succeeded();
+                state.recorded = notices;
             });
             return Outcome::Nothing;
         }
-        if self.memory.of(key, |of| of.is_settled(status)) {
-            // The API server keeps something else than what is sent: once is enough.
+        if self.memory.of(key, |state| state.altered_status.as_deref() == Some(status)) {
+            // The API server would alter it again.
             return Outcome::Nothing;
         }
         if place.target.is_empty() {
-            // Its annotation is no name, and the name that it would have is somebody else's.
+            // The target annotation is invalid, and the default name is taken.
             self.record_events(key, place.workload, transitions(None, status)).await;
             return Outcome::Nothing;
         }
@@ -98,9 +116,9 @@ impl Operator {
             Ok(written) => {
                 self.metrics.wrote("target", "ok");
                 let differs = written.status.as_ref() != Some(status);
-                self.memory.of(key, |of| {
-                    of.succeeded();
-                    of.settle(differs.then(|| status.clone()));
+                self.memory.of(key, |state| {
+                    state.succeeded();
+                    state.altered_status = differs.then(|| Box::new(status.clone()));
                 });
                 self.stores.put(*written);
                 let changes = transitions(old, status);
@@ -112,25 +130,36 @@ impl Operator {
                 self.record_events(key, place.workload, notices).await;
                 Outcome::Reported
             }
-            Err(error) => self.failed(key, "target", &error, Duration::ZERO),
+            Err(error) => self.failed(key, "target", &error, Retry::Backoff),
         }
     }
 
-    /// Sends the events that the last pass has not sent.
+    /// Sends the events that the last reconcile has not sent.
     pub(crate) async fn record_events(
         &self,
         key: &Key,
         workload: Option<&WorkloadFacts>,
         notices: Vec<Notice>,
     ) {
-        let new_events = self.memory.of(key, |of| of.new_events(notices));
+        let new_events = self.memory.of(key, |state| state.new_events(notices));
         self.count_events(&new_events);
+        log(&new_events);
         let Some(workload) = workload else { return };
         self.events.send(key.namespace(), workload, &new_events).await;
     }
 }
 
-/// The events of a status that takes the place of another: a target that stalls, or goes on.
+fn log(notices: &[Notice]) {
+    for notice in notices {
+        tracing::info!(reason = notice.reason, note = notice.message, "event");
+    }
+}
+
+fn reference<K: Resource<DynamicType = ()>>(all: &[K], name: &str) -> Option<ObjectReference> {
+    all.iter().find(|one| one.meta().name.as_deref() == Some(name)).map(|one| one.object_ref(&()))
+}
+
+/// The events for a target that stalls or resumes.
 fn transitions(old: Option<&TargetStatus>, new: &TargetStatus) -> Vec<Notice> {
     let stalled = |status: &TargetStatus| {
         find(&status.conditions, "Stalled")

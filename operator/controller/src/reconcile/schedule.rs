@@ -1,156 +1,144 @@
-//! What the next reconcile needs: polls of GitHub, watches, reads in the background, and a wake-up.
+//! Arranges what the next reconcile needs: polls, watches, lookups and a wake-up.
 
-use std::{collections::BTreeSet, mem, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use belay_adapters::cluster::PodWatch;
 use belay_engine::plan::{Look, Plan};
+use jiff::SignedDuration;
 
 use super::observe::Prefetched;
 use crate::{
-    images::Question,
+    images::{self, Question},
     key::Key,
     memory::wait_until,
     operator::Operator,
-    stores::{CachedTarget, Workload},
+    stores::Snapshot,
 };
 
-/// The least time between two passes over a workload that nothing asks for.
-const LEAST_NAP: Duration = Duration::from_millis(250);
-/// How soon another operator's Lease is looked at again.
-const NEXT_LEASE_CHECK: Duration = Duration::from_secs(15);
+/// The shortest delay that a plan can ask for.
+const MIN_REQUEUE: Duration = Duration::from_millis(250);
+/// Poll interval for another operator's Lease.
+const LEASE_CHECK_INTERVAL: Duration = Duration::from_secs(15);
+/// Registry answers that were not renewed for this long are dropped at the next image check.
+const IMAGE_ANSWER_TTL: SignedDuration = SignedDuration::from_hours(2);
 
 impl Operator {
-    /// Arranges for what the next reconcile needs: watches, reads in the background, and a wake-up.
     pub(super) fn schedule(
         self: &Arc<Self>,
         key: &Key,
-        seen: &CachedTarget,
+        snapshot: &Snapshot,
         prefetched: &Prefetched,
         plan: &Plan,
     ) {
-        if prefetched.is_held() {
-            self.queue.enqueue_after(key, NEXT_LEASE_CHECK);
+        if prefetched.held_lease.is_some() {
+            self.queue.enqueue_after(key, LEASE_CHECK_INTERVAL);
         }
-        self.watch_pods(key, seen, plan.pods);
+        self.watch_pods(key, snapshot, plan.pods);
         for look in &plan.look {
             match look {
-                Look::Image(image) => self.ask_for(key, seen, image),
-                Look::RunningTag(image) => self.ask_for_running_tag(key, seen, image),
-                Look::Scaler => self.look_at_scaler(key, seen),
-                Look::Templates(queries) => {
-                    if let Some(id) = &seen.id {
-                        self.ask_for_templates(key, id, queries);
+                Look::Image(image) => self.look_up_image(key, snapshot, image),
+                Look::RunningTag(image) => self.look_up_running_tag(key, snapshot, image),
+                Look::Scaler => {
+                    if let Some(workload) = &snapshot.workload {
+                        self.look_up_scaler(key, workload);
                     }
                 }
-                Look::Deployment(_) => {}
+                Look::Templates(queries) => self.look_up_templates(key, queries),
+                Look::Deployment(request) => self.call_driver(key, (**request).clone()),
             }
         }
-        self.wake(key, plan);
-    }
-
-    pub(super) fn wake(&self, key: &Key, plan: &Plan) {
         if let Some(wake) = plan.wake {
-            let wait = wait_until(self.clock.now(), wake).max(LEAST_NAP);
-            self.queue.enqueue_after(key, wait);
+            self.queue.enqueue_after(key, wait_until(self.clock.now(), wake).max(MIN_REQUEUE));
         }
     }
 
-    /// Notes what to ask GitHub, and with which pull secrets to ask registries.
-    pub(super) fn follow(&self, key: &Key, seen: &CachedTarget) {
-        if let Some(workload) = &seen.workload {
-            self.memory.of(key, |of| of.ask_with(workload));
-        }
-        let followed = self.ask(seen).filter(|ask| {
+    /// Points the memory at the key's current workload, and the poller at its repository.
+    pub(super) fn follow(&self, key: &Key, snapshot: &Snapshot) {
+        self.memory.of(key, |state| state.set_workload(snapshot.workload.as_deref()));
+        let Some(target) = key.target() else { return };
+        let followed = self.ask(snapshot).filter(|ask| {
             let access = self.access(key, ask);
             access.public || access.private
         });
-        let is_new = self.memory.of(key, |of| {
-            let is_new = of.followed != followed;
-            of.followed.clone_from(&followed);
+        let is_new = self.memory.of(key, |state| {
+            let is_new = state.followed != followed;
+            state.followed.clone_from(&followed);
             is_new
         });
         match followed {
-            Some(followed) if is_new => self.poller.follow(&key.to_string(), followed),
-            None if is_new => self.poller.unfollow(&key.to_string()),
+            Some(followed) if is_new => self.poller.follow(&target.to_string(), followed),
+            None if is_new => self.poller.unfollow(&target.to_string()),
             Some(_) | None => {}
         }
     }
 
-    /// Opens or closes the watch of a workload's pods.
-    fn watch_pods(&self, key: &Key, seen: &CachedTarget, wanted: bool) {
-        let pods = seen.workload.as_ref().and_then(|workload| workload.pods.as_ref());
+    /// Opens or closes the watch of the workload's pods.
+    fn watch_pods(&self, key: &Key, snapshot: &Snapshot, wanted: bool) {
+        let pods = snapshot.workload.as_ref().and_then(|workload| workload.pods.as_ref());
         let Some(pods) = pods.filter(|_| wanted) else {
-            self.memory.of(key, |of| of.pods = None);
+            self.memory.with(key, |state| state.pods = None);
             return;
         };
-        self.memory.of(key, |of| {
-            if of.pods.as_ref().is_none_or(|(watched, ..)| watched != pods) {
-                let (queue, workload_key) = (self.queue.clone(), key.clone());
-                let enqueue = move || queue.enqueue(&workload_key);
+        self.memory.of(key, |state| {
+            if state.pods.as_ref().is_none_or(|(watched, ..)| watched != pods) {
+                let (queue, own_key) = (self.queue.clone(), key.clone());
+                let enqueue = move || queue.enqueue(&own_key);
                 let watch = PodWatch::open(&self.client, self.clock.clock(), pods, enqueue);
-                of.pods = Some((pods.clone(), watch, self.clock.steady()));
+                state.pods = Some((pods.clone(), watch, self.clock.steady()));
             }
         });
     }
 
-    /// Asks the registry beside the passes, unless it is being asked.
-    fn ask_for(self: &Arc<Self>, key: &Key, seen: &CachedTarget, image: &str) {
-        let Some(workload) = &seen.workload else { return };
-        if !self.memory.of(key, |of| of.asking.insert(image.to_owned())) {
-            return;
-        }
-        let platforms = self.stores.platforms(&workload.placement);
-        let question = Question { platforms, ..question(key, workload, seen, image) };
-        let (this, key) = (Arc::downgrade(self), key.clone());
-        self.spawn(async move {
-            let Some(this) = this.upgrade() else { return };
-            let answer = this.images.ask(&question, &this.clock).await;
-            this.metrics.registry_asked(crate::images::category(&answer));
-            this.memory.of(&key, |of| of.answer(&question.image, answer));
-            this.queue.enqueue(&key);
-        });
-    }
-
-    fn ask_for_running_tag(self: &Arc<Self>, key: &Key, seen: &CachedTarget, image: &str) {
-        let Some(workload) = &seen.workload else { return };
-        if self.memory.of(key, |of| mem::replace(&mut of.is_asking_for_running_tag, true)) {
-            return;
-        }
-        let question = question(key, workload, seen, image);
-        let (this, key) = (Arc::downgrade(self), key.clone());
-        self.spawn(async move {
-            let Some(this) = this.upgrade() else { return };
-            let _turn = this.images.line(&question.image).lock_owned().await;
-            let answer = Box::pin(this.images.ask(&question, &this.clock)).await;
-            this.metrics.registry_asked(crate::images::category(&answer));
-            this.memory.with(&key, |of| {
-                of.is_asking_for_running_tag = false;
-                of.running_tag = Some((question.image, answer));
+    fn look_up_image(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
+        let Some(mut question) = question(snapshot, image) else { return };
+        question.platforms = self.stores.platforms(&question.workload.placement);
+        let now = self.clock.now();
+        self.memory.of(key, |state| {
+            state.images.retain_answers(|of, answer| {
+                of == image || now.duration_since(answer.read()) < IMAGE_ANSWER_TTL
             });
-            this.queue.enqueue(&key);
         });
+        let read = move |this: Arc<Self>, _| async move {
+            let answer = this.images.ask(&question, &this.clock).await;
+            this.metrics.registry_asked(images::category(&answer));
+            answer
+        };
+        self.look_up(key, |state| &mut state.images, image.to_owned(), read);
+    }
+
+    fn look_up_running_tag(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
+        let Some(question) = question(snapshot, image) else { return };
+        let image = image.to_owned();
+        self.memory.of(key, |state| state.running_tag.cancel_others(&image));
+        let read = move |this: Arc<Self>, _| async move {
+            let _turn = this.images.line(&question.image).lock_owned().await;
+            // Boxed, so that the many tasks that wait for their turn stay small.
+            let answer = Box::pin(this.images.ask(&question, &this.clock)).await;
+            this.metrics.registry_asked(images::category(&answer));
+            answer
+        };
+        self.look_up(key, |state| &mut state.running_tag, image, read);
     }
 }
 
-/// A question without platforms, which a HEAD can answer.
-fn question(key: &Key, workload: &Arc<Workload>, seen: &CachedTarget, image: &str) -> Question {
-    Question {
-        namespace: key.namespace().to_owned(),
-        workload: workload.clone(),
-        image: image.to_owned(),
-        asked_before: asked_before(workload, seen),
-        platforms: BTreeSet::new(),
-    }
-}
-
-/// What was asked for where the API server stored what is live: admission may have put another
-/// registry in its place.
-fn asked_before(workload: &Workload, seen: &CachedTarget) -> Vec<String> {
+/// A question without platforms, which a HEAD request can answer.
+fn question(snapshot: &Snapshot, image: &str) -> Option<Question> {
+    let workload = snapshot.workload.clone()?;
+    // Admission may have moved the live images to another registry than the one that Belay wrote.
     let is_live = |stored: &String| {
         workload.facts.containers.iter().any(|container| container.live.image == *stored)
     };
-    let images = seen.releases.iter().filter_map(|release| release.status.as_ref());
-    let images = images.flat_map(|status| &status.images);
-    let images = images.filter(|image| image.stored.as_ref().is_some_and(is_live));
-    images.map(|image| image.asked.clone()).collect()
+    let statuses = snapshot.releases.iter().filter_map(|release| release.status.as_ref());
+    let asked_before = statuses
+        .flat_map(|status| &status.images)
+        .filter(|image| image.stored.as_ref().is_some_and(is_live))
+        .map(|image| image.asked.clone())
+        .collect();
+    Some(Question {
+        namespace: workload.id.namespace.to_string(),
+        workload,
+        image: image.to_owned(),
+        asked_before,
+        platforms: BTreeSet::new(),
+    })
 }

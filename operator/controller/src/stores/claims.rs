@@ -1,60 +1,59 @@
-//! Claims of pauses, and which ScaledObjects have changed in what a rollout depends on.
+//! Pause claims, and when each ScaledObject last changed in a way that affects a rollout.
 //!
-//! Of a ScaledObject without a claim nothing is kept but which version was seen and a number that
-//! stands for it.
+//! For a ScaledObject without a claim, only its version and a fingerprint are kept.
 
 use std::{
-    collections::{BTreeSet, HashMap, hash_map::DefaultHasher},
+    collections::{HashMap, hash_map::DefaultHasher},
     hash::{Hash as _, Hasher as _},
     sync::Arc,
 };
 
 use belay_adapters::cluster::{PauseKeys, ScaledObject};
 use belay_engine::observed::ClaimFacts;
-
 use tokio::time::Instant;
 
-use super::{records::TargetId, version::replaces};
+use super::{multimap::MultiMap, version::replaces};
+use crate::key::{NamespacedName, TargetId};
 
-/// A namespace and the name of a ScaledObject.
-pub(super) type ObjectId = (String, String);
-
-/// Where a claim belongs.
+/// Who must renew or end a claim.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Whose {
-    /// It names its target.
+pub(super) enum ClaimOwner {
     Target(TargetId),
-    /// It names none that can be read: it is the business of whoever has that ScaledObject.
-    Object(ObjectId),
+    /// The claim names no readable target, so it falls to the workload that names this ScaledObject.
+    ScaledObject(NamespacedName),
 }
 
-/// What an event changed.
+/// What a watch event changed.
 #[derive(Debug, Default)]
 pub(super) struct Changed {
-    /// Where the claims belong that were there before, or are now.
-    pub(super) claims: Vec<Whose>,
-    /// Whether anything changed that a rollout depends on, and not only what KEDA writes all the time.
+    /// The owners of the claim before and after the event.
+    pub(super) claims: Vec<ClaimOwner>,
+    /// Whether the fingerprint changed.
     pub(super) matters: bool,
 }
 
-struct CachedTarget {
+struct Seen {
     uid: Option<String>,
     version: Option<String>,
-    print: u64,
-    /// When it was seen to be what `print` stands for.
+    fingerprint: u64,
+    /// When the fingerprint last changed.
     since: Instant,
 }
 
-/// All claims.
 #[derive(Default)]
 pub(super) struct Claims {
-    seen: HashMap<ObjectId, CachedTarget>,
-    all: HashMap<ObjectId, Arc<ClaimFacts>>,
-    by_target: HashMap<TargetId, BTreeSet<String>>,
+    seen: HashMap<NamespacedName, Seen>,
+    all: HashMap<NamespacedName, Arc<ClaimFacts>>,
+    by_target: MultiMap<TargetId, NamespacedName>,
 }
 
 impl Claims {
-    pub(super) fn put(&mut self, id: ObjectId, object: &ScaledObject, keys: &PauseKeys) -> Changed {
+    pub(super) fn put(
+        &mut self,
+        id: NamespacedName,
+        object: &ScaledObject,
+        keys: &PauseKeys,
+    ) -> Changed {
         let metadata = &object.metadata;
         let before = self.seen.get(&id);
         let is_same = before.is_some_and(|before| before.uid == metadata.uid);
@@ -62,81 +61,72 @@ impl Claims {
         if is_same && !replaces(known, metadata.resource_version.as_deref()) {
             return Changed::default();
         }
-        let print = fingerprint(object, keys);
-        let matters = before.is_none_or(|before| before.print != print);
+        let fingerprint = fingerprint(object, keys);
+        let matters = before.is_none_or(|before| before.fingerprint != fingerprint);
         let (uid, version) = (metadata.uid.clone(), metadata.resource_version.clone());
         let since = match before {
             Some(before) if !matters => before.since,
             _ => Instant::now(),
         };
-        self.seen.insert(id.clone(), CachedTarget { uid, version, print, since });
-        let mut claims: Vec<Whose> = self.take(&id).into_iter().collect();
+        self.seen.insert(id.clone(), Seen { uid, version, fingerprint, since });
+        let mut claims: Vec<ClaimOwner> = self.take(&id).into_iter().collect();
         if let Some(claim) = keys.claim(metadata) {
-            let whose = whose(&id, &claim);
-            if let Whose::Target(target) = &whose {
-                self.by_target.entry(target.clone()).or_default().insert(id.1.clone());
+            let owner = owner(&id, &claim);
+            if let ClaimOwner::Target(target) = &owner {
+                self.by_target.insert(target.clone(), id.clone());
             }
-            if !claims.contains(&whose) {
-                claims.push(whose);
-            }
+            claims.push(owner);
             self.all.insert(id, Arc::new(claim));
         }
         Changed { claims, matters }
     }
 
-    pub(super) fn remove(&mut self, id: &ObjectId) -> Changed {
+    pub(super) fn remove(&mut self, id: &NamespacedName) -> Changed {
         let matters = self.seen.remove(id).is_some();
         Changed { claims: self.take(id).into_iter().collect(), matters }
     }
 
-    fn take(&mut self, id: &ObjectId) -> Option<Whose> {
-        let whose = whose(id, &*self.all.remove(id)?);
-        if let Whose::Target(target) = &whose
-            && let Some(names) = self.by_target.get_mut(target)
-        {
-            names.remove(&id.1);
-            if names.is_empty() {
-                self.by_target.remove(target);
-            }
+    fn take(&mut self, id: &NamespacedName) -> Option<ClaimOwner> {
+        let owner = owner(id, &*self.all.remove(id)?);
+        if let ClaimOwner::Target(target) = &owner {
+            self.by_target.remove(target, id);
         }
-        Some(whose)
+        Some(owner)
     }
 
-    /// Those of a target, by the ScaledObject's name.
+    /// Sorted by the name of the ScaledObject.
     pub(super) fn of(&self, target: &TargetId) -> impl Iterator<Item = &Arc<ClaimFacts>> {
-        let names = self.by_target.get(target).into_iter().flatten();
-        names.filter_map(|name| self.all.get(&(target.0.clone(), name.clone())))
+        self.by_target.get(target).filter_map(|id| self.all.get(id))
     }
 
-    /// The one on a ScaledObject that names no target.
-    pub(super) fn without_target(&self, id: &ObjectId) -> Option<&Arc<ClaimFacts>> {
+    /// The claim on a ScaledObject, if it names no target.
+    pub(super) fn without_target(&self, id: &NamespacedName) -> Option<&Arc<ClaimFacts>> {
         self.all.get(id).filter(|claim| claim.claim.is_none())
     }
 
-    /// All of them, with where they belong.
-    pub(super) fn all(&self) -> impl Iterator<Item = (Whose, &Arc<ClaimFacts>)> {
-        self.all.iter().map(|(id, claim)| (whose(id, claim), claim))
+    pub(super) fn all(&self) -> impl Iterator<Item = (ClaimOwner, &Arc<ClaimFacts>)> {
+        self.all.iter().map(|(id, claim)| (owner(id, claim), claim))
     }
 
-    /// When a ScaledObject was last seen to change in what a rollout depends on.
-    pub(super) fn changed(&self, id: &ObjectId) -> Option<Instant> {
+    /// When the fingerprint of a ScaledObject last changed.
+    pub(super) fn changed(&self, id: &NamespacedName) -> Option<Instant> {
         self.seen.get(id).map(|seen| seen.since)
     }
 
-    pub(super) fn names(&self) -> Vec<ObjectId> {
+    pub(super) fn names(&self) -> Vec<NamespacedName> {
         self.seen.keys().cloned().collect()
     }
 }
 
-fn whose(id: &ObjectId, claim: &ClaimFacts) -> Whose {
+fn owner(id: &NamespacedName, claim: &ClaimFacts) -> ClaimOwner {
     match &claim.claim {
-        Some(claim) => Whose::Target((id.0.clone(), claim.target.clone())),
-        None => Whose::Object(id.clone()),
+        Some(claim) => ClaimOwner::Target(id.sibling(&claim.target)),
+        None => ClaimOwner::ScaledObject(id.clone()),
     }
 }
 
-/// A number for what a rollout depends on: which object it is, its spec, and its pauses. Its status
-/// changes with each look that KEDA takes.
+/// Hashes what a rollout depends on: the object's identity, spec and pauses. The status is left out,
+/// because KEDA writes it at every poll.
 fn fingerprint(object: &ScaledObject, keys: &PauseKeys) -> u64 {
     let metadata = &object.metadata;
     let mut hasher = DefaultHasher::new();

@@ -1,238 +1,211 @@
-//! What belongs together: a workload, its target's objects, and what others say about it.
+//! Joins the stores: the objects that belong to a key, and the keys that a changed object affects.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
 
-use belay_api::{AnnotationPrefix, Release, ReleaseTarget, Rollback, TargetName};
-use belay_engine::observed::{ClaimFacts, PipelineFacts};
+use belay_api::{AnnotationPrefix, Release, ReleaseTarget, Rollback};
+use belay_engine::observed::ClaimFacts;
 
 use super::{
     Inner,
-    claims::{Changed, ObjectId, Whose},
-    records::TargetId,
+    claims::{Changed, ClaimOwner},
+    records::Record as _,
     workloads::Workload,
 };
-use crate::key::Key;
+use crate::key::{Key, NamespacedName, TargetId, WorkloadId};
 
-/// All that was seen of one workload.
+/// Everything that the stores hold for one key, at one moment.
 #[derive(Default)]
-pub(crate) struct CachedTarget {
-    /// `None` if it is not followed.
+pub(crate) struct Snapshot {
+    /// The workload to plan for.
     pub(crate) workload: Option<Arc<Workload>>,
-    /// The name of its ReleaseTarget: of its target, or, where its annotation is no name, the one
-    /// that it would have without, unless somebody else has that.
-    pub(crate) record_name: Option<TargetName>,
-    /// The ReleaseTarget under that name.
-    pub(crate) target: Option<Arc<ReleaseTarget>>,
-    /// ReleaseTargets of this workload under other names: it was renamed, or is followed no more.
+    /// The target. `None` for a workload whose target annotation is invalid.
+    pub(crate) id: Option<TargetId>,
+    /// The target name, or the default name if the annotation is invalid and that name is free.
+    pub(crate) record_name: Option<Arc<str>>,
+    /// The ReleaseTarget under `record_name`.
+    pub(crate) record: Option<Arc<ReleaseTarget>>,
+    /// ReleaseTargets that the workload has left, because it was renamed or is no longer followed.
     pub(crate) former: Vec<Arc<ReleaseTarget>>,
     pub(crate) releases: Vec<Arc<Release>>,
     pub(crate) rollbacks: Vec<Arc<Rollback>>,
-    /// The older workload that has this target's name, `Kind/name`.
+    /// The older workload with the same target name, as `Kind/name`.
     pub(crate) duplicate_of: Option<String>,
-    /// The older workload that has this target's ScaledObject, `Kind/name`.
+    /// The older workload with the same ScaledObject, as `Kind/name`.
     pub(crate) scaled_object_of: Option<String>,
-    /// Pauses that are claimed for this target.
+    /// The pauses that this key must renew or end.
     pub(crate) claims: Vec<Arc<ClaimFacts>>,
-    /// Its namespace and target.
-    pub(crate) id: Option<TargetId>,
     /// Other targets whose rollouts are under way.
     pub(crate) rolling_elsewhere: BTreeSet<TargetId>,
-    /// Release tags of its repository that failed elsewhere in the namespace.
+    /// Tags of the same repository that failed on other targets of the namespace.
     pub(crate) failed_elsewhere: Vec<String>,
 }
 
-/// The workloads that a changed object concerns.
-pub(super) fn concerned(inner: &Inner, changed: Option<TargetId>) -> Vec<Key> {
-    let Some((namespace, target)) = changed else { return Vec::new() };
-    let mut keys: Vec<Key> = match target.parse() {
-        Ok(name) => inner.workloads.of(&namespace, &name).cloned().collect(),
-        Err(_) => Vec::new(),
-    };
-    // A ReleaseTarget whose workload is not followed any more is known by what it says.
-    if let Some(record) = inner.targets.of(&(namespace.clone(), target.clone())).next()
-        && let Some(workload) = record.status.as_ref().and_then(|status| status.workload.as_ref())
-    {
-        keys.push(Key::new(&namespace, &workload.name));
+impl Inner {
+    pub(super) fn snapshot(&self, key: &Key, prefix: &AnnotationPrefix) -> Snapshot {
+        let mut snapshot = Snapshot::default();
+        match key {
+            Key::Target(id) => {
+                snapshot.workload = self.workloads.owner(id).cloned();
+                snapshot.id = Some(id.clone());
+                snapshot.record_name = Some(id.name.clone());
+                snapshot.claims.extend(self.claims.of(id).cloned());
+            }
+            Key::Workload(id) => {
+                snapshot.former = self.former_records(id, prefix);
+                // A workload that owns a target is planned under that target's key.
+                let workload = self.workloads.get(id).filter(|_| self.key_of(id) == *key);
+                let Some(workload) = workload else { return snapshot };
+                snapshot.workload = Some(workload.clone());
+                snapshot.id = workload.target_id();
+                snapshot.record_name = self.record_id(workload).map(|id| id.name);
+                let owner = snapshot.id.as_ref().and_then(|id| self.workloads.owner(id));
+                snapshot.duplicate_of = owner.map(|owner| owner.kind_and_name());
+            }
+            Key::ScaledObject(id) => {
+                if self.workloads.of_scaled_object(id).next().is_none() {
+                    snapshot.claims.extend(self.claims.without_target(id).cloned());
+                }
+            }
+        }
+        if let Some(name) = &snapshot.record_name {
+            snapshot.record = self.targets.get(&NamespacedName::new(key.namespace(), name));
+        }
+        if let Some(id) = &snapshot.id {
+            snapshot.releases = self.releases.of(id);
+            snapshot.rollbacks = self.rollbacks.of(id).cloned().collect();
+        }
+        if let Some(workload) = snapshot.workload.clone() {
+            self.add_neighbours(&mut snapshot, &workload);
+        }
+        snapshot
     }
-    if keys.is_empty() {
-        keys.push(Key::new(&namespace, &target));
-    }
-    keys.sort();
-    keys.dedup();
-    keys
-}
 
-/// One target, and what the Releases of the others say about it.
-pub(super) fn look(inner: &Inner, key: &Key, prefix: &AnnotationPrefix) -> CachedTarget {
-    let mut seen = target(inner, key, prefix);
-    let (Some(workload), Some(id)) = (seen.workload.clone(), seen.id.clone()) else { return seen };
-    seen.rolling_elsewhere = inner
-        .releases
-        .rolling()
-        .filter(|of| **of != id && is_followed(inner, of))
-        .cloned()
-        .collect();
-    if let Some(repo) = &workload.repo {
-        seen.failed_elsewhere = inner.releases.failed_elsewhere(&id, repo);
-    }
-    seen
-}
-
-pub(super) fn target(inner: &Inner, key: &Key, prefix: &AnnotationPrefix) -> CachedTarget {
-    let mut seen =
-        CachedTarget { workload: inner.workloads.get(key).cloned(), ..CachedTarget::default() };
-    let target = seen.workload.as_ref().and_then(|workload| workload.target.clone());
-    seen.record_name = target.clone().or_else(|| default_name(inner, key, &seen));
-    seen.former = former(inner, key, seen.record_name.as_ref().map(TargetName::as_str), prefix);
-    seen.target = seen.record_name.as_ref().and_then(|name| {
-        let id = (key.namespace().to_owned(), name.as_str().to_owned());
-        inner.targets.of(&id).next().cloned()
-    });
-    if let Some(workload) = seen.workload.clone()
-        && let Some(name) = &workload.scaled_object
-    {
-        let sharing = inner.workloads.of_scaled_object(key.namespace(), name);
-        seen.scaled_object_of = older(inner, &workload, sharing);
-        if seen.scaled_object_of.is_none() {
-            let object = (key.namespace().to_owned(), name.clone());
-            seen.claims.extend(inner.claims.without_target(&object).cloned());
+    fn add_neighbours(&self, snapshot: &mut Snapshot, workload: &Workload) {
+        if let Some(object) = workload.scaled_object_id() {
+            match self.workloads.scaled_object_owner(&object) {
+                Some(owner) if owner.id != workload.id => {
+                    snapshot.scaled_object_of = Some(owner.kind_and_name());
+                }
+                _ => {
+                    let unnamed = self.claims.without_target(&object).cloned();
+                    snapshot.claims.splice(..0, unnamed);
+                }
+            }
+        }
+        let Some(id) = &snapshot.id else { return };
+        // A Rollback may name another target's Release, and is then rejected for that reason.
+        let named = snapshot.rollbacks.iter().map(|rollback| &*rollback.spec.to_release_ref.name);
+        let foreign: BTreeMap<_, _> = named
+            .filter_map(|name| self.releases.get(&id.sibling(name)))
+            .filter(|release| release.config().target_name != *id.name)
+            .map(|release| (release.metadata.name.clone(), release))
+            .collect();
+        snapshot.releases.extend(foreign.into_values());
+        // Without a workload nothing rolls out, whatever the Releases say.
+        let is_elsewhere =
+            |other: &&TargetId| *other != id && self.workloads.owner(other).is_some();
+        snapshot.rolling_elsewhere =
+            self.releases.rolling().filter(is_elsewhere).cloned().collect();
+        if let Some(repo) = &workload.repo {
+            snapshot.failed_elsewhere = self.releases.failed_elsewhere(id, repo);
         }
     }
-    let (Some(workload), Some(target)) = (seen.workload.clone(), target) else { return seen };
-    let id = (key.namespace().to_owned(), target.as_str().to_owned());
-    seen.id = Some(id.clone());
-    seen.releases = inner.releases.of(&id);
-    seen.rollbacks = inner.rollbacks.of(&id).cloned().collect();
-    seen.duplicate_of = older(inner, &workload, inner.workloads.of(key.namespace(), &target));
-    // Else they are the older one's business.
-    if seen.duplicate_of.is_none() {
-        seen.claims.extend(inner.claims.of(&id).cloned());
+
+    /// The ReleaseTarget in which a workload reports.
+    fn record_id(&self, workload: &Workload) -> Option<TargetId> {
+        let is_free = |id: &TargetId| self.workloads.owner(id).is_none();
+        workload.reports_to().filter(|id| workload.target.is_some() || is_free(id))
     }
-    // What a Rollback names may be another target's, which is another answer than "unknown".
-    let named = seen.rollbacks.iter().map(|rollback| &*rollback.spec.to_release_ref.name);
-    let others: BTreeMap<_, _> = named
-        .filter_map(|name| inner.releases.get(&id.0, name))
-        .filter(|release| release.config().target_name != target.as_str())
-        .map(|release| (release.metadata.name.clone(), release))
-        .collect();
-    seen.releases.extend(others.into_values());
-    seen
-}
 
-/// The oldest of these workloads that is older than `workload`, `Kind/name`.
-fn older<'k>(
-    inner: &Inner,
-    workload: &Workload,
-    sharing: impl Iterator<Item = &'k Key>,
-) -> Option<String> {
-    let age = |workload: &Workload| (workload.facts.created, workload.facts.name.clone());
-    sharing
-        .filter_map(|other| inner.workloads.get(other))
-        .filter(|other| age(other) < age(workload))
-        .min_by_key(|other| age(other))
-        .map(|other| format!("{}/{}", other.facts.kind, other.facts.name))
-}
+    fn former_records(
+        &self,
+        id: &WorkloadId,
+        prefix: &AnnotationPrefix,
+    ) -> Vec<Arc<ReleaseTarget>> {
+        let current = self.workloads.get(id).and_then(|workload| self.record_id(workload));
+        let is_former = |record: &Arc<ReleaseTarget>| {
+            // An operator with another prefix follows other annotations, and keeps its own records.
+            let named = record.status.as_ref().and_then(|one| one.annotation_prefix.as_deref());
+            named.is_none_or(|named| named == prefix.as_str())
+                && current.as_ref().is_none_or(|current| *current.name != *record.target())
+        };
+        self.targets.of_workload(id).filter(is_former).collect()
+    }
 
-/// Keeps a workload, or forgets it; returns what is to be looked at. Claims of the target that it had
-/// are then of a target that nobody has.
-pub(super) fn put_workload(inner: &mut Inner, key: &Key, workload: Option<Workload>) -> Vec<Key> {
-    let before = inner.workloads.get(key).cloned();
-    let mut keys = inner.workloads.put(key, workload);
-    let namespace = || key.namespace().to_owned();
-    let Some(before) = before.filter(|_| !keys.is_empty()) else { return keys };
-    if let Some(target) = &before.target {
-        let id = (namespace(), target.as_str().to_owned());
-        if !is_followed(inner, &id) && inner.claims.of(&id).next().is_some() {
-            keys.push(Key::new(&id.0, &id.1));
+    /// The key under which a workload is planned: its target if it owns one, or else its own.
+    pub(super) fn key_of(&self, id: &WorkloadId) -> Key {
+        let target = self.workloads.get(id).and_then(|workload| workload.target_id());
+        match target.filter(|one| self.workloads.owner(one).is_some_and(|owner| owner.id == *id)) {
+            Some(target) => Key::Target(target),
+            None => Key::Workload(id.clone()),
         }
     }
-    if let Some(name) = &before.scaled_object {
-        let id = (namespace(), name.clone());
-        if inner.claims.without_target(&id).is_some() {
-            keys.extend(of_claim(inner, &Whose::Object(id)));
+
+    /// The keys that a change to one of a target's objects affects.
+    pub(super) fn keys_of_target(&self, target: &TargetId) -> BTreeSet<Key> {
+        let mut keys: BTreeSet<_> =
+            self.workloads.naming(target).map(|id| self.key_of(id)).collect();
+        keys.insert(Key::Target(target.clone()));
+        // The ReleaseTarget may still name a workload that has left it.
+        let named = self.targets.get(target).and_then(|record| record.workload());
+        let has_left = |id: &WorkloadId| self.workloads.naming(target).all(|other| other != id);
+        keys.extend(named.filter(has_left).map(Key::Workload));
+        keys
+    }
+
+    /// Stores or removes a workload, and returns the keys that are affected.
+    pub(super) fn put_workload(&mut self, id: &WorkloadId, new: Option<Workload>) -> BTreeSet<Key> {
+        let old = self.workloads.get(id).cloned();
+        let mut keys = old.as_ref().map(|old| self.keys_near(old)).unwrap_or_default();
+        if !self.workloads.put(id, new) {
+            return BTreeSet::new();
+        }
+        for workload in old.iter().chain(self.workloads.get(id)) {
+            keys.extend(self.keys_near(workload));
+        }
+        keys
+    }
+
+    /// The keys that share a target, a ReleaseTarget or a ScaledObject with a workload.
+    fn keys_near(&self, workload: &Workload) -> BTreeSet<Key> {
+        let target = workload.reports_to();
+        let mut keys = target.map(|target| self.keys_of_target(&target)).unwrap_or_default();
+        keys.insert(self.key_of(&workload.id));
+        for record in self.targets.of_workload(&workload.id) {
+            keys.extend(self.keys_of_target(&workload.id.sibling(record.target())));
+        }
+        if let Some(object) = workload.scaled_object_id() {
+            keys.extend(self.workloads.of_scaled_object(&object).map(|id| self.key_of(id)));
+            if self.claims.without_target(&object).is_some() {
+                keys.insert(self.key_of_claim(&ClaimOwner::ScaledObject(object)));
+            }
+        }
+        keys
+    }
+
+    pub(super) fn key_of_claim(&self, owner: &ClaimOwner) -> Key {
+        match owner {
+            ClaimOwner::Target(id) => Key::Target(id.clone()),
+            ClaimOwner::ScaledObject(id) => match self.workloads.scaled_object_owner(id) {
+                Some(workload) => self.key_of(&workload.id),
+                None => Key::ScaledObject(id.clone()),
+            },
         }
     }
-    keys
-}
 
-/// The workloads whose business a claim is; without any, a key by which it is found.
-pub(super) fn of_claim(inner: &Inner, whose: &Whose) -> Vec<Key> {
-    let ((namespace, name), keys): (_, Vec<Key>) = match whose {
-        Whose::Target(id) => {
-            let target = id.1.parse().ok();
-            let of = target.iter().flat_map(|target| inner.workloads.of(&id.0, target));
-            (id, of.cloned().collect())
+    pub(super) fn keys_of_scaled_object(
+        &self,
+        id: &NamespacedName,
+        changed: &Changed,
+    ) -> BTreeSet<Key> {
+        let mut keys: BTreeSet<_> =
+            changed.claims.iter().map(|one| self.key_of_claim(one)).collect();
+        if changed.matters || !keys.is_empty() {
+            keys.extend(self.workloads.of_scaled_object(id).map(|id| self.key_of(id)));
         }
-        Whose::Object(id) => {
-            (id, inner.workloads.of_scaled_object(&id.0, &id.1).cloned().collect())
-        }
-    };
-    if keys.is_empty() { vec![Key::new(namespace, name)] } else { keys }
-}
-
-/// What is to be looked at after a ScaledObject has changed.
-pub(super) fn concerned_by_pause(inner: &Inner, id: &ObjectId, changed: &Changed) -> Vec<Key> {
-    let mut keys: Vec<Key> =
-        changed.claims.iter().flat_map(|whose| of_claim(inner, whose)).collect();
-    if changed.matters || !changed.claims.is_empty() {
-        keys.extend(inner.workloads.of_scaled_object(&id.0, &id.1).cloned());
+        keys
     }
-    keys.sort();
-    keys.dedup();
-    keys
-}
-
-/// The claims that are found by this name alone: for a target, or on a ScaledObject, that no workload
-/// has.
-pub(super) fn unfollowed_claims(inner: &Inner, id: &TargetId) -> Vec<Arc<ClaimFacts>> {
-    let mut claims = Vec::new();
-    if !is_followed(inner, id) {
-        claims.extend(inner.claims.of(id).cloned());
-    }
-    if inner.workloads.of_scaled_object(&id.0, &id.1).next().is_none() {
-        claims.extend(inner.claims.without_target(id).cloned());
-    }
-    claims
-}
-
-/// The records of a target that no workload has. A ReleaseTarget counts as one: it goes only after its
-/// workload, and may be of an operator that follows by other annotations.
-pub(super) fn unfollowed(inner: &Inner, id: &TargetId) -> Option<PipelineFacts> {
-    (!is_followed(inner, id) && inner.targets.of(id).next().is_none()).then(|| PipelineFacts {
-        namespace: id.0.clone(),
-        releases: inner.releases.of(id).iter().map(|one| (**one).clone()).collect(),
-        rollbacks: inner.rollbacks.of(id).map(|one| (**one).clone()).collect(),
-        ..PipelineFacts::default()
-    })
-}
-
-/// Whether a workload has this target. Without one nothing is rolled out, whatever Releases say.
-pub(super) fn is_followed(inner: &Inner, (namespace, target): &TargetId) -> bool {
-    target.parse().is_ok_and(|name| inner.workloads.of(namespace, &name).next().is_some())
-}
-
-fn default_name(inner: &Inner, key: &Key, seen: &CachedTarget) -> Option<TargetName> {
-    let facts = &seen.workload.as_ref()?.facts;
-    let name = TargetName::default_for(&facts.kind, &facts.name).ok()?;
-    let is_free = inner.workloads.of(key.namespace(), &name).next().is_none();
-    is_free.then_some(name)
-}
-
-fn former(
-    inner: &Inner,
-    key: &Key,
-    target: Option<&str>,
-    prefix: &AnnotationPrefix,
-) -> Vec<Arc<ReleaseTarget>> {
-    // The record of an operator that follows by other annotations is its own.
-    let is_of_ours = |record: &ReleaseTarget| {
-        let status = record.status.as_ref();
-        let named = status.and_then(|status| status.annotation_prefix.as_deref());
-        named.is_none_or(|named| named == prefix.as_str())
-    };
-    let all = inner.targets.of_workload(key.namespace(), key.name());
-    all.filter(|record| record.metadata.name.as_deref() != target && is_of_ours(record)).collect()
 }

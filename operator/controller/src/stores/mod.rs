@@ -1,11 +1,11 @@
-//! What the watches have seen: followed workloads and the objects that belong to them.
+//! The caches that the watches fill: followed workloads and the objects that belong to them.
 //!
-//! Only what a pass needs is kept. A workload is kept as the facts about it, and only while it is
-//! followed; the Deployments of everyone else are dropped as they arrive. Whatever changes here asks
-//! for a pass over the workloads that it concerns, through [`Change`].
+//! Only what a reconcile needs is kept. A followed workload is reduced to its facts, and all other
+//! workloads are dropped as they arrive. Each change queues the keys that it affects.
 
 mod claims;
 mod index;
+mod multimap;
 mod packed;
 mod records;
 mod releases;
@@ -23,11 +23,11 @@ use belay_adapters::cluster::{PauseKeys, ScaledObject};
 use belay_api::{AnnotationPrefix, AutomatedRollbackPolicy, Release, ReleaseTarget, Rollback};
 use belay_engine::{
     analysis::Run,
-    observed::{ClaimFacts, PipelineFacts},
+    observed::ClaimFacts,
     placement::{NodeFacts, Placement},
+    workload::WorkloadKind,
 };
 use k8s_openapi::api::{apps::v1::Deployment, core::v1::Node};
-use kube::ResourceExt as _;
 use tokio::time::Instant;
 
 use self::{
@@ -35,40 +35,32 @@ use self::{
     records::{Record as _, Records},
     workloads::Workloads,
 };
-pub(crate) use self::{
-    index::CachedTarget, records::TargetId, watched_release::WatchedRelease, workloads::Workload,
-};
-use crate::key::Key;
+pub(crate) use self::{index::Snapshot, watched_release::WatchedRelease, workloads::Workload};
+use crate::key::{Key, NamespacedName, TargetId, WorkloadId};
 
-/// What the stores ask for when something changed.
-pub(crate) type Change = Box<dyn Fn(&Key) + Send + Sync>;
+/// Queues a key that a change affects.
+pub(crate) type Enqueue = Box<dyn Fn(&Key) + Send + Sync>;
 
-/// The kinds that are watched, and how their events reach the stores.
+/// A kind that is watched, and how its events reach the stores.
 pub(crate) trait Kept: kube::Resource<DynamicType = ()> + Sized {
-    /// For a kind that a cluster need not have: what follows if it cannot be listed.
+    /// For an optional kind: the consequence if it cannot be listed.
     const IF_MISSING: Option<&str> = None;
-    /// Objects of a page. Few, because a page is in memory as a whole, and most of it is dropped at once.
-    const PAGE: u32 = 25;
+    /// Small, because a page is in memory as a whole and most of it is dropped at once.
+    const PAGE_SIZE: u32 = 25;
 
-    /// Its namespace and name.
-    fn id(&self) -> (String, String) {
-        (self.namespace().unwrap_or_default(), self.name_any())
-    }
-    /// It was added or modified, or is the newer answer to a write.
+    /// Stores an object from the watch or from the response to a write, unless a newer one is known.
     fn put(self, stores: &Stores);
-    /// It is gone.
-    fn remove(stores: &Stores, namespace: &str, name: &str);
-    /// The namespaces and names of all that are kept.
-    fn names(stores: &Stores) -> Vec<(String, String)>;
+    fn remove(stores: &Stores, id: &NamespacedName);
+    /// All stored objects of this kind.
+    fn names(stores: &Stores) -> Vec<NamespacedName>;
 }
 
-/// Everything that was seen.
 pub(crate) struct Stores {
     prefix: AnnotationPrefix,
     pause: PauseKeys,
     inner: Mutex<Inner>,
-    change: Change,
-    /// Called when a Release stops being rolled out, or becomes healthy: others may have waited.
+    enqueue: Enqueue,
+    /// Called when a rollout ends or a Release becomes healthy, which other targets may wait for.
     freed: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
 
@@ -85,11 +77,11 @@ struct Inner {
 }
 
 impl Stores {
-    pub(crate) fn new(prefix: AnnotationPrefix, pause: PauseKeys, change: Change) -> Self {
-        Self { prefix, pause, inner: Mutex::default(), change, freed: OnceLock::new() }
+    pub(crate) fn new(prefix: AnnotationPrefix, pause: PauseKeys, enqueue: Enqueue) -> Self {
+        Self { prefix, pause, inner: Mutex::default(), enqueue, freed: OnceLock::new() }
     }
 
-    /// Says, once, what to call when others may go on.
+    /// Sets, once, the callback that wakes targets which wait for others.
     pub(crate) fn when_freed(&self, freed: impl Fn() + Send + Sync + 'static) {
         let _ = self.freed.set(Box::new(freed));
     }
@@ -98,24 +90,46 @@ impl Stores {
         self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn changed(&self, keys: impl IntoIterator<Item = Key>) {
-        for key in keys {
-            (self.change)(&key);
-        }
+    fn changed(&self, keys: &BTreeSet<Key>) {
+        keys.iter().for_each(&self.enqueue);
     }
 
-    /// The same, and with `frees` the targets that wait for others may go on.
-    fn changed_and_freed(&self, frees: bool, keys: Vec<Key>) {
-        let frees = frees && !keys.is_empty();
-        self.changed(keys);
-        if frees && let Some(freed) = self.freed.get() {
+    fn target_changed(&self, target: Option<TargetId>) {
+        let Some(target) = target else { return };
+        let keys = self.inner().keys_of_target(&target);
+        self.changed(&keys);
+    }
+
+    fn wake_waiting(&self) {
+        if let Some(freed) = self.freed.get() {
             freed();
         }
     }
 
+    fn put_workload(&self, id: &WorkloadId, workload: Option<Workload>) {
+        let is_removed = workload.is_none();
+        let keys = self.inner().put_workload(id, workload);
+        self.changed(&keys);
+        if is_removed && !keys.is_empty() {
+            self.wake_waiting();
+        }
+    }
+
+    pub(crate) fn snapshot(&self, key: &Key) -> Snapshot {
+        self.inner().snapshot(key, &self.prefix)
+    }
+
+    /// The key of the followed workload with this name, or else of the followed target with it.
+    pub(crate) fn find(&self, name: &NamespacedName) -> Option<Key> {
+        let inner = self.inner();
+        let mut ids = WorkloadKind::ALL.into_iter().map(|kind| WorkloadId::new(kind, name.clone()));
+        let workload = ids.find_map(|id| inner.workloads.get(&id));
+        Some(inner.key_of(&workload.or_else(|| inner.workloads.owner(name))?.id))
+    }
+
     /// Whether a workload has this target.
     pub(crate) fn is_followed(&self, target: &TargetId) -> bool {
-        index::is_followed(&self.inner(), target)
+        self.inner().workloads.owner(target).is_some()
     }
 
     /// The policies and AnalysisRuns of a target.
@@ -124,76 +138,47 @@ impl Stores {
         (inner.policies.of(target).map(|one| (**one).clone()).collect(), inner.runs.of(target))
     }
 
-    /// The records of a target, if no workload has it.
-    pub(crate) fn unfollowed(&self, target: &TargetId) -> Option<PipelineFacts> {
-        index::unfollowed(&self.inner(), target)
+    /// When a ScaledObject last changed in a way that affects a rollout. Earlier reads are stale.
+    pub(crate) fn scaler_changed(&self, id: &NamespacedName) -> Option<Instant> {
+        self.inner().claims.changed(id)
     }
 
-    /// The pauses that are claimed for a target, or stand on a ScaledObject, that no workload has.
-    pub(crate) fn unfollowed_claims(&self, target: &TargetId) -> Vec<Arc<ClaimFacts>> {
-        index::unfollowed_claims(&self.inner(), target)
-    }
-
-    /// When a ScaledObject was last seen to change in what a rollout depends on; what was read of it
-    /// before is out of date.
-    pub(crate) fn scaler_changed(&self, namespace: &str, name: &str) -> Option<Instant> {
-        self.inner().claims.changed(&(namespace.to_owned(), name.to_owned()))
-    }
-
-    /// All pauses that are claimed.
     pub(crate) fn claims(&self) -> Vec<Arc<ClaimFacts>> {
         self.inner().claims.all().map(|(_, claim)| claim.clone()).collect()
     }
 
-    /// What has to be looked at where a pause is claimed.
-    pub(crate) fn claimed(&self) -> Vec<Key> {
+    /// The keys that are responsible for a pause.
+    pub(crate) fn keys_with_claims(&self) -> BTreeSet<Key> {
         let inner = self.inner();
-        let mut keys: Vec<Key> =
-            inner.claims.all().flat_map(|(whose, _)| index::of_claim(&inner, &whose)).collect();
-        keys.sort();
-        keys.dedup();
-        keys
+        inner.claims.all().map(|(owner, _)| inner.key_of_claim(&owner)).collect()
     }
 
-    /// What is known of one workload and all that belongs to it, at one moment.
-    pub(crate) fn look(&self, key: &Key) -> CachedTarget {
-        index::look(&self.inner(), key, &self.prefix)
-    }
-
-    /// The same without its neighbours.
-    pub(crate) fn target(&self, key: &Key) -> CachedTarget {
-        index::target(&self.inner(), key, &self.prefix)
-    }
-
-    /// An object as the API server answered to a write, unless the watch has shown a newer one.
+    /// Stores the response to a write, unless the watch has shown a newer version.
     pub(crate) fn put<K: Kept>(&self, object: K) {
         object.put(self);
     }
 
-    /// An object that was deleted.
-    pub(crate) fn forget<K: Kept>(&self, namespace: &str, name: &str) {
-        K::remove(self, namespace, name);
+    /// Removes an object that the operator has deleted.
+    pub(crate) fn remove<K: Kept>(&self, namespace: &str, name: &str) {
+        K::remove(self, &NamespacedName::new(namespace, name));
     }
 
-    /// A Release by namespace and name.
     pub(crate) fn release(&self, namespace: &str, name: &str) -> Option<Arc<Release>> {
-        self.inner().releases.get(namespace, name)
+        self.inner().releases.get(&NamespacedName::new(namespace, name))
     }
 
-    /// A Rollback by namespace and name.
     pub(crate) fn rollback(&self, namespace: &str, name: &str) -> Option<Arc<Rollback>> {
-        self.inner().rollbacks.get(namespace, name)
+        self.inner().rollbacks.get(&NamespacedName::new(namespace, name))
     }
 
-    /// All followed workloads.
-    pub(crate) fn keys(&self) -> Vec<Key> {
-        self.inner().workloads.keys().cloned().collect()
+    pub(crate) fn workload_count(&self) -> usize {
+        self.inner().workloads.len()
     }
 
-    /// The reason of each target that is stalled.
+    /// The reason of each stalled target.
     pub(crate) fn stalled(&self) -> Vec<String> {
         let inner = self.inner();
-        let stalled = inner.targets.all().filter_map(|(_, target)| {
+        let stalled = inner.targets.all().filter_map(|target| {
             let conditions = &target.status.as_ref()?.conditions;
             let stalled = belay_api::conditions::find(conditions, "Stalled")?;
             (stalled.status == "True").then(|| stalled.reason.clone())
@@ -204,7 +189,7 @@ impl Stores {
     /// How many targets run an older image that Helm or a person put back.
     pub(crate) fn reverted(&self) -> usize {
         let inner = self.inner();
-        let blocks = inner.targets.all().filter_map(|(_, target)| {
+        let blocks = inner.targets.all().filter_map(|target| {
             let name = target.metadata.name.as_deref()?;
             belay_engine::reverted::reverted(name, target.status.as_ref()?)
         });
@@ -224,27 +209,16 @@ impl Stores {
 
 impl Kept for Deployment {
     fn put(self, stores: &Stores) {
-        let workload = Workload::of(&self, &stores.prefix);
-        let (namespace, name) = Kept::id(&self);
-        let key = Key::new(&namespace, &name);
-        let goes = workload.is_none();
-        let keys = index::put_workload(&mut stores.inner(), &key, workload);
-        stores.changed_and_freed(goes, keys);
+        let id = WorkloadId::new(WorkloadKind::Deployment, NamespacedName::of(&self.metadata));
+        stores.put_workload(&id, Workload::of(&self, &stores.prefix));
     }
 
-    fn remove(stores: &Stores, namespace: &str, name: &str) {
-        let key = Key::new(namespace, name);
-        let keys = index::put_workload(&mut stores.inner(), &key, None);
-        stores.changed_and_freed(true, keys);
+    fn remove(stores: &Stores, id: &NamespacedName) {
+        stores.put_workload(&WorkloadId::new(WorkloadKind::Deployment, id.clone()), None);
     }
 
-    fn names(stores: &Stores) -> Vec<(String, String)> {
-        let inner = stores.inner();
-        inner
-            .workloads
-            .keys()
-            .map(|key| (key.namespace().to_owned(), key.name().to_owned()))
-            .collect()
+    fn names(stores: &Stores) -> Vec<NamespacedName> {
+        stores.inner().workloads.names(WorkloadKind::Deployment)
     }
 }
 
@@ -254,25 +228,19 @@ macro_rules! record {
             $(const IF_MISSING: Option<&str> = Some($if_missing);)?
 
             fn put(mut self, stores: &Stores) {
-                // Nothing decides by it, and it is as large as the rest.
+                // No decision needs them, and they are as large as the rest.
                 self.metadata.managed_fields = None;
                 self.shrink(&stores.prefix);
-                let mut inner = stores.inner();
-                let concerned = inner.$records.put(self);
-                let keys = index::concerned(&inner, concerned);
-                drop(inner);
-                stores.changed(keys);
+                let target = stores.inner().$records.put(self);
+                stores.target_changed(target);
             }
 
-            fn remove(stores: &Stores, namespace: &str, name: &str) {
-                let mut inner = stores.inner();
-                let concerned = inner.$records.remove(namespace, name);
-                let keys = index::concerned(&inner, concerned);
-                drop(inner);
-                stores.changed(keys);
+            fn remove(stores: &Stores, id: &NamespacedName) {
+                let target = stores.inner().$records.remove(id);
+                stores.target_changed(target);
             }
 
-            fn names(stores: &Stores) -> Vec<(String, String)> {
+            fn names(stores: &Stores) -> Vec<NamespacedName> {
                 stores.inner().$records.names()
             }
         }
@@ -287,24 +255,22 @@ impl Kept for ScaledObject {
     const IF_MISSING: Option<&str> = Some("nothing is paused or resumed");
 
     fn put(self, stores: &Stores) {
-        let mut inner = stores.inner();
-        let id = Kept::id(&self);
+        let (id, mut inner) = (NamespacedName::of(&self.metadata), stores.inner());
         let changed = inner.claims.put(id.clone(), &self, &stores.pause);
-        let keys = index::concerned_by_pause(&inner, &id, &changed);
+        let keys = inner.keys_of_scaled_object(&id, &changed);
         drop(inner);
-        stores.changed(keys);
+        stores.changed(&keys);
     }
 
-    fn remove(stores: &Stores, namespace: &str, name: &str) {
+    fn remove(stores: &Stores, id: &NamespacedName) {
         let mut inner = stores.inner();
-        let id = (namespace.to_owned(), name.to_owned());
-        let changed = inner.claims.remove(&id);
-        let keys = index::concerned_by_pause(&inner, &id, &changed);
+        let changed = inner.claims.remove(id);
+        let keys = inner.keys_of_scaled_object(id, &changed);
         drop(inner);
-        stores.changed(keys);
+        stores.changed(&keys);
     }
 
-    fn names(stores: &Stores) -> Vec<(String, String)> {
+    fn names(stores: &Stores) -> Vec<NamespacedName> {
         stores.inner().claims.names()
     }
 }
@@ -314,12 +280,12 @@ impl Kept for Node {
         stores.inner().nodes.insert(self.metadata.name.clone().unwrap_or_default(), self.into());
     }
 
-    fn remove(stores: &Stores, _namespace: &str, name: &str) {
-        stores.inner().nodes.remove(name);
+    fn remove(stores: &Stores, id: &NamespacedName) {
+        stores.inner().nodes.remove(&*id.name);
     }
 
-    fn names(stores: &Stores) -> Vec<(String, String)> {
-        stores.inner().nodes.keys().map(|name| (String::new(), name.clone())).collect()
+    fn names(stores: &Stores) -> Vec<NamespacedName> {
+        stores.inner().nodes.keys().map(|name| NamespacedName::new("", name)).collect()
     }
 }
 

@@ -4,7 +4,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::{
-    tests::{Bench, bench},
+    tests::{Bench, bench, id},
     *,
 };
 
@@ -14,13 +14,17 @@ const MARK: &str = "old.example/paused";
 
 impl Bench {
     fn claims(&self, workload: &str) -> Vec<String> {
-        let seen = self.stores.look(&Key::new("shop", workload));
+        let seen = self.seen(workload);
         seen.claims.iter().map(|claim| claim.scaled_object.clone()).collect()
     }
 
     fn unfollowed_claims(&self, name: &str) -> Vec<String> {
-        let claims = self.stores.unfollowed_claims(&("shop".to_owned(), name.to_owned()));
-        claims.iter().map(|claim| claim.scaled_object.clone()).collect()
+        let keys = [Key::Target(id(name)), Key::ScaledObject(id(name))];
+        let all = keys.iter().map(|key| self.stores.snapshot(key));
+        all.filter(|one| one.workload.is_none())
+            .flat_map(|one| one.claims)
+            .map(|claim| claim.scaled_object.clone())
+            .collect()
     }
 
     fn follow(&self, name: &str, version: u32, day: u32, annotations: &[(&str, &str)]) {
@@ -79,15 +83,15 @@ fn a_claim_belongs_to_its_target_wherever_the_workload_points_now() {
     bench.follow("web", 1, 1, &[("scaledobject", "other")]);
     bench.enqueued();
     claimed("web-scaler", 1, "web").put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["shop/web"]);
+    assert_eq!(bench.enqueued(), ["target shop/web"]);
     assert_eq!(bench.claims("web"), ["web-scaler"]);
     // KEDA writes its status.
     claimed("web-scaler", 2, "web").put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["shop/web"], "a drop needs the newest version");
+    assert_eq!(bench.enqueued(), ["target shop/web"], "a drop needs the newest version");
     claimed("web-scaler", 1, "web").put(&bench.stores);
     assert_eq!(bench.enqueued(), [""; 0], "an older version changes nothing");
     scaled_object("web-scaler", 3, &json!({})).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["shop/web"]);
+    assert_eq!(bench.enqueued(), ["target shop/web"]);
     assert_eq!(bench.claims("web"), [""; 0]);
     scaled_object("web-scaler", 4, &json!({})).put(&bench.stores);
     assert_eq!(bench.enqueued(), [""; 0], "it is nobody's business any more");
@@ -104,19 +108,19 @@ fn of_a_scaled_object_without_a_claim_only_what_matters_rings() {
         object
     };
     object(1, &json!({})).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["shop/web"], "it is new");
+    assert_eq!(bench.enqueued(), ["target shop/web"], "it is new");
     object(2, &json!({ "team": "a" })).put(&bench.stores);
     assert_eq!(bench.enqueued(), [""; 0]);
     object(3, &json!({ SCALE_IN: "true" })).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["shop/web"], "a person pauses it");
+    assert_eq!(bench.enqueued(), ["target shop/web"], "a person pauses it");
     assert_eq!(bench.claims("web"), [""; 0]);
     let mut changed = object(4, &json!({ SCALE_IN: "true" }));
     changed.metadata.generation = Some(2);
     changed.put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["shop/web"], "its spec is another");
-    ScaledObject::remove(&bench.stores, "shop", "web-scaler");
-    assert_eq!(bench.enqueued(), ["shop/web"], "it goes");
-    ScaledObject::remove(&bench.stores, "shop", "web-scaler");
+    assert_eq!(bench.enqueued(), ["target shop/web"], "its spec is another");
+    ScaledObject::remove(&bench.stores, &id("web-scaler"));
+    assert_eq!(bench.enqueued(), ["target shop/web"], "it goes");
+    ScaledObject::remove(&bench.stores, &id("web-scaler"));
     assert_eq!(bench.enqueued(), [""; 0]);
 }
 
@@ -129,13 +133,16 @@ fn a_claim_outlives_its_target_under_a_key_of_its_own() {
     bench.enqueued();
     // The target is renamed: nobody has the old one any more.
     bench.follow("web", 2, 1, &[("target", "renamed")]);
-    assert_eq!(bench.enqueued(), ["shop/web", "shop/shop-web"]);
+    assert_eq!(bench.enqueued(), ["target shop/renamed", "target shop/shop-web"]);
     assert_eq!(bench.claims("web"), [""; 0]);
     assert_eq!(bench.unfollowed_claims("shop-web"), ["web-scaler"]);
-    assert_eq!(bench.stores.claimed(), [Key::new("shop", "shop-web")]);
-    Deployment::remove(&bench.stores, "shop", "web");
+    assert_eq!(bench.stores.keys_with_claims(), [Key::Target(id("shop-web"))].into());
+    Deployment::remove(&bench.stores, &id("web"));
     claimed("web-scaler", 2, "shop-web").put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["shop/web", "shop/shop-web"]);
+    assert_eq!(
+        bench.enqueued(),
+        ["target shop/renamed", "Deployment shop/web", "target shop/shop-web"]
+    );
 }
 
 #[rstest]
@@ -145,14 +152,17 @@ fn a_claim_outlives_its_target_under_a_key_of_its_own() {
 fn what_names_no_target_is_the_business_of_whoever_has_the_object(#[case] annotations: Value) {
     let bench = bench();
     scaled_object("web-scaler", 1, &annotations).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["shop/web-scaler"]);
+    assert_eq!(bench.enqueued(), ["ScaledObject shop/web-scaler"]);
     assert_eq!(bench.unfollowed_claims("web-scaler"), ["web-scaler"]);
     bench.follow("web", 1, 1, &[("scaledobject", "web-scaler")]);
     assert_eq!(bench.claims("web"), ["web-scaler"]);
     assert_eq!(bench.unfollowed_claims("web-scaler"), [""; 0]);
     bench.enqueued();
     bench.follow("web", 2, 1, &[]);
-    assert_eq!(bench.enqueued(), ["shop/web", "shop/web-scaler"]);
+    assert_eq!(
+        bench.enqueued(),
+        ["target shop/web", "Deployment shop/web", "ScaledObject shop/web-scaler"]
+    );
     assert_eq!(bench.unfollowed_claims("web-scaler"), ["web-scaler"]);
 }
 
@@ -162,11 +172,11 @@ fn of_two_targets_with_one_scaled_object_the_older_has_it() {
     bench.follow("new", 1, 9, &[("scaledobject", "shared")]);
     bench.enqueued();
     bench.follow("old", 1, 1, &[("scaledobject", "shared")]);
-    assert_eq!(bench.enqueued(), ["shop/new", "shop/old"]);
-    let of = |name: &str| bench.stores.look(&Key::new("shop", name)).scaled_object_of;
+    assert_eq!(bench.enqueued(), ["target shop/new", "target shop/old"]);
+    let of = |name: &str| bench.seen(name).scaled_object_of;
     assert_eq!((of("new"), of("old")), (Some("Deployment/old".to_owned()), None));
-    Deployment::remove(&bench.stores, "shop", "old");
-    assert_eq!(bench.enqueued(), ["shop/old", "shop/new"]);
+    Deployment::remove(&bench.stores, &id("old"));
+    assert_eq!(bench.enqueued(), ["target shop/new", "target shop/old", "Deployment shop/old"]);
     assert_eq!(of("new"), None);
 }
 

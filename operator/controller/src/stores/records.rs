@@ -1,18 +1,12 @@
-//! Rollbacks, policies and ReleaseTargets, by namespace and target.
+//! Rollbacks, policies and ReleaseTargets, indexed by target.
 
-use std::{
-    collections::{BTreeMap, BTreeSet, HashMap},
-    sync::Arc,
-};
+use std::{collections::HashMap, sync::Arc};
 
 use belay_api::{AnnotationPrefix, AutomatedRollbackPolicy, ReleaseTarget, Rollback};
 use belay_engine::plan::drop_saved_status;
-use kube::ResourceExt as _;
 
-use super::version::replaces;
-
-/// A namespace and a target's name.
-pub(crate) type TargetId = (String, String);
+use super::{multimap::MultiMap, version::replaces};
+use crate::key::{NamespacedName, TargetId, WorkloadId};
 
 /// An object that belongs to a target.
 pub(super) trait Record: kube::Resource {
@@ -21,8 +15,8 @@ pub(super) trait Record: kube::Resource {
     /// Drops what the cache does not need.
     fn shrink(&mut self, _prefix: &AnnotationPrefix) {}
 
-    /// The name of the workload that it says it is of.
-    fn workload(&self) -> Option<&str> {
+    /// The workload that the object names.
+    fn workload(&self) -> Option<WorkloadId> {
         None
     }
 }
@@ -48,102 +42,82 @@ impl Record for ReleaseTarget {
         self.metadata.name.as_deref().unwrap_or_default()
     }
 
-    fn workload(&self) -> Option<&str> {
-        Some(&self.status.as_ref()?.workload.as_ref()?.name)
+    fn workload(&self) -> Option<WorkloadId> {
+        let workload = self.status.as_ref()?.workload.as_ref()?;
+        let id = NamespacedName::new(self.metadata.namespace.as_deref()?, &workload.name);
+        Some(WorkloadId::new(workload.kind.parse().ok()?, id))
     }
 }
 
-/// Objects of one kind.
+/// The objects of one kind.
 pub(super) struct Records<T> {
-    by_target: HashMap<TargetId, BTreeMap<String, Arc<T>>>,
-    /// The target of each object by namespace and name, which never changes.
-    targets: HashMap<(String, String), String>,
-    /// Names of those that say of which workload they are, by namespace and workload.
-    by_workload: HashMap<(String, String), BTreeSet<String>>,
+    all: HashMap<NamespacedName, Arc<T>>,
+    by_target: MultiMap<TargetId, NamespacedName>,
+    by_workload: MultiMap<WorkloadId, NamespacedName>,
 }
 
 impl<T> Default for Records<T> {
     fn default() -> Self {
-        Self { by_target: HashMap::new(), targets: HashMap::new(), by_workload: HashMap::new() }
+        Self {
+            all: HashMap::new(),
+            by_target: MultiMap::default(),
+            by_workload: MultiMap::default(),
+        }
     }
 }
 
 impl<T: Record> Records<T> {
-    /// Returns the target that it concerns, unless nothing is new.
+    /// Returns the object's target, unless the store already has this version or a newer one.
     pub(super) fn put(&mut self, object: T) -> Option<TargetId> {
-        let namespace = object.namespace().unwrap_or_default();
-        let name = object.name_any();
-        let id = (namespace.clone(), object.target().to_owned());
-        let of_target = self.by_target.entry(id.clone()).or_default();
-        let before = of_target.get(&name);
-        let (old, new) = (before.and_then(|one| one.meta().uid.clone()), object.uid());
-        let is_same_object = before.is_some() && old == new;
-        let known = before.and_then(|one| one.meta().resource_version.as_deref());
-        let version = object.meta().resource_version.as_deref();
-        if is_same_object && !replaces(known, version) {
-            return None;
+        let id = NamespacedName::of(object.meta());
+        if let Some(old) = self.all.get(&id) {
+            let [old, new] = [old.meta(), object.meta()];
+            if old.uid == new.uid
+                && !replaces(old.resource_version.as_deref(), new.resource_version.as_deref())
+            {
+                return None;
+            }
         }
-        let object = Arc::new(object);
-        if let Some(before) = of_target.insert(name.clone(), object.clone()) {
-            self.forget_workload(&namespace, &name, before.workload());
-        }
+        self.remove(&id);
+        let target = id.sibling(object.target());
+        self.by_target.insert(target.clone(), id.clone());
         if let Some(workload) = object.workload() {
-            let of_workload = self.by_workload.entry((namespace.clone(), workload.to_owned()));
-            of_workload.or_default().insert(name.clone());
+            self.by_workload.insert(workload, id.clone());
         }
-        self.targets.insert((namespace, name), id.1.clone());
-        Some(id)
+        self.all.insert(id, Arc::new(object));
+        Some(target)
     }
 
-    pub(super) fn remove(&mut self, namespace: &str, name: &str) -> Option<TargetId> {
-        let target = self.targets.remove(&(namespace.to_owned(), name.to_owned()))?;
-        let id = (namespace.to_owned(), target);
-        let of_target = self.by_target.get_mut(&id)?;
-        let object = of_target.remove(name)?;
-        if of_target.is_empty() {
-            self.by_target.remove(&id);
+    /// Returns the object's target, unless the store did not have it.
+    pub(super) fn remove(&mut self, id: &NamespacedName) -> Option<TargetId> {
+        let object = self.all.remove(id)?;
+        let target = id.sibling(object.target());
+        self.by_target.remove(&target, id);
+        if let Some(workload) = object.workload() {
+            self.by_workload.remove(&workload, id);
         }
-        self.forget_workload(namespace, name, object.workload());
-        Some(id)
+        Some(target)
     }
 
-    fn forget_workload(&mut self, namespace: &str, name: &str, workload: Option<&str>) {
-        let Some(workload) = workload else { return };
-        let id = (namespace.to_owned(), workload.to_owned());
-        let Some(names) = self.by_workload.get_mut(&id) else { return };
-        names.remove(name);
-        if names.is_empty() {
-            self.by_workload.remove(&id);
-        }
+    pub(super) fn get(&self, id: &NamespacedName) -> Option<Arc<T>> {
+        self.all.get(id).cloned()
     }
 
-    /// Those that say that they are of this workload, by name.
-    pub(super) fn of_workload(
-        &self,
-        namespace: &str,
-        workload: &str,
-    ) -> impl Iterator<Item = Arc<T>> {
-        let id = (namespace.to_owned(), workload.to_owned());
-        let names = self.by_workload.get(&id).into_iter().flatten();
-        names.filter_map(move |name| self.get(&id.0, name))
+    /// Sorted by name.
+    pub(super) fn of(&self, target: &TargetId) -> impl Iterator<Item = &Arc<T>> {
+        self.by_target.get(target).filter_map(|id| self.all.get(id))
     }
 
-    pub(super) fn get(&self, namespace: &str, name: &str) -> Option<Arc<T>> {
-        let target = self.targets.get(&(namespace.to_owned(), name.to_owned()))?;
-        self.by_target.get(&(namespace.to_owned(), target.clone()))?.get(name).cloned()
+    /// The objects that name this workload, sorted by name.
+    pub(super) fn of_workload(&self, workload: &WorkloadId) -> impl Iterator<Item = Arc<T>> {
+        self.by_workload.get(workload).filter_map(|id| self.get(id))
     }
 
-    pub(super) fn names(&self) -> Vec<(String, String)> {
-        self.targets.keys().cloned().collect()
+    pub(super) fn names(&self) -> Vec<NamespacedName> {
+        self.all.keys().cloned().collect()
     }
 
-    /// Those of one target, by name.
-    pub(super) fn of(&self, id: &TargetId) -> impl Iterator<Item = &Arc<T>> {
-        self.by_target.get(id).into_iter().flat_map(BTreeMap::values)
-    }
-
-    /// Those of all targets.
-    pub(super) fn all(&self) -> impl Iterator<Item = (&TargetId, &Arc<T>)> {
-        self.by_target.iter().flat_map(|(id, all)| all.values().map(move |one| (id, one)))
+    pub(super) fn all(&self) -> impl Iterator<Item = &Arc<T>> {
+        self.all.values()
     }
 }

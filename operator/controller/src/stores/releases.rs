@@ -15,12 +15,13 @@ use belay_engine::{
 };
 
 use super::{
-    Kept, Stores, TargetId, index,
+    Kept, Stores,
     packed::{Packed, Packer},
     version::replaces,
 };
+use crate::key::{NamespacedName, TargetId};
 
-/// Targets whose Releases stay unpacked: reconciles come in bursts.
+/// How many targets keep their Releases unpacked, because reconciles come in bursts.
 const RECENT: usize = 16;
 
 /// By tag, each with the name of its Release.
@@ -33,7 +34,7 @@ pub(super) struct Releases {
     recent: RefCell<VecDeque<(TargetId, Vec<Arc<Release>>)>>,
     rolling: BTreeSet<(TargetId, Arc<str>)>,
     /// By namespace and repository.
-    trials: HashMap<(String, RepoSlug), Trials>,
+    trials: HashMap<(Arc<str>, RepoSlug), Trials>,
 }
 
 /// The CRD allows only the name `TARGET-HASH`.
@@ -41,16 +42,16 @@ fn target_of(name: &str) -> &str {
     name.rsplit_once('-').map_or(name, |(target, _)| target)
 }
 
-fn id_of(namespace: &str, name: &str) -> TargetId {
-    (namespace.to_owned(), target_of(name).to_owned())
+fn target_id(release: &NamespacedName) -> TargetId {
+    release.sibling(target_of(&release.name))
 }
 
 impl Releases {
-    pub(super) fn get(&self, namespace: &str, name: &str) -> Option<Arc<Release>> {
-        self.by_target.get(&id_of(namespace, name))?.get(name)?.unpack()
+    pub(super) fn get(&self, id: &NamespacedName) -> Option<Arc<Release>> {
+        self.by_target.get(&target_id(id))?.get(&id.name)?.unpack()
     }
 
-    /// Those of one target, by name.
+    /// Sorted by name.
     pub(super) fn of(&self, id: &TargetId) -> Vec<Arc<Release>> {
         let Some(packed) = self.by_target.get(id) else { return Vec::new() };
         let mut recent = self.recent.borrow_mut();
@@ -69,19 +70,15 @@ impl Releases {
     }
 
     /// The tags of a repository that fail on the other targets of a namespace.
-    pub(super) fn failed_elsewhere(
-        &self,
-        (namespace, target): &TargetId,
-        repo: &RepoSlug,
-    ) -> Vec<String> {
-        let tags = self.trials.get(&(namespace.clone(), repo.clone())).into_iter().flatten();
-        // Failures stand first, so a tag without any costs one comparison.
+    pub(super) fn failed_elsewhere(&self, target: &TargetId, repo: &RepoSlug) -> Vec<String> {
+        let tags = self.trials.get(&(target.namespace.clone(), repo.clone())).into_iter().flatten();
+        // Failures are sorted first, so a tag without any costs one comparison.
         tags.filter(|(_, trials)| matches!(trials.first(), Some((_, Trial::Failed(_)))))
             .filter(|(_, trials)| {
                 still_fails(
                     trials
                         .iter()
-                        .filter(|(name, _)| target_of(name) != target)
+                        .filter(|(name, _)| *target_of(name) != *target.name)
                         .map(|(_, trial)| *trial),
                 )
             })
@@ -101,7 +98,7 @@ impl Releases {
             self.rolling.insert((id.clone(), name.clone()));
         }
         if let Some((repo, tag, trial)) = Trial::of(release, prefix) {
-            let tags = self.trials.entry((id.0.clone(), repo)).or_default();
+            let tags = self.trials.entry((id.namespace.clone(), repo)).or_default();
             let trials = tags.entry(tag.to_owned()).or_insert_with(|| Vec::with_capacity(1));
             trials.insert(
                 if matches!(trial, Trial::Failed(_)) { 0 } else { trials.len() },
@@ -127,7 +124,7 @@ impl Releases {
         self.recent.get_mut().retain(|(of, _)| of != id);
         self.rolling.remove(&(id.clone(), name.into()));
         if let Some((repo, tag, _)) = Trial::of(release, prefix) {
-            let key = (id.0.clone(), repo);
+            let key = (id.namespace.clone(), repo);
             let tags = self.trials.get_mut(&key)?;
             tags.get_mut(tag)?.retain(|(of, _)| **of != *name);
             tags.retain(|_, trials| !trials.is_empty());
@@ -143,40 +140,40 @@ impl Kept for Release {
     fn put(mut self, stores: &Stores) {
         self.metadata.managed_fields = None;
         drop_saved_status(&mut self.metadata, &self.status, &stores.prefix);
-        let (namespace, name) = self.id();
-        let (id, new) = (id_of(&namespace, &name), Arc::new(self));
-        let mut inner = stores.inner();
-        let old = inner.releases.get(&namespace, &name);
+        let (id, new) = (NamespacedName::of(&self.metadata), Arc::new(self));
+        let (target, mut inner) = (target_id(&id), stores.inner());
+        let old = inner.releases.get(&id);
         if let Some(old) = &old {
             let [before, after] = [old, &new].map(|one| one.metadata.resource_version.as_deref());
             if old.metadata.uid == new.metadata.uid && !replaces(before, after) {
                 return;
             }
-            inner.releases.remove(&id, &name, old, &stores.prefix);
+            inner.releases.remove(&target, &id.name, old, &stores.prefix);
         }
-        inner.releases.insert(&id, name.into(), &new, &stores.prefix);
-        let keys = index::concerned(&inner, Some(id));
+        inner.releases.insert(&target, id.name, &new, &stores.prefix);
         drop(inner);
-        let frees = old.is_some_and(|old| {
+        stores.target_changed(Some(target));
+        if old.is_some_and(|old| {
             is_rolling(&old) && !is_rolling(&new) || is_healthy(&new) && !is_healthy(&old)
-        });
-        stores.changed_and_freed(frees, keys);
+        }) {
+            stores.wake_waiting();
+        }
     }
 
-    fn remove(stores: &Stores, namespace: &str, name: &str) {
-        let (id, mut inner) = (id_of(namespace, name), stores.inner());
-        let Some(old) = inner.releases.get(namespace, name) else { return };
-        inner.releases.remove(&id, name, &old, &stores.prefix);
-        let keys = index::concerned(&inner, Some(id));
+    fn remove(stores: &Stores, id: &NamespacedName) {
+        let (target, mut inner) = (target_id(id), stores.inner());
+        let Some(old) = inner.releases.get(id) else { return };
+        inner.releases.remove(&target, &id.name, &old, &stores.prefix);
         drop(inner);
-        stores.changed_and_freed(is_rolling(&old), keys);
+        stores.target_changed(Some(target));
+        if is_rolling(&old) {
+            stores.wake_waiting();
+        }
     }
 
-    fn names(stores: &Stores) -> Vec<(String, String)> {
+    fn names(stores: &Stores) -> Vec<NamespacedName> {
         let inner = stores.inner();
         let targets = inner.releases.by_target.iter();
-        targets
-            .flat_map(|(id, all)| all.keys().map(|name| (id.0.clone(), name.to_string())))
-            .collect()
+        targets.flat_map(|(id, all)| all.keys().map(|name| id.sibling(name))).collect()
     }
 }

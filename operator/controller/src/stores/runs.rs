@@ -1,17 +1,18 @@
-//! What is kept of Belay's AnalysisRuns: some hundred bytes each, by target.
+//! A summary of each of Belay's AnalysisRuns, by target.
 
 use std::collections::BTreeMap;
 
 use belay_adapters::cluster::AnalysisRun;
 use belay_engine::analysis::Run;
 
-use super::{Kept, Stores, TargetId, index, version::replaces};
+use super::{Kept, Stores, version::replaces};
+use crate::key::{NamespacedName, TargetId};
 
 #[derive(Default)]
 pub(super) struct Runs {
     by_target: BTreeMap<TargetId, Vec<Run>>,
-    /// Target and resourceVersion, by namespace and name.
-    known: BTreeMap<(String, String), (String, Option<String>)>,
+    /// The target and the resourceVersion of each run.
+    known: BTreeMap<NamespacedName, (TargetId, Option<String>)>,
 }
 
 impl Runs {
@@ -19,10 +20,10 @@ impl Runs {
         self.by_target.get(target).cloned().unwrap_or_default()
     }
 
-    fn remove(&mut self, id: &(String, String)) -> Option<TargetId> {
-        let target = (id.0.clone(), self.known.remove(id)?.0);
+    fn remove(&mut self, id: &NamespacedName) -> Option<TargetId> {
+        let (target, _) = self.known.remove(id)?;
         let runs = self.by_target.get_mut(&target)?;
-        runs.retain(|run| run.name != id.1);
+        runs.retain(|run| run.name != *id.name);
         if runs.is_empty() {
             self.by_target.remove(&target);
         }
@@ -35,8 +36,11 @@ impl Kept for AnalysisRun {
 
     fn put(self, stores: &Stores) {
         let Some((target, run)) = self.facts(&stores.prefix) else { return };
-        let (id, version, mut inner) =
-            (self.id(), self.metadata.resource_version.clone(), stores.inner());
+        let (id, version, mut inner) = (
+            NamespacedName::of(&self.metadata),
+            self.metadata.resource_version.clone(),
+            stores.inner(),
+        );
         if inner
             .runs
             .known
@@ -45,23 +49,21 @@ impl Kept for AnalysisRun {
         {
             return;
         }
-        let target = (id.0.clone(), target.to_owned());
+        let target = id.sibling(target);
         inner.runs.remove(&id);
-        inner.runs.known.insert(id, (target.1.clone(), version));
+        inner.runs.known.insert(id, (target.clone(), version));
         let runs = inner.runs.by_target.entry(target.clone()).or_default();
         runs.insert(runs.partition_point(|one| one.name < run.name), run);
-        let keys = index::concerned(&inner, Some(target));
         drop(inner);
-        stores.changed(keys);
+        stores.target_changed(Some(target));
     }
 
-    fn remove(stores: &Stores, namespace: &str, name: &str) {
-        let target = stores.inner().runs.remove(&(namespace.to_owned(), name.to_owned()));
-        let keys = index::concerned(&stores.inner(), target);
-        stores.changed(keys);
+    fn remove(stores: &Stores, id: &NamespacedName) {
+        let target = stores.inner().runs.remove(id);
+        stores.target_changed(target);
     }
 
-    fn names(stores: &Stores) -> Vec<(String, String)> {
+    fn names(stores: &Stores) -> Vec<NamespacedName> {
         stores.inner().runs.known.keys().cloned().collect()
     }
 }

@@ -14,11 +14,11 @@ pub(super) struct Bench {
 pub(super) fn bench() -> Bench {
     let enqueued: Arc<Mutex<Vec<String>>> = Arc::default();
     let enqueue = enqueued.clone();
-    let change: Change = Box::new(move |key: &Key| enqueue.lock().unwrap().push(key.to_string()));
+    let change: Enqueue = Box::new(move |key: &Key| enqueue.lock().unwrap().push(key.to_string()));
     Bench { stores: stores(change), enqueued }
 }
 
-fn stores(change: Change) -> Stores {
+fn stores(change: Enqueue) -> Stores {
     let settings = belay_engine::settings::Settings {
         pause_marks: vec!["old.example/paused".to_owned()],
         ..belay_engine::settings::Settings::default()
@@ -31,9 +31,24 @@ impl Bench {
         std::mem::take(&mut *self.enqueued.lock().unwrap())
     }
 
-    fn seen(&self, name: &str) -> CachedTarget {
-        self.stores.look(&Key::new("shop", name))
+    /// What is planned for the Deployment with this name.
+    pub(super) fn seen(&self, name: &str) -> Snapshot {
+        let key = self.stores.inner().key_of(&workload(name));
+        self.stores.snapshot(&key)
     }
+
+    fn former(&self, name: &str) -> Vec<String> {
+        let former = self.stores.snapshot(&Key::Workload(workload(name))).former;
+        former.iter().map(|one| one.metadata.name.clone().unwrap()).collect()
+    }
+}
+
+pub(super) fn id(name: &str) -> NamespacedName {
+    NamespacedName::new("shop", name)
+}
+
+fn workload(name: &str) -> WorkloadId {
+    WorkloadId::new(WorkloadKind::Deployment, id(name))
 }
 
 fn deployment(name: &str, version: u32, created: &str, annotations: &[(&str, &str)]) -> Deployment {
@@ -108,10 +123,10 @@ fn only_followed_workloads_are_kept() {
     let bench = bench();
     deployment("web", 1, "01", FOLLOWED).put(&bench.stores);
     deployment("other", 1, "01", &[]).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["shop/web"]);
+    assert_eq!(bench.enqueued(), ["target shop/web"]);
     assert!(bench.seen("web").workload.is_some() && bench.seen("other").workload.is_none());
     deployment("web", 2, "01", &[]).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["shop/web"], "what is followed no more is looked at once more");
+    assert_eq!(bench.enqueued(), ["target shop/web", "Deployment shop/web"]);
     assert!(bench.seen("web").workload.is_none());
 }
 
@@ -133,12 +148,43 @@ fn of_two_workloads_with_one_target_the_younger_names_the_older() {
     deployment("young", 1, "02", AS_WEB).put(&bench.stores);
     bench.enqueued();
     deployment("web", 2, "01", FOLLOWED).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["shop/web", "shop/young"], "both are looked at");
+    assert_eq!(bench.enqueued(), ["target shop/web", "Deployment shop/young"]);
     assert_eq!(bench.seen("young").duplicate_of.as_deref(), Some("Deployment/web"));
     assert_eq!(bench.seen("web").duplicate_of, None);
-    Deployment::remove(&bench.stores, "shop", "web");
-    assert!(bench.enqueued().contains(&"shop/young".to_owned()));
+    Deployment::remove(&bench.stores, &id("web"));
+    assert_eq!(
+        bench.enqueued(),
+        ["target shop/web", "Deployment shop/web", "Deployment shop/young"]
+    );
     assert_eq!(bench.seen("young").duplicate_of, None);
+}
+
+#[test]
+fn workloads_of_different_kinds_may_share_a_name() {
+    let bench = bench();
+    let web = deployment("web", 1, "01", FOLLOWED);
+    let mut set = Workload::any(&web, &bench.stores.prefix);
+    (set.id.kind, set.target) = (WorkloadKind::StatefulSet, "statefulset.web".parse().ok());
+    bench.stores.put_workload(&set.id.clone(), Some(set));
+    assert_eq!(Deployment::names(&bench.stores), [], "a list of Deployments does not remove it");
+    web.put(&bench.stores);
+    assert_eq!(bench.enqueued(), ["target shop/statefulset.web", "target shop/web"]);
+    for name in ["web", "statefulset.web"] {
+        assert_eq!(bench.stores.find(&id(name)), Some(Key::Target(id(name))));
+    }
+    Deployment::remove(&bench.stores, &id("web"));
+    assert_eq!(bench.stores.find(&id("web")), Some(Key::Target(id("statefulset.web"))));
+}
+
+#[test]
+fn an_invalid_target_reports_under_the_default_name_while_that_is_free() {
+    let bench = bench();
+    deployment("web", 1, "01", &[("repo", "acme/web"), ("target", "No!")]).put(&bench.stores);
+    assert_eq!(bench.seen("web").record_name.as_deref(), Some("web"));
+    bench.enqueued();
+    deployment("other", 2, "02", AS_WEB).put(&bench.stores);
+    assert_eq!(bench.enqueued(), ["target shop/web", "Deployment shop/web"]);
+    assert_eq!((bench.seen("web").record_name, bench.seen("other").duplicate_of), (None, None));
 }
 
 #[test]
@@ -147,10 +193,10 @@ fn the_objects_of_a_target_ring_for_its_workload() {
     deployment("web", 1, "01", FOLLOWED).put(&bench.stores);
     bench.enqueued();
     release("web", "v1", 1, &json!({})).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["shop/web"]);
+    assert_eq!(bench.enqueued(), ["target shop/web"]);
     assert_eq!(bench.seen("web").releases.len(), 1);
-    Release::remove(&bench.stores, "shop", "web-v1");
-    assert_eq!(bench.enqueued(), ["shop/web"]);
+    Release::remove(&bench.stores, &id("web-v1"));
+    assert_eq!(bench.enqueued(), ["target shop/web"]);
     assert!(bench.seen("web").releases.is_empty());
 }
 
@@ -159,14 +205,12 @@ fn a_record_under_another_name_is_a_former_one() {
     let bench = bench();
     target("web", "web").put(&bench.stores);
     target("old", "web").put(&bench.stores);
-    assert!(bench.enqueued().iter().all(|key| key == "shop/web"));
+    bench.enqueued();
     deployment("web", 1, "01", FOLLOWED).put(&bench.stores);
+    assert_eq!(bench.enqueued(), ["target shop/old", "target shop/web", "Deployment shop/web"]);
     let seen = bench.seen("web");
-    assert_eq!(seen.target.unwrap().metadata.name.as_deref(), Some("web"));
-    let former = |workload: &str| -> Vec<String> {
-        let former = bench.seen(workload).former;
-        former.iter().map(|one| one.metadata.name.clone().unwrap()).collect()
-    };
+    assert_eq!(seen.record.unwrap().metadata.name.as_deref(), Some("web"));
+    let former = |workload: &str| bench.former(workload);
     assert_eq!(former("web"), ["old"]);
     // It says another one now, then it goes.
     let mut moved = target("old", "api");
@@ -174,7 +218,7 @@ fn a_record_under_another_name_is_a_former_one() {
     moved.put(&bench.stores);
     deployment("api", 1, "02", FOLLOWED).put(&bench.stores);
     assert_eq!((former("web"), former("api")), (vec![], vec!["old".to_owned()]));
-    ReleaseTarget::remove(&bench.stores, "shop", "old");
+    ReleaseTarget::remove(&bench.stores, &id("old"));
     assert_eq!(former("api"), [] as [String; 0]);
 }
 
@@ -187,7 +231,7 @@ fn rollouts_and_failures_elsewhere_are_those_of_other_targets() {
     release("api", "v1", 2, &rolling("Rolling", None)).put(&bench.stores);
     release("job", "v2", 3, &rolling("Failed", Some("Failed"))).put(&bench.stores);
     let seen = bench.seen("web");
-    let rolling: Vec<_> = seen.rolling_elsewhere.iter().map(|(_, target)| target.clone()).collect();
+    let rolling: Vec<_> = seen.rolling_elsewhere.iter().map(|target| &*target.name).collect();
     assert_eq!(rolling, ["api"]);
     assert_eq!(seen.failed_elsewhere, ["v2"]);
 }
@@ -209,13 +253,13 @@ fn a_rollout_whose_workload_is_gone_takes_no_place() {
         release(name, "v1", 1, &rolling("Rolling", None)).put(&bench.stores);
     }
     assert_eq!(bench.seen("web").rolling_elsewhere.len(), 2);
-    Deployment::remove(&bench.stores, "shop", "api");
+    Deployment::remove(&bench.stores, &id("api"));
     assert_eq!(bench.seen("web").rolling_elsewhere.len(), 1);
     deployment("job", 2, "01", &[]).put(&bench.stores);
     assert!(bench.seen("web").rolling_elsewhere.is_empty());
     assert_eq!(*freed.lock().unwrap(), 2, "others may go on, and hear so");
     deployment("other", 1, "01", &[]).put(&bench.stores);
-    Deployment::remove(&bench.stores, "shop", "other");
+    Deployment::remove(&bench.stores, &id("other"));
     assert_eq!(*freed.lock().unwrap(), 2, "what nobody follows concerns nobody");
 }
 
@@ -250,8 +294,10 @@ fn rollback(target: &str, name: &str, version: u32, status: &Value) -> Rollback 
 
 impl Bench {
     fn unfollowed(&self, target: &str) -> Vec<String> {
-        let all = self.stores.unfollowed(&("shop".to_owned(), target.to_owned()));
-        all.iter()
+        let all = self.stores.snapshot(&Key::Target(id(target)));
+        Some(all)
+            .filter(|all| all.workload.is_none() && all.record.is_none())
+            .iter()
             .flat_map(|all| &all.rollbacks)
             .map(|one| one.metadata.name.clone().unwrap())
             .collect()
@@ -262,14 +308,14 @@ impl Bench {
 fn a_rollback_of_a_target_that_nobody_has_is_looked_at_by_its_own_name() {
     let bench = bench();
     release("web", "v1", 1, &json!({})).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["shop/web"]);
+    assert_eq!(bench.enqueued(), ["target shop/web"]);
     rollback("web", "back", 2, &json!({})).put(&bench.stores);
-    assert_eq!(bench.enqueued(), ["shop/web"]);
+    assert_eq!(bench.enqueued(), ["target shop/web"]);
     assert_eq!(bench.unfollowed("web"), ["back"]);
     deployment("shop", 3, "01", AS_WEB).put(&bench.stores);
     assert!(bench.unfollowed("web").is_empty(), "somebody has it now");
     bench.enqueued();
-    Deployment::remove(&bench.stores, "shop", "shop");
+    Deployment::remove(&bench.stores, &id("shop"));
     assert_eq!(bench.unfollowed("web"), ["back"]);
 }
 
@@ -280,11 +326,11 @@ fn the_record_of_an_operator_with_another_prefix_is_left_alone() {
     let status = record.status.as_mut().unwrap();
     status.annotation_prefix = Some("other.example".to_owned());
     record.clone().put(&bench.stores);
-    assert!(bench.seen("web").former.is_empty());
+    assert!(bench.former("web").is_empty());
     record.status.as_mut().unwrap().annotation_prefix = Some("belay.dev".to_owned());
     record.metadata.resource_version = Some("2".to_owned());
     record.put(&bench.stores);
-    assert_eq!(bench.seen("web").former.len(), 1, "it is followed no more");
+    assert_eq!(bench.former("web").len(), 1, "it is followed no more");
 }
 
 #[test]
@@ -294,7 +340,7 @@ fn while_there_is_a_record_rollbacks_wait_and_are_looked_at_when_it_goes() {
     rollback("web", "back", 2, &json!({})).put(&bench.stores);
     assert!(bench.unfollowed("web").is_empty());
     bench.enqueued();
-    ReleaseTarget::remove(&bench.stores, "shop", "web");
-    assert_eq!(bench.enqueued(), ["shop/web"]);
+    ReleaseTarget::remove(&bench.stores, &id("web"));
+    assert_eq!(bench.enqueued(), ["target shop/web"]);
     assert_eq!(bench.unfollowed("web"), ["back"]);
 }

@@ -8,6 +8,7 @@ use kube::api::ObjectMeta;
 use serde::{Deserialize, Deserializer, de::IgnoredAny};
 
 use super::{Kept, Stores};
+use crate::key::NamespacedName;
 
 #[derive(Debug, Clone, Deserialize, kube::Resource)]
 #[resource(inherit = Release)]
@@ -31,18 +32,18 @@ fn without_managed_fields<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMe
 
 impl Kept for WatchedRelease {
     /// Releases are small and many, and for each page etcd counts all that remain.
-    const PAGE: u32 = 250;
+    const PAGE_SIZE: u32 = 250;
 
     fn put(self, stores: &Stores) {
         let Self { metadata, config, status } = self;
         Release { metadata, spec: ReleaseFields { config }, status }.put(stores);
     }
 
-    fn remove(stores: &Stores, namespace: &str, name: &str) {
-        Release::remove(stores, namespace, name);
+    fn remove(stores: &Stores, id: &NamespacedName) {
+        Release::remove(stores, id);
     }
 
-    fn names(stores: &Stores) -> Vec<(String, String)> {
+    fn names(stores: &Stores) -> Vec<NamespacedName> {
         Release::names(stores)
     }
 }

@@ -1,9 +1,6 @@
-//! Workloads that are followed.
+//! The followed workloads.
 
-use std::{
-    collections::{BTreeSet, HashMap},
-    sync::Arc,
-};
+use std::{collections::HashMap, sync::Arc};
 
 use belay_adapters::cluster::PodsOf;
 use belay_api::{
@@ -14,28 +11,30 @@ use belay_engine::{
     annotations::{RepoSlug, target_name},
     observed::WorkloadFacts,
     placement::Placement,
+    workload::WorkloadKind,
 };
 use k8s_openapi::api::apps::v1::Deployment;
 
-use super::version::replaces;
-use crate::key::Key;
+use super::{multimap::MultiMap, version::replaces};
+use crate::key::{NamespacedName, TargetId, WorkloadId};
 
-/// A followed workload: the facts, and what is needed to look further.
+/// The facts about a workload, and what the controller needs for further reads.
 #[derive(Debug, Clone)]
 pub(crate) struct Workload {
+    pub(crate) id: WorkloadId,
     pub(crate) facts: WorkloadFacts,
-    /// The target's name; `None` where the annotation holds none.
+    /// Whether it has the `repo` annotation.
+    pub(crate) is_followed: bool,
+    /// `None` if the name is invalid.
     pub(crate) target: Option<TargetName>,
     /// The ScaledObject that its annotation names.
     pub(crate) scaled_object: Option<String>,
-    /// The repository that it follows; `None` where the annotation holds none.
+    /// `None` if the annotation is invalid.
     pub(crate) repo: Option<RepoSlug>,
-    /// Its pods; `None` for a selector that nobody can ask for.
+    /// `None` if the selector cannot be written as a query.
     pub(crate) pods: Option<PodsOf>,
     pub(crate) placement: Placement,
-    /// The pull secrets of its pod template.
     pub(crate) pull_secrets: Vec<String>,
-    /// The ServiceAccount of its pod template.
     pub(crate) service_account: String,
 }
 
@@ -50,12 +49,14 @@ impl Workload {
     /// A workload, followed or not.
     pub(crate) fn any(deployment: &Deployment, prefix: &AnnotationPrefix) -> Self {
         let mut facts = WorkloadFacts::of(deployment, &prefix.key(OwnAnnotation::Release));
-        // Others' may be large or secret: `last-applied-configuration` holds a whole manifest.
+        // Other annotations may be large or secret: `last-applied-configuration` holds a whole manifest.
         facts.annotations.retain(|key, _| prefix.strip(key).is_some());
         let spec = deployment.spec.as_ref();
         let pod = spec.and_then(|spec| spec.template.spec.as_ref());
         let secrets = pod.and_then(|pod| pod.image_pull_secrets.as_deref()).unwrap_or_default();
         Self {
+            id: WorkloadId::new(WorkloadKind::Deployment, NamespacedName::of(&deployment.metadata)),
+            is_followed: facts.annotations.contains_key(&prefix.key(TargetAnnotation::Repo)),
             repo: facts
                 .annotations
                 .get(&prefix.key(TargetAnnotation::Repo))
@@ -76,92 +77,101 @@ impl Workload {
             facts,
         }
     }
+
+    pub(crate) fn target_id(&self) -> Option<TargetId> {
+        self.target.as_ref().map(|name| self.id.sibling(name.as_str()))
+    }
+
+    /// The target, or the default one if the annotation is invalid.
+    pub(super) fn reports_to(&self) -> Option<TargetId> {
+        self.target_id().or_else(|| {
+            let name = TargetName::default_for(self.id.kind.as_str(), &self.id.name).ok()?;
+            Some(self.id.sibling(name.as_str()))
+        })
+    }
+
+    pub(super) fn scaled_object_id(&self) -> Option<NamespacedName> {
+        self.scaled_object.as_ref().map(|name| self.id.sibling(name))
+    }
+
+    pub(crate) fn kind_and_name(&self) -> String {
+        format!("{}/{}", self.id.kind, self.id.name)
+    }
 }
 
-/// Followed workloads, and which of them share a target.
 #[derive(Default)]
 pub(super) struct Workloads {
-    all: HashMap<Key, Arc<Workload>>,
-    by_target: HashMap<(String, TargetName), BTreeSet<Key>>,
-    by_scaled_object: HashMap<(String, String), BTreeSet<Key>>,
+    all: HashMap<WorkloadId, Arc<Workload>>,
+    /// By [`Workload::reports_to`].
+    by_target: MultiMap<TargetId, WorkloadId>,
+    by_scaled_object: MultiMap<NamespacedName, WorkloadId>,
 }
 
 impl Workloads {
-    pub(super) fn keys(&self) -> impl Iterator<Item = &Key> {
-        self.all.keys()
+    pub(super) fn len(&self) -> usize {
+        self.all.len()
     }
 
-    pub(super) fn get(&self, key: &Key) -> Option<&Arc<Workload>> {
-        self.all.get(key)
+    /// Only of one kind, because each kind is listed by itself.
+    pub(super) fn names(&self, kind: WorkloadKind) -> Vec<NamespacedName> {
+        self.all.keys().filter(|id| id.kind == kind).map(|id| id.sibling(&id.name)).collect()
     }
 
-    /// The workloads of one target.
-    pub(super) fn of(&self, namespace: &str, target: &TargetName) -> impl Iterator<Item = &Key> {
-        self.by_target.get(&(namespace.to_owned(), target.clone())).into_iter().flatten()
+    pub(super) fn get(&self, id: &WorkloadId) -> Option<&Arc<Workload>> {
+        self.all.get(id)
     }
 
-    /// The workloads that name this ScaledObject.
-    pub(super) fn of_scaled_object(
-        &self,
-        namespace: &str,
-        name: &str,
-    ) -> impl Iterator<Item = &Key> {
-        self.by_scaled_object.get(&(namespace.to_owned(), name.to_owned())).into_iter().flatten()
+    /// The workloads that name this target, or that fall back to it from an invalid name.
+    pub(super) fn naming(&self, target: &TargetId) -> std::slice::Iter<'_, WorkloadId> {
+        self.by_target.get(target)
     }
 
-    /// Returns the workloads that are concerned.
-    pub(super) fn put(&mut self, key: &Key, workload: Option<Workload>) -> Vec<Key> {
-        let Some(workload) = workload else { return self.remove(key) };
-        if let Some(before) = self.all.get(key) {
-            let (old, new) = (&before.facts, &workload.facts);
-            let is_same = old.uid == new.uid;
-            if is_same && !replaces(Some(&old.resource_version), Some(&new.resource_version)) {
-                return Vec::new();
+    pub(super) fn of_scaled_object(&self, id: &NamespacedName) -> std::slice::Iter<'_, WorkloadId> {
+        self.by_scaled_object.get(id)
+    }
+
+    /// The oldest workload that names this target.
+    pub(super) fn owner(&self, target: &TargetId) -> Option<&Arc<Workload>> {
+        let all = self.naming(target).filter_map(|id| self.get(id));
+        all.filter(|one| one.target.is_some()).min_by_key(|one| age(one))
+    }
+
+    /// The oldest workload that names this ScaledObject.
+    pub(super) fn scaled_object_owner(&self, id: &NamespacedName) -> Option<&Arc<Workload>> {
+        self.of_scaled_object(id).filter_map(|id| self.get(id)).min_by_key(|one| age(one))
+    }
+
+    /// Stores a workload, or removes it if it is `None`. Returns whether anything changed.
+    pub(super) fn put(&mut self, id: &WorkloadId, new: Option<Workload>) -> bool {
+        if let (Some(old), Some(new)) = (self.all.get(id), &new) {
+            let (old, new) = (&old.facts, &new.facts);
+            if old.uid == new.uid
+                && !replaces(Some(&old.resource_version), Some(&new.resource_version))
+            {
+                return false;
             }
         }
-        let mut concerned = self.remove(key);
-        if let Some(target) = &workload.target {
-            let id = (key.namespace().to_owned(), target.clone());
-            let sharing = self.by_target.entry(id).or_default();
-            concerned.extend(sharing.iter().cloned());
-            sharing.insert(key.clone());
+        let old = self.all.remove(id);
+        if let Some(old) = &old {
+            if let Some(target) = old.reports_to() {
+                self.by_target.remove(&target, id);
+            }
+            if let Some(object) = old.scaled_object_id() {
+                self.by_scaled_object.remove(&object, id);
+            }
         }
-        if let Some(name) = &workload.scaled_object {
-            let id = (key.namespace().to_owned(), name.clone());
-            let sharing = self.by_scaled_object.entry(id).or_default();
-            concerned.extend(sharing.iter().cloned());
-            sharing.insert(key.clone());
+        let Some(new) = new else { return old.is_some() };
+        if let Some(target) = new.reports_to() {
+            self.by_target.insert(target, new.id.clone());
         }
-        self.all.insert(key.clone(), Arc::new(workload));
-        concerned.push(key.clone());
-        concerned.sort();
-        concerned.dedup();
-        concerned
+        if let Some(object) = new.scaled_object_id() {
+            self.by_scaled_object.insert(object, new.id.clone());
+        }
+        self.all.insert(new.id.clone(), Arc::new(new));
+        true
     }
+}
 
-    pub(super) fn remove(&mut self, key: &Key) -> Vec<Key> {
-        let Some(workload) = self.all.remove(key) else { return Vec::new() };
-        let mut concerned = vec![key.clone()];
-        if let Some(target) = &workload.target {
-            let id = (key.namespace().to_owned(), target.clone());
-            if let Some(sharing) = self.by_target.get_mut(&id) {
-                sharing.remove(key);
-                concerned.extend(sharing.iter().cloned());
-                if sharing.is_empty() {
-                    self.by_target.remove(&id);
-                }
-            }
-        }
-        if let Some(name) = &workload.scaled_object {
-            let id = (key.namespace().to_owned(), name.clone());
-            if let Some(sharing) = self.by_scaled_object.get_mut(&id) {
-                sharing.remove(key);
-                concerned.extend(sharing.iter().cloned());
-                if sharing.is_empty() {
-                    self.by_scaled_object.remove(&id);
-                }
-            }
-        }
-        concerned
-    }
+fn age(workload: &Workload) -> (jiff::Timestamp, &str, WorkloadKind) {
+    (workload.facts.created, &workload.id.name, workload.id.kind)
 }

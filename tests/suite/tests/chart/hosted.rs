@@ -151,7 +151,7 @@ async fn a_release_is_rolled_with_the_rights_of_the_chart(#[case] scope: Scope) 
     bed.wait_for_healthy("web", "v1.0.0").await.map_err(told)?;
     bed.release("v1.1.0").await?;
     bed.wait_for_image("web", &bed.image("1.1.0")).await.map_err(told)?;
-    bed.wait_for_healthy("web", "v1.1.0").await.map_err(told)?;
+    let release = bed.wait_for_healthy("web", "v1.1.0").await.map_err(told)?;
 
     // Another namespace than that of its token asked nothing.
     ensure!(bed.github.log().count(|request| request.header("authorization").is_none()) == 0);
@@ -174,7 +174,20 @@ async fn a_release_is_rolled_with_the_rights_of_the_chart(#[case] scope: Scope) 
     let logs = operator.logs()?;
     ensure!(!logs.contains("forbidden"), "something was refused:\n{logs}");
     ensure!(!logs.contains(&token), "GitHub's token is in the log");
+    let release = release.metadata.name.unwrap_or_default();
+    ensure!(follow_rollout(&logs, &bed.namespace, &release), "{release} in:\n{logs}");
     Ok(())
+}
+
+/// Whether the lines that name a Release show its creation, its apply and its status, in that order.
+fn follow_rollout(logs: &str, namespace: &str, release: &str) -> bool {
+    let span = format!(
+        r#"reconcile{{namespace="{namespace}" target="web" workload="Deployment/web" release="{release}""#
+    );
+    let mut lines = logs.lines().filter(|line| line.contains(&span));
+    ["create-release", "apply", "release-status"]
+        .iter()
+        .all(|step| lines.any(|line| line.contains(&format!(r#"step="{step}""#))))
 }
 
 /// Somebody who owns one namespace installs it there; what no Role can give is granted by others.

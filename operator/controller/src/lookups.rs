@@ -1,0 +1,155 @@
+//! Slow reads that run in the background, so that no reconcile waits for them.
+//!
+//! A request starts once. Its answer is stored and queues the key again, unless the request was
+//! cancelled in the meantime.
+
+use std::sync::{
+    Arc,
+    atomic::{AtomicU64, Ordering},
+};
+
+use tracing::Instrument as _;
+
+use crate::{key::Key, memory::State, operator::Operator};
+
+/// The pending requests of one kind, and the latest answer to each request.
+pub(crate) struct Lookups<Request, Answer> {
+    pending: Vec<(Request, Ticket)>,
+    answers: Vec<(Request, Answer)>,
+}
+
+/// Identifies one run of a request. It is unique in the process, so it outlives a reset of the state.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Ticket(u64);
+
+impl<Request, Answer> Default for Lookups<Request, Answer> {
+    fn default() -> Self {
+        Self { pending: Vec::new(), answers: Vec::new() }
+    }
+}
+
+impl<Request: PartialEq, Answer> Lookups<Request, Answer> {
+    /// Returns `None` if the request is already pending.
+    fn start(&mut self, request: Request) -> Option<Ticket> {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        if self.pending.iter().any(|(pending, _)| *pending == request) {
+            return None;
+        }
+        let ticket = Ticket(NEXT.fetch_add(1, Ordering::Relaxed));
+        self.pending.reserve_exact(1);
+        self.pending.push((request, ticket));
+        Some(ticket)
+    }
+
+    /// Stores the answer. Returns false if the request was cancelled.
+    fn finish(&mut self, ticket: Ticket, answer: Answer) -> bool {
+        let Some(index) = self.pending.iter().position(|(_, one)| *one == ticket) else {
+            return false;
+        };
+        let (request, _) = self.pending.swap_remove(index);
+        self.pending.shrink_to_fit();
+        self.answers.retain(|(answered, _)| *answered != request);
+        self.answers.reserve_exact(1);
+        self.answers.push((request, answer));
+        true
+    }
+
+    pub(crate) fn is_pending(&self, ticket: Ticket) -> bool {
+        self.pending.iter().any(|(_, one)| *one == ticket)
+    }
+
+    pub(crate) fn is_busy(&self) -> bool {
+        !self.pending.is_empty()
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.pending.is_empty() && self.answers.is_empty()
+    }
+
+    pub(crate) fn get(&self, request: &Request) -> Option<&Answer> {
+        self.answers.iter().find(|(answered, _)| answered == request).map(|(_, answer)| answer)
+    }
+
+    /// Oldest first.
+    pub(crate) fn answers(&self) -> &[(Request, Answer)] {
+        &self.answers
+    }
+
+    /// Removes all answers and returns the newest.
+    pub(crate) fn take(&mut self) -> Option<Answer> {
+        std::mem::take(&mut self.answers).pop().map(|(_, answer)| answer)
+    }
+
+    pub(crate) fn retain_answers(&mut self, keep: impl Fn(&Request, &Answer) -> bool) {
+        self.answers.retain(|(request, answer)| keep(request, answer));
+    }
+
+    /// Cancels all other requests and drops their answers.
+    pub(crate) fn cancel_others(&mut self, request: &Request) {
+        self.pending.retain(|(pending, _)| pending == request);
+        self.answers.retain(|(answered, _)| answered == request);
+    }
+
+    /// Cancels all requests and drops all answers.
+    pub(crate) fn clear(&mut self) {
+        *self = Self::default();
+    }
+}
+
+impl Operator {
+    /// Runs `read` in the background, unless `request` is already pending in the chosen `lookups`.
+    pub(crate) fn look_up<Request, Answer, Read>(
+        self: &Arc<Self>,
+        key: &Key,
+        lookups: fn(&mut State) -> &mut Lookups<Request, Answer>,
+        request: Request,
+        read: impl FnOnce(Arc<Self>, Ticket) -> Read + Send + 'static,
+    ) where
+        Request: PartialEq + 'static,
+        Answer: 'static,
+        Read: Future<Output = Answer> + Send,
+    {
+        let Some(ticket) = self.memory.of(key, |state| lookups(state).start(request)) else {
+            return;
+        };
+        let (this, key) = (self.clone(), key.clone());
+        let task = async move {
+            let answer = read(this.clone(), ticket).await;
+            if this.memory.with(&key, |state| lookups(state).finish(ticket, answer)) == Some(true) {
+                this.queue.enqueue(&key);
+            }
+        };
+        self.spawn(task.in_current_span());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_runs_once_at_a_time_and_keeps_its_latest_answer() {
+        let mut lookups = Lookups::default();
+        let (web, api) = (lookups.start("web").unwrap(), lookups.start("api").unwrap());
+        assert_eq!(lookups.start("web"), None);
+        assert!(lookups.finish(web, 1) && lookups.finish(api, 2) && !lookups.is_busy());
+        let again = lookups.start("web").unwrap();
+        assert_eq!(lookups.get(&"web"), Some(&1), "the old answer stays until the new one comes");
+        assert!(lookups.finish(again, 3));
+        assert_eq!(lookups.answers(), [("api", 2), ("web", 3)]);
+        assert_eq!((lookups.take(), lookups.is_empty()), (Some(3), true));
+    }
+
+    #[test]
+    fn the_answer_to_a_cancelled_request_is_discarded() {
+        let mut lookups = Lookups::default();
+        let before_a_write = lookups.start("web").unwrap();
+        lookups.clear();
+        let replaced = lookups.start("web").unwrap();
+        assert!(!lookups.finish(before_a_write, 1) && lookups.is_pending(replaced));
+        lookups.cancel_others(&"api");
+        let current = lookups.start("api").unwrap();
+        assert!(!lookups.finish(replaced, 2) && lookups.finish(current, 3));
+        assert_eq!(lookups.answers(), [("api", 3)]);
+    }
+}

@@ -1,0 +1,92 @@
+//! Removes what a workload has left behind: former ReleaseTargets and pauses.
+
+use std::time::Duration;
+
+use belay_api::TargetName;
+use belay_connect::error_chain;
+use belay_engine::plan::{Step, delete_target, end_unfollowed_claim};
+use k8s_openapi::api::apps::v1::Deployment;
+use kube::{Api, api::ListParams};
+
+use super::{
+    act::Outcome,
+    observe::{Prefetched, record_of},
+};
+use crate::{
+    key::{Key, WorkloadId},
+    operator::Operator,
+    stores::{Snapshot, Workload},
+};
+
+/// Retry delay after a failed read, or while the stores lag behind the API server.
+const RETRY_DELAY: Duration = Duration::from_secs(15);
+const PAGE_SIZE: u32 = 100;
+
+impl Operator {
+    pub(super) fn cleanup_step(
+        &self,
+        snapshot: &Snapshot,
+        prefetched: &Prefetched,
+    ) -> Option<Step> {
+        if let Some(live) = &prefetched.live_workload {
+            let current = live.target.as_ref().filter(|_| live.is_followed);
+            return snapshot
+                .former
+                .iter()
+                .filter(|record| record.metadata.name.as_deref() != current.map(TargetName::as_str))
+                .find_map(|record| delete_target(&record_of(record), &live.facts));
+        }
+        let mut abandoned = snapshot.claims.iter().filter(|_| snapshot.workload.is_none());
+        abandoned.find_map(|claim| end_unfollowed_claim(claim, &self.settings, self.clock.now()))
+    }
+
+    /// Reads a workload that has left a ReleaseTarget. Returns `None` if it is gone, in which case
+    /// the garbage collector removes what it owned.
+    pub(super) async fn read_workload(&self, id: &WorkloadId) -> Option<Workload> {
+        let api: Api<Deployment> = Api::namespaced(self.client.clone(), &id.namespace);
+        match api.get_opt(&id.name).await {
+            Ok(found) => Some(Workload::any(&found?, &self.settings.prefix))
+                .filter(|workload| !workload.facts.deleting),
+            Err(error) => {
+                tracing::warn!(error = error_chain(&error), "read {id}");
+                self.queue.enqueue_after(&Key::Workload(id.clone()), RETRY_DELAY);
+                None
+            }
+        }
+    }
+
+    /// Asks the API server whether the key really has no workload, because the stores may lag.
+    pub(super) async fn confirm_no_workload(&self, key: &Key) -> Result<(), Outcome> {
+        let outcome = match self.has_workload(key).await {
+            Ok(false) => return Ok(()),
+            Ok(true) => Outcome::Nothing,
+            Err(error) => {
+                tracing::warn!(error = error_chain(&error), "look for the workload of {key}");
+                Outcome::Failed
+            }
+        };
+        self.queue.enqueue_after(key, RETRY_DELAY);
+        Err(outcome)
+    }
+
+    async fn has_workload(&self, key: &Key) -> Result<bool, kube::Error> {
+        let matches = |workload: Workload| match key {
+            Key::Target(id) => workload.target.is_some_and(|name| *name.as_str() == *id.name),
+            Key::ScaledObject(id) => workload.scaled_object.as_deref() == Some(&*id.name),
+            Key::Workload(id) => workload.id == *id,
+        };
+        let api: Api<Deployment> = Api::namespaced(self.client.clone(), key.namespace());
+        let mut page = ListParams::default().limit(PAGE_SIZE);
+        loop {
+            let list = api.list(&page).await?;
+            let followed = |one| Workload::of(one, &self.settings.prefix);
+            if list.items.iter().filter_map(followed).any(matches) {
+                return Ok(true);
+            }
+            match list.metadata.continue_.filter(|token| !token.is_empty()) {
+                Some(token) => page = page.continue_token(&token),
+                None => return Ok(false),
+            }
+        }
+    }
+}

@@ -1,0 +1,48 @@
+//! The tracing span of a reconcile, by which one rollout can be followed in the log.
+
+use belay_api::{AnnotationPrefix, annotations::OwnAnnotation};
+use belay_engine::plan::{Plan, RecordKind, Step};
+use tracing::{Span, field::Empty};
+
+use super::act::step_name;
+use crate::{key::Key, stores::Snapshot};
+
+pub(super) fn open(key: &Key) -> Span {
+    // At this level no filter strips the span from a warning.
+    tracing::error_span!(
+        "reconcile",
+        namespace = key.namespace(),
+        target = key.target().map(|id| &*id.name),
+        workload = Empty,
+        release = Empty,
+        step = Empty,
+    )
+}
+
+/// Adds the workload, the step, and the Release that the step is about or else the one that runs.
+pub(super) fn record_subject(snapshot: &Snapshot, plan: &Plan, prefix: &AnnotationPrefix) {
+    let workload = snapshot.workload.as_ref().map(|workload| &workload.facts);
+    let step = plan.step.as_ref().or(plan.idle_step.as_ref());
+    let running = || Some(workload?.annotations.get(&prefix.key(OwnAnnotation::Release))?.as_str());
+    tracing::record_all!(
+        Span::current(),
+        workload = snapshot.workload.as_ref().map(|workload| workload.kind_and_name()),
+        release = step.and_then(release_of).or_else(running),
+        step = step.map(step_name),
+    );
+}
+
+fn release_of(step: &Step) -> Option<&str> {
+    match step {
+        Step::CreateRelease(release) => release.metadata.name.as_deref(),
+        Step::Apply(intent) => Some(&intent.release),
+        Step::ClaimPause(intent) => Some(&intent.claim.release),
+        Step::ReleaseStatus { name, .. }
+        | Step::BlockRelease { name, .. }
+        | Step::MarkActive { name, .. }
+        | Step::DeleteRelease { name, .. }
+        | Step::SaveStatus { kind: RecordKind::Release, name, .. }
+        | Step::Annotate { kind: RecordKind::Release, name, .. } => Some(name),
+        _ => None,
+    }
+}
