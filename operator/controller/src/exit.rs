@@ -2,14 +2,10 @@
 
 use std::process::ExitCode;
 
-/// How a run of the program ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Exit {
-    /// Done.
     Done,
-    /// An error.
     Failed,
-    /// Wrong usage.
     Usage,
 }
 
@@ -17,7 +13,6 @@ impl Exit {
     /// All codes, in ascending order.
     pub const ALL: [Self; 3] = [Self::Done, Self::Failed, Self::Usage];
 
-    /// The number.
     pub const fn code(self) -> u8 {
         match self {
             Self::Done => 0,

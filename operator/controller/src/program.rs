@@ -27,7 +27,6 @@ const BLOCKING: usize = 8;
 /// The stack size of each thread, in bytes.
 const STACK: usize = 1 << 20;
 
-/// Runs the program.
 pub fn main() -> ExitCode {
     ended().into()
 }

@@ -15,24 +15,20 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DebugFile {
-    /// What was observed.
     pub observed: Observed,
     /// The part of the configuration that decisions depend on.
     pub settings: Settings,
-    /// When.
     pub now: Timestamp,
     /// The plan that the operator computed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plan: Option<Plan>,
 }
 
-/// Text that is no debug file.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
     /// The file is not JSON, or does not have the fields that this version writes.
     #[error("read the debug file")]
     Read(#[source] serde_json::Error),
-    /// A plan cannot be printed.
     #[error("print the plan")]
     Print(#[source] serde_json::Error),
 }
@@ -49,11 +45,8 @@ pub struct Replayed {
 /// How a computed plan compares to the recorded one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Agreement {
-    /// The same.
     Same,
-    /// Another one.
     Different,
-    /// None was recorded.
     NothingRecorded,
 }
 

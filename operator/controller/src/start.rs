@@ -1,4 +1,4 @@
-//! The operator as a program: made of its configuration, with health, metrics and debug pages.
+//! Builds the operator from its configuration, and starts it with its HTTP servers.
 
 use std::{io::Write, net::SocketAddr, sync::Arc, time::Duration};
 
@@ -22,17 +22,15 @@ use crate::{
     run::{Handle, Options, Parts, operate},
 };
 
-/// How long a standby waits for a leader that is gone.
+/// The Lease duration: how long a standby waits for a leader that is gone.
 const LEASE: Duration = Duration::from_secs(15);
-/// Longer than another installation needs to come back from a lost node.
+/// Another installation counts as gone after this long. It is more than it needs to recover from a
+/// lost node.
 const ABSENCE: Duration = Duration::from_mins(5);
 /// Concurrent reconciles. Each has at most one request to the API server open.
 const AT_ONCE: usize = 16;
 
-/// Runs the operator until `stop`.
-///
-/// # Errors
-/// What could not be set up, or why it had to end.
+/// Runs the operator until `stop` completes, or until a fatal error.
 pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Result<()> {
     let health = bind("--health-bind", config.health_bind).await?;
     let admin = bind("--admin-bind", config.admin_bind).await?;
@@ -51,7 +49,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
     let parts = parts(&config, metrics.clone())?;
     let (ended, end) = watch::channel(());
     let over = |mut end: watch::Receiver<()>| async move {
-        // The sender is dropped once the operator has ended.
+        // The sender is dropped when the operator has stopped.
         let _ = end.changed().await;
     };
     let webhook = OptionFuture::from(webhook.map(|(listener, secrets)| {
@@ -74,10 +72,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Resu
     outcome
 }
 
-/// Ends every pause that an operator has claimed; see [`crate::release_pauses`].
-///
-/// # Errors
-/// What could not be set up, or which pauses are left.
+/// Connects to the cluster and runs [`crate::release_pauses`].
 pub(crate) async fn release_pauses(
     arguments: &ReleasePauses,
     out: &mut (dyn Write + Send),
@@ -138,7 +133,7 @@ fn parts(config: &Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
             allow: config.allow.clone(),
             analysis: config.analysis.clone(),
             argocd: config.argocd.clone(),
-            // In a pod the host's name is the pod's.
+            // In a pod, the host name is the pod's name.
             holder: std::env::var("HOSTNAME").unwrap_or_else(|_| "belay-operator".to_owned()),
             lease: LEASE,
             absence: ABSENCE,
@@ -150,7 +145,7 @@ fn parts(config: &Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
 }
 
 impl Handle {
-    /// How things are now, for the metrics.
+    /// Samples the operator's state for the metrics.
     fn sample(&self) -> Sample {
         let Some(operator) = self.operator() else { return Sample::default() };
         let mut sample = Sample {

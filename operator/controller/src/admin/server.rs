@@ -40,7 +40,6 @@ impl Default for Bounds {
     }
 }
 
-/// What answers requests.
 pub(super) trait Handler: Send + Sync + 'static {
     fn answer(&self, request: Request<Incoming>) -> impl Future<Output = Sent> + Send;
 }

@@ -10,7 +10,6 @@ use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, error::Err
 pub struct AnnotationFlags(BTreeMap<&'static str, String>);
 
 impl AnnotationFlags {
-    /// The value of one, as written.
     pub fn get(&self, annotation: TargetAnnotation) -> Option<&str> {
         self.0.get(annotation.as_str()).map(String::as_str)
     }

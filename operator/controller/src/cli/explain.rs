@@ -5,7 +5,6 @@ use clap::{Args, ValueEnum};
 
 use super::{AnnotationFlags, GithubArguments, InvalidValue};
 
-/// `explain`
 #[derive(Debug, Args)]
 pub struct Explain {
     /// The GitHub repository, as the annotation repo names it
@@ -20,11 +19,9 @@ pub struct Explain {
     #[arg(short, long, value_enum, default_value_t = Output::Table)]
     pub output: Output,
 
-    /// How GitHub is reached.
     #[command(flatten)]
     pub github: GithubArguments,
 
-    /// The annotations.
     #[command(flatten)]
     pub annotations: AnnotationFlags,
 }

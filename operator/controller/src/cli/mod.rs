@@ -38,12 +38,10 @@ pub use self::{
 #[derive(Debug, Parser)]
 #[command(name = "belay-operator", version, max_term_width = 100)]
 pub struct Cli {
-    /// What to do.
     #[command(subcommand)]
     pub command: Command,
 }
 
-/// What the program can do.
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// Follows the annotated workloads of a cluster, or of one namespace, until it gets SIGTERM or
@@ -66,7 +64,6 @@ pub enum Command {
     Replay(Replay),
 }
 
-/// `replay`
 #[derive(Debug, clap::Args)]
 pub struct Replay {
     /// The file

@@ -5,7 +5,6 @@ use clap::Args;
 
 use super::{LogArguments, values};
 
-/// `release-pauses`
 #[derive(Debug, Args)]
 pub struct ReleasePauses {
     /// Only ScaledObjects in this namespace; default: all namespaces
@@ -35,7 +34,6 @@ pub struct ReleasePauses {
     #[arg(long, value_name = "D", default_value = "60s", value_parser = values::duration)]
     pub timeout: Duration,
 
-    /// How it logs.
     #[command(flatten)]
     pub log: LogArguments,
 }

@@ -12,7 +12,6 @@ use super::{
 };
 use crate::cli::Run;
 
-/// How analysis is run.
 #[derive(Debug, Clone, Default)]
 pub struct AnalysisConfig {
     /// The instance id of the Argo Rollouts controller.

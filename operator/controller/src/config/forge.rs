@@ -18,12 +18,10 @@ use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use super::ConfigError;
 use crate::cli::GithubArguments;
 
-/// How GitHub is asked.
 #[derive(Debug, Clone)]
 pub struct ForgeConfig {
     /// The API's base URL.
     pub base: Url,
-    /// How the operator signs in.
     pub credential: Credential,
     /// CA certificates to trust in addition to the system's.
     pub ca_file: Option<PathBuf>,

@@ -11,7 +11,6 @@ use belay_adapters::{
 use super::{ConfigError, forge::certificates};
 use crate::cli::{IdentityKind, Run};
 
-/// How registries are asked.
 #[derive(Debug, Clone, Default)]
 pub struct RegistryConfig {
     /// CA certificates to trust in addition to the system's.
@@ -23,9 +22,7 @@ pub struct RegistryConfig {
     pub read_pull_secrets: bool,
     /// Whether images are checked for the platforms of the cluster's nodes.
     pub check_platforms: bool,
-    /// Which hosts may be asked at all.
     pub hosts: HostPolicy,
-    /// The proxy.
     pub proxy: Option<Proxy>,
     /// The operator's own `dockerconfigjson` file.
     pub credentials_file: Option<PathBuf>,

@@ -9,11 +9,9 @@ use serde::Serialize;
 
 use super::Judged;
 
-/// What `explain` found.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Explanation {
-    /// The repository.
     pub repository: Repository,
     /// The value of `--running`.
     pub running: Option<String>,
@@ -31,15 +29,12 @@ pub struct Explanation {
     pub again: Option<Timestamp>,
 }
 
-/// A repository.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Repository {
     /// The current `owner/name`.
     pub name: String,
-    /// The numeric id.
     pub id: u64,
-    /// Whether it is private.
     pub private: bool,
     /// Whether the requested name is an old one.
     pub renamed: bool,
@@ -47,13 +42,10 @@ pub struct Repository {
     pub anonymous: bool,
 }
 
-/// A candidate.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Explained {
-    /// The release's tag.
     pub tag: String,
-    /// When it was published.
     pub published: Option<Timestamp>,
     /// The image tag for this release, or empty if there is none.
     pub image_tag: String,

@@ -1,14 +1,11 @@
 //! The name, labels and help of every metric. Both the registry and the reference are built from
 //! this.
 
-/// A metric.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Definition {
     /// The name as it is exposed, including any suffix.
     pub name: &'static str,
-    /// What it is.
     pub kind: Kind,
-    /// Its labels.
     pub labels: &'static [&'static str],
     /// The help text, without a full stop.
     pub help: &'static str,
@@ -17,11 +14,8 @@ pub struct Definition {
 /// A Prometheus metric type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
-    /// It only grows.
     Counter,
-    /// It goes up and down.
     Gauge,
-    /// Observations in buckets, with their sum and count.
     Histogram,
 }
 

@@ -49,7 +49,6 @@ const PROOF_SECONDS: [f64; 8] = [0.1, 0.25, 0.5, 1.0, 2.0, 5.0, 10.0, 30.0];
 /// A Rollback has at most three attempts, so two retries.
 const RETRIES: [f64; 4] = [0.0, 1.0, 2.0, 3.0];
 
-/// All metrics of the operator.
 pub struct Metrics {
     registry: Registry,
     reconciles: Family<Words<1>, Counter>,
@@ -82,7 +81,6 @@ fn add(registry: &mut Registry, definition: &Definition, metric: impl Metric) {
 }
 
 impl Metrics {
-    /// Metrics of an operator that has done nothing yet.
     pub fn new() -> Self {
         let mut metrics = Self {
             registry: Registry::default(),
@@ -220,9 +218,7 @@ impl PauseProof {
 pub struct RollbackEnded<'a> {
     /// The reason of its `Succeeded` condition.
     pub status: SucceededReason,
-    /// Its namespace.
     pub namespace: &'a str,
-    /// What carried it out.
     pub driver: Driver,
     /// Who started it.
     pub initiator: InitiatorType,

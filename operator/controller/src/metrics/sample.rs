@@ -22,7 +22,6 @@ use super::definitions::{self, Definition};
 pub struct Sample {
     /// Whether this replica may write.
     pub leads: bool,
-    /// Targets that are followed.
     pub targets: u64,
     /// Stalled targets by reason. A missing reason means zero.
     pub stalled: BTreeMap<StalledReason, u64>,
@@ -32,7 +31,6 @@ pub struct Sample {
     pub pauses: u64,
     /// Claimed pauses that should have ended by now.
     pub pauses_overdue: u64,
-    /// GitHub.
     pub forge: ForgeSample,
 }
 
@@ -46,13 +44,11 @@ pub struct ForgeSample {
 }
 
 impl ForgeSample {
-    /// As a poller has it at `now`.
     pub fn of(poller: &Poller, now: Timestamp) -> Self {
         Self { totals: poller.totals(), quota: poller.forge().lowest_quota(now) }
     }
 }
 
-/// What makes a [`Sample`].
 pub(super) struct Sampler(pub(super) Box<dyn Fn() -> Sample + Send + Sync>);
 
 impl fmt::Debug for Sampler {
