@@ -223,7 +223,10 @@ impl<'a> Planner<'a> {
                 self.draft.record_event(EventReason::Restored, format!("restoring {}", tag(good)));
                 self.draft.step(step)
             }
-            Err(why) => self.explain(why),
+            Err(why) => {
+                let _ = self.explain(why);
+                self.maintain()
+            }
         }
     }
 }

@@ -150,12 +150,15 @@ impl<'a> Inputs<'a> {
             planner.draft.note(Note::UnknownAnnotation, message);
         }
         let _ = planner.run();
+        if planner.draft.is_foreign {
+            return Plan { notices: planner.draft.notices, ..Plan::default() };
+        }
         planner.end_pause();
         let status = planner.target_status();
         let (pods, demand) = (planner.needs_pods(), planner.draft.demand(planner.is_adopting()));
         let is_idle = planner.draft.step.is_none()
             && wants.mode == Mode::Apply
-            && !planner.draft.is_foreign
+            && !planner.draft.is_undecided
             && self.old() == Some(&status);
         let idle_step = is_idle.then(|| planner.history().save_status()).flatten();
         let Draft { step, wake, look, notices, is_undecided, is_foreign, .. } = planner.draft;
@@ -206,9 +209,9 @@ impl<'a> Inputs<'a> {
 impl Planner<'_> {
     /// All questions, the most urgent first; the first one with a step ends the pass.
     fn run(&mut self) -> Flow {
-        self.who_may_act()?;
         self.active = self.find_active();
         self.hold();
+        self.who_may_act()?;
         self.adopt();
         self.whose_scaled_object()?;
         if self.wants.mode == Mode::Observe {
@@ -226,17 +229,24 @@ impl Planner<'_> {
         self.answer_change()?;
         self.roll_back()?;
         self.answer_failure()?;
-        let policies = self.policy_steps();
-        self.draft.offer(policies.rollback)?;
+        self.draft.offer(self.policy_steps().rollback)?;
         self.mind_failed_rollback();
         self.first_sight()?;
         self.restore()?;
         self.mind_gitops();
         self.wait_for_others();
         self.move_forward()?;
-        self.draft.offer(policies.status)?;
-        self.start_analysis()?;
-        self.cull()
+        self.maintain()
+    }
+
+    /// Runs whenever no move is being prepared, and ends the pass.
+    pub(super) fn maintain(&mut self) -> Flow {
+        if !self.draft.keeps_pause {
+            self.draft.offer(self.policy_steps().status)?;
+            self.start_analysis()?;
+            self.cull()?;
+        }
+        Flow::Break(())
     }
 
     fn who_may_act(&mut self) -> Flow {

@@ -61,7 +61,9 @@ impl<'a> Planner<'a> {
             return Flow::Continue(());
         }
         if let Some(existing) = self.history().system_rollback(active) {
-            // It has ended, or the pass would not have come here, and the Release is still active.
+            if !super::fields::has_ended(existing) {
+                return Flow::Continue(());
+            }
             let reason = existing.status.as_ref().and_then(|status| status.message.clone());
             let message = format!("{message}; {}", reason.unwrap_or_default());
             self.draft.stalled.get_or_insert((StalledReason::RollbackFailed, message));

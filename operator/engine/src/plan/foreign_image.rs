@@ -176,9 +176,13 @@ impl<'a> Planner<'a> {
         match self.apply(name(lost.release), images, None, &|_| false) {
             Ok(step) => {
                 self.freeze(&step, Move::Forward)?;
+                self.keep_refusal(name(lost.release));
                 self.draft.step(step)
             }
-            Err(why) => self.explain(why),
+            Err(why) => {
+                let _ = self.explain(why);
+                self.maintain()
+            }
         }
     }
 

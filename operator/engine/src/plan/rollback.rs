@@ -231,7 +231,8 @@ impl<'a> Planner<'a> {
                 let next = old.next_attempt_time.as_ref().map_or(self.now, |time| time.0);
                 if self.now < next {
                     self.draft.wait(WaitReason::RollbackBackoff, next);
-                    return Flow::Continue(());
+                    self.draft.keeps_pause = true;
+                    return Flow::Break(());
                 }
                 if count >= MAX_ATTEMPTS {
                     let step = self.end(rollback, &End::failed(message));
