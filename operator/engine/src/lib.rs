@@ -8,15 +8,19 @@
 
 #![allow(missing_docs, reason = "not a public library")]
 
+#![allow(missing_docs)]
+
 pub mod analysis;
 pub mod annotations;
 pub mod block;
 pub mod driver;
+pub mod history;
 pub mod image;
 pub mod judge;
 pub mod migration;
 pub mod neighbours;
 pub mod observed;
+pub mod old_plan;
 pub mod pause;
 pub mod placement;
 pub mod plan;

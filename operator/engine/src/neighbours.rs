@@ -6,13 +6,14 @@ use belay_api::{
     conditions::{CONTAINERS_STARTED, find},
     gates::Verdict,
     reasons::{BlockedReason, ReleaseReadyReason},
-    release::Activation,
 };
 
+pub use crate::history::is_healthy;
 use crate::{
     Timestamp,
     annotations::RepoSlug,
     block::{Block, MAX_TEMPORARY},
+    history::{activations, has_failed, last_activation, reason, verdict},
     judge::is_environmental,
 };
 
@@ -29,16 +30,6 @@ pub fn is_rolling(release: &Release) -> bool {
         && [ReleaseReadyReason::Rolling, ReleaseReadyReason::Pausing]
             .iter()
             .any(|rolling| reason == Some(rolling.as_str()))
-}
-
-/// Whether the last activation of a Release was judged healthy.
-pub fn is_healthy(release: &Release) -> bool {
-    last(release).and_then(|last| last.verdict.as_ref()?.known()) == Some(Verdict::Healthy)
-}
-
-/// Whether the last activation of a Release failed.
-pub fn has_failed(release: &Release) -> bool {
-    last(release).and_then(|last| last.verdict.as_ref()?.known()) == Some(Verdict::Failed)
 }
 
 /// What one target has found out about a GitHub release.
@@ -58,11 +49,10 @@ impl Trial {
     ) -> Option<(RepoSlug, &'r str, Self)> {
         let revision = release.config().revisions.first()?;
         let trial = if failed_by_itself(release, prefix) {
-            Self::Failed(last(release)?.end_time.as_ref().map(|time| time.0))
+            Self::Failed(last_activation(release)?.end_time.as_ref().map(|time| time.0))
         } else {
-            let healthy = release.status.as_ref()?.activations.iter().filter(|one| {
-                one.verdict.as_ref().and_then(belay_api::Open::known) == Some(Verdict::Healthy)
-            });
+            let healthy =
+                activations(release).iter().filter(|one| verdict(one) == Some(Verdict::Healthy));
             Self::Healthy(healthy.map(|one| one.start_time.0).max()?)
         };
         Some((revision.source.as_deref()?.parse().ok()?, &revision.id, trial))
@@ -76,10 +66,6 @@ pub fn still_fails(trials: impl IntoIterator<Item = Trial>) -> bool {
         Trial::Healthy(start) => (Some(start), true),
     });
     matches!(latest, Some(Trial::Failed(_)))
-}
-
-fn last(release: &Release) -> Option<&Activation> {
-    release.status.as_ref()?.activations.last()
 }
 
 /// A block for a while stands for the cluster's fault, not for the release's.
@@ -99,11 +85,8 @@ fn failed_by_itself(release: &Release, prefix: &AnnotationPrefix) -> bool {
 
 /// Whether the conditions of a failed Release name a cause outside it.
 pub(crate) fn failed_by_environment(release: &Release, fail_fast: bool) -> bool {
-    let reason = |kind| Some(&find(&release.status.as_ref()?.conditions, kind)?.reason);
-    let not_started = reason(CONTAINERS_STARTED).and_then(|reason| reason.parse().ok());
-    reason("Healthy")
-        .and_then(|reason| reason.parse().ok())
-        .is_some_and(|reason| is_environmental(reason, not_started, fail_fast))
+    let not_started = reason(release, CONTAINERS_STARTED);
+    reason(release, "Healthy").is_some_and(|cause| is_environmental(cause, not_started, fail_fast))
 }
 
 #[cfg(test)]

@@ -1,27 +1,26 @@
-//! Where a Rollback that nobody has asked for yet would go: what a person is shown before asking.
+//! Predicts a user's Rollback before it is created.
 
-use belay_api::reasons::Rejection;
+use belay_api::{Release, reasons::Rejection};
 use jiff::Timestamp;
 
-use super::{begin, fields::name, planner::Planner, resolve::Resolved};
-use crate::{observed::Observed, settings::Settings};
+use super::target::{NoTarget, Target};
+use crate::{history::name, observed::Observed, settings::Settings};
 
-/// Where a Rollback would go, by the rules that the operator itself goes by. It is decided anew
-/// when the Rollback starts.
+/// Where a Rollback would go now. The operator decides again when the Rollback starts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Foreseen {
-    /// The name of the Release that would be left.
+    /// The name of the Release that it would leave.
     pub from: Option<String>,
-    /// The name of the Release it would go to, or why it would be rejected.
+    /// The name of the Release that it would go to, or why it would be rejected.
     pub to: Result<String, Rejection>,
-    /// The names of all Releases that may be gone to without force, nearest first.
+    /// The names of all Releases that it may go to without force, nearest first.
     pub ways: Vec<String>,
 }
 
-/// Says where a user's Rollback would go: to the Release `named`, or to the latest that was healthy.
+/// Predicts a Rollback to the Release `named`, or else to the latest one that was healthy.
 ///
 /// # Errors
-/// Why nothing can be said: a fact that is not known, or a workload that is not followed.
+/// A fact is unknown, or Belay does not follow the workload.
 pub fn foresee_rollback(
     observed: &Observed,
     settings: &Settings,
@@ -29,27 +28,17 @@ pub fn foresee_rollback(
     named: Option<&str>,
     force: bool,
 ) -> Result<Foreseen, String> {
-    begin::with_planner(observed, settings, now, |planner| planner.foresee(named, force))
-}
-
-impl Planner<'_> {
-    fn foresee(&self, named: Option<&str>, force: bool) -> Foreseen {
-        let nowhere = |from: Option<&belay_api::Release>, why| Foreseen {
-            from: from.map(|from| name(from).to_owned()),
-            to: Err(why),
-            ways: Vec::new(),
-        };
-        let Some(from) = self.active.or_else(|| self.last_active()) else {
-            return nowhere(None, Rejection::NoReleaseToGoTo);
-        };
-        if self.gitops().is_some() {
-            return nowhere(Some(from), Rejection::ManagedByGitOps);
-        }
-        let ways = self.ways_back(from).into_iter().map(|way| name(way).to_owned()).collect();
-        let to = match self.resolve(from, named, force) {
-            Resolved::To(to) => Ok(name(to).to_owned()),
-            Resolved::Nowhere(why) => Err(why),
-        };
-        Foreseen { from: Some(name(from).to_owned()), to, ways }
-    }
+    let target = Target::new(observed, settings, now).map_err(|error| match error {
+        NoTarget::NotFollowed => "Belay does not follow the workload".to_owned(),
+        NoTarget::Unknown(why) => why.to_owned(),
+        NoTarget::Invalid(problems) => problems,
+    })?;
+    let own = |release: &Release| name(release).to_owned();
+    let from = target.active_or_last();
+    let (to, ways) = match from {
+        None => (Err(Rejection::NoReleaseToGoTo), Vec::new()),
+        Some(_) if target.gitops().is_some() => (Err(Rejection::ManagedByGitOps), Vec::new()),
+        Some(from) => (target.resolve(from, named, force), target.destinations(from)),
+    };
+    Ok(Foreseen { from: from.map(own), to: to.map(own), ways: ways.into_iter().map(own).collect() })
 }

@@ -278,7 +278,9 @@ impl World {
         let active = status.active.as_ref().and_then(|name| self.release(name));
         let open = active.and_then(last).filter(|last| last.end_time.is_none());
         let is_judged = open.is_none_or(|open| open.verdict.is_some());
-        let is_followed = self.annotation("mode").is_none() && plan.look.is_empty();
+        // The first status only claims the target.
+        let is_followed =
+            self.target().is_some() && self.annotation("mode").is_none() && plan.look.is_empty();
         if !is_judged && is_followed && self.deployment.wanted > 0 && !plan.pods {
             return Err("a rollout is judged without its pods".to_owned());
         }

@@ -1,4 +1,4 @@
-//! After success: the pause is dropped, and autoscaling is seen to resume.
+//! Confirms that autoscaling has resumed after a successful rollout.
 
 use belay_api::{
     Duration,
@@ -8,113 +8,103 @@ use belay_api::{
 };
 use jiff::Timestamp;
 
-use super::AGAIN;
+use super::{
+    POLL_INTERVAL,
+    claim::{self, Write},
+    claimable::scales,
+    last_poll, note_with_event, request,
+};
 use crate::{
+    history::open_activation,
     judge::RolloutState,
     observed::Scaler,
-    plan::{Look, fields::open_activation, planner::Planner},
+    plan::{Look, record::Rollout, report::Findings, target::Target},
     time,
 };
 
-impl Planner<'_> {
-    /// Whether the bake waits until autoscaling is seen to resume.
-    pub(in crate::plan) fn awaits_resume(&self, succeeded: Option<Timestamp>) -> bool {
-        let succeeded = succeeded.unwrap_or(self.now);
-        self.now < self.resume_until(succeeded) && self.was_paused() && !self.has_resumed(succeeded)
-    }
+/// The longest time that the bake waits for KEDA.
+pub(crate) fn resume_timeout(target: &Target<'_>) -> Duration {
+    request(target).map(|_| target.settings.windows.pause_proof).unwrap_or_default()
+}
 
-    /// For how long it waits at most.
-    pub(in crate::plan) fn longest_resume(&self) -> Duration {
-        match self.pause_wanted() {
-            Some(_) => self.settings.windows.pause_proof,
-            None => Duration::default(),
+fn deadline(target: &Target<'_>, succeeded: Timestamp) -> Timestamp {
+    time::after(succeeded, target.settings.windows.pause_proof)
+}
+
+/// Whether the bake of a rollout that `succeeded` at this time still waits for KEDA.
+pub(crate) fn awaits_resume(target: &Target<'_>, succeeded: Timestamp) -> bool {
+    target.now < deadline(target, succeeded)
+        && was_paused(target)
+        && !has_resumed(target, succeeded)
+}
+
+pub(crate) fn await_resume(target: &Target<'_>, succeeded: Timestamp, findings: &mut Findings) {
+    findings.progress(ProgressingReason::Resuming, "");
+    findings.wait_until(WaitReason::ResumeProof, deadline(target, succeeded));
+    if claim::ours(target).is_none() {
+        findings.look(Look::Scaler);
+    }
+}
+
+/// Whether this rollout had a pause: the claim still exists, or the stored status mentions it.
+fn was_paused(target: &Target<'_>) -> bool {
+    let progress = target.stored_progress().and_then(|one| one.reason.parse().ok());
+    request(target).is_some()
+        && target.workload.rollout.wanted != 0
+        && (claim::ours(target).is_some()
+            || target.stored.is_some_and(|stored| stored.pause.is_some())
+            || progress == Some(ProgressingReason::Resuming)
+            || target.stored_note(Note::ResumeUnproven).is_some())
+}
+
+/// Also true if there is no autoscaling that could resume.
+fn has_resumed(target: &Target<'_>, since: Timestamp) -> bool {
+    let read = target.observed.scaler.as_ref().filter(|scaler| scaler.read() >= since);
+    let Some(read) = read.filter(|_| claim::ours(target).is_none()) else { return false };
+    match read.value() {
+        None => false,
+        Some(Scaler::NoKeda | Scaler::Missing) => true,
+        Some(Scaler::Found(facts)) => {
+            facts.deleting
+                || !scales(facts, target)
+                || facts.foreign_pause().is_some()
+                || facts.is_resumed(since, read.read())
         }
     }
+}
 
-    fn resume_until(&self, succeeded: Timestamp) -> Timestamp {
-        time::after(succeeded, self.settings.windows.pause_proof)
+/// Keeps a note from the end of the wait until KEDA has resumed.
+pub(super) fn report_unconfirmed(target: &Target<'_>, rollout: &Rollout, findings: &mut Findings) {
+    let Some(since) = overdue_since(target, rollout) else { return };
+    let Some(request) = request(target) else { return };
+    if !was_paused(target) || has_resumed(target, since) {
+        return;
     }
-
-    /// Says that the bake waits, and looks.
-    pub(in crate::plan) fn await_resume(&mut self, succeeded: Timestamp) {
-        let until = self.resume_until(succeeded);
-        self.draft.busy(ProgressingReason::Resuming, "");
-        self.draft.wait(WaitReason::ResumeProof, until);
-        if self.our_claim().is_none() {
-            self.draft.look.push(Look::Scaler);
-        }
+    let name = request.scaled_object;
+    let state = match claim::refusal(target.observed, name, Write::Drop, target.now) {
+        Some((answer, _)) => format!("cannot be dropped: {answer}"),
+        None => "was dropped, and KEDA has not been seen to resume".to_owned(),
+    };
+    let message = format!("the pause of the ScaledObject {name} {state}");
+    note_with_event(target, Note::ResumeUnproven, EventReason::ResumeUnproven, &message, findings);
+    match last_poll(target) {
+        Some(last) => findings.wake(time::plus(last.read(), POLL_INTERVAL)),
+        None => findings.look(Look::Scaler),
     }
+}
 
-    /// Whether this pass said that the bake waits.
-    pub(in crate::plan) fn is_awaiting_resume(&self) -> bool {
-        matches!(self.draft.progressing, Some((ProgressingReason::Resuming, _)))
-    }
-
-    /// Whether this rollout was paused: the claim is there, or the status shows what became of it.
-    fn was_paused(&self) -> bool {
-        if self.pause_wanted().is_none() || self.workload.rollout.wanted == 0 {
-            return false;
+/// Once the bake has stopped waiting: the oldest read that may confirm the resume.
+fn overdue_since(target: &Target<'_>, rollout: &Rollout) -> Option<Timestamp> {
+    let active = target.active?;
+    match rollout.state.as_ref()? {
+        RolloutState::Baking { .. } => {
+            let succeeded = active.status.as_ref()?.progress.as_ref()?.succeeded_time.as_ref()?.0;
+            (target.now >= deadline(target, succeeded)).then_some(succeeded)
         }
-        let Some(record) = self.record else { return false };
-        let is_resuming = self.said_progressing() == Some(ProgressingReason::Resuming);
-        self.our_claim().is_some()
-            || record.status.pause.is_some()
-            || is_resuming
-            || self.has_note(Note::ResumeUnproven)
-    }
-
-    /// Whether autoscaling goes on, or there is nothing that could.
-    fn has_resumed(&self, since: Timestamp) -> bool {
-        if self.our_claim().is_some() {
-            return false;
+        RolloutState::Healthy => {
+            target.stored_note(Note::ResumeUnproven)?;
+            Some(open_activation(active)?.start_time.0)
         }
-        let Some(reading) = self.scaler_since(since) else { return false };
-        match reading.value() {
-            None => false,
-            Some(Scaler::NoKeda | Scaler::Missing) => true,
-            Some(Scaler::Found(facts)) => {
-                facts.deleting
-                    || !self.is_scaled_by(facts)
-                    || facts.foreign_pause().is_some()
-                    || facts.is_resumed(since, reading.read())
-            }
-        }
-    }
-
-    /// Says, as long as it is so, that autoscaling has not been seen to resume.
-    pub(super) fn mind_resume(&mut self) {
-        let Some(open) = self.active.and_then(open_activation) else { return };
-        let since = match &self.state {
-            Some(RolloutState::Baking { .. }) => {
-                let progress =
-                    self.active.and_then(|active| active.status.as_ref()?.progress.as_ref());
-                let succeeded = progress.and_then(|progress| progress.succeeded_time.as_ref());
-                let Some(succeeded) = succeeded.map(|time| time.0) else { return };
-                if self.now < self.resume_until(succeeded) {
-                    return;
-                }
-                succeeded
-            }
-            Some(RolloutState::Healthy) if self.has_note(Note::ResumeUnproven) => open.start_time.0,
-            _ => return,
-        };
-        if !self.was_paused() || self.has_resumed(since) {
-            return;
-        }
-        let Some(name) = self.wants.scaled_object.as_deref() else { return };
-        let message = match self.pause_refused(name, true) {
-            Some((said, _)) => {
-                format!("the pause of the ScaledObject {name} cannot be dropped: {said}")
-            }
-            None => format!(
-                "the pause of the ScaledObject {name} was dropped, and KEDA has not been seen to \
-                 resume"
-            ),
-        };
-        self.note_and_tell(Note::ResumeUnproven, EventReason::ResumeUnproven, &message);
-        match self.recent_scaler() {
-            Some(reading) => self.draft.wake(time::plus(reading.read(), AGAIN)),
-            None => self.draft.look.push(Look::Scaler),
-        }
+        _ => None,
     }
 }

@@ -1,4 +1,4 @@
-//! Carrying out Rollbacks with the drivers `github` and `argocd`.
+//! Carries out Rollbacks with the drivers `github` and `argocd`.
 //!
 //! An attempt is a deployment that was made. It is stored before the driver is called, and the driver
 //! marks what it makes, so that calling it again never deploys twice. Once a Rollback has a journal,
@@ -14,12 +14,11 @@ use serde_json::json;
 use super::{Pipeline, mirror::mark_active};
 use crate::{
     driver::{Answer, Deployment, GaveUp, Journal, Request, State, Wish},
+    history::{condition, has_started, is_same, is_system, name, rollback_name, tag},
     plan::{
-        Look, RecordKind, Step,
-        failure::is_system,
-        fields::{condition, is_same, name, rollback_name, tag},
-        planner::{Draft, precondition},
-        rollback_status::{End, MAX_ATTEMPTS, has_started, status_of, write_rollback},
+        Look, Precondition, RecordKind, Step,
+        common::rollback_status::{End, MAX_ATTEMPTS, status_of, write_rollback},
+        report::Findings,
     },
     time,
 };
@@ -28,7 +27,7 @@ use crate::{
 type Next = Result<Option<Step>, End>;
 
 /// A Rollback that is under way.
-struct Course<'r> {
+struct Running<'r> {
     rollback: &'r Rollback,
     to: &'r Release,
     /// A Release that the pipeline has made active meanwhile.
@@ -37,9 +36,9 @@ struct Course<'r> {
     is_overdue: bool,
 }
 
-impl Pipeline<'_, '_> {
-    /// A deployment cannot be called back, so a Rollback that has started ends before the next begins.
-    pub(super) fn roll_back(&self, draft: &mut Draft) -> Option<Step> {
+impl Pipeline<'_> {
+    /// A deployment cannot be pre-empted, so a Rollback that has started ends before the next begins.
+    pub(super) fn roll_back(&self, findings: &mut Findings) -> Option<Step> {
         let rollback =
             self.history.pending().min_by_key(|one| (!has_started(one), is_system(one)))?;
         let next = match (rollback.spec.driver, self.driver_is_off(rollback)) {
@@ -49,13 +48,10 @@ impl Pipeline<'_, '_> {
             (Driver::Native, _) => Err(End::rejected(Rejection::NotFollowed)),
             (Driver::Noop, _) => Err(End::recorded()),
             (_, Some(why)) => Err(self.cut_short(rollback, Rejection::NotAllowed, &why)),
-            _ if has_started(rollback) => self.drive(rollback, draft),
-            _ => self.start(rollback, draft),
+            _ if has_started(rollback) => self.drive(rollback, findings),
+            _ => self.start(rollback, findings),
         };
-        next.unwrap_or_else(|end| {
-            draft.notices.push(end.notice());
-            Some(end.step(rollback, self.history.namespace, self.history.now))
-        })
+        next.unwrap_or_else(|end| Some(self.history.end_rollback(rollback, &end, findings)))
     }
 
     pub(super) fn driver_is_off(&self, rollback: &Rollback) -> Option<String> {
@@ -75,7 +71,7 @@ impl Pipeline<'_, '_> {
         }
     }
 
-    fn start(&self, rollback: &Rollback, draft: &mut Draft) -> Next {
+    fn start(&self, rollback: &Rollback, findings: &mut Findings) -> Next {
         let named = Some(&*rollback.spec.to_release_ref.name).filter(|name| !name.is_empty());
         let (from, to) =
             self.resolve(named, rollback.spec.force, is_system(rollback)).map_err(End::rejected)?;
@@ -87,9 +83,7 @@ impl Pipeline<'_, '_> {
         }
         self.request(rollback, Some(from), to)
             .map_err(|(rejection, why)| End::rejected(rejection).because(&why))?;
-        let (step, notice) = self.history.begin_rollback(rollback, from, to);
-        draft.notices.push(notice);
-        Ok(Some(step))
+        Ok(Some(self.history.begin_rollback(rollback, from, to, findings)))
     }
 
     pub(super) fn request(
@@ -116,14 +110,14 @@ impl Pipeline<'_, '_> {
         let uid = rollback.metadata.uid.clone().unwrap_or_default();
         let stored = text.and_then(|text| serde_json::from_str::<Journal>(text).ok());
         stored.filter(|journal| journal.rollback == uid).or_else(|| {
-            // Earlier versions kept no journal.
+            // Earlier versions of Belay kept no journal.
             let id = rollback.status.as_ref()?.deployment_id.as_ref()?;
             let left_behind = format!("the deployment {id} may go on");
             Some(Journal { rollback: uid, left_behind, ..Journal::default() })
         })
     }
 
-    fn drive(&self, rollback: &Rollback, draft: &mut Draft) -> Next {
+    fn drive(&self, rollback: &Rollback, findings: &mut Findings) -> Next {
         let (history, status, journal) =
             (&self.history, status_of(rollback), self.journal(rollback));
         let release = |one: &Option<ReleaseRef>| history.release(&one.as_ref()?.name);
@@ -148,49 +142,49 @@ impl Pipeline<'_, '_> {
         let request = Request { journal, withdraw: has_given_up || newer.is_some(), ..request };
         let start = status.start_time.map_or(history.now, |time| time.0);
         let timeout = time::after(start, rollback.spec.timeout);
-        let course = Course { rollback, to, newer, request, is_overdue: history.now >= timeout };
+        let running = Running { rollback, to, newer, request, is_overdue: history.now >= timeout };
         let last = self.facts.deployment.as_ref().filter(|(asked, ..)| {
-            (&asked.rollback, asked.attempt) == (&course.request.rollback, course.request.attempt)
+            (&asked.rollback, asked.attempt) == (&running.request.rollback, running.request.attempt)
         });
-        // An answer to another question is worth only the deployment that it names.
+        // An answer to an outdated request still names the deployment.
         if let Some(step) = last.and_then(|(_, answer, _)| note(rollback, answer)) {
             return Ok(Some(step));
         }
         let last = last.filter(|(asked, ..)| {
-            (&asked.journal, asked.withdraw) == (&course.request.journal, course.request.withdraw)
+            (&asked.journal, asked.withdraw) == (&running.request.journal, running.request.withdraw)
         });
         if let Some((asked, answer, _)) = last
-            && let Some(step) = self.follow(&course, asked, answer, draft)?
+            && let Some(step) = self.follow(&running, asked, answer, findings)?
         {
             return Ok(Some(step));
         }
-        if !course.is_overdue {
-            draft.wake(timeout);
-        } else if !course.request.withdraw {
-            return give_up(&course, GaveUp::TimedOut(status.message.unwrap_or_default()));
+        if !running.is_overdue {
+            findings.wake(timeout);
+        } else if !running.request.withdraw {
+            return give_up(&running, GaveUp::TimedOut(status.message.unwrap_or_default()));
         }
-        let doubts = |answer: &Answer| answer.state == State::Refused || course.is_overdue;
+        let doubts = |answer: &Answer| answer.state == State::Refused || running.is_overdue;
         match last.map(|(_, answer, read)| (answer, history.after_polls(*read, 1))) {
             Some((answer, _)) if answer.state == State::Failed => {}
-            Some((_, again)) if history.now < again => draft.wake(again),
+            Some((_, again)) if history.now < again => findings.wake(again),
             last => {
                 let is_second_opinion = last.is_some_and(|(answer, _)| doubts(answer));
-                let request = Request { is_second_opinion, ..course.request };
-                draft.look.push(Look::Deployment(Box::new(request)));
+                let request = Request { is_second_opinion, ..running.request };
+                findings.look(Look::Deployment(Box::new(request)));
             }
         }
         Ok(None)
     }
 
-    /// What follows from the driver's answer.
+    /// The step that the driver's answer calls for.
     fn follow(
         &self,
-        course: &Course<'_>,
+        running: &Running<'_>,
         asked: &Request,
         answer: &Answer,
-        draft: &mut Draft,
+        findings: &mut Findings,
     ) -> Next {
-        let Course { rollback, to, newer, request, .. } = course;
+        let Running { rollback, to, newer, request, .. } = running;
         if let Some(journal) = answer.journal.as_ref().filter(|_| answer.journal != request.journal)
         {
             return Ok(Some(store(rollback, journal)));
@@ -209,30 +203,30 @@ impl Pipeline<'_, '_> {
                 None => Ok(Some(mark_active(to, true))),
             },
             State::Pending | State::Refused if request.withdraw => {
-                if !(course.is_overdue && asked.is_second_opinion) {
+                if !(running.is_overdue && asked.is_second_opinion) {
                     return Ok(None);
                 }
                 let left = request.journal.as_ref().map_or("", |journal| &journal.left_behind);
-                Err(withdrawn(course, &[&message, left]))
+                Err(withdrawn(running, &[&message, left]))
             }
-            _ if request.withdraw => Err(withdrawn(course, &[&message])),
+            _ if request.withdraw => Err(withdrawn(running, &[&message])),
             State::Pending => Ok(None),
             State::Refused if !asked.is_second_opinion => Ok(None),
             State::Superseded => Err(End::superseded(message)),
             State::Failed if request.attempt < MAX_ATTEMPTS => match status.next_attempt_time {
-                Some(next) if self.history.now < next.0 || course.is_overdue => {
-                    draft.wake(next.0);
+                Some(next) if self.history.now < next.0 || running.is_overdue => {
+                    findings.wake(next.0);
                     Ok(None)
                 }
                 _ => Ok(Some(self.history.count_attempt(rollback, request.attempt + 1))),
             },
             State::Failed | State::Refused | State::Abandoned => {
-                give_up(course, GaveUp::Failed(message))
+                give_up(running, GaveUp::Failed(message))
             }
         }
     }
 
-    /// When the deployment of the active Release ended, or else when Belay heard of it.
+    /// When the deployment of the active Release ended, or else when Belay saw it become active.
     fn deployed(&self, active: &Release) -> Option<Timestamp> {
         let progress = active.status.as_ref()?.progress.as_ref();
         let ended = progress.and_then(|progress| progress.succeeded_time.as_ref());
@@ -258,28 +252,28 @@ fn store(rollback: &Rollback, journal: &Journal) -> Step {
     Step::Annotate {
         kind: RecordKind::Rollback,
         name: rollback_name(rollback).to_owned(),
-        from: precondition(&rollback.metadata),
+        from: Precondition::of(&rollback.metadata),
         key: ProgressAnnotation::Journal,
         value: json!(journal).to_string(),
     }
 }
 
 /// Ends at once if nothing can have changed, and otherwise begins the withdrawal.
-fn give_up(course: &Course<'_>, why: GaveUp) -> Next {
-    match course.request.journal.clone() {
+fn give_up(running: &Running<'_>, why: GaveUp) -> Next {
+    match running.request.journal.clone() {
         Some(journal) => {
-            Ok(Some(store(course.rollback, &Journal { gave_up: Some(why), ..journal })))
+            Ok(Some(store(running.rollback, &Journal { gave_up: Some(why), ..journal })))
         }
-        None => Err(end(course.rollback, &why, &[])),
+        None => Err(end(running.rollback, &why, &[])),
     }
 }
 
-/// The end after a withdrawal: its cause, and then how things stand.
-fn withdrawn(course: &Course<'_>, state: &[&str]) -> End {
-    match course.request.journal.as_ref().and_then(|journal| journal.gave_up.as_ref()) {
-        Some(why) => end(course.rollback, why, state),
+/// The end after a withdrawal: its cause, followed by the current state.
+fn withdrawn(running: &Running<'_>, state: &[&str]) -> End {
+    match running.request.journal.as_ref().and_then(|journal| journal.gave_up.as_ref()) {
+        Some(why) => end(running.rollback, why, state),
         None => {
-            End::superseded(joined(&course.newer.map(became_active).unwrap_or_default(), state))
+            End::superseded(joined(&running.newer.map(became_active).unwrap_or_default(), state))
         }
     }
 }

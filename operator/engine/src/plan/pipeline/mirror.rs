@@ -25,32 +25,35 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::{Pipeline, by_age};
-use crate::plan::{
-    Step,
-    analysis::has_started,
-    analysis_failure,
-    fields::{created, is_same, last_activation, name, open_activation, tag},
-    objects::{put, update_release},
-    planner::{Draft, precondition},
-    record::activate,
-    whole_second,
+use crate::{
+    history::{analysis_failure, created, is_same, last_activation, name, open_activation, tag},
+    plan::{
+        Precondition, Step,
+        common::{
+            analysis::analysis_started,
+            objects::{put, update_release},
+        },
+        record::activate,
+        report::Findings,
+        whole_second,
+    },
+    stored,
 };
-use crate::stored;
 
 pub(super) fn mark_active(release: &Release, active: bool) -> Step {
     Step::MarkActive {
         name: name(release).to_owned(),
-        from: precondition(&release.metadata),
+        from: Precondition::of(&release.metadata),
         active,
     }
 }
 
-impl Pipeline<'_, '_> {
+impl Pipeline<'_> {
     /// Ends an activation before it begins the next, so that at most one Release is ever active.
-    pub(super) fn mirror(&self, draft: &mut Draft) -> Option<Step> {
+    pub(super) fn mirror(&self, findings: &mut Findings) -> Option<Step> {
         let all = || self.history.releases.iter().copied();
         let claims = |one: &Release| self.history.annotation(one, Active) == Some("true");
-        // Those that turned active while the operator was away take their turns, the oldest first.
+        // Releases that turned active while the operator was down are activated in order.
         let next =
             all().filter(|one| claims(one) && open_activation(one).is_none()).min_by_key(|one| {
                 let created = created(&one.metadata);
@@ -64,7 +67,7 @@ impl Pipeline<'_, '_> {
             return update_release(old, |status| self.end(old, next, status));
         }
         if let Some(next) = next {
-            draft.record_event(EventReason::Active, format!("{} is active", tag(next)));
+            findings.event(EventReason::Active, format!("{} is active", tag(next)));
             return update_release(next, |status| {
                 self.begin(next, status);
                 self.copy_annotations(next, status);
@@ -103,14 +106,14 @@ impl Pipeline<'_, '_> {
         let (history, now) = (&self.history, self.history.now);
         let named =
             history.annotation(release, PreviousRelease).and_then(|one| history.release(one));
-        // Times are whole seconds, so the one that made room says for whom.
-        let made_room = |one: &Release| {
+        // Times are whole seconds, so the predecessor names its successor in its message.
+        let is_predecessor = |one: &Release| {
             last_activation(one)
                 .map(|last| last.message == Some(stored::replaced_by(name(release))))
         };
         let ran = history.releases.iter().copied().filter(|one| last_activation(one).is_some());
         let last = ran.max_by(|one, other| {
-            made_room(one).cmp(&made_room(other)).then_with(|| by_age(one, other))
+            is_predecessor(one).cmp(&is_predecessor(other)).then_with(|| by_age(one, other))
         });
         let previous = named.filter(|one| !is_same(one, release)).or(last);
         let to = Some(history.reference(release));
@@ -180,7 +183,7 @@ impl Pipeline<'_, '_> {
             );
         }
         // Analysis was switched off before it began.
-        if self.facts.automation.analysis.is_none() && !has_started(release) {
+        if self.facts.automation.analysis.is_none() && !analysis_started(release) {
             self.history.no_analysis(status);
         }
         // Times that are left over from an earlier activation do not count.
@@ -198,7 +201,7 @@ impl Pipeline<'_, '_> {
                 .clone()
                 .map(|end| Progress { succeeded_time: Some(end), ..Progress::default() });
         }
-        // The message begins with the prefix: `is_from_pipeline` tells by it whose Release this is.
+        // The message begins with the prefix: `is_from_pipeline` recognises the operator by it.
         let prefix = &self.history.settings.prefix;
         let active = match self.history.annotation(release, Active) {
             None | Some("true" | "false") => Ok(()),

@@ -18,13 +18,15 @@ use jiff::Timestamp;
 
 use super::{
     Foreseen, Plan, Step,
-    analysis::Deployer,
-    fields::{activations, condition, created, last_activation, name, open_activation},
-    history::History,
-    planner::Draft,
-    policy::NO_WAY_BACK,
+    common::{analysis::Deployer, policy::NO_WAY_BACK},
+    report::Findings,
 };
-use crate::{observed::PipelineFacts, settings::Settings, stored};
+use crate::{
+    history::{History, activations, condition, created, last_activation, name, open_activation},
+    observed::PipelineFacts,
+    settings::Settings,
+    stored,
+};
 
 /// The label by which the plugin lists Releases from pipelines without reading all others.
 pub fn pipeline_label(prefix: &AnnotationPrefix) -> String {
@@ -51,23 +53,14 @@ pub fn plan_pipeline(
     settings: &Settings,
     now: Timestamp,
 ) -> Plan {
-    let mut draft = Draft::default();
-    let (step, idle_step) =
-        Pipeline::with(target, facts, settings, now, |pipeline| match pipeline.step(&mut draft) {
-            None => (None, pipeline.history.save_status()),
-            step => (step, None),
-        });
-    Plan {
-        step,
-        idle_step,
-        wake: draft.wake,
-        look: draft.look,
-        notices: draft.notices,
-        ..Plan::default()
-    }
+    let (pipeline, mut findings) =
+        (Pipeline::new(target, facts, settings, now), Findings::default());
+    let step = pipeline.step(&mut findings);
+    let idle_step = step.is_none().then(|| pipeline.history.save_status()).flatten();
+    Plan { step, idle_step, ..findings.into_plan() }
 }
 
-/// Says where a user's Rollback of such a target would go.
+/// Predicts a user's Rollback of such a target.
 pub fn foresee_pipeline_rollback(
     target: &TargetName,
     facts: &PipelineFacts,
@@ -76,14 +69,13 @@ pub fn foresee_pipeline_rollback(
     force: bool,
 ) -> Foreseen {
     let own = |release| name(release).to_owned();
-    Pipeline::with(target, facts, settings, Timestamp::UNIX_EPOCH, |pipeline| {
-        let route = pipeline.resolve(named, force, false);
-        Foreseen {
-            from: route.ok().map(|(from, _)| from).or_else(|| pipeline.current()).map(own),
-            to: route.map(|(_, to)| own(to)),
-            ways: pipeline.destinations().into_iter().map(own).collect(),
-        }
-    })
+    let pipeline = Pipeline::new(target, facts, settings, Timestamp::UNIX_EPOCH);
+    let route = pipeline.resolve(named, force, false);
+    Foreseen {
+        from: route.ok().map(|(from, _)| from).or_else(|| pipeline.current()).map(own),
+        to: route.map(|(_, to)| own(to)),
+        ways: pipeline.destinations().into_iter().map(own).collect(),
+    }
 }
 
 impl PipelineFacts {
@@ -93,25 +85,22 @@ impl PipelineFacts {
         target: &'a TargetName,
         settings: &'a Settings,
     ) -> Option<(&'a Release, Timestamp)> {
-        Pipeline::with(target, self, settings, Timestamp::UNIX_EPOCH, |pipeline| {
-            pipeline.unfinished()
-        })
+        Pipeline::new(target, self, settings, Timestamp::UNIX_EPOCH).unfinished()
     }
 }
 
-struct Pipeline<'h, 'a> {
-    history: History<'h, 'a>,
+struct Pipeline<'a> {
+    history: History<'a>,
     facts: &'a PipelineFacts,
 }
 
-impl<'a> Pipeline<'_, 'a> {
-    fn with<T>(
-        target: &'a TargetName,
+impl<'a> Pipeline<'a> {
+    fn new(
+        target: &TargetName,
         facts: &'a PipelineFacts,
         settings: &'a Settings,
         now: Timestamp,
-        ask: impl FnOnce(Pipeline<'_, 'a>) -> T,
-    ) -> T {
+    ) -> Self {
         let is_ours = |one: &&Release| {
             is_from_pipeline(one, &settings.prefix) && one.metadata.deletion_timestamp.is_none()
         };
@@ -120,22 +109,22 @@ impl<'a> Pipeline<'_, 'a> {
         rollbacks.sort_by_key(|one| (created(&one.metadata), &one.metadata.name));
         let history = History {
             namespace: &facts.namespace,
-            target,
+            target: target.clone(),
             active: releases
                 .iter()
                 .copied()
                 .filter(|one| open_activation(one).is_some())
                 .max_by(|a, b| by_age(a, b)),
-            releases: &releases,
-            rollbacks: &rollbacks,
+            releases,
+            rollbacks,
             settings,
             now: super::whole_second(now),
         };
-        ask(Pipeline { history, facts })
+        Self { history, facts }
     }
 
-    /// All questions, the most urgent first.
-    fn step(&self, draft: &mut Draft) -> Option<Step> {
+    /// The most urgent step comes first.
+    fn step(&self, findings: &mut Findings) -> Option<Step> {
         let Self { history, facts } = self;
         if history.releases.is_empty()
             && facts.releases.iter().any(|one| condition(one, "AnnotationsValid").is_some())
@@ -147,14 +136,14 @@ impl<'a> Pipeline<'_, 'a> {
         // Only the Releases of a workload have images.
         let record = history
             .restore_status(|status| status.images.clear())
-            .or_else(|| self.mirror(draft))
-            .or_else(|| history.record_analysis(analysis?, Deployer::Pipeline, draft))
-            .or_else(|| history.close_analysis(analysis?, draft));
+            .or_else(|| self.mirror(findings))
+            .or_else(|| history.record_analysis(analysis?, Deployer::Pipeline, findings))
+            .or_else(|| history.close_analysis(analysis?, findings));
         // Where a Rollback goes depends on the templates that have just been asked for.
-        if record.is_some() || !draft.look.is_empty() {
+        if record.is_some() || findings.has_lookups() {
             return record;
         }
-        if let Some(step) = self.roll_back(draft) {
+        if let Some(step) = self.roll_back(findings) {
             return Some(step);
         }
         let way_back = self.ways_back().first().map(|one| name(one));
@@ -162,7 +151,7 @@ impl<'a> Pipeline<'_, 'a> {
             &facts.automation,
             Deployer::Pipeline,
             |_| way_back.is_none().then_some(NO_WAY_BACK),
-            |rollback| self.readiness(rollback, draft),
+            |rollback| self.readiness(rollback, findings),
         );
         policies
             .rollback
@@ -173,7 +162,7 @@ impl<'a> Pipeline<'_, 'a> {
                     analysis?,
                     Deployer::Pipeline,
                     policies.lacks_template,
-                    draft,
+                    findings,
                 )
             })
             .or_else(|| {
@@ -220,7 +209,7 @@ impl<'a> Pipeline<'_, 'a> {
             .max_by_key(|(_, start)| *start)
     }
 
-    /// The Release that is active, or was last.
+    /// The active Release, or else the one that was active last.
     fn current(&self) -> Option<&'a Release> {
         let ran =
             self.history.releases.iter().copied().filter(|one| last_activation(one).is_some());
@@ -232,10 +221,10 @@ impl<'a> Pipeline<'_, 'a> {
         let can_go_to = |one: &Release| self.is_good(one) && !was_rolled_back(one);
         let Some(from) = self.current() else { return Vec::new() };
         if activations(from).len() == 1 {
-            return self.history.ways_back(from, can_go_to, by_age);
+            return self.history.destinations(from, can_go_to, by_age);
         }
-        // `previousRelease` tells only of a first activation.
-        let mut ways = self.history.releases.to_vec();
+        // `previousRelease` describes only the first activation.
+        let mut ways = self.history.releases.clone();
         ways.retain(|one| name(one) != name(from) && can_go_to(one));
         ways.sort_by(|one, other| by_age(other, one));
         ways
@@ -257,7 +246,7 @@ impl<'a> Pipeline<'_, 'a> {
         active.into_iter().chain(self.ways_back()).collect()
     }
 
-    /// From where to where a Rollback goes.
+    /// The Releases that a Rollback goes from and to.
     fn resolve(
         &self,
         named: Option<&str>,
@@ -276,7 +265,7 @@ impl<'a> Pipeline<'_, 'a> {
         };
         let is_of_another = |(target, _): (&str, _)| {
             target.parse().is_ok_and(|target| {
-                target != *self.history.target && ShortHash::of_release(&target, named).is_ok()
+                target != self.history.target && ShortHash::of_release(&target, named).is_ok()
             })
         };
         match self.history.release(named) {
@@ -298,7 +287,7 @@ fn was_rolled_back(release: &Release) -> bool {
     condition(release, "Active").is_some_and(|one| one.reason == ActiveReason::RolledBack.as_str())
 }
 
-/// The older one first: by when it stopped being active, which is the operator's own clock.
+/// Oldest first, by the end of the last activation, which the operator's own clock has set.
 fn by_age(one: &Release, other: &Release) -> Ordering {
     let times = |release: &Release| match last_activation(release) {
         Some(last) => (

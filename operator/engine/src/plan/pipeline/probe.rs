@@ -1,20 +1,20 @@
-//! Whether a policy's Rollback would work, found out before it is needed.
+//! Checks that a policy's Rollback would work before it is needed.
 
 use belay_api::{Rollback, rollback::Driver};
 
 use super::Pipeline;
 use crate::{
     driver::State,
-    plan::{Look, planner::Draft, policy::Readiness},
+    plan::{Look, common::policy::Readiness, report::Findings},
 };
 
 /// Poll intervals between two probes: a minute after a problem, otherwise ten.
 const AFTER_PROBLEM: i32 = 4;
 const AFTER_SUCCESS: i32 = 40;
 
-impl Pipeline<'_, '_> {
+impl Pipeline<'_> {
     /// Applies the checks of a real start, then makes the driver's first call, which only reads.
-    pub(super) fn readiness(&self, rollback: &Rollback, draft: &mut Draft) -> Readiness {
+    pub(super) fn readiness(&self, rollback: &Rollback, findings: &mut Findings) -> Readiness {
         match rollback.spec.driver {
             Driver::Noop => return Readiness::Ready,
             Driver::Native => {
@@ -53,9 +53,9 @@ impl Pipeline<'_, '_> {
             }
         };
         if self.history.now < again {
-            draft.wake(again);
+            findings.wake(again);
         } else {
-            draft.look.push(Look::Deployment(Box::new(request)));
+            findings.look(Look::Deployment(Box::new(request)));
         }
         readiness
     }

@@ -12,13 +12,13 @@ use jiff::Timestamp;
 use super::{AGAIN, Wanted};
 use crate::{
     observed::{ClaimFacts, Fact, Refusal, Scaler, ScalerFacts},
-    plan::{Flow, Intent, Look, Precondition, Step, planner::Planner},
+    old_plan::{Flow, Intent, Look, Precondition, Step, planner::Planner},
     text, time,
 };
 
 /// What kind of move waits for the pause.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::plan) enum Move {
+pub(in crate::old_plan) enum Move {
     /// One that can wait: forward, or putting something back that was changed.
     Forward,
     /// A Rollback, which nothing stops.
@@ -55,7 +55,7 @@ enum Why {
 impl<'a> Planner<'a> {
     /// Whether this apply may go on: nothing is to be paused, or scale-in is proven to be held, or it
     /// is said that it is not. Else the pass ends with what has to come first.
-    pub(in crate::plan) fn freeze(&mut self, step: &Step, kind: Move) -> Flow {
+    pub(in crate::old_plan) fn freeze(&mut self, step: &Step, kind: Move) -> Flow {
         let Step::Apply(intent) = step else { return Flow::Continue(()) };
         let Some(wanted) = self.pause_wanted() else { return Flow::Continue(()) };
         if !self.is_pausable() || !self.moves_pods(intent) {

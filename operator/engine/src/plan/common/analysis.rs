@@ -1,4 +1,4 @@
-//! Starting the AnalysisRuns of an activation.
+//! Starts the AnalysisRuns of an activation.
 
 mod results;
 
@@ -14,65 +14,30 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use serde_json::{Value, json};
 
-pub use self::results::analysis_failure;
-pub(super) use self::results::failed_by;
-use super::{
-    Flow, Look, RecordKind, Step,
-    fields::{condition, last_activation, name},
-    history::History,
-    objects::{set, update_release},
-    planner::{Draft, Planner, precondition},
-};
+use super::objects::{set, update_release};
 use crate::{
     analysis::{AnalysisFacts, CheckState, Checks, Subject, TemplateQuery},
-    judge::RolloutState,
+    history::{History, condition, last_activation, name},
+    plan::{Look, Precondition, RecordKind, Step, pipeline_label, report::Findings},
     time,
 };
 
-/// Who deploys a target.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Deployer {
+pub(crate) enum Deployer {
     /// Belay has judged the rollout, and only a failed run overrides that.
     Belay,
-    /// Nothing but analysis judges.
+    /// Only analysis judges the Release.
     Pipeline,
 }
 
-pub(super) fn has_started(release: &Release) -> bool {
+pub(crate) fn analysis_started(release: &Release) -> bool {
     condition(release, ANALYSIS_STARTED).is_some_and(|one| one.status == "True")
 }
 
-impl Planner<'_> {
-    pub(super) fn record_analysis(&mut self) -> Flow {
-        self.analyse(|history, facts, draft| history.record_analysis(facts, Deployer::Belay, draft))
-    }
-
-    /// Runs start after the verdict, so they never delay a rollout, a newer release or a Rollback.
-    pub(super) fn start_analysis(&mut self) -> Flow {
-        if self.state != Some(RolloutState::Healthy) {
-            return Flow::Continue(());
-        }
-        self.analyse(|history, facts, draft| {
-            history.start_analysis(facts, Deployer::Belay, false, draft)
-        })
-    }
-
-    fn analyse(
-        &mut self,
-        decide: impl FnOnce(History<'_, '_>, &AnalysisFacts, &mut Draft) -> Option<Step>,
-    ) -> Flow {
-        let Some(facts) = &self.observed.automation.analysis else { return Flow::Continue(()) };
-        let mut draft = std::mem::take(&mut self.draft);
-        let step = decide(self.history(), facts, &mut draft);
-        self.draft = draft;
-        self.draft.offer(step)
-    }
-}
-
-impl History<'_, '_> {
-    /// The label by which a template chooses this target.
-    pub(super) fn target_label(&self) -> (String, String) {
-        (self.settings.prefix.key(TargetAnnotation::Target), names::target_label(self.target))
+impl History<'_> {
+    /// The label by which a template selects this target.
+    pub(crate) fn target_label(&self) -> (String, String) {
+        (self.settings.prefix.key(TargetAnnotation::Target), names::target_label(&self.target))
     }
 
     /// The stored checks of a Release's last activation.
@@ -82,14 +47,14 @@ impl History<'_, '_> {
         (checks.ordinal == last_activation(release)?.ordinal).then_some(checks)
     }
 
-    /// Creates the next run of the active Release, and after the last one records that all are there.
-    /// While a check has no result, or a policy `lacks_template`, it keeps looking for corrected templates.
-    pub(super) fn start_analysis(
+    /// Creates the next run of the active Release, and sets `AnalysisStarted` after the last one.
+    /// While a check has no result, or a policy `lacks_template`, it polls for corrected templates.
+    pub(crate) fn start_analysis(
         &self,
         facts: &AnalysisFacts,
         deployer: Deployer,
         lacks_template: bool,
-        draft: &mut Draft,
+        findings: &mut Findings,
     ) -> Option<Step> {
         let release = self.active?;
         let has =
@@ -97,10 +62,10 @@ impl History<'_, '_> {
         let awaits_correction = lacks_template
             || has(ANALYSIS_STARTED, AnalysisStartedReason::TemplatesSkipped.as_str())
             || has(ANALYSIS_PASSED, HealthyReason::AnalysisError.as_str());
-        if has_started(release) && !awaits_correction {
+        if analysis_started(release) && !awaits_correction {
             return None;
         }
-        if let Some(why) = self.unavailable(facts, draft) {
+        if let Some(why) = self.unavailable(facts, findings) {
             return update_release(release, |status| {
                 let state = (ConditionStatus::False, AnalysisStartedReason::Unavailable);
                 self.set(status, ANALYSIS_STARTED, state, why);
@@ -108,14 +73,14 @@ impl History<'_, '_> {
                     self.no_analysis(status);
                 }
             })
-            .filter(|_| !has_started(release));
+            .filter(|_| !analysis_started(release));
         }
-        let (checks, missing) = self.list_checks(release, facts, deployer, draft)?;
+        let (checks, missing) = self.list_checks(release, facts, deployer, findings)?;
         if let Some(run) = missing.into_iter().next() {
             return Some(Step::CreateAnalysisRun(run));
         }
         if awaits_correction {
-            draft.wake(self.after_polls(self.now, 4));
+            findings.wake(self.after_polls(self.now, 4));
         }
         let skipped = checks.templates.values().filter_map(|check| match &check.state {
             CheckState::Skipped(why) => Some(&**why),
@@ -134,24 +99,28 @@ impl History<'_, '_> {
         })
     }
 
-    /// Finds out which templates applied to a Release that was replaced before its analysis began.
-    pub(super) fn close_analysis(&self, facts: &AnalysisFacts, draft: &mut Draft) -> Option<Step> {
+    /// Stores which templates applied to a Release that was replaced before its analysis began.
+    pub(crate) fn close_analysis(
+        &self,
+        facts: &AnalysisFacts,
+        findings: &mut Findings,
+    ) -> Option<Step> {
         let release = self.releases.iter().find(|release| {
             last_activation(release).is_some_and(|last| last.end_time.is_some())
                 && condition(release, "Healthy").is_some_and(is_in_progress)
-                && !has_started(release)
+                && !analysis_started(release)
                 && self.checks(release).is_none()
         })?;
-        if self.unavailable(facts, draft).is_some() {
+        if self.unavailable(facts, findings).is_some() {
             return update_release(release, |status| self.no_analysis(status))
                 .filter(|_| facts.is_not_installed);
         }
-        let (checks, _) = self.list_checks(release, facts, Deployer::Pipeline, draft)?;
+        let (checks, _) = self.list_checks(release, facts, Deployer::Pipeline, findings)?;
         self.store_checks(release, &checks)
     }
 
     /// Records that no template can apply to a Release that waits for its analysis.
-    pub(super) fn no_analysis(&self, status: &mut ReleaseStatus) {
+    pub(crate) fn no_analysis(&self, status: &mut ReleaseStatus) {
         for kind in ["Healthy", "RollbackRequired"] {
             if find(&status.conditions, kind).is_some_and(is_in_progress) {
                 self.set(
@@ -165,13 +134,17 @@ impl History<'_, '_> {
     }
 
     /// `count` of the drivers' poll intervals after `since`.
-    pub(super) fn after_polls(&self, since: Timestamp, count: i32) -> Timestamp {
+    pub(crate) fn after_polls(&self, since: Timestamp, count: i32) -> Timestamp {
         time::plus(since, time::signed(self.settings.windows.attempt).saturating_mul(count))
     }
 
-    fn unavailable<'f>(&self, facts: &'f AnalysisFacts, draft: &mut Draft) -> Option<&'f str> {
+    fn unavailable<'f>(
+        &self,
+        facts: &'f AnalysisFacts,
+        findings: &mut Findings,
+    ) -> Option<&'f str> {
         let (why, again) = facts.unavailable.as_ref().filter(|(_, again)| *again > self.now)?;
-        draft.wake(*again);
+        findings.wake(*again);
         Some(why)
     }
 
@@ -181,11 +154,11 @@ impl History<'_, '_> {
         release: &Release,
         facts: &AnalysisFacts,
         deployer: Deployer,
-        draft: &mut Draft,
+        findings: &mut Findings,
     ) -> Option<(Checks, Vec<Value>)> {
         let mut labels = release.metadata.labels.clone().unwrap_or_default();
-        labels.remove(&super::pipeline_label(&self.settings.prefix));
-        // Releases of earlier versions lack it.
+        labels.remove(&pipeline_label(&self.settings.prefix));
+        // Releases that earlier versions of Belay created lack this label.
         labels.extend((deployer == Deployer::Belay).then(|| self.target_label()));
         let subject = Subject {
             release,
@@ -196,7 +169,7 @@ impl History<'_, '_> {
         };
         let queries = self.queries(&subject);
         let Some(templates) = facts.templates.as_ref().filter(|one| one.queries == queries) else {
-            draft.look.push(Look::Templates(queries));
+            findings.look(Look::Templates(queries));
             return None;
         };
         Some(subject.checks(templates, self.checks(release).as_ref(), &facts.runs))
@@ -206,7 +179,7 @@ impl History<'_, '_> {
         (self.checks(release).as_ref() != Some(checks)).then(|| Step::Annotate {
             kind: RecordKind::Release,
             name: name(release).to_owned(),
-            from: precondition(&release.metadata),
+            from: Precondition::of(&release.metadata),
             key: ProgressAnnotation::Checks,
             value: json!(checks).to_string(),
         })

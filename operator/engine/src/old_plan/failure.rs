@@ -176,7 +176,7 @@ impl<'a> Planner<'a> {
 
 /// Whether the last activation failed its rollout, or an analysis labelled `rollback`.
 pub(super) fn must_roll_back(release: &Release) -> bool {
-    crate::neighbours::has_failed(release) || failed_by(release, "RollbackRequired").is_some()
+    crate::history::has_failed(release) || failed_by(release, "RollbackRequired").is_some()
 }
 
 /// When a Rollback that the breaker counts began.

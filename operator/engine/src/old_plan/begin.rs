@@ -74,7 +74,7 @@ pub(super) fn with_planner<T>(
 }
 
 /// Deletes a ReleaseTarget that `workload` has left, unless another workload has taken it.
-pub fn delete_target(record: &TargetRecord, workload: &WorkloadFacts) -> Option<Step> {
+fn delete_target(record: &TargetRecord, workload: &WorkloadFacts) -> Option<Step> {
     is_about(record, workload).then(|| Step::DeleteTarget { uid: record.uid.clone() })
 }
 

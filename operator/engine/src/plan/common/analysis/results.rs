@@ -1,72 +1,69 @@
-//! Turning the results of AnalysisRuns into conditions.
+//! Turns the results of AnalysisRuns into conditions.
 
 use belay_api::{
-    NamedValue as _, Release,
+    Release,
     conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, ConditionStatus, ReleaseState},
     events::EventReason,
     reasons::{HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
 };
 
-use super::{Deployer, has_started};
-use crate::analysis::{AnalysisFacts, Check, CheckState, Checks, Run, RunResult};
-use crate::plan::{
-    Step,
-    fields::{condition, last_activation, tag},
-    history::History,
-    objects::{put, update_release},
-    planner::Draft,
+use super::{Deployer, analysis_started};
+use crate::{
+    analysis::{AnalysisFacts, Check, CheckState, Checks, Run, RunResult},
+    history::{History, condition, last_activation, tag},
+    plan::{
+        Step,
+        common::objects::{put, update_release},
+        report::Findings,
+    },
 };
-
-/// Why the analysis behind a condition failed, if it did.
-pub(in crate::plan) fn failed_by<'r>(release: &'r Release, kind: &str) -> Option<&'r str> {
-    let failed =
-        condition(release, kind).filter(|one| one.reason == HealthyReason::AnalysisFailed.as_str());
-    failed.map(|one| &*one.message)
-}
-
-/// Why an analysis labelled `rollback` or `health` failed on the last activation, if one did.
-pub fn analysis_failure(release: &Release) -> Option<&str> {
-    failed_by(release, "RollbackRequired").or_else(|| failed_by(release, "Healthy"))
-}
 
 /// Whether a template with these labels counts towards the condition `kind`.
 fn feeds(kind: &str, health: bool, rollback: bool) -> bool {
     kind == ANALYSIS_PASSED || kind == "Healthy" && health || kind == "RollbackRequired" && rollback
 }
 
-impl History<'_, '_> {
-    /// Writes what runs have come to, also on Releases that are no longer active.
-    pub(in crate::plan) fn record_analysis(
+impl History<'_> {
+    /// Stores the results of runs, also on Releases that are no longer active.
+    pub(crate) fn record_analysis(
         &self,
         facts: &AnalysisFacts,
         deployer: Deployer,
-        draft: &mut Draft,
+        findings: &mut Findings,
     ) -> Option<Step> {
         self.releases.iter().find_map(|release| {
             let activation = (release.metadata.uid.as_ref()?, last_activation(release)?.ordinal);
             let runs: Vec<_> =
                 facts.runs.iter().filter(|run| (&run.release, run.ordinal) == activation).collect();
             let checks = self.checks(release);
-            if runs.is_empty() && checks.is_none() && !has_started(release) {
+            if runs.is_empty() && checks.is_none() && !analysis_started(release) {
                 return None;
             }
-            let sum = |kind| sum(release, kind, checks.as_ref(), &runs);
-            let overrides =
-                |sum: &Sum| deployer == Deployer::Pipeline || sum.result == Some(RunResult::Failed);
-            let health = sum("Healthy").filter(overrides);
-            let rollback = sum("RollbackRequired").filter(overrides);
+            let combined = |kind| combine(release, kind, checks.as_ref(), &runs);
+            let overrides = |checks: &Combined| {
+                deployer == Deployer::Pipeline || checks.result == Some(RunResult::Failed)
+            };
+            let health = combined("Healthy").filter(overrides);
+            let rollback = combined("RollbackRequired").filter(overrides);
             update_release(release, |status| {
-                if let Some(all) = sum(ANALYSIS_PASSED) {
+                if let Some(all) = combined(ANALYSIS_PASSED) {
                     self.set(status, ANALYSIS_PASSED, all.healthy(), &all.message);
                 }
-                if let Some(sum) = &health {
-                    self.set(status, "Healthy", sum.healthy(), &sum.message);
+                if let Some(checks) = &health {
+                    self.set(status, "Healthy", checks.healthy(), &checks.message);
                 }
-                if let Some(sum) = &rollback {
-                    self.set(status, "RollbackRequired", sum.rollback_required(), &sum.message);
+                if let Some(checks) = &rollback {
+                    self.set(
+                        status,
+                        "RollbackRequired",
+                        checks.rollback_required(),
+                        &checks.message,
+                    );
                 }
-                if let Some(failed) =
-                    health.iter().chain(&rollback).find(|sum| sum.result == Some(RunResult::Failed))
+                if let Some(failed) = health
+                    .iter()
+                    .chain(&rollback)
+                    .find(|checks| checks.result == Some(RunResult::Failed))
                 {
                     let ready = ReleaseState::from(ReleaseReadyReason::Failed);
                     put(
@@ -76,7 +73,7 @@ impl History<'_, '_> {
                         &failed.message,
                         self.now,
                     );
-                    draft.record_event(
+                    findings.event(
                         EventReason::Failed,
                         format!("{} failed: {}", tag(release), failed.message),
                     );
@@ -86,7 +83,7 @@ impl History<'_, '_> {
     }
 
     /// Why nothing will ever write the condition `kind` of the active Release, as far as Belay can tell.
-    pub(in crate::plan) fn unwritten(
+    pub(crate) fn unwritten(
         &self,
         kind: &str,
         facts: Option<&AnalysisFacts>,
@@ -99,7 +96,7 @@ impl History<'_, '_> {
             _ => return None,
         };
         let active = self.active?;
-        // A test of the user's may write it.
+        // The user's own tests may write it.
         let is_written = self.releases.iter().any(|release| {
             condition(release, kind).is_some_and(|one| {
                 let by_analysis =
@@ -116,7 +113,7 @@ impl History<'_, '_> {
             return Some("analysis is off; set the chart's analysis.enabled".to_owned());
         }
         let started = condition(active, ANALYSIS_STARTED)?;
-        if !has_started(active) {
+        if !analysis_started(active) {
             return Some(started.message.clone());
         }
         let Some(checks) = self.checks(active) else {
@@ -141,15 +138,20 @@ fn no_template(release: &Release, label: &str) -> String {
     )
 }
 
-/// What some checks come to together.
-struct Sum {
+/// The combined result of several checks.
+struct Combined {
     /// `None` without checks.
     result: Option<RunResult>,
     message: String,
 }
 
-/// What the checks say about the condition `kind`; `None` where it stays as it is.
-fn sum(release: &Release, kind: &str, checks: Option<&Checks>, runs: &[&Run]) -> Option<Sum> {
+/// The result for the condition `kind`; `None` leaves the condition unchanged.
+fn combine(
+    release: &Release,
+    kind: &str,
+    checks: Option<&Checks>,
+    runs: &[&Run],
+) -> Option<Combined> {
     use HealthyReason::{AnalysisError, AnalysisFailed, AnalysisInProgress, AnalysisSuccessful};
     let all = || checks.into_iter().flat_map(|checks| checks.templates.values());
     let counts = |check: &&Check| feeds(kind, check.health, check.rollback);
@@ -160,7 +162,7 @@ fn sum(release: &Release, kind: &str, checks: Option<&Checks>, runs: &[&Run]) ->
     });
     let runs = runs.iter().filter(|run| match all().find(|check| check.run() == Some(&run.name)) {
         Some(check) => counts(&check),
-        // The run of a corrected template has taken its place.
+        // The run of a corrected template has replaced it.
         None if checks.is_some() && run.result == RunResult::Error => false,
         None => feeds(kind, run.health, run.rollback),
     });
@@ -178,8 +180,8 @@ fn sum(release: &Release, kind: &str, checks: Option<&Checks>, runs: &[&Run]) ->
         (Some((RunResult::Failed, why)), _) => (Some(RunResult::Failed), why),
         (_, Some(AnalysisSuccessful)) if !is_open => return None,
         // More runs are to come.
-        _ if checks.is_none() && !has_started(release) => return None,
-        // Somebody else has judged.
+        _ if checks.is_none() && !analysis_started(release) => return None,
+        // Another writer has set the condition.
         _ if reason != Some(AnalysisSuccessful)
             && old.is_some_and(|one| one.status != "Unknown") =>
         {
@@ -193,14 +195,14 @@ fn sum(release: &Release, kind: &str, checks: Option<&Checks>, runs: &[&Run]) ->
         }
         (None, _) => (None, String::new()),
     };
-    Some(Sum { result, message })
+    Some(Combined { result, message })
 }
 
 fn about(run: &Run) -> String {
     format!("AnalysisRun {}: {}", run.name, run.message).trim_end_matches([':', ' ']).to_owned()
 }
 
-impl Sum {
+impl Combined {
     fn healthy(&self) -> (ConditionStatus, HealthyReason) {
         use ConditionStatus::{False, True, Unknown};
         match self.result {

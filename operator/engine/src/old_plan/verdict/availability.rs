@@ -6,7 +6,7 @@ use belay_api::{
 };
 use jiff::SignedDuration;
 
-use crate::plan::{
+use crate::old_plan::{
     Flow,
     fields::condition,
     objects::{put, update_release},
@@ -20,11 +20,12 @@ const LOST_AFTER: SignedDuration = SignedDuration::from_mins(1);
 /// A crashing pod without a readiness probe is Ready for a moment in each round.
 const BACK_AFTER: SignedDuration = SignedDuration::from_secs(10);
 
-pub(in crate::plan) const UNAVAILABLE: &str = "too few pods have been available for over a minute";
+pub(in crate::old_plan) const UNAVAILABLE: &str =
+    "too few pods have been available for over a minute";
 
 impl Planner<'_> {
     /// Keeps `Available` of a healthy Release current. Belay does not act on it; a policy can.
-    pub(in crate::plan) fn track_availability(&mut self) -> Flow {
+    pub(in crate::old_plan) fn track_availability(&mut self) -> Flow {
         let Some(active) = self.active.filter(|_| self.state == Some(RolloutState::Healthy)) else {
             return Flow::Continue(());
         };

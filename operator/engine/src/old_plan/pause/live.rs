@@ -15,7 +15,7 @@ use super::{AGAIN, Wanted, drop_step, freeze::Obstacle, may_drop, precondition, 
 use crate::{
     judge::RolloutState,
     observed::ClaimFacts,
-    plan::{
+    old_plan::{
         Flow, Look, Precondition, Step,
         failure::is_system,
         fields::{is_same, last_activation, name, open_activation, rollback_name},
@@ -33,7 +33,7 @@ const WITHOUT_GITHUB: SignedDuration = SignedDuration::from_secs(60);
 impl<'a> Planner<'a> {
     /// Drops what is not live, renews what is, and claims again what was taken away in the middle of
     /// a rollout. A claim for a candidate is looked at when the pass knows whether that is applied.
-    pub(in crate::plan) fn mind_pause(&mut self) -> Flow {
+    pub(in crate::old_plan) fn mind_pause(&mut self) -> Flow {
         let is_live = self.needs_pause();
         if let Some(step) = self.next_drop(is_live, false) {
             return self.drop_claim(step);
@@ -47,7 +47,7 @@ impl<'a> Planner<'a> {
     }
 
     /// At the end of a pass that found nothing else to do: whatever claim it has not asked for goes.
-    pub(in crate::plan) fn end_pause(&mut self) {
+    pub(in crate::old_plan) fn end_pause(&mut self) {
         let draft = &self.draft;
         let is_over = draft.step.is_some()
             || draft.is_undecided

@@ -1,7 +1,7 @@
-//! What a reading of a ScaledObject and of its HPA proves.
+//! Confirms a pause or a resume from one read of the ScaledObject and its HPA.
 //!
-//! KEDA's condition `Paused` proves little: it comes before the HPA is gone, stays from an earlier
-//! pause, and flips after one. What counts is the HPA, since it is what scales.
+//! KEDA's condition `Paused` is not enough: it appears before the HPA is gone, stays from an earlier
+//! pause, and flaps afterwards. The HPA does the scaling, so the HPA decides.
 
 use belay_api::annotations::PauseMode;
 use jiff::{SignedDuration, Timestamp};
@@ -11,17 +11,14 @@ use crate::{
     time,
 };
 
-/// What Go reads as false; whatever it cannot read, KEDA takes for true.
+/// The spellings that Go parses as false. KEDA treats every other value as true.
 const FALSE: [&str; 6] = ["0", "f", "F", "false", "False", "FALSE"];
-/// A pass of the HPA controller that was under way may still scale in, where the server does not tell
-/// whether it has seen the change.
+/// Time for a running sync of the HPA controller to end, on servers whose HPAs have no `generation`.
 const GRACE: SignedDuration = SignedDuration::from_secs(2);
-/// What an HPA does that says nothing.
 const DEFAULT_POLICY: &str = "Max";
 const DISABLED: &str = "Disabled";
 
 impl PauseKey {
-    /// Whether KEDA is paused by it.
     fn pauses(&self) -> bool {
         self.kind == PauseKind::Replicas || !FALSE.contains(&self.value.as_str())
     }
@@ -33,31 +30,30 @@ impl PauseKey {
 }
 
 impl ScalerFacts {
-    /// The pause of somebody else that holds scale-in, whether or not ours is there too.
-    pub(super) fn foreign_pause(&self) -> Option<&PauseKey> {
+    /// Another manager's pause that stops scale-in.
+    pub(crate) fn foreign_pause(&self) -> Option<&PauseKey> {
         self.pauses.iter().find(|key| key.holds() && !key.is_ours)
     }
 
-    /// A pause that our manager wrote, with others or alone.
-    pub(super) fn our_pause(&self, mode: PauseMode) -> Option<&PauseKey> {
+    /// A pause that Belay's field manager owns, alone or with others.
+    pub(crate) fn our_pause(&self, mode: PauseMode) -> Option<&PauseKey> {
         let kind = PauseKind::of(mode)?;
         self.pauses.iter().find(|key| key.kind == kind && key.is_ours && key.holds())
     }
 
-    /// Whether our manager wrote any pause.
-    pub(super) fn has_our_pause(&self) -> bool {
+    pub(crate) fn has_our_pause(&self) -> bool {
         self.pauses.iter().any(|key| key.is_ours)
     }
 
-    /// The annotation of this mode with which somebody else says that nothing is to be paused.
-    pub(super) fn refusal(&self, mode: PauseMode) -> Option<&PauseKey> {
+    /// This mode's annotation, if another manager has set it to false.
+    pub(crate) fn refusal(&self, mode: PauseMode) -> Option<&PauseKey> {
         let kind = PauseKind::of(mode)?;
         self.pauses.iter().find(|key| key.kind == kind && !key.is_ours && !key.holds())
     }
 
-    /// Whether scale-in is held by our pause, which was claimed at `since`, or what is missing for
-    /// that. `read` is when this was read.
-    pub(super) fn is_frozen(
+    /// Checks that the pause claimed at `since` had stopped scale-in at `read`. The error says what is
+    /// missing.
+    pub(crate) fn is_frozen(
         &self,
         mode: PauseMode,
         since: Timestamp,
@@ -84,9 +80,8 @@ impl ScalerFacts {
         }
     }
 
-    /// Whether autoscaling goes on as the ScaledObject's own spec asks, by a reading that was made
-    /// after our pause was dropped.
-    pub(super) fn is_resumed(&self, since: Timestamp, read: Timestamp) -> bool {
+    /// Whether the HPA follows the ScaledObject's own spec again.
+    pub(crate) fn is_resumed(&self, since: Timestamp, read: Timestamp) -> bool {
         let Some(hpa) = &self.hpa else { return false };
         let asked = self.scale_down.as_deref().unwrap_or(DEFAULT_POLICY);
         let is_observed = hpa.is_observed().unwrap_or_else(|| read >= time::plus(since, GRACE));
@@ -99,7 +94,7 @@ impl HpaFacts {
         self.scale_down.as_deref().unwrap_or(DEFAULT_POLICY)
     }
 
-    /// Whether the HPA controller has seen the present spec; `None` where the server does not say.
+    /// Whether the HPA controller has seen the current spec; `None` if the server has no `generation`.
     fn is_observed(&self) -> Option<bool> {
         let generation = self.generation?;
         Some(self.observed_generation.is_some_and(|observed| observed >= generation))

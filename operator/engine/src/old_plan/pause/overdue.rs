@@ -2,12 +2,12 @@
 
 use belay_api::{events::EventReason, reasons::Note};
 
-use crate::plan::planner::Planner;
+use crate::old_plan::planner::Planner;
 
 impl Planner<'_> {
     /// Says which claim should have ended by now, and why it is still there. Whoever is on call must
     /// hear of it from the target, for KEDA's own conditions look as during any pause.
-    pub(in crate::plan) fn mind_overdue(&mut self) {
+    pub(in crate::old_plan) fn mind_overdue(&mut self) {
         let observed = self.observed;
         let mut told = Vec::new();
         for facts in &observed.claims {

@@ -1,0 +1,124 @@
+//! A target's Releases and Rollbacks, read in the same way by every program.
+//!
+//! A missing status reads as an empty one.
+
+mod release;
+mod rollback;
+
+use std::cmp::Ordering;
+
+use belay_api::{Release, Rollback, TargetName, annotations::Annotation, release::ReleaseRef};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+
+pub use self::{release::*, rollback::*};
+use crate::settings::Settings;
+
+/// The Releases and Rollbacks of one target, whether Belay or a pipeline deploys it.
+pub(crate) struct History<'a> {
+    pub(crate) namespace: &'a str,
+    pub(crate) target: TargetName,
+    pub(crate) releases: Vec<&'a Release>,
+    /// Oldest first.
+    pub(crate) rollbacks: Vec<&'a Rollback>,
+    pub(crate) active: Option<&'a Release>,
+    pub(crate) settings: &'a Settings,
+    pub(crate) now: Timestamp,
+}
+
+pub fn created(metadata: &ObjectMeta) -> Option<Timestamp> {
+    metadata.creation_timestamp.as_ref().map(|time| time.0)
+}
+
+impl<'a> History<'a> {
+    pub(crate) fn release(&self, wanted: &str) -> Option<&'a Release> {
+        self.releases.iter().copied().find(|release| name(release) == wanted)
+    }
+
+    pub(crate) fn reference(&self, release: &Release) -> ReleaseRef {
+        ReleaseRef { target: self.target.as_str().to_owned(), name: name(release).to_owned() }
+    }
+
+    pub(crate) fn is_active(&self, release: &Release) -> bool {
+        self.active.is_some_and(|active| is_same(active, release))
+    }
+
+    /// An empty annotation counts as absent.
+    pub(crate) fn annotation<'r>(
+        &self,
+        release: &'r Release,
+        key: impl Annotation,
+    ) -> Option<&'r str> {
+        let value = release.metadata.annotations.as_ref()?.get(&self.settings.prefix.key(key))?;
+        Some(value.trim()).filter(|value| !value.is_empty())
+    }
+
+    /// The Rollbacks that have not ended.
+    pub(crate) fn pending(&self) -> impl Iterator<Item = &'a Rollback> {
+        self.rollbacks.iter().copied().filter(|rollback| !has_ended(rollback))
+    }
+
+    pub(crate) fn has_pending(&self) -> bool {
+        self.pending().next().is_some()
+    }
+
+    /// The automatic Rollback from the last activation of a Release.
+    pub(crate) fn system_rollback(&self, from: &Release) -> Option<&'a Rollback> {
+        let name = Some(self.system_rollback_name(from, last_activation(from)?.ordinal));
+        self.rollbacks.iter().copied().find(|one| one.metadata.name == name)
+    }
+
+    /// The name follows from the activation, so that each activation gets at most one.
+    pub(crate) fn system_rollback_name(&self, from: &Release, ordinal: i64) -> String {
+        use belay_api::names::{ShortHash, rollback_name};
+        let hash = ShortHash::of_release(&self.target, name(from))
+            .unwrap_or_else(|_| from.config().signature().short());
+        // Reuse the start of a user's Rollback name, which shortens a long target name.
+        let users = rollback_name(&self.target, &hash, &hash, None);
+        let head = users.strip_suffix(&format!("-to-{hash}")).unwrap_or(&users);
+        format!("{head}-failed-{ordinal}")
+    }
+
+    /// The Rollback that began the last activation of a Release.
+    pub(crate) fn rollback_to(&self, release: &Release) -> Option<&'a Rollback> {
+        let activated = last_activation(release)?.start_time.0;
+        self.rollbacks.iter().copied().rfind(|rollback| {
+            let Some(status) = &rollback.status else { return false };
+            to_release(rollback) == Some(name(release))
+                && status.attempt_count.is_some()
+                && status.start_time.as_ref().is_some_and(|began| began.0 <= activated)
+                && status.completion_time.as_ref().is_none_or(|ended| ended.0 >= activated)
+        })
+    }
+
+    /// The Releases that a Rollback may go to, in the order in which it tries them: along
+    /// `previousRelease`, and newest first once that chain names a deleted Release.
+    pub(crate) fn destinations(
+        &self,
+        from: &'a Release,
+        is_eligible: impl Fn(&Release) -> bool,
+        by_age: impl Fn(&Release, &Release) -> Ordering,
+    ) -> Vec<&'a Release> {
+        let mut seen: Vec<&Release> = vec![from];
+        let mut found = Vec::new();
+        let mut at = from;
+        loop {
+            let previous = at.status.as_ref().and_then(|status| status.previous_release.as_ref());
+            let Some(previous) = previous else { return found };
+            let Some(release) = self.release(&previous.release_ref.name) else { break };
+            if seen.iter().any(|one| is_same(one, release)) {
+                return found;
+            }
+            seen.push(release);
+            if is_eligible(release) {
+                found.push(release);
+            }
+            at = release;
+        }
+        let mut others = self.releases.clone();
+        others.retain(|other| !seen.iter().any(|one| is_same(one, other)) && is_eligible(other));
+        others.sort_by(|one, other| by_age(other, one));
+        found.extend(others);
+        found
+    }
+}

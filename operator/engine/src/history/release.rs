@@ -1,0 +1,131 @@
+//! Typed access to a Release.
+
+use std::str::FromStr;
+
+use belay_api::{
+    NamedValue as _, Release,
+    conditions::find,
+    gates::Verdict,
+    reasons::{ActiveReason, HealthyReason},
+    release::{Activation, ContainerImage},
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+use crate::{annotations::ContainerName, stored::github_initiator};
+
+/// The name of the revision in the Releases that Belay creates.
+pub const APPLICATION: &str = "application";
+
+pub fn name(release: &Release) -> &str {
+    release.metadata.name.as_deref().unwrap_or_default()
+}
+
+pub fn is_same(one: &Release, other: &Release) -> bool {
+    name(one) == name(other)
+}
+
+/// The id of the revision `application`, or else of the first revision.
+pub fn tag(release: &Release) -> &str {
+    let revisions = &release.config().revisions;
+    let revision = revisions.iter().find(|one| one.name == APPLICATION).or(revisions.first());
+    revision.map(|one| one.id.as_str()).unwrap_or_default()
+}
+
+pub fn images(release: &Release) -> &[ContainerImage] {
+    release.status.as_ref().map(|status| status.images.as_slice()).unwrap_or_default()
+}
+
+/// The image that Belay asked for in the first followed container.
+pub fn first_image(release: &Release) -> Option<&str> {
+    images(release).first().map(|image| image.asked.as_str())
+}
+
+/// A container's image. A Release from before the container was followed gives its first image.
+pub fn image_for<'r>(
+    release: &'r Release,
+    container: &ContainerName,
+) -> Option<&'r ContainerImage> {
+    let text = container.to_string();
+    let images = images(release);
+    images.iter().find(|one| one.container == text).or(images.first())
+}
+
+pub fn activations(release: &Release) -> &[Activation] {
+    release.status.as_ref().map(|status| status.activations.as_slice()).unwrap_or_default()
+}
+
+pub fn last_activation(release: &Release) -> Option<&Activation> {
+    activations(release).last()
+}
+
+/// The last activation, unless it has ended.
+pub fn open_activation(release: &Release) -> Option<&Activation> {
+    last_activation(release).filter(|one| one.end_time.is_none())
+}
+
+/// `None` also for a verdict that only a later version of Belay knows.
+pub fn verdict(activation: &Activation) -> Option<Verdict> {
+    activation.verdict.as_ref()?.known()
+}
+
+pub fn condition<'r>(release: &'r Release, kind: &str) -> Option<&'r Condition> {
+    find(&release.status.as_ref()?.conditions, kind)
+}
+
+/// The reason of a condition, as its enum.
+pub fn reason<R: FromStr>(release: &Release, kind: &str) -> Option<R> {
+    condition(release, kind)?.reason.parse().ok()
+}
+
+/// Whether the Release is active because another field manager wrote its image.
+pub fn is_written_by_other(release: &Release) -> bool {
+    reason(release, "Active") == Some(ActiveReason::WrittenByOther)
+}
+
+/// Whether the last activation was judged healthy.
+pub fn is_healthy(release: &Release) -> bool {
+    last_activation(release).and_then(verdict) == Some(Verdict::Healthy)
+}
+
+/// Whether the rollout of the last activation failed.
+pub fn has_failed(release: &Release) -> bool {
+    last_activation(release).and_then(verdict) == Some(Verdict::Failed)
+}
+
+/// Whether the last activation failed its rollout, or an analysis labelled `rollback`.
+pub fn must_roll_back(release: &Release) -> bool {
+    has_failed(release) || failed_analysis(release, "RollbackRequired").is_some()
+}
+
+/// Why an analysis labelled `rollback` or `health` failed on the last activation, if one did.
+pub fn analysis_failure(release: &Release) -> Option<&str> {
+    failed_analysis(release, "RollbackRequired").or_else(|| failed_analysis(release, "Healthy"))
+}
+
+fn failed_analysis<'r>(release: &'r Release, kind: &str) -> Option<&'r str> {
+    let condition = condition(release, kind)?;
+    (condition.reason == HealthyReason::AnalysisFailed.as_str()).then_some(&*condition.message)
+}
+
+/// Whether the last finished activation was healthy, and no analysis has failed it since. A
+/// baseline that was never judged counts too, because its owner deployed it.
+pub fn was_healthy(release: &Release) -> bool {
+    let finished =
+        activations(release).iter().rfind(|one| one.end_time.is_some() || one.verdict.is_some());
+    (finished.and_then(verdict) == Some(Verdict::Healthy) || is_unjudged_baseline(release))
+        && analysis_failure(release).is_none()
+}
+
+/// Whether the Release ran when Belay first saw the target and was replaced without a verdict, as
+/// happens to a workload without replicas.
+fn is_unjudged_baseline(release: &Release) -> bool {
+    let all = activations(release);
+    release.status.as_ref().is_some_and(|status| status.previous_release.is_none())
+        && all.first().is_some_and(|first| first.ordinal == 1 && !is_update(release, first))
+        && all.iter().all(|one| verdict(one) == Some(Verdict::Superseded))
+}
+
+/// Whether one of Belay's updates began the activation.
+pub fn is_update(release: &Release, activation: &Activation) -> bool {
+    activation.initiator == Some(github_initiator(tag(release)))
+}

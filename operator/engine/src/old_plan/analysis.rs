@@ -1,0 +1,257 @@
+//! Starting the AnalysisRuns of an activation.
+
+mod results;
+
+use belay_api::{
+    NamedValue, Release,
+    annotations::{ProgressAnnotation, ReleaseAnnotation, TargetAnnotation},
+    conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, ConditionStatus, find},
+    limits, names,
+    reasons::{AnalysisStartedReason, HealthyReason},
+    release::ReleaseStatus,
+};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use serde_json::{Value, json};
+
+pub(super) use self::results::analysis_failure;
+pub(super) use self::results::failed_by;
+use super::{
+    Flow, Look, RecordKind, Step,
+    fields::{condition, last_activation, name},
+    history::History,
+    objects::{set, update_release},
+    planner::{Draft, Planner, precondition},
+};
+use crate::{
+    analysis::{AnalysisFacts, CheckState, Checks, Subject, TemplateQuery},
+    judge::RolloutState,
+    time,
+};
+
+/// Who deploys a target.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Deployer {
+    /// Belay has judged the rollout, and only a failed run overrides that.
+    Belay,
+    /// Nothing but analysis judges.
+    Pipeline,
+}
+
+pub(super) fn has_started(release: &Release) -> bool {
+    condition(release, ANALYSIS_STARTED).is_some_and(|one| one.status == "True")
+}
+
+impl Planner<'_> {
+    pub(super) fn record_analysis(&mut self) -> Flow {
+        self.analyse(|history, facts, draft| history.record_analysis(facts, Deployer::Belay, draft))
+    }
+
+    /// Runs start after the verdict, so they never delay a rollout, a newer release or a Rollback.
+    pub(super) fn start_analysis(&mut self) -> Flow {
+        if self.state != Some(RolloutState::Healthy) {
+            return Flow::Continue(());
+        }
+        self.analyse(|history, facts, draft| {
+            history.start_analysis(facts, Deployer::Belay, false, draft)
+        })
+    }
+
+    fn analyse(
+        &mut self,
+        decide: impl FnOnce(History<'_, '_>, &AnalysisFacts, &mut Draft) -> Option<Step>,
+    ) -> Flow {
+        let Some(facts) = &self.observed.automation.analysis else { return Flow::Continue(()) };
+        let mut draft = std::mem::take(&mut self.draft);
+        let step = decide(self.history(), facts, &mut draft);
+        self.draft = draft;
+        self.draft.offer(step)
+    }
+}
+
+impl History<'_, '_> {
+    /// The label by which a template chooses this target.
+    pub(super) fn target_label(&self) -> (String, String) {
+        (self.settings.prefix.key(TargetAnnotation::Target), names::target_label(self.target))
+    }
+
+    /// The stored checks of a Release's last activation.
+    fn checks(&self, release: &Release) -> Option<Checks> {
+        let checks: Checks =
+            serde_json::from_str(self.annotation(release, ProgressAnnotation::Checks)?).ok()?;
+        (checks.ordinal == last_activation(release)?.ordinal).then_some(checks)
+    }
+
+    /// Creates the next run of the active Release, and after the last one records that all are there.
+    /// While a check has no result, or a policy `lacks_template`, it keeps looking for corrected templates.
+    pub(super) fn start_analysis(
+        &self,
+        facts: &AnalysisFacts,
+        deployer: Deployer,
+        lacks_template: bool,
+        draft: &mut Draft,
+    ) -> Option<Step> {
+        let release = self.active?;
+        let has =
+            |kind, reason: &str| condition(release, kind).is_some_and(|one| one.reason == reason);
+        let awaits_correction = lacks_template
+            || has(ANALYSIS_STARTED, AnalysisStartedReason::TemplatesSkipped.as_str())
+            || has(ANALYSIS_PASSED, HealthyReason::AnalysisError.as_str());
+        if has_started(release) && !awaits_correction {
+            return None;
+        }
+        if let Some(why) = self.unavailable(facts, draft) {
+            return update_release(release, |status| {
+                let state = (ConditionStatus::False, AnalysisStartedReason::Unavailable);
+                self.set(status, ANALYSIS_STARTED, state, why);
+                if facts.is_not_installed {
+                    self.no_analysis(status);
+                }
+            })
+            .filter(|_| !has_started(release));
+        }
+        let (checks, missing) = self.list_checks(release, facts, deployer, draft)?;
+        if let Some(run) = missing.into_iter().next() {
+            return Some(Step::CreateAnalysisRun(run));
+        }
+        if awaits_correction {
+            draft.wake(self.after_polls(self.now, 4));
+        }
+        let skipped = checks.templates.values().filter_map(|check| match &check.state {
+            CheckState::Skipped(why) => Some(&**why),
+            CheckState::Run(_) => None,
+        });
+        let skipped = skipped.collect::<Vec<_>>().join("; ");
+        let reason = if skipped.is_empty() {
+            AnalysisStartedReason::Started
+        } else {
+            AnalysisStartedReason::TemplatesSkipped
+        };
+        self.store_checks(release, &checks).or_else(|| {
+            update_release(release, |status| {
+                self.set(status, ANALYSIS_STARTED, (ConditionStatus::True, reason), &skipped);
+            })
+        })
+    }
+
+    /// Finds out which templates applied to a Release that was replaced before its analysis began.
+    pub(super) fn close_analysis(&self, facts: &AnalysisFacts, draft: &mut Draft) -> Option<Step> {
+        let release = self.releases.iter().find(|release| {
+            last_activation(release).is_some_and(|last| last.end_time.is_some())
+                && condition(release, "Healthy").is_some_and(is_in_progress)
+                && !has_started(release)
+                && self.checks(release).is_none()
+        })?;
+        if self.unavailable(facts, draft).is_some() {
+            return update_release(release, |status| self.no_analysis(status))
+                .filter(|_| facts.is_not_installed);
+        }
+        let (checks, _) = self.list_checks(release, facts, Deployer::Pipeline, draft)?;
+        self.store_checks(release, &checks)
+    }
+
+    /// Records that no template can apply to a Release that waits for its analysis.
+    pub(super) fn no_analysis(&self, status: &mut ReleaseStatus) {
+        for kind in ["Healthy", "RollbackRequired"] {
+            if find(&status.conditions, kind).is_some_and(is_in_progress) {
+                self.set(
+                    status,
+                    kind,
+                    (ConditionStatus::Unknown, HealthyReason::AnalysisMissing),
+                    "",
+                );
+            }
+        }
+    }
+
+    /// `count` of the drivers' poll intervals after `since`.
+    pub(super) fn after_polls(&self, since: Timestamp, count: i32) -> Timestamp {
+        time::plus(since, time::signed(self.settings.windows.attempt).saturating_mul(count))
+    }
+
+    fn unavailable<'f>(&self, facts: &'f AnalysisFacts, draft: &mut Draft) -> Option<&'f str> {
+        let (why, again) = facts.unavailable.as_ref().filter(|(_, again)| *again > self.now)?;
+        draft.wake(*again);
+        Some(why)
+    }
+
+    /// The checks of a Release and the runs that they lack; `None` until its templates are listed.
+    fn list_checks(
+        &self,
+        release: &Release,
+        facts: &AnalysisFacts,
+        deployer: Deployer,
+        draft: &mut Draft,
+    ) -> Option<(Checks, Vec<Value>)> {
+        let mut labels = release.metadata.labels.clone().unwrap_or_default();
+        labels.remove(&super::pipeline_label(&self.settings.prefix));
+        // Releases of earlier versions lack it.
+        labels.extend((deployer == Deployer::Belay).then(|| self.target_label()));
+        let subject = Subject {
+            release,
+            labels,
+            activation: last_activation(release)?,
+            prefix: &self.settings.prefix,
+            instance_id: facts.instance_id.as_deref(),
+        };
+        let queries = self.queries(&subject);
+        let Some(templates) = facts.templates.as_ref().filter(|one| one.queries == queries) else {
+            draft.look.push(Look::Templates(queries));
+            return None;
+        };
+        Some(subject.checks(templates, self.checks(release).as_ref(), &facts.runs))
+    }
+
+    fn store_checks(&self, release: &Release, checks: &Checks) -> Option<Step> {
+        (self.checks(release).as_ref() != Some(checks)).then(|| Step::Annotate {
+            kind: RecordKind::Release,
+            name: name(release).to_owned(),
+            from: precondition(&release.metadata),
+            key: ProgressAnnotation::Checks,
+            value: json!(checks).to_string(),
+        })
+    }
+
+    fn queries(&self, subject: &Subject<'_>) -> Vec<TemplateQuery> {
+        let labels: Vec<_> =
+            subject.labels.iter().map(|(key, value)| format!("{key}={value}")).collect();
+        let annotation = |key| self.annotation(subject.release, key).unwrap_or_default();
+        let chosen = annotation(ReleaseAnnotation::AnalysisSelector);
+        let global = if annotation(ReleaseAnnotation::NoGlobalAnalysis) == "true" {
+            ""
+        } else {
+            "global=true"
+        };
+        [(false, &*labels.join(",")), (false, chosen), (true, chosen), (true, global)]
+            .into_iter()
+            // An empty selector would match everything.
+            .filter(|(_, selector)| !selector.is_empty())
+            .map(|(cluster_wide, selector)| TemplateQuery {
+                cluster_wide,
+                selector: selector.to_owned(),
+            })
+            .collect()
+    }
+
+    fn set(
+        &self,
+        on: &mut ReleaseStatus,
+        kind: &str,
+        (status, reason): (ConditionStatus, impl NamedValue),
+        message: &str,
+    ) {
+        let condition = Condition {
+            type_: kind.to_owned(),
+            status: status.to_string(),
+            reason: reason.to_string(),
+            message: limits::clip(message, limits::CONDITION_MESSAGE),
+            last_transition_time: Time(self.now),
+            observed_generation: None,
+        };
+        set(&mut on.conditions, condition);
+    }
+}
+
+fn is_in_progress(condition: &Condition) -> bool {
+    condition.reason == HealthyReason::AnalysisInProgress.as_str()
+}

@@ -1,0 +1,62 @@
+//! Whether a policy's Rollback would work, found out before it is needed.
+
+use belay_api::{Rollback, rollback::Driver};
+
+use super::Pipeline;
+use crate::{
+    driver::State,
+    old_plan::{Look, planner::Draft, policy::Readiness},
+};
+
+/// Poll intervals between two probes: a minute after a problem, otherwise ten.
+const AFTER_PROBLEM: i32 = 4;
+const AFTER_SUCCESS: i32 = 40;
+
+impl Pipeline<'_, '_> {
+    /// Applies the checks of a real start, then makes the driver's first call, which only reads.
+    pub(super) fn readiness(&self, rollback: &Rollback, draft: &mut Draft) -> Readiness {
+        match rollback.spec.driver {
+            Driver::Noop => return Readiness::Ready,
+            Driver::Native => {
+                return Readiness::Unable(
+                    "no workload that Belay follows has this target; for a pipeline, set rollbackTemplate.spec.driver to github or argocd".to_owned(),
+                );
+            }
+            Driver::Github | Driver::Argocd => {}
+        }
+        if let Some(why) = self.driver_is_off(rollback) {
+            return Readiness::Unable(why);
+        }
+        // Without a way back yet, the current Release is the next one.
+        let (from, to) = match (self.current(), self.ways_back().first()) {
+            (from, Some(to)) => (from, *to),
+            (Some(current), None) => (None, current),
+            (None, None) => return Readiness::Ready,
+        };
+        let request = match self.request(rollback, from, to) {
+            Ok(request) => request,
+            Err((_, why)) => return Readiness::Unable(why),
+        };
+        let last = self.facts.drivers.probe.as_ref().filter(|(asked, ..)| *asked == request);
+        let (readiness, again) = match last {
+            None => (Readiness::Probing, self.history.now),
+            Some((_, answer, at)) if answer.journal.is_some() => {
+                (Readiness::Ready, self.history.after_polls(*at, AFTER_SUCCESS))
+            }
+            Some((_, answer, at)) => {
+                let why = answer.message.clone();
+                let readiness = match answer.state {
+                    State::Refused | State::Abandoned => Readiness::Unable(why),
+                    _ => Readiness::Unreachable(why),
+                };
+                (readiness, self.history.after_polls(*at, AFTER_PROBLEM))
+            }
+        };
+        if self.history.now < again {
+            draft.wake(again);
+        } else {
+            draft.look.push(Look::Deployment(Box::new(request)));
+        }
+        readiness
+    }
+}

@@ -1,0 +1,131 @@
+//! Checks that this operator may act on the workload at all.
+
+use std::ops::ControlFlow::{self, Break, Continue};
+
+use belay_api::{annotations::TargetAnnotation, events::EventReason, reasons::StalledReason};
+use jiff::Timestamp;
+
+use super::{
+    Notice, Plan, Step, pause,
+    report::{self, Findings},
+    target::{NoTarget, Target},
+};
+use crate::{
+    annotations::Adopt,
+    observed::{Neighbours, Observed, TargetRecord, WorkloadFacts},
+    settings::Settings,
+};
+
+/// The target, or the whole plan if the stages must not run.
+pub(super) fn admit<'a>(
+    observed: &'a Observed,
+    settings: &'a Settings,
+    now: Timestamp,
+) -> ControlFlow<Plan, Target<'a>> {
+    let workload = observed.workload.value().and_then(Option::as_ref).filter(|one| !one.deleting);
+    // The garbage collector removes the ReleaseTarget of a deleted workload.
+    let (Some(workload), Some(record)) = (workload, observed.target.value()) else {
+        return Break(Plan::default());
+    };
+    let record = record.as_ref();
+    let stored = record.map(|record| &record.status);
+    let is_our_record = record.is_none_or(|record| {
+        record.status.instance.as_ref() == Some(&settings.instance) && is_about(record, workload)
+    });
+    let target = match Target::new(observed, settings, now) {
+        Ok(target) => target,
+        Err(NoTarget::NotFollowed) => {
+            let step = record.and_then(|record| delete_target(record, workload));
+            return Break(Plan { step, ..Plan::default() });
+        }
+        Err(NoTarget::Unknown(why)) => {
+            let mut plan = report::unknown(why, workload, settings, stored, now);
+            plan.status.take_if(|_| !is_our_record);
+            return Break(plan);
+        }
+        Err(NoTarget::Invalid(problems)) => {
+            let instance = stored.and_then(|stored| stored.instance.as_deref());
+            let is_foreign = observed.neighbours.value().map_or(!is_our_record, |neighbours| {
+                neighbours.duplicate_of.is_some()
+                    || other_operator(instance, neighbours, settings).is_some()
+            });
+            return Break(if is_foreign {
+                event_only(StalledReason::InvalidConfig, problems)
+            } else if let Some(step) = pause::drop_any(observed, stored, settings, now) {
+                Plan { step: Some(step), ..Plan::default() }
+            } else {
+                report::invalid(problems, workload, settings, stored, now)
+            });
+        }
+    };
+    claim(&target)?;
+    Continue(target)
+}
+
+/// Belay acts only after the ReleaseTarget names this operator.
+fn claim(target: &Target<'_>) -> ControlFlow<Plan> {
+    let Target { config, settings, neighbours, .. } = target;
+    let (name, instance) = (&config.target, target.stored.and_then(|one| one.instance.as_deref()));
+    let is_adopted =
+        |other: &str| matches!(&config.adopt, Some(Adopt::Instance { lease }) if lease == other);
+    if let Some(other) = other_operator(instance, neighbours, settings).filter(|o| !is_adopted(o)) {
+        let key = settings.prefix.key(TargetAnnotation::Adopt);
+        let message = format!(
+            "the operator {other} follows the target {name}; to take it over: {key}: \
+             instance={other}"
+        );
+        return Break(event_only(StalledReason::AnotherOperator, message));
+    }
+    if let Some(older) = &neighbours.duplicate_of {
+        let key = settings.prefix.key(TargetAnnotation::Target);
+        let message = format!(
+            "{older} has the target {name} and is older; to follow this one too: another {key}"
+        );
+        return Break(event_only(StalledReason::DuplicateTarget, message));
+    }
+    if instance == Some(&settings.instance) {
+        return Continue(());
+    }
+    let mut findings = Findings::default();
+    if let Some(other) = instance {
+        findings.event(EventReason::TakenOver, format!("taken over from the operator {other}"));
+    }
+    findings.wake_soon(target.now);
+    Break(report::claim(target, findings))
+}
+
+/// Reports a stall when another operator or workload owns the ReleaseTarget. Two writers of one
+/// status would overwrite each other forever.
+fn event_only(reason: StalledReason, message: String) -> Plan {
+    Plan { notices: vec![Notice::stalled(reason, message)], ..Plan::default() }
+}
+
+/// The instance in the stored status, if it is another operator and still holds its Lease.
+fn other_operator<'a>(
+    instance: Option<&'a str>,
+    neighbours: &Neighbours,
+    settings: &Settings,
+) -> Option<&'a str> {
+    instance.filter(|other| {
+        *other != settings.instance && neighbours.held_leases.iter().any(|lease| lease == other)
+    })
+}
+
+/// Two targets that pause one ScaledObject would resume it for each other.
+pub(super) fn shared_scaled_object(target: &Target<'_>) -> Option<String> {
+    let older = target.neighbours.scaled_object_of.as_ref()?;
+    let name = target.config.scaled_object.as_ref()?;
+    let key = target.settings.prefix.key(TargetAnnotation::ScaledObject);
+    Some(format!(
+        "{older} has the ScaledObject {name} and is older; to follow this one too: another {key}"
+    ))
+}
+
+/// Deletes a ReleaseTarget that `workload` has left, unless another workload has taken it.
+pub fn delete_target(record: &TargetRecord, workload: &WorkloadFacts) -> Option<Step> {
+    is_about(record, workload).then(|| Step::DeleteTarget { uid: record.uid.clone() })
+}
+
+fn is_about(record: &TargetRecord, workload: &WorkloadFacts) -> bool {
+    record.status.workload.as_ref().is_none_or(|one| one.uid == workload.uid)
+}

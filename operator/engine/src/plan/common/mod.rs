@@ -1,0 +1,8 @@
+//! Steps that followed workloads and pipelines' targets have in common.
+
+pub(super) mod analysis;
+pub(super) mod backup;
+pub(super) mod cull;
+pub(super) mod objects;
+pub(super) mod policy;
+pub(super) mod rollback_status;

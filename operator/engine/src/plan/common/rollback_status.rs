@@ -1,0 +1,231 @@
+//! Writes a Rollback from its creation to its end, whichever driver carries it out.
+
+use std::collections::BTreeMap;
+
+use belay_api::{
+    Duration, Release, Rollback,
+    conditions::{ConditionStatus, RollbackState},
+    events::EventReason,
+    limits,
+    reasons::{InProgressReason, Rejection, SucceededReason},
+    rollback::{
+        DEFAULT_TIMEOUT, Driver, Initiator, InitiatorType, RollbackSpec, RollbackStatus,
+        ToReleaseRef,
+    },
+};
+use jiff::{SignedDuration, Timestamp};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+
+use super::objects::put;
+use crate::{
+    history::{History, is_system, rollback_name, tag},
+    plan::{Notice, Precondition, Step, report::Findings},
+    time,
+};
+
+pub(crate) const MAX_ATTEMPTS: i32 = 3;
+const MAX_BACKOFF_SECONDS: u64 = 120;
+const BREAKER_WINDOW: SignedDuration = SignedDuration::from_hours(24);
+
+/// How a Rollback ended.
+pub(crate) struct End {
+    in_progress: InProgressReason,
+    succeeded: SucceededReason,
+    rejection: Option<Rejection>,
+    message: String,
+}
+
+impl End {
+    pub(crate) fn failed(message: impl Into<String>) -> Self {
+        Self {
+            in_progress: InProgressReason::Failed,
+            succeeded: SucceededReason::DeploymentFailed,
+            rejection: None,
+            message: message.into(),
+        }
+    }
+
+    pub(crate) fn rejected(rejection: Rejection) -> Self {
+        Self {
+            in_progress: InProgressReason::Failed,
+            succeeded: SucceededReason::Rejected,
+            rejection: Some(rejection),
+            message: belay_api::NamedValue::describe(rejection).to_owned(),
+        }
+    }
+
+    pub(crate) fn superseded(message: impl Into<String>) -> Self {
+        Self {
+            in_progress: InProgressReason::Superseded,
+            succeeded: SucceededReason::DeploymentSuperseded,
+            rejection: None,
+            message: message.into(),
+        }
+    }
+
+    pub(crate) fn timed_out(rollback: &Rollback) -> Self {
+        let message = format!("it did not end within {}", rollback.spec.timeout);
+        Self { succeeded: SucceededReason::DeadlineExceeded, ..Self::failed(message) }
+    }
+
+    /// The same end, with a detail after its message.
+    pub(crate) fn because(self, detail: &str) -> Self {
+        Self { message: format!("{}: {detail}", self.message.trim_end_matches('.')), ..self }
+    }
+
+    fn notice(&self) -> Notice {
+        let reason =
+            if self.is_success() { EventReason::RolledBack } else { EventReason::RollbackFailed };
+        Notice::of(reason, limits::clip(&self.message, limits::CONDITION_MESSAGE))
+    }
+
+    pub(crate) fn recorded() -> Self {
+        Self::succeeded("recorded only".to_owned())
+    }
+
+    pub(crate) fn succeeded(message: String) -> Self {
+        Self {
+            in_progress: InProgressReason::Completed,
+            succeeded: SucceededReason::DeploymentSucceeded,
+            rejection: None,
+            message,
+        }
+    }
+
+    fn is_success(&self) -> bool {
+        self.succeeded == SucceededReason::DeploymentSucceeded
+    }
+
+    pub(crate) fn step(&self, rollback: &Rollback, namespace: &str, now: Timestamp) -> Step {
+        let mut status = status_of(rollback);
+        let message = limits::clip(&self.message, limits::CONDITION_MESSAGE);
+        status.message = Some(message.clone());
+        status.completion_time = Some(Time(now));
+        status.next_attempt_time = None;
+        status.rejection = self.rejection.map(Into::into);
+        if rollback.spec.driver == Driver::Noop {
+            status.deployment_id = Some(format!("noop-{namespace}-{}", rollback_name(rollback)));
+        }
+        let in_progress = RollbackState::from(self.in_progress);
+        put(&mut status.conditions, in_progress, ConditionStatus::False, "", now);
+        let succeeded = RollbackState::from(self.succeeded);
+        let is_success = ConditionStatus::from(self.is_success());
+        put(&mut status.conditions, succeeded, is_success, &message, now);
+        write_rollback(rollback, status)
+    }
+}
+
+pub(crate) fn status_of(rollback: &Rollback) -> RollbackStatus {
+    rollback.status.clone().unwrap_or_default()
+}
+
+/// Until when an attempted automatic Rollback counts towards the breaker; `None` once it does not.
+pub(crate) fn counts_until(rollback: &Rollback, now: Timestamp) -> Option<Timestamp> {
+    let status = rollback.status.as_ref().filter(|_| is_system(rollback))?;
+    status.attempt_count?;
+    Some(time::plus(status.start_time.as_ref()?.0, BREAKER_WINDOW)).filter(|end| *end > now)
+}
+
+pub(crate) fn write_rollback(rollback: &Rollback, status: RollbackStatus) -> Step {
+    Step::RollbackStatus {
+        name: rollback_name(rollback).to_owned(),
+        from: Precondition::of(&rollback.metadata),
+        status: Box::new(status),
+    }
+}
+
+impl History<'_> {
+    /// Creates the automatic Rollback from the activation `ordinal` of a Release.
+    pub(crate) fn create_rollback(&self, from: &Release, ordinal: i64, reason: &str) -> Step {
+        let spec = RollbackSpec {
+            to_release_ref: ToReleaseRef { target: self.target.to_string(), name: String::new() },
+            reason: limits::clip(reason, limits::ROLLBACK_REASON),
+            initiated_by: Initiator {
+                principal: self.settings.field_manager.clone(),
+                type_: InitiatorType::System,
+            },
+            driver: Driver::Native,
+            deployment_options: BTreeMap::new(),
+            force: false,
+            timeout: DEFAULT_TIMEOUT,
+        };
+        let metadata = ObjectMeta {
+            name: Some(self.system_rollback_name(from, ordinal)),
+            namespace: Some(self.namespace.to_owned()),
+            ..ObjectMeta::default()
+        };
+        Step::CreateRollback(Box::new(Rollback { metadata, spec, status: None }))
+    }
+
+    pub(crate) fn begin_rollback(
+        &self,
+        rollback: &Rollback,
+        from: &Release,
+        to: &Release,
+        findings: &mut Findings,
+    ) -> Step {
+        let way = format!("from {} to {}", tag(from), tag(to));
+        findings.event(EventReason::RollingBack, format!("rolling back {way}"));
+        let mut status = status_of(rollback);
+        status.from_release_ref = Some(self.reference(from));
+        status.to_release_ref = Some(self.reference(to));
+        status.start_time = Some(Time(self.now));
+        status.automatic = is_system(rollback);
+        status.message = Some(way);
+        self.put_progress(&mut status, InProgressReason::Queued);
+        write_rollback(rollback, status)
+    }
+
+    pub(crate) fn report_progress(
+        &self,
+        rollback: &Rollback,
+        reason: InProgressReason,
+    ) -> Option<Step> {
+        let mut status = status_of(rollback);
+        self.put_progress(&mut status, reason);
+        (rollback.status.as_ref() != Some(&status)).then(|| write_rollback(rollback, status))
+    }
+
+    pub(crate) fn end_rollback(
+        &self,
+        rollback: &Rollback,
+        end: &End,
+        findings: &mut Findings,
+    ) -> Step {
+        findings.notice(end.notice());
+        end.step(rollback, self.namespace, self.now)
+    }
+
+    /// An attempt is counted and stored before it is made.
+    pub(crate) fn count_attempt(&self, rollback: &Rollback, count: i32) -> Step {
+        let mut status = status_of(rollback);
+        status.attempt_count = Some(count);
+        (status.deployment_id, status.deployment_url) = (None, None);
+        status.next_attempt_time = Some(Time(self.next_attempt(rollback, count)));
+        let reason = if count == 1 {
+            InProgressReason::DeploymentTriggered
+        } else {
+            InProgressReason::Retrying
+        };
+        self.put_progress(&mut status, reason);
+        write_rollback(rollback, status)
+    }
+
+    /// Exponential backoff, with up to 25% of jitter that follows from the Rollback's name.
+    fn next_attempt(&self, rollback: &Rollback, count: i32) -> Timestamp {
+        let first = self.settings.windows.attempt.as_secs();
+        let doublings = u32::try_from(count.saturating_sub(1)).unwrap_or_default().min(16);
+        let wait = first.saturating_mul(1 << doublings).min(MAX_BACKOFF_SECONDS);
+        let spread = rollback_name(rollback).bytes().fold(0_u64, |sum, b| sum + u64::from(b));
+        let more = wait.saturating_mul(spread % 26) / 100;
+        time::after(self.now, Duration::from_secs(wait.saturating_add(more)))
+    }
+
+    fn put_progress(&self, status: &mut RollbackStatus, reason: InProgressReason) {
+        let is_true = reason != InProgressReason::Queued;
+        let (state, now) = (RollbackState::from(reason), self.now);
+        put(&mut status.conditions, state, ConditionStatus::from(is_true), "", now);
+        let pending = RollbackState::from(SucceededReason::Pending);
+        put(&mut status.conditions, pending, ConditionStatus::Unknown, "", now);
+    }
+}

@@ -1,0 +1,120 @@
+//! Decides whether the best candidate may start now.
+
+use belay_api::{
+    annotations::TargetAnnotation,
+    gates::{Gate, WaitReason},
+    shell::quote,
+};
+
+use super::{breaker, failure::failed_rollback, foreign_rollout, select};
+use crate::{
+    image::ImageRef,
+    judge::RolloutState,
+    plan::{
+        record::Rollout,
+        report::{Findings, Stall},
+        target::Target,
+    },
+    selection::{Candidate, Question},
+};
+
+pub(super) fn choose(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    findings: &mut Findings,
+) -> Option<Candidate> {
+    let foreign_rollout = foreign_rollout::check(target, rollout, findings);
+    let selection = select::candidates(target, findings)?;
+    select::report(target, &selection, true, findings);
+    select::poll_overdue_images(target, &selection, findings);
+    match &selection.question {
+        Some(Question::Order(one)) => {
+            findings.stall(Stall::CannotCompare, how_to_order(target, one))
+        }
+        Some(Question::Form(message)) => findings.stall(Stall::CannotCompare, message),
+        None => {}
+    }
+    let candidate = selection.chosen()?;
+    let in_flight = in_flight(target, rollout).or(foreign_rollout);
+    let gate = in_flight.map(|message| (Gate::InFlight, message.to_owned()));
+    if let Some((gate, message)) = gate.or_else(|| gate_of(target, candidate, findings)) {
+        findings.gate(gate, message);
+        return None;
+    }
+    Some(candidate.clone())
+}
+
+/// The move of Belay's that must end first.
+fn in_flight(target: &Target<'_>, rollout: &Rollout) -> Option<&'static str> {
+    let is_rolling =
+        matches!(rollout.state, Some(RolloutState::Rolling { .. } | RolloutState::Baking { .. }));
+    if target.history.has_pending() {
+        Some("a Rollback is under way")
+    // The rollout of a failed Rollback no longer holds a newer version back.
+    } else if is_rolling && failed_rollback(target, rollout).is_none() {
+        Some("a rollout is under way")
+    } else if target.workload.rollout.paused {
+        Some("the workload is paused")
+    } else {
+        None
+    }
+}
+
+fn gate_of(
+    target: &Target<'_>,
+    candidate: &Candidate,
+    findings: &mut Findings,
+) -> Option<(Gate, String)> {
+    // The restore may still bring the block of a release from before the backup.
+    if let Some(until) = target.restore_ends()
+        && candidate.rank.published.is_none_or(|published| published <= target.workload.created)
+    {
+        findings.wake(until);
+        return Some((Gate::InFlight, format!("a restore from backup may go on until {until}")));
+    }
+    let is_allowed =
+        target.allowed().is_some_and(|tag| tag == candidate.tag || tag == candidate.image_tag);
+    if let Some(until) = breaker::open_until(target).filter(|_| !is_allowed) {
+        findings.wait_until(WaitReason::BreakerOpen, until);
+        let message = "two updates were rolled back within 24 hours".to_owned();
+        let (name, tag) = (&target.config.target, &candidate.tag);
+        let key = target.settings.prefix.key(TargetAnnotation::Allow);
+        let advice = format!(
+            "{message}; to try {tag} anyway: kubectl release resume {name} --allow {} (it writes \
+             {key}: {tag})",
+            quote(tag)
+        );
+        findings.stall(Stall::BreakerOpen, advice);
+        return Some((Gate::Blocked, message));
+    }
+    if !is_allowed && target.neighbours.failed_elsewhere.contains(&candidate.tag) {
+        let message = "it failed on another target of the namespace".to_owned();
+        return Some((Gate::FailedElsewhere, message));
+    }
+    let running = target.neighbours.rollouts_elsewhere;
+    if running >= target.settings.max_concurrent_rollouts {
+        findings.waiting(WaitReason::ConcurrencyLimit, None);
+        return Some((Gate::ConcurrencyLimit, format!("{running} rollouts are under way")));
+    }
+    None
+}
+
+/// Tells the user what to do when a candidate cannot be compared with the running image.
+fn how_to_order(target: &Target<'_>, candidate: &Candidate) -> String {
+    let (live, workload) = (target.live_image(), target.kubectl_args());
+    let version = candidate.rank.version.as_ref().filter(|one| one.product().is_empty());
+    let advice = if let Some(version) = version {
+        let key = target.settings.prefix.key(TargetAnnotation::Range);
+        format!("to follow versions: kubectl annotate {workload} {key}='>={}'", version.semantic())
+    } else if let Some(container) = target.config.containers.first()
+        && let Ok(image) = live.parse::<ImageRef>()
+        && !candidate.image_tag.is_empty()
+    {
+        let image = image.repository().with_tag(&candidate.image_tag);
+        let assignment = format!("{}={image}", container.name);
+        format!("to start from it: kubectl set image {workload} {}", quote(&assignment))
+    } else {
+        "set the image of a release yourself once".to_owned()
+    };
+    format!("{} cannot be compared with {live}; {advice}", candidate.tag)
+}

@@ -1,0 +1,171 @@
+//! Handles a workload that Belay sees for the first time, whether it is new or recreated.
+
+use std::ops::ControlFlow::{Break, Continue};
+
+use belay_api::{
+    Release,
+    gates::Verdict,
+    reasons::{ActiveReason, ProgressingReason},
+    release::{ContainerImage, Progress},
+};
+use jiff::Timestamp;
+
+use super::{Decision, Rule, write};
+use crate::{
+    history::{activations, images, is_same, open_activation, reason, tag, verdict},
+    image::ImageRef,
+    judge::{RolloutState, judge},
+    plan::{
+        Step,
+        common::objects::{Origin, create_release, update_release},
+        report::{Findings, Stall},
+        target::Target,
+    },
+    time,
+    version::Rank,
+};
+
+/// Waits for the workload's own rollout, then records what runs as the first Release. Returns
+/// whether the workload may move.
+pub(super) fn record<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'a, bool> {
+    if target.active.is_some() || target.has_history() {
+        return Continue(true);
+    }
+    // A Release that Belay creates now would keep the restore from creating it.
+    if let Some(until) = target.restore_ends().filter(|_| target.annotated_release().is_none()) {
+        let message = format!("it comes from a backup; Belay waits for its Releases until {until}");
+        findings.progress(ProgressingReason::FirstSight, message);
+        findings.wake(until);
+        return Continue(false);
+    }
+    let terms = target.terms(target.workload.created);
+    let state = judge(&target.rollout_facts(), &terms, &Progress::default(), target.now).state;
+    let is_complete = matches!(
+        state,
+        RolloutState::Baking { .. } | RolloutState::Healthy | RolloutState::ScaledToZero
+    );
+    // An old version may never start on a database that a later one has migrated.
+    let is_outdated = newer_healthy_release(target, &target.live_version().1).is_some();
+    if !is_complete && !is_outdated {
+        return Continue(await_first_rollout(target, findings));
+    }
+    if state != RolloutState::ScaledToZero {
+        findings.watch_pods();
+    }
+    // Without the published versions, the Release would be named after the image tag.
+    if target.versions().is_some() {
+        write(first_release(target, findings))?;
+    }
+    Continue(true)
+}
+
+/// Returns whether the wait is over.
+fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
+    if target.workload.rollout.paused {
+        let message = "its own rollout is paused (spec.paused)";
+        findings.progress(ProgressingReason::TargetPaused, message);
+        return false;
+    }
+    let deadline = time::after(first_seen(target), target.config.deadline);
+    if target.now >= deadline {
+        let message = "its rollout makes no progress; a newer release may start";
+        // The condition stays, because the deadline counts from its transition time.
+        findings.progress(ProgressingReason::FirstSight, message);
+        findings.stall(Stall::FirstRolloutStuck, message);
+        return true;
+    }
+    if target.workload.rollout.wanted != 0 {
+        findings.watch_pods();
+    }
+    findings.progress(ProgressingReason::FirstSight, "its own rollout is under way");
+    findings.wake(deadline);
+    false
+}
+
+fn first_seen(target: &Target<'_>) -> Timestamp {
+    let stored = target.stored.and_then(|stored| stored.workload.as_ref());
+    let is_this_workload = stored.is_some_and(|one| one.uid == target.workload.uid);
+    target
+        .stored_progress()
+        .filter(|condition| is_this_workload && condition.status == "True")
+        .map_or(target.now, |condition| condition.last_transition_time.0)
+}
+
+/// Creates the Release and then gives it the live images, by which the next reconcile finds it active.
+fn first_release(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+    let live = Some(target.live_image()).filter(|live| !live.is_empty())?;
+    let (tag, _) = target.live_version();
+    let is_published = target.version(&tag).is_some();
+    let Some(release) = target.history.release(&target.release_name(&tag)) else {
+        let repository = live.parse::<ImageRef>().map(|image| image.repository().to_string());
+        let origin = if is_published {
+            Origin::Source
+        } else {
+            Origin::Image(repository.as_deref().unwrap_or(live))
+        };
+        return Some(create_release(target, &tag, origin, findings));
+    };
+    let live_images: Vec<_> = (target.config.containers.iter())
+        .map(|container| ContainerImage {
+            container: container.to_string(),
+            asked: target.live(container).to_owned(),
+            stored: Some(target.live(container).to_owned()),
+            digest: None,
+        })
+        .collect();
+    if images(release) == live_images {
+        return None;
+    }
+    update_release(release, |status| {
+        status.images = live_images;
+        if is_published {
+            status.repository_id = target.repository_id();
+        }
+    })
+}
+
+/// A workload that was recreated with a lower version gets its last healthy Release back at once.
+/// Belay does not wait for the lower version's rollout, which may never succeed.
+pub(super) fn restore<'a>(
+    target: &Target<'a>,
+    may_move: bool,
+    findings: &mut Findings,
+) -> Rule<'a> {
+    let Some(release) = release_to_restore(target) else { return Continue(()) };
+    if let Some(until) = target.restore_ends() {
+        // The Release whose block covers it may not have arrived yet.
+        findings.wake(until);
+        return Continue(());
+    }
+    let is_held = target.config.hold.is_some() || target.workload.rollout.paused;
+    if !may_move || is_held || target.history.has_pending() {
+        return Continue(());
+    }
+    findings.progress(ProgressingReason::Restoring, format!("to {}", tag(release)));
+    findings.want_release(release);
+    Break(Decision::Restore(release))
+}
+
+fn release_to_restore<'a>(target: &Target<'a>) -> Option<&'a Release> {
+    let active = target.active?;
+    let came_with_workload = target.is_of_this_workload(open_activation(active)?)
+        && matches!(
+            reason(active, "Active")?,
+            ActiveReason::Baseline | ActiveReason::WrittenByOther
+        )
+        && target.releases().all(|one| is_same(one, active) || !target.has_run_here(one));
+    came_with_workload.then(|| newer_healthy_release(target, &target.rank(active)))?
+}
+
+/// The last Release that was healthy on an earlier workload of this target, if it is above `rank`.
+fn newer_healthy_release<'a>(target: &Target<'a>, rank: &Rank) -> Option<&'a Release> {
+    let was_healthy = |release: &Release| {
+        let last = activations(release).iter().rfind(|one| !target.is_of_this_workload(one));
+        last.and_then(verdict) == Some(Verdict::Healthy)
+    };
+    target
+        .releases()
+        .filter(|one| was_healthy(one) && !target.history.is_active(one) && !target.is_blocked(one))
+        .max_by(|one, other| target.by_age(one, other))
+        .filter(|release| rank.is_below(&target.rank(release)))
+}

@@ -1,0 +1,175 @@
+//! Responds when another field manager has changed the image.
+
+use std::ops::ControlFlow::{Break, Continue};
+
+use belay_api::{
+    Duration,
+    annotations::TargetAnnotation,
+    events::EventReason,
+    gates::WaitReason,
+    reasons::{BlockedReason, ProgressingReason},
+};
+use jiff::SignedDuration;
+
+use super::{Decision, Rule, write};
+use crate::{
+    history::{activations, condition, has_failed, is_healthy, is_update, name, tag},
+    plan::{
+        report::{Findings, Stall, gitops_message},
+        target::{NOBODY, Replaced, Target},
+    },
+    time,
+};
+
+const DAY: SignedDuration = SignedDuration::from_hours(24);
+/// How often within a day Belay puts its image back.
+const MAX_REVERTS: usize = 3;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ImageChange<'a> {
+    /// There is no change, or Belay goes on from the new image.
+    Accepted,
+    /// A `kubectl rollout undo`.
+    Undo { manager: &'a str },
+    /// No update may start until the change is resolved.
+    Contested,
+}
+
+pub(super) fn respond<'a>(
+    target: &Target<'a>,
+    findings: &mut Findings,
+) -> Rule<'a, ImageChange<'a>> {
+    // A pending Rollback takes precedence, and writes its own block.
+    let Some(replaced) = target.replaced().filter(|_| !target.history.has_pending()) else {
+        return Continue(ImageChange::Accepted);
+    };
+    // The image may have changed between a failure and its block.
+    if has_failed(replaced.release) {
+        write(target.block_failure(replaced.release, replaced.activation.ordinal))?;
+    }
+    if let Some(manager) = target.gitops() {
+        findings.stall(Stall::GitOpsPreventsMove, gitops_message(manager));
+        return Continue(ImageChange::Contested);
+    }
+    let owners = target.other_owners();
+    match (owners.iter().copied().find(|one| !target.is_tool(one)), owners.first()) {
+        (None, Some(tool)) => by_tool(target, &replaced, &tool.manager, findings),
+        (Some(person), _) => by_person(target, &replaced, &person.manager, findings),
+        (None, None) => by_person(target, &replaced, NOBODY, findings),
+    }
+}
+
+fn by_tool<'a>(
+    target: &Target<'a>,
+    replaced: &Replaced<'a>,
+    manager: &str,
+    findings: &mut Findings,
+) -> Rule<'a, ImageChange<'a>> {
+    let &Replaced { release, activation, .. } = replaced;
+    if let Some(active) = target.active
+        && target.rank(active).is_back_from(&target.rank(release))
+        && is_deliberate_rollback(target, replaced)
+    {
+        let reason = BlockedReason::RolledBackByHelm;
+        write(target.block_down_to(release, activation.ordinal, tag(active), reason))?;
+        return Continue(ImageChange::Accepted);
+    }
+    // Replacing a higher version would be a downgrade without a Rollback.
+    let (live, rank) = target.live_version();
+    let is_ahead = rank.is_above(&target.rank(release))
+        && !target.blocks().any(|(_, block)| target.covers(block, &live, &rank));
+    if is_ahead || target.is_blocked(release) {
+        return Continue(ImageChange::Accepted);
+    }
+    findings.want_release(release);
+    if is_reassert_due(target, replaced, manager, findings)
+        && !target.is_held_elsewhere()
+        && !target.workload.rollout.paused
+    {
+        return Break(Decision::Reassert(release));
+    }
+    Continue(ImageChange::Contested)
+}
+
+/// Going back from a Release that is not healthy, or only recently so, is probably `helm rollback`.
+fn is_deliberate_rollback(target: &Target<'_>, replaced: &Replaced<'_>) -> bool {
+    let healthy_since = condition(replaced.release, "Healthy")
+        .map_or(replaced.activation.start_time.0, |condition| condition.last_transition_time.0);
+    !is_healthy(replaced.release)
+        || replaced.ended < time::after(healthy_since, target.settings.revert_window)
+}
+
+/// Records the revert in the status first, then backs off for longer with each revert of the day.
+fn is_reassert_due(
+    target: &Target<'_>,
+    replaced: &Replaced<'_>,
+    manager: &str,
+    findings: &mut Findings,
+) -> bool {
+    let live = target.live_image();
+    let reverts = || target.stored.into_iter().flat_map(|one| &one.reverts).map(|one| one.time.0);
+    let recent: Vec<_> = reverts().filter(|at| time::plus(*at, DAY) > target.now).collect();
+    let message = format!("{manager} put {live} back; a post-renderer would keep the image");
+    let Some(recorded) = reverts().find(|at| *at >= replaced.ended) else {
+        if let Some(oldest) = recent.iter().min().filter(|_| recent.len() >= MAX_REVERTS) {
+            findings.wake(time::plus(*oldest, DAY));
+            let message = format!("{manager} put its image back {MAX_REVERTS} times in a day");
+            findings.stall(Stall::TugOfWar, message);
+        } else {
+            findings.event(EventReason::ImageReverted, &message);
+            findings.revert(manager, live);
+            findings.progress(ProgressingReason::ImageReverted, message);
+            findings.wake_soon(target.now);
+        }
+        return false;
+    };
+    findings.progress(ProgressingReason::ImageReverted, message);
+    let doublings = recent.len().saturating_sub(1).min(16);
+    let delay = target.settings.windows.reassert.as_secs().saturating_mul(1 << doublings);
+    let due = time::after(recorded, Duration::from_secs(delay));
+    if target.now < due {
+        findings.wait_until(WaitReason::ReassertBackoff, due);
+    }
+    target.now >= due
+}
+
+fn by_person<'a>(
+    target: &Target<'a>,
+    replaced: &Replaced<'a>,
+    manager: &'a str,
+    findings: &mut Findings,
+) -> Rule<'a, ImageChange<'a>> {
+    let (from, (to, rank)) = (target.rank(replaced.release), target.live_version());
+    // An image without a version counts as a step back only if it ran before.
+    let is_back = rank.is_below(&from) || (target.active.is_some() && rank.is_back_from(&from));
+    if is_back {
+        let (ordinal, reason) = (replaced.activation.ordinal, BlockedReason::RolledBackByPerson);
+        write(target.block_down_to(replaced.release, ordinal, &to, reason))?;
+    }
+    // `kubectl rollout undo` also restores the annotations of the old ReplicaSet. One from before
+    // Belay's first update has no `release` annotation.
+    let is_undo = target.active.is_some_and(|active| match target.annotated() {
+        Some(annotated) => annotated == name(active),
+        None => {
+            let before = activations(active).iter().nth_back(1);
+            is_back && before.is_some_and(|before| !is_update(active, before))
+        }
+    });
+    if is_undo {
+        return Continue(ImageChange::Undo { manager });
+    }
+    if !target.adopted_managers().is_empty() {
+        return Continue(ImageChange::Accepted);
+    }
+    let mut containers = target.config.containers.iter();
+    let changed = containers.find(|name| target.owners(name).iter().any(|o| o.manager == manager));
+    let image = changed.map_or_else(|| target.live_image(), |name| target.live(name));
+    let message = format!(
+        "{manager} changed the image to {image}; to follow again: kubectl release resume {} (it \
+         writes {}: {manager}={image})",
+        target.config.target,
+        target.settings.prefix.key(TargetAnnotation::Adopt),
+    );
+    findings.stall(Stall::ChangedByPerson, message);
+    Continue(ImageChange::Contested)
+}

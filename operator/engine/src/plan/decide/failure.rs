@@ -1,0 +1,143 @@
+//! Responds to a failed rollout, a failed analysis or a policy's trigger.
+
+use std::ops::ControlFlow::Continue;
+
+use belay_api::{
+    Release, Rollback,
+    annotations::OnFailure,
+    conditions::find,
+    reasons::{HealthyReason, SucceededReason},
+    release::Progress,
+    rollback::Driver,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::{Rule, write};
+use crate::{
+    history::{
+        analysis_failure, condition, has_ended, has_failed, is_written_by_other, last_activation,
+        must_roll_back, name, open_activation, rollback_name, tag, to_release,
+    },
+    judge::{RolloutState, judge},
+    plan::{
+        Step,
+        common::{
+            analysis::Deployer,
+            objects::update_release,
+            policy::{NO_WAY_BACK, PolicySteps, Readiness},
+        },
+        record::Rollout,
+        report::{Findings, Stall},
+        target::Target,
+    },
+    time,
+};
+
+/// Rolls a failed update back once, or leaves it in place and stalls.
+pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<'a> {
+    let Some(active) = target.active else { return Continue(()) };
+    let Some(open) = open_activation(active) else { return Continue(()) };
+    let cause = match analysis_failure(active) {
+        _ if has_failed(active) => open.message.as_deref().unwrap_or_default(),
+        Some(cause) => cause,
+        None => return Continue(()),
+    };
+    let tag = tag(active);
+    if target.history.rollback_to(active).is_some() {
+        findings.stall(Stall::RollbackFailed, format!("the Rollback to {tag} failed: {cause}"));
+        return Continue(());
+    }
+    if let Some(rollback) = target.history.system_rollback(active) {
+        if has_ended(rollback) {
+            findings.stall(Stall::RollbackFailed, format!("{cause}; {}", message_of(rollback)));
+        }
+        return Continue(());
+    }
+    let goes_back = target.config.on_failure == OnFailure::Rollback
+        && !is_written_by_other(active)
+        && must_roll_back(active);
+    if goes_back && !target.destinations(active).is_empty() {
+        let reason = format!("{tag} failed: {cause}");
+        return write(target.history.create_rollback(active, open.ordinal, &reason));
+    }
+    write(recover(target, active, findings))?;
+    let state = if goes_back { "there is no Release to go back to" } else { "stays in place" };
+    findings.stall(Stall::RolloutFailed, format!("{tag} failed and {state}: {cause}"));
+    Continue(())
+}
+
+/// Ends the activation of a failed rollout that has completed since, so that it gets a new verdict.
+fn recover(target: &Target<'_>, active: &Release, findings: &mut Findings) -> Option<Step> {
+    let failed = condition(active, "Healthy").filter(|one| one.status == "False")?;
+    let (facts, now) = (target.rollout_facts(), target.now);
+    let state = judge(&facts, &target.terms(now), &Progress::default(), now).state;
+    let is_complete = matches!(state, RolloutState::Baking { .. } | RolloutState::Healthy);
+    if !is_complete || analysis_failure(active).is_some() {
+        return None;
+    }
+    // Flapping pods are often all ready at the moment of the verdict.
+    let retry = time::after(failed.last_transition_time.0, target.config.deadline);
+    if failed.reason.parse().ok() == Some(HealthyReason::BakeUnstable) && now < retry {
+        findings.wake(retry);
+        return None;
+    }
+    update_release(active, |status| {
+        if let Some(last) = status.activations.last_mut() {
+            last.end_time = Some(Time(now));
+        }
+    })
+}
+
+pub(crate) fn policy_steps(target: &Target<'_>) -> PolicySteps {
+    let obstacle = |active| {
+        if is_written_by_other(active) {
+            return Some("another manager wrote its image");
+        }
+        target.destinations(active).is_empty().then_some(NO_WAY_BACK)
+    };
+    let readiness = |rollback: &Rollback| match rollback.spec.driver {
+        Driver::Native | Driver::Noop => Readiness::Ready,
+        Driver::Github | Driver::Argocd => Readiness::Unable(
+            "Belay follows the target's workload; remove rollbackTemplate.spec.driver".to_owned(),
+        ),
+    };
+    target.history.policy_steps(&target.observed.automation, Deployer::Belay, obstacle, readiness)
+}
+
+pub(super) fn report_failed_rollback(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    findings: &mut Findings,
+) {
+    if let Some(failed) = failed_rollback(target, rollout) {
+        let (name, cause) = (rollback_name(failed), message_of(failed));
+        findings.stall(Stall::RollbackFailed, format!("the Rollback {name} failed: {cause}"));
+    }
+}
+
+/// The last attempted Rollback, if it failed and the target has not moved since.
+pub(super) fn failed_rollback<'a>(target: &Target<'a>, rollout: &Rollout) -> Option<&'a Rollback> {
+    let attempted = target.history.rollbacks.iter().filter_map(|rollback| {
+        let status = rollback.status.as_ref().filter(|one| one.is_terminal())?;
+        status.attempt_count?;
+        Some((*rollback, status, status.completion_time.as_ref()?.0))
+    });
+    let (last, status, ended) = attempted.max_by_key(|(.., ended)| *ended)?;
+    let has_failed = matches!(
+        find(&status.conditions, "Succeeded")?.reason.parse(),
+        Ok(SucceededReason::DeploymentFailed | SucceededReason::DeadlineExceeded)
+    );
+    let to = to_release(last);
+    // Times are whole seconds, so another Release that began in the same second counts as later.
+    let has_moved = target.releases().any(|release| {
+        let is_other = to.is_some_and(|to| to != name(release));
+        let began = last_activation(release).map(|last| last.start_time.0);
+        began > Some(ended) || (is_other && began == Some(ended))
+    });
+    let has_arrived = rollout.state == Some(RolloutState::Healthy) && target.active.map(name) == to;
+    (has_failed && !has_moved && !has_arrived).then_some(last)
+}
+
+fn message_of(rollback: &Rollback) -> &str {
+    rollback.status.as_ref().and_then(|status| status.message.as_deref()).unwrap_or_default()
+}

@@ -1,0 +1,68 @@
+//! Waits for a rollout that another tool began by changing something other than the image.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    judge::RolloutState,
+    plan::{
+        record::Rollout,
+        report::{Findings, Stall},
+        target::Target,
+    },
+    stored::FOREIGN_ROLLOUT,
+    time,
+};
+
+/// Why an update must wait. The wait ends when the rollout has made no progress for the deadline.
+pub(super) fn check(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    findings: &mut Findings,
+) -> Option<&'static str> {
+    let is_own_rollout_over = match &rollout.state {
+        Some(state) => *state == RolloutState::Healthy,
+        None => target.active.is_none() && target.has_history(),
+    };
+    let facts = Some(&target.workload.rollout).filter(|_| is_own_rollout_over)?;
+    if facts.observed_generation < facts.generation {
+        return Some("the workload's last change has not been observed by its controller");
+    }
+    if facts.paused || !target.has_unfinished_rollout() {
+        return None;
+    }
+    // The condition stays after the deadline, which counts from its transition time.
+    findings.foreign_rollout();
+    let deadline = time::after(last_progress(target), target.config.deadline);
+    if target.now < deadline {
+        findings.wake(deadline);
+        return Some(FOREIGN_ROLLOUT);
+    }
+    let message = format!(
+        "a rollout that Belay did not begin makes no progress for {}; a newer release may start",
+        target.config.deadline
+    );
+    findings.stall(Stall::ForeignRolloutStuck, message);
+    None
+}
+
+/// When Belay first saw the rollout, or when Kubernetes has reported progress since.
+fn last_progress(target: &Target<'_>) -> Timestamp {
+    let first_seen = target
+        .stored_progress()
+        .filter(|one| one.status == "True" && one.message == FOREIGN_ROLLOUT)
+        .map_or(target.now, |condition| condition.last_transition_time.0);
+    let facts = &target.workload.rollout;
+    let Some(progressing) = &facts.progressing else { return first_seen };
+    let Some(updated) = progressing.last_update else { return first_seen };
+    let progressed = match progressing.reason.as_str() {
+        // This reason is left over from an earlier rollout.
+        "NewReplicaSetAvailable" => return first_seen,
+        // The controller sets this one `progressDeadlineSeconds` after the last progress.
+        "ProgressDeadlineExceeded" => {
+            let seconds = facts.progress_deadline.unwrap_or_default().max(0);
+            time::plus(updated, -SignedDuration::from_secs(i64::from(seconds)))
+        }
+        _ => updated,
+    };
+    first_seen.max(progressed).min(target.now)
+}

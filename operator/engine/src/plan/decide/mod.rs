@@ -1,0 +1,102 @@
+//! Stage 2: chooses where the target goes next.
+
+mod advance;
+mod baseline;
+mod breaker;
+mod changed_image;
+mod failure;
+mod foreign_rollout;
+mod rollback;
+mod select;
+
+use std::ops::ControlFlow::{self, Break, Continue};
+
+use belay_api::{Release, Rollback};
+
+use self::changed_image::ImageChange;
+pub(super) use self::{failure::policy_steps, select::preview};
+use super::{
+    Step,
+    record::Rollout,
+    report::{Findings, Stall, gitops_message},
+    target::Target,
+};
+use crate::{history::name, selection::Candidate};
+
+pub(super) enum Decision<'a> {
+    Stay,
+    /// One of Belay's own objects must change first.
+    Write(Step),
+    /// A lookup must answer first.
+    Undecided,
+    RollBack {
+        rollback: &'a Rollback,
+        to: &'a Release,
+    },
+    /// Put back the Release whose image a deployment tool has replaced.
+    Reassert(&'a Release),
+    /// Give a recreated workload the Release that its predecessor ran.
+    Restore(&'a Release),
+    Advance {
+        candidate: Box<Candidate>,
+        /// The manager of a `kubectl rollout undo`, which the next version may overwrite.
+        force_against: Option<&'a str>,
+    },
+}
+
+/// A rule either ends the stage with a decision, or passes a value on to the later rules.
+type Rule<'a, T = ()> = ControlFlow<Decision<'a>, T>;
+
+pub(super) fn decide<'a>(
+    target: &Target<'a>,
+    rollout: &Rollout,
+    findings: &mut Findings,
+) -> Decision<'a> {
+    rules(target, rollout, findings).break_value().unwrap_or(Decision::Stay)
+}
+
+/// The most urgent rule comes first.
+fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) -> Rule<'a> {
+    let change = changed_image::respond(target, findings)?;
+    rollback::carry_out(target, rollout, findings)?;
+    failure::respond(target, findings)?;
+    write(policy_steps(target).rollback)?;
+    failure::report_failed_rollback(target, rollout, findings);
+
+    let may_move = baseline::record(target, findings)? && change != ImageChange::Contested;
+    baseline::restore(target, may_move, findings)?;
+    let gitops = target.gitops();
+    if let Some(manager) = gitops {
+        findings.stall(Stall::GitOpsOwnsImage, gitops_message(manager));
+    }
+    if !may_move || gitops.is_some() {
+        select::list_only(target, findings);
+        return Continue(());
+    }
+    let force_against = match change {
+        ImageChange::Undo { manager } => Some(manager),
+        ImageChange::Accepted | ImageChange::Contested => None,
+    };
+    match advance::choose(target, rollout, findings) {
+        Some(candidate) => Break(Decision::Advance { candidate: candidate.into(), force_against }),
+        None => Continue(()),
+    }
+}
+
+/// Ends the stage with the step, if there is one.
+fn write<'a>(step: impl Into<Option<Step>>) -> Rule<'a> {
+    step.into().map_or(Continue(()), |step| Break(Decision::Write(step)))
+}
+
+impl Decision<'_> {
+    /// The name of the Release to move to, which may not exist yet.
+    pub(super) fn release_name(&self, target: &Target<'_>) -> Option<String> {
+        match self {
+            Self::Stay | Self::Write(_) | Self::Undecided => None,
+            Self::RollBack { to, .. } | Self::Reassert(to) | Self::Restore(to) => {
+                Some(name(to).to_owned())
+            }
+            Self::Advance { candidate, .. } => Some(target.release_name(&candidate.tag)),
+        }
+    }
+}

@@ -1,0 +1,157 @@
+//! Starts, follows and ends the Rollbacks of a followed workload.
+
+use std::ops::ControlFlow::{Break, Continue};
+
+use belay_api::{
+    Release, Rollback,
+    gates::{Verdict, WaitReason},
+    reasons::{BlockedReason, InProgressReason, ProgressingReason, Rejection},
+    rollback::Driver,
+};
+use jiff::Timestamp;
+
+use super::{Decision, Rule, write};
+use crate::{
+    history::{
+        attempts, from_release, has_started, is_system, last_activation, rollback_name, tag,
+        to_release, verdict,
+    },
+    judge::RolloutState,
+    plan::{
+        Look, Step,
+        common::rollback_status::End,
+        record::Rollout,
+        registry::{Recheck, recheck},
+        report::Findings,
+        target::Target,
+    },
+    time,
+};
+
+/// Advances one Rollback. A user's pre-empts an automatic one; otherwise they run in order.
+pub(super) fn carry_out<'a>(
+    target: &Target<'a>,
+    rollout: &Rollout,
+    findings: &mut Findings,
+) -> Rule<'a> {
+    let history = &target.history;
+    if let Some(user) = history.pending().find(|one| !is_system(one))
+        && let Some(system) = history.pending().find(|one| is_system(one))
+    {
+        let end = End::superseded(format!("pre-empted by {}", rollback_name(user)));
+        return write(history.end_rollback(system, &end, findings));
+    }
+    let Some(rollback) = history.pending().min_by_key(|one| !has_started(one)) else {
+        return Continue(());
+    };
+    if target.workload.rollout.wanted != 0 {
+        findings.watch_pods();
+    }
+    let next = match rollback.status.as_ref().and_then(|status| status.start_time.as_ref()) {
+        Some(started) => follow(target, rollout, rollback, started.0, findings),
+        None => start(target, rollback, findings),
+    };
+    next.unwrap_or_else(|end| write(history.end_rollback(rollback, &end, findings)))
+}
+
+fn start<'a>(
+    target: &Target<'a>,
+    rollback: &Rollback,
+    findings: &mut Findings,
+) -> Result<Rule<'a>, End> {
+    match rollback.spec.driver {
+        Driver::Native => {}
+        Driver::Noop => return Err(End::recorded()),
+        Driver::Github | Driver::Argocd => return Err(End::rejected(Rejection::Followed)),
+    }
+    if target.gitops().is_some() {
+        return Err(End::rejected(Rejection::ManagedByGitOps));
+    }
+    let nowhere = || End::rejected(Rejection::NoReleaseToGoTo);
+    let from = target.active_or_last().ok_or_else(nowhere)?;
+    let named = Some(rollback.spec.to_release_ref.name.as_str()).filter(|one| !one.is_empty());
+    let to = if is_system(rollback) && named.is_none() {
+        let destinations = target.destinations(from).into_iter();
+        let mut checked = destinations.map(|to| (to, recheck(target, rollback, to)));
+        match checked.find(|(_, image)| !matches!(image, Recheck::Gone)).ok_or_else(nowhere)? {
+            (_, Recheck::Ask(image)) => {
+                findings.look(Look::Image(image));
+                return Ok(Break(Decision::Undecided));
+            }
+            (to, _) => to,
+        }
+    } else {
+        target.resolve(from, named, rollback.spec.force).map_err(End::rejected)?
+    };
+    Ok(write(target.history.begin_rollback(rollback, from, to, findings)))
+}
+
+fn follow<'a>(
+    target: &Target<'a>,
+    rollout: &Rollout,
+    rollback: &'a Rollback,
+    started: Timestamp,
+    findings: &mut Findings,
+) -> Result<Rule<'a>, End> {
+    let history = &target.history;
+    let to = to_release(rollback).and_then(|name| history.release(name));
+    let to = to.ok_or_else(|| End::failed("the Release to go to is gone"))?;
+    let is_applied = history.is_active(to);
+    if is_applied && let Some(end) = outcome(rollout, to) {
+        return Err(end);
+    }
+    let timeout = time::after(started, rollback.spec.timeout);
+    if target.now >= timeout {
+        return Err(End::timed_out(rollback));
+    }
+    let in_progress = |reason| Ok(write(history.report_progress(rollback, reason)));
+    findings.want_release(to);
+    if is_applied && rollout.awaits_resume {
+        // `Progressing` must stay `Resuming`: it tells the next reconcile that KEDA was paused.
+        findings.wake(timeout);
+        return in_progress(InProgressReason::DeploymentTriggered);
+    }
+    findings.wait_until(WaitReason::RollbackTimeout, timeout);
+    let message = format!("to {}", tag(to));
+    if target.workload.rollout.paused {
+        findings.progress(ProgressingReason::TargetPaused, message);
+        return in_progress(InProgressReason::TargetPaused);
+    }
+    findings.progress(ProgressingReason::RollingBack, message);
+    if is_applied {
+        return in_progress(InProgressReason::DeploymentTriggered);
+    }
+    let was_replaced = attempts(rollback).is_some()
+        && last_activation(to)
+            .is_some_and(|last| last.start_time.0 >= started && last.end_time.is_some());
+    if was_replaced {
+        return Err(End::superseded(format!("{} changed the image meanwhile", target.owner())));
+    }
+    let block = block_left_versions(target, rollback, to);
+    Ok(Break(block.map_or(Decision::RollBack { rollback, to }, Decision::Write)))
+}
+
+fn outcome(rollout: &Rollout, to: &Release) -> Option<End> {
+    match rollout.state.as_ref()? {
+        RolloutState::Healthy => Some(End::succeeded(format!("{} is healthy", tag(to)))),
+        RolloutState::ScaledToZero => {
+            Some(End::succeeded(format!("{} is in place; there are no replicas", tag(to))))
+        }
+        RolloutState::Failed(failure) => Some(End::failed(failure.message.clone())),
+        RolloutState::Rolling { .. } | RolloutState::Paused | RolloutState::Baking { .. } => None,
+    }
+}
+
+/// The block comes before the apply, so that no crash lets Belay update to these versions again.
+fn block_left_versions(target: &Target<'_>, rollback: &Rollback, to: &Release) -> Option<Step> {
+    let from = target.history.release(from_release(rollback)?)?;
+    let last =
+        last_activation(from).filter(|_| target.rank(to).is_back_from(&target.rank(from)))?;
+    let reason = match (target.block_of(from, last.ordinal), verdict(last)) {
+        (Some(block), _) => block.reason,
+        (None, Some(Verdict::Healthy)) => BlockedReason::RolledBack,
+        (None, Some(Verdict::Failed)) => BlockedReason::RolloutFailed,
+        (None, _) => BlockedReason::Superseded,
+    };
+    target.block_down_to(from, last.ordinal, tag(to), reason)
+}

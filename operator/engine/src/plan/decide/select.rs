@@ -1,0 +1,133 @@
+//! Runs selection on the published versions, and reports the candidates.
+
+use std::collections::BTreeMap;
+
+use belay_api::{
+    Open,
+    gates::{Gate, WaitReason},
+    reasons::Note,
+};
+
+use crate::{
+    history::last_activation,
+    observed::{Forge, ImageAnswer},
+    plan::{
+        registry,
+        report::{Findings, Stall},
+        target::Target,
+    },
+    selection::{Context, Missing, Selection, select},
+};
+
+/// For the mode `observe`: reports what Belay would deploy.
+pub(crate) fn preview(target: &Target<'_>, findings: &mut Findings) {
+    let Some(selection) = candidates(target, findings) else { return };
+    if let (Some(chosen), Ok(repository)) = (selection.chosen(), target.repository()) {
+        findings.want(repository.with_tag(&chosen.image_tag), None);
+    }
+    report(target, &selection, true, findings);
+}
+
+/// Reports the candidates of a target that may not move.
+pub(super) fn list_only(target: &Target<'_>, findings: &mut Findings) {
+    let Some(selection) = candidates(target, findings) else { return };
+    report(target, &selection, false, findings);
+    poll_overdue_images(target, &selection, findings);
+}
+
+/// `None` if the source has not given a usable answer.
+pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option<Selection> {
+    let repo = &target.config.repo;
+    match target.observed.forge.get() {
+        Ok(Forge::Found { releases, is_anonymous, .. }) => {
+            if *is_anonymous {
+                findings.note(Note::Unauthenticated, "the operator has no GitHub token");
+            }
+            if releases.truncated && target.config.lists_all() {
+                findings
+                    .note(Note::ListTruncated, "the repository has more releases than are read");
+            }
+            if let Some(message) = replaced_repository(target) {
+                findings.stall(Stall::RepositoryReplaced, message);
+                return None;
+            }
+            let blocks: Vec<_> = target.blocks().map(|(_, block)| block.clone()).collect();
+            let image = target.asked_image();
+            let context = Context {
+                releases,
+                prefix: &target.settings.prefix,
+                running: target.running(image.as_ref()),
+                blocks: &blocks,
+                allowed: target.allowed(),
+                missing: &missing_images(target),
+                now: target.now,
+            };
+            return Some(select(&target.config, &context));
+        }
+        Ok(Forge::NotFound) => {
+            findings.stall(Stall::RepositoryNotFound, format!("GitHub shows no repository {repo}"));
+        }
+        Ok(Forge::NotAllowed) => {
+            let message = format!("{repo} is not permitted, or does not exist");
+            findings.stall(Stall::NotAllowed, message);
+        }
+        Ok(Forge::Throttled { until }) => findings.wait_until(WaitReason::GitHubThrottled, *until),
+        Err(why) => findings.unknown(why),
+    }
+    None
+}
+
+/// The numeric id shows that another repository has taken the name.
+fn replaced_repository(target: &Target<'_>) -> Option<String> {
+    let now = target.repository_id()?;
+    let ids = target.releases().filter(|one| target.is_from_source(one)).filter_map(|release| {
+        let started = last_activation(release).map(|last| last.start_time.0);
+        Some((started, release.status.as_ref()?.repository_id?))
+    });
+    let (_, known) = ids.max().filter(|(_, known)| *known != now)?;
+    Some(format!("{} is another repository now (id {now}, was {known})", target.config.repo))
+}
+
+/// Since when each candidate has been waiting for its image, by the stored status.
+fn missing_images(target: &Target<'_>) -> BTreeMap<String, Missing> {
+    let has_arrived = |tag: &str| {
+        let image_tag = target.image_tag(&target.tag_form(), tag);
+        let image = image_tag.and_then(|tag| Some(target.repository().ok()?.with_tag(&tag)));
+        let answer = image.and_then(|image| target.observed.images.get(&image)?.value());
+        matches!(answer, Some(ImageAnswer::Present { .. }))
+    };
+    let candidates = target.stored.into_iter().flat_map(|stored| &stored.candidates);
+    candidates
+        .filter(|one| one.gate.as_ref().and_then(Open::known) == Some(Gate::WaitingForImage))
+        .filter(|one| !has_arrived(&one.tag))
+        .filter_map(|one| Some((one.tag.clone(), Missing { since: one.since.as_ref()?.0 })))
+        .collect()
+}
+
+pub(super) fn report(
+    target: &Target<'_>,
+    selection: &Selection,
+    may_move: bool,
+    findings: &mut Findings,
+) {
+    if let Some((reason, until)) = selection.free {
+        findings.wake(until);
+        if may_move && selection.choice.is_none() && target.config.hold.is_none() {
+            findings.waiting_unless_set(reason, until);
+        }
+    }
+    findings.selection(selection.clone());
+}
+
+/// Keeps asking for the images that selection has stopped waiting for.
+pub(super) fn poll_overdue_images(
+    target: &Target<'_>,
+    selection: &Selection,
+    findings: &mut Findings,
+) {
+    for image_tag in &selection.overdue {
+        if let Ok(repository) = target.repository() {
+            registry::lookup(target, &repository.with_tag(image_tag), None, findings);
+        }
+    }
+}

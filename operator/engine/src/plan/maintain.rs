@@ -1,0 +1,63 @@
+//! Work that can wait, and so runs only while no move is being prepared.
+
+use belay_api::{Release, limits::clip, reasons::Note};
+
+use super::{
+    Outcome, Step,
+    common::{
+        analysis::Deployer,
+        cull::{DEFAULT_RELEASES, parse_limit},
+    },
+    decide::policy_steps,
+    record::Rollout,
+    report::Findings,
+    target::Target,
+};
+use crate::{
+    history::{is_same, name},
+    judge::RolloutState,
+    observed::ReleaseLimit,
+};
+
+/// `wanted` names the Release that the target is waiting to move to.
+pub(super) fn maintain(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    wanted: Option<&str>,
+    findings: &mut Findings,
+) -> Outcome {
+    policy_steps(target)
+        .status
+        .or_else(|| start_analysis(target, rollout, findings))
+        .or_else(|| cull(target, wanted, findings))
+        .map_or(Outcome::Idle, Outcome::Write)
+}
+
+/// Runs start after the verdict, so they never delay a rollout, a newer release or a Rollback.
+fn start_analysis(target: &Target<'_>, rollout: &Rollout, findings: &mut Findings) -> Option<Step> {
+    let facts = target.observed.automation.analysis.as_ref();
+    let facts = facts.filter(|_| rollout.state == Some(RolloutState::Healthy))?;
+    target.history.start_analysis(facts, Deployer::Belay, false, findings)
+}
+
+fn cull(target: &Target<'_>, wanted: Option<&str>, findings: &mut Findings) -> Option<Step> {
+    let limit = &target.neighbours.release_limit;
+    if let ReleaseLimit::Set(text) = limit
+        && parse_limit(text).is_none()
+    {
+        let text = clip(text, 100);
+        let message = format!("{text:?} is not a valid release limit; {DEFAULT_RELEASES} is used");
+        findings.note(Note::ReleaseLimitInvalid, message);
+    }
+    // A block matters until the active Release is above it.
+    let is_blocking = |release: &Release| {
+        target.block(release).is_some_and(|block| block.counts_at(target.now))
+            && target.active.is_none_or(|one| !target.rank(release).is_below(&target.rank(one)))
+    };
+    let is_needed = |release: &Release| {
+        wanted == Some(name(release))
+            || is_blocking(release)
+            || target.replaced().is_some_and(|replaced| is_same(replaced.release, release))
+    };
+    target.history.cull(limit, is_needed, |one, other| target.by_age(one, other))
+}

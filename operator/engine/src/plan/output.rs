@@ -1,0 +1,98 @@
+//! The plan that the engine hands to the controller.
+
+use belay_api::{
+    NamedValue as _, events::EventReason, reasons::StalledReason, target::TargetStatus,
+};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use super::Step;
+use crate::{analysis::TemplateQuery, driver::Request};
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Plan {
+    /// The one write of this reconcile.
+    pub step: Option<Step>,
+    /// A write that can wait. The controller makes it only if it writes nothing else, so its
+    /// failure delays nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub idle_step: Option<Step>,
+    /// The whole status of the ReleaseTarget. `None` leaves the stored one alone.
+    pub status: Option<Box<TargetStatus>>,
+    /// When to reconcile again if nothing changes before.
+    pub wake: Option<Timestamp>,
+    /// Background reads that a later reconcile needs.
+    pub look: Vec<Look>,
+    /// Events to send once the API server has accepted the write.
+    pub notices: Vec<Notice>,
+    /// Whether to watch the workload's pods until a later plan says otherwise.
+    #[serde(default)]
+    pub pods: bool,
+    /// It follows from the other fields, so debug files leave it out.
+    #[serde(skip)]
+    pub demand: Demand,
+}
+
+/// What a target needs from the limits that all targets share.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Demand {
+    pub slot: Slot,
+    /// Whether a candidate waits until fewer rollouts are under way.
+    pub waits_for_slot: bool,
+    /// Whether a candidate that failed on another target waits until it succeeds on one.
+    pub waits_for_success: bool,
+    /// Whether pods are watched only to judge a workload that Belay has never moved. That can wait.
+    pub is_adoption: bool,
+}
+
+/// A move counts towards the limit of concurrent rollouts from its first step. Once its Release
+/// says that it is rolling, the Release counts instead.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Slot {
+    #[default]
+    Free,
+    /// A move is starting.
+    Hold,
+    /// No change since the last plan.
+    Keep,
+}
+
+/// A read that the controller makes in the background.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Look {
+    /// Ask the registry for this image.
+    Image(String),
+    /// Ask the registry for the digest of the running image.
+    RunningTag(String),
+    /// Read the target's ScaledObject and then its HPA, and poll both for a while until they change.
+    Scaler,
+    /// List these analysis templates.
+    Templates(Vec<TemplateQuery>),
+    /// Have a driver start this deployment if it has not, and report its state.
+    Deployment(Box<Request>),
+}
+
+/// An event on the workload. The constructors allow only the reasons that the reference lists.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+#[non_exhaustive]
+pub struct Notice {
+    pub is_warning: bool,
+    /// An [`EventReason`] or a [`StalledReason`].
+    pub reason: String,
+    /// The same cause gives the same text, so that Kubernetes can merge repeats.
+    pub message: String,
+}
+
+impl Notice {
+    pub fn of(reason: EventReason, message: impl Into<String>) -> Self {
+        let is_warning = reason.is_warning();
+        Self { is_warning, reason: reason.as_str().to_owned(), message: message.into() }
+    }
+
+    pub fn stalled(reason: StalledReason, message: impl Into<String>) -> Self {
+        Self { is_warning: true, reason: reason.as_str().to_owned(), message: message.into() }
+    }
+}

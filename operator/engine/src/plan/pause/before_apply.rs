@@ -1,0 +1,206 @@
+//! Claims the pause before an apply, and waits until the HPA confirms it.
+
+use belay_api::{
+    annotations::TargetAnnotation,
+    events::EventReason,
+    gates::WaitReason,
+    reasons::{Note, ProgressingReason},
+};
+use jiff::{SignedDuration, Timestamp};
+
+use super::{
+    POLL_INTERVAL, Request,
+    claim::{self, Write},
+    claimable::{self, Obstacle},
+    fresh_read, is_stored_move, request, stored_unpaused, will_pause,
+};
+use crate::{
+    observed::{Fact, Scaler},
+    plan::{Intent, Look, Notice, Outcome, Precondition, report::Findings, target::Target},
+    time,
+};
+
+enum State {
+    Confirmed,
+    MustClaim { from: Precondition, since: Timestamp, event: Option<Notice> },
+    Pending { until: Timestamp, message: String },
+    Impossible(String),
+}
+
+/// `None` if the apply may go ahead: it needs no pause, the pause is confirmed, or the stored
+/// status says that the rollout runs without one.
+pub(crate) fn before_apply(
+    target: &Target<'_>,
+    intent: &Intent,
+    findings: &mut Findings,
+) -> Option<Outcome> {
+    let replaces_pods = intent.images.iter().any(|one| target.live(&one.container) != one.image);
+    let request = request(target).filter(|_| will_pause(target) && replaces_pods)?;
+    let claim = claim::ours(target).and_then(|facts| facts.claim.as_ref());
+    let Some(read) = fresh_read(target) else {
+        findings.look(Look::Scaler);
+        let until = claim.map(|claim| timeout(target, claim.since));
+        return Some(match until.filter(|until| target.now < *until) {
+            Some(until) => wait(until, being_paused(request), findings),
+            None => Outcome::Undecided,
+        });
+    };
+    match state(target, request, read, intent, findings) {
+        State::Confirmed => None,
+        State::MustClaim { from, since, event } => {
+            if let Some(event) = event {
+                findings.notice(event);
+            }
+            // A Rollback keeps the claim of the rollout that failed.
+            let kept = claim.filter(|_| is_rollback(intent));
+            let release = kept.map_or(&intent.release, |claim| &claim.release);
+            Some(Outcome::Write(claim::write(target, request, from, release, since)))
+        }
+        State::Pending { until, message } => {
+            findings.look(Look::Scaler);
+            Some(wait(until, message, findings))
+        }
+        State::Impossible(cause) if is_required(request, intent) => {
+            Some(wait_for_user(target, &cause, read.read(), findings))
+        }
+        State::Impossible(cause) => continue_unpaused(target, intent, cause, findings),
+    }
+}
+
+fn is_rollback(intent: &Intent) -> bool {
+    intent.attempt.is_some()
+}
+
+/// A missing pause never stops a Rollback.
+fn is_required(request: Request<'_>, intent: &Intent) -> bool {
+    request.is_required && !is_rollback(intent)
+}
+
+fn timeout(target: &Target<'_>, since: Timestamp) -> Timestamp {
+    time::after(since, target.settings.windows.pause_proof)
+}
+
+/// What is still missing changes within milliseconds, so the message leaves it out to save writes.
+fn being_paused(request: Request<'_>) -> String {
+    format!("the ScaledObject {} is being paused", request.scaled_object)
+}
+
+fn wait(until: Timestamp, message: String, findings: &mut Findings) -> Outcome {
+    findings.pause_progress(ProgressingReason::Pausing, message);
+    findings.wait_until(WaitReason::PauseProof, until);
+    Outcome::Preparing
+}
+
+fn state(
+    target: &Target<'_>,
+    request: Request<'_>,
+    read: &Fact<Scaler>,
+    intent: &Intent,
+    findings: &mut Findings,
+) -> State {
+    let (name, now, ours) = (request.scaled_object, target.now, claim::ours(target));
+    let claim = ours.and_then(|facts| facts.claim.as_ref());
+    let until = match claim {
+        Some(claim) => timeout(target, claim.since),
+        None => timeout_without_claim(target, &intent.release),
+    };
+    let facts = match claimable::check(target, request, read) {
+        Ok(facts) => facts,
+        Err(Obstacle::AlreadyPaused) => return State::Confirmed,
+        Err(Obstacle::Permanent(cause)) => return State::Impossible(cause),
+        Err(Obstacle::Transient(message)) => {
+            if let Some((_, retry)) = claim::refusal(target.observed, name, Write::Claim, now) {
+                findings.wake(retry);
+            }
+            let is_pending = now < until;
+            return if is_pending {
+                State::Pending { until, message }
+            } else {
+                State::Impossible(message)
+            };
+        }
+    };
+    let must_claim = |since, reason, message| State::MustClaim {
+        from: claimable::precondition(facts),
+        since,
+        event: Some(Notice::of(reason, message)),
+    };
+    let has_other_mode = ours.and_then(|ours| ours.mode).is_some_and(|mode| mode != request.mode);
+    let Some(claim) = claim.filter(|claim| {
+        !has_other_mode && (is_rollback(intent) || claim.release == intent.release)
+    }) else {
+        return must_claim(now, EventReason::Pausing, format!("pausing the ScaledObject {name}"));
+    };
+    if facts.our_pause(request.mode).is_none() {
+        if now >= until && !is_required(request, intent) {
+            let cause = format!("somebody takes the pause of the ScaledObject {name} away");
+            return State::Impossible(cause);
+        }
+        let message = format!("somebody took the pause of the ScaledObject {name} away");
+        let since = if now < until { claim.since } else { now };
+        return must_claim(since, EventReason::PauseLost, message);
+    }
+    let current = facts.claim.as_ref().filter(|one| claim::is_ours(target, one));
+    if let Some(from) = current.and_then(|current| claim::renewal(target, current, findings)) {
+        return State::MustClaim { from, since: claim.since, event: None };
+    }
+    match facts.is_frozen(request.mode, claim.since, read.read()) {
+        Ok(()) => State::Confirmed,
+        Err(_) if now < until => State::Pending { until, message: being_paused(request) },
+        Err(missing) => State::Impossible(format!(
+            "the pause of the ScaledObject {name} was not proven within {}: {missing}",
+            target.settings.windows.pause_proof
+        )),
+    }
+}
+
+/// Before there is a claim, the stored status keeps the end of the wait.
+fn timeout_without_claim(target: &Target<'_>, release: &str) -> Timestamp {
+    if stored_unpaused(target, release).is_some() {
+        return target.now;
+    }
+    let waiting = target.stored.and_then(|stored| stored.waiting.as_ref()).filter(|waiting| {
+        is_stored_move(target, release) && waiting.reason.known() == Some(WaitReason::PauseProof)
+    });
+    match waiting {
+        // A wait without an end has timed out.
+        Some(waiting) => waiting.until.as_ref().map_or(target.now, |until| until.0),
+        None => timeout(target, target.now),
+    }
+}
+
+fn wait_for_user(
+    target: &Target<'_>,
+    cause: &str,
+    read: Timestamp,
+    findings: &mut Findings,
+) -> Outcome {
+    let key = target.settings.prefix.key(TargetAnnotation::Pause);
+    let message = format!(
+        "{cause}; the rollout waits, because {key} is set; to go on without a pause: kubectl \
+         annotate {} {key}-",
+        target.kubectl_args()
+    );
+    findings.pause_progress(ProgressingReason::CouldNotFreeze, message);
+    findings.waiting(WaitReason::PauseProof, None);
+    let soon = time::plus(target.now, SignedDuration::from_secs(1));
+    findings.wake(time::plus(read, POLL_INTERVAL).max(soon));
+    Outcome::Preparing
+}
+
+/// Stores the note first. The next reconcile finds it and applies.
+fn continue_unpaused(
+    target: &Target<'_>,
+    intent: &Intent,
+    cause: String,
+    findings: &mut Findings,
+) -> Option<Outcome> {
+    findings.note(Note::RolledUnpaused, &cause);
+    if stored_unpaused(target, &intent.release).is_some() {
+        return None;
+    }
+    findings.event(EventReason::RolledUnpaused, &cause);
+    findings.pause_progress(ProgressingReason::Pausing, cause);
+    findings.wake_soon(target.now);
+    Some(Outcome::Preparing)
+}

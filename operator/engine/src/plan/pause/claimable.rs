@@ -1,0 +1,88 @@
+//! Whether a ScaledObject can be paused.
+
+use belay_api::limits;
+
+use super::{
+    Request,
+    claim::{self, Write},
+};
+use crate::{
+    observed::{Fact, Refusal, Scaler, ScalerFacts},
+    plan::{Precondition, target::Target},
+    text,
+};
+
+pub(super) enum Obstacle {
+    /// Somebody else has paused it, which protects the rollout just as well.
+    AlreadyPaused,
+    /// It cannot be paused until somebody changes something.
+    Permanent(String),
+    /// A read or write failed and may succeed soon.
+    Transient(String),
+}
+
+/// The ScaledObject, if this target can claim it or has claimed it.
+pub(super) fn check<'a>(
+    target: &Target<'_>,
+    request: Request<'_>,
+    read: &'a Fact<Scaler>,
+) -> Result<&'a ScalerFacts, Obstacle> {
+    let name = request.scaled_object;
+    let clipped = |message| text::clipped(message, limits::ITEM_MESSAGE);
+    let permanent = |message| Err(Obstacle::Permanent(clipped(message)));
+    let transient = |message| Err(Obstacle::Transient(clipped(message)));
+    let facts = match read.get() {
+        Ok(Scaler::Found(facts)) => facts.as_ref(),
+        Ok(Scaler::Missing) => return permanent(format!("there is no ScaledObject {name}")),
+        Ok(Scaler::NoKeda) => {
+            return permanent(format!(
+                "the cluster serves no ScaledObjects (KEDA is not installed), so {name} cannot be \
+                 paused"
+            ));
+        }
+        Err(why) => return transient(format!("the ScaledObject {name} cannot be read: {why}")),
+    };
+    if facts.deleting {
+        return permanent(format!("the ScaledObject {name} is being deleted"));
+    }
+    if !scales(facts, target) {
+        return permanent(format!(
+            "the ScaledObject {name} scales {} {}, not {} {}",
+            facts.scales_kind, facts.scales_name, target.workload.kind, target.workload.name
+        ));
+    }
+    if facts.foreign_pause().is_some() || is_claimed_by_another(target, facts) {
+        return Err(Obstacle::AlreadyPaused);
+    }
+    if let Some(key) = facts.refusal(request.mode) {
+        let (key, value) = (key.kind.key(), &key.value);
+        return permanent(format!(
+            "somebody else has set {key} to {value:?} on the ScaledObject {name}"
+        ));
+    }
+    let is_claimed = facts.our_pause(request.mode).is_some() && claim::ours(target).is_some();
+    let refusal = claim::refusal(target.observed, name, Write::Claim, target.now);
+    let Some((answer, _)) = refusal.filter(|_| !is_claimed) else { return Ok(facts) };
+    let message = format!("the pause of the ScaledObject {name} is refused: {answer}");
+    match target.observed.pause_refused.as_ref().map(|refused| &refused.cause) {
+        Some(Refusal::Failed { .. }) => transient(message),
+        _ => permanent(message),
+    }
+}
+
+pub(super) fn scales(facts: &ScalerFacts, target: &Target<'_>) -> bool {
+    facts.scales_kind == target.workload.kind && facts.scales_name == target.workload.name
+}
+
+pub(super) fn precondition(facts: &ScalerFacts) -> Precondition {
+    Precondition { uid: facts.uid.clone(), resource_version: facts.resource_version.clone() }
+}
+
+fn is_claimed_by_another(target: &Target<'_>, facts: &ScalerFacts) -> bool {
+    facts.has_our_pause()
+        && facts.claim.as_ref().is_some_and(|other| {
+            other.claim.is_some()
+                && !claim::is_ours(target, other)
+                && other.expires > Some(target.now)
+        })
+}

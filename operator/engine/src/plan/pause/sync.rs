@@ -1,0 +1,220 @@
+//! Keeps the claim while a rollout needs it, and drops every other claim.
+
+use belay_api::{
+    annotations::{Mode, OnFailure},
+    events::EventReason,
+    reasons::{ActiveReason, Note},
+    rollback::Driver,
+};
+use jiff::SignedDuration;
+
+use super::{
+    POLL_INTERVAL, Request,
+    claim::{self, Write},
+    claimable::{self, Obstacle},
+    fresh_read, last_poll, note_with_event, request, resume, stored_unpaused, will_pause,
+};
+use crate::{
+    history::{
+        has_failed, has_started, is_system, is_written_by_other, last_activation, name,
+        open_activation, reason, to_release,
+    },
+    judge::RolloutState,
+    observed::ClaimFacts,
+    plan::{Look, Outcome, Step, record::Rollout, report::Findings, target::Target},
+    time,
+};
+
+/// After a restart, how long a candidate's claim survives while the source has not answered.
+const SOURCE_TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
+
+/// Drops a claim that is no longer needed, and renews or restores one that is. A claim for a move
+/// that has not been applied yet is left to [`drop_unused`].
+pub(crate) fn sync(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    findings: &mut Findings,
+) -> Option<Step> {
+    let is_needed = is_needed(target, rollout);
+    let keep = |facts: &ClaimFacts, _: &mut Findings| is_needed || awaits_apply(target, facts);
+    if let Some(step) = next_drop(target, keep, findings) {
+        return Some(announce(step, findings));
+    }
+    if !is_needed {
+        resume::report_unconfirmed(target, rollout, findings);
+        return None;
+    }
+    let is_rolling = is_our_rollout(target, rollout);
+    let active = target.active.filter(|_| is_rolling).map(name);
+    if let Some(cause) = active.and_then(|active| stored_unpaused(target, active)) {
+        findings.note(Note::RolledUnpaused, cause);
+    }
+    let (request, ours) = (request(target)?, claim::ours(target));
+    if let Some(facts) = ours.filter(|facts| facts.mode == Some(request.mode)) {
+        let (claim, from) = (facts.claim.as_ref()?, claim::renewal(target, facts, findings)?);
+        return Some(claim::write(target, request, from, &claim.release, claim.since));
+    }
+    // A Rollback that has not been applied yet claims the pause in `before_apply`.
+    reclaim(target, request, active?, ours, findings)
+}
+
+/// Ends a reconcile that prepared no move, by dropping a claim that was made for one.
+pub(crate) fn drop_unused(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    findings: &mut Findings,
+) -> Outcome {
+    let keep = |facts: &ClaimFacts, findings: &mut Findings| {
+        if is_needed(target, rollout) {
+            return true;
+        }
+        let until = facts.claim.as_ref().map(|claim| time::plus(claim.since, SOURCE_TIMEOUT));
+        let is_waiting = awaits_apply(target, facts) && target.observed.forge.value().is_none();
+        let until = until.filter(|until| is_waiting && target.now < *until);
+        until.inspect(|until| findings.wake(*until)).is_some()
+    };
+    let Some(step) = next_drop(target, keep, findings) else { return Outcome::Idle };
+    // The events so far belong to the status, which the next reconcile writes.
+    findings.discard_events();
+    Outcome::Write(announce(step, findings))
+}
+
+fn announce(step: Step, findings: &mut Findings) -> Step {
+    if let Step::DropPause { scaled_object, .. } = &step {
+        let message = format!("dropping the pause of the ScaledObject {scaled_object}");
+        findings.event(EventReason::Resuming, message);
+    }
+    step
+}
+
+/// `keep` decides about this target's claim on the requested ScaledObject.
+fn next_drop(
+    target: &Target<'_>,
+    keep: impl Fn(&ClaimFacts, &mut Findings) -> bool,
+    findings: &mut Findings,
+) -> Option<Step> {
+    let Target { observed, config, .. } = target;
+    observed.claims.iter().find_map(|facts| {
+        let is_requested = Some(&facts.scaled_object) == config.scaled_object.as_ref();
+        if is_requested && claim::is_ours(target, facts) && keep(facts, findings) {
+            return None;
+        }
+        let step = claim::drop_claim(facts, target.stored, target.settings, target.now)
+            .or_else(|| claim::remove_marks(facts).filter(|_| config.mode == Mode::Apply))?;
+        match claim::refusal(observed, &facts.scaled_object, Write::Drop, target.now) {
+            Some((_, retry)) => {
+                findings.wake(retry);
+                None
+            }
+            None => Some(step),
+        }
+    })
+}
+
+fn may_pause(target: &Target<'_>) -> bool {
+    will_pause(target)
+        && target.config.mode == Mode::Apply
+        && target.neighbours.scaled_object_of.is_none()
+}
+
+/// The pause lasts through Belay's rollout and through the Rollback that follows its failure.
+fn is_needed(target: &Target<'_>, rollout: &Rollout) -> bool {
+    may_pause(target)
+        && (is_our_rollout(target, rollout) || is_rolling_back(target) || will_roll_back(target))
+}
+
+fn is_our_rollout(target: &Target<'_>, rollout: &Rollout) -> bool {
+    let cause = target.active.and_then(|active| reason(active, "Active"));
+    matches!(rollout.state, Some(RolloutState::Rolling { .. }))
+        && matches!(cause, Some(ActiveReason::Applied | ActiveReason::Restored))
+        && target.owns_images()
+}
+
+/// Whether a Rollback has started and not applied its images yet.
+fn is_rolling_back(target: &Target<'_>) -> bool {
+    let history = &target.history;
+    history
+        .pending()
+        .filter(|one| one.spec.driver == Driver::Native && has_started(one))
+        .filter_map(|one| history.release(to_release(one)?))
+        .any(|to| !history.is_active(to))
+}
+
+fn will_roll_back(target: &Target<'_>) -> bool {
+    let history = &target.history;
+    let failed = target.active.filter(|active| {
+        open_activation(active).is_some()
+            && has_failed(active)
+            && history.rollback_to(active).is_none()
+    });
+    failed.is_some_and(|failed| {
+        history.pending().any(|one| one.spec.driver == Driver::Native)
+            || (!history.system_rollback(failed).is_some_and(is_system)
+                && target.config.on_failure == OnFailure::Rollback
+                && !is_written_by_other(failed)
+                && !target.destinations(failed).is_empty())
+    })
+}
+
+/// Whether the claim is for a Release that has not been activated since.
+fn awaits_apply(target: &Target<'_>, facts: &ClaimFacts) -> bool {
+    facts.claim.as_ref().is_some_and(|claim| {
+        let last = target.history.release(&claim.release).and_then(last_activation);
+        may_pause(target) && last.is_none_or(|last| last.start_time.0 < claim.since)
+    })
+}
+
+/// Claims the pause in the middle of a rollout, without waiting for its confirmation. Somebody
+/// removed it, the workload was paused until now, or an earlier claim failed.
+fn reclaim(
+    target: &Target<'_>,
+    request: Request<'_>,
+    active: &str,
+    ours: Option<&ClaimFacts>,
+    findings: &mut Findings,
+) -> Option<Step> {
+    let Some(read) = fresh_read(target) else {
+        poll(target, request, findings);
+        return None;
+    };
+    let facts = match claimable::check(target, request, read) {
+        Ok(facts) => facts,
+        Err(obstacle) => {
+            findings.wake(time::plus(read.read(), POLL_INTERVAL));
+            if let Obstacle::Permanent(cause) = obstacle {
+                let event = EventReason::RolledUnpaused;
+                note_with_event(target, Note::RolledUnpaused, event, &cause, findings);
+            }
+            return None;
+        }
+    };
+    let is_claimed = facts.claim.as_ref().is_some_and(|claim| claim::is_ours(target, claim));
+    if is_claimed && facts.our_pause(request.mode).is_some() {
+        // The read and the watch disagree, so one of them is stale.
+        findings.look(Look::Scaler);
+        return None;
+    }
+    let was_claimed = ours.is_some() || target.stored.is_some_and(|stored| stored.pause.is_some());
+    let has_other_mode = ours.is_some_and(|facts| facts.mode.is_some());
+    if was_claimed && !has_other_mode {
+        let message = format!(
+            "somebody took the pause of the ScaledObject {} away in mid-rollout; it is claimed again",
+            request.scaled_object
+        );
+        findings.event(EventReason::PauseLost, message);
+    }
+    let claim = ours.and_then(|facts| facts.claim.as_ref());
+    let (release, since) = claim.map_or((active, target.now), |one| (&*one.release, one.since));
+    Some(claim::write(target, request, claimable::precondition(facts), release, since))
+}
+
+/// Reads the ScaledObject, unless the last poll found that it cannot be claimed.
+fn poll(target: &Target<'_>, request: Request<'_>, findings: &mut Findings) {
+    let last = last_poll(target).filter(|last| claimable::check(target, request, last).is_err());
+    if let Some(last) = last {
+        findings.wake(time::plus(last.read(), POLL_INTERVAL));
+    } else {
+        findings.look(Look::Scaler);
+        findings.keep_pause_status();
+    }
+}

@@ -1,0 +1,159 @@
+//! Checks a candidate's image in the registry.
+
+use std::ops::ControlFlow::{Break, Continue};
+
+use belay_api::{
+    Open,
+    annotations::{ImageCheck, TargetAnnotation},
+    gates::{Gate, WaitReason},
+};
+use jiff::Timestamp;
+
+use super::Check;
+use crate::{
+    history::first_image,
+    image::ImageRef,
+    observed::ImageAnswer,
+    plan::{
+        Outcome, registry,
+        report::{Findings, Stall},
+        target::Target,
+    },
+    selection::Candidate,
+    time,
+    version::{TagTemplate, Version},
+};
+
+/// An image that may be deployed.
+pub(super) struct Checked {
+    /// The string to apply, pinned if the target pins digests.
+    pub(super) image: String,
+    pub(super) digest: Option<String>,
+}
+
+pub(super) fn check(
+    target: &Target<'_>,
+    candidate: &Candidate,
+    image: String,
+    findings: &mut Findings,
+) -> Check<Checked> {
+    let digest = match target.config.image_check {
+        ImageCheck::Required => ask_registry(target, candidate, &image, findings)?,
+        ImageCheck::Skip => None,
+    };
+    match (&digest, target.pins_digest()) {
+        (_, false) => Continue(Checked { image, digest }),
+        (Some(pin), true) => Continue(Checked { image: format!("{image}@{pin}"), digest }),
+        (None, true) => {
+            let key = target.settings.prefix.key(TargetAnnotation::Digest);
+            let message = format!(
+                "the image is to be pinned, but the registry was not asked or gives no digest; to \
+                 do without, set {key} to \"false\""
+            );
+            findings.gate(Gate::RegistryUnavailable, message);
+            Break(Outcome::Idle)
+        }
+    }
+}
+
+/// The image's digest, if the registry gives one.
+fn ask_registry(
+    target: &Target<'_>,
+    candidate: &Candidate,
+    image: &str,
+    findings: &mut Findings,
+) -> Check<Option<String>> {
+    let since = gated_since(target, &candidate.tag).unwrap_or(target.now);
+    let Some(answer) = registry::lookup(target, image, Some(since), findings) else {
+        return Break(Outcome::Undecided);
+    };
+    let (gate, message) = match answer.get() {
+        Ok(ImageAnswer::Present { digest, missing_platforms }) => {
+            let lost = lost_platforms(target, missing_platforms, findings)?;
+            if lost.is_empty() {
+                return Continue(digest.clone());
+            }
+            findings.wake(time::after(answer.read(), target.settings.windows.image_answer));
+            (Gate::PlatformMissing, format!("{image} lacks {}", lost.join(", ")))
+        }
+        Ok(ImageAnswer::Missing) => {
+            findings.waiting(WaitReason::ImageBackoff, None);
+            let hint = template_hint(target, candidate);
+            (Gate::WaitingForImage, format!("the registry does not have {image}{hint}"))
+        }
+        Ok(ImageAnswer::Denied { secret: Some(secret) }) => {
+            (Gate::RegistryDenied, format!("{image} is denied with the pull secret {secret}"))
+        }
+        Ok(ImageAnswer::Denied { secret: None }) => {
+            (Gate::RegistryDenied, format!("{image} is denied without a pull secret"))
+        }
+        Ok(ImageAnswer::NotAllowed) => {
+            let message = format!("{image} is not permitted, or does not exist");
+            findings.stall(Stall::NotAllowed, &message);
+            (Gate::RegistryDenied, message)
+        }
+        Ok(ImageAnswer::Throttled { until }) => {
+            findings.wait_until(WaitReason::RegistryThrottled, *until);
+            (Gate::RegistryUnavailable, "the registry is rate-limiting requests".to_owned())
+        }
+        Err(why) => (Gate::RegistryUnavailable, why.to_owned()),
+    };
+    findings.gate(gate, message);
+    Break(Outcome::Idle)
+}
+
+/// Since when the registry has held a candidate back, by the stored status.
+fn gated_since(target: &Target<'_>, tag: &str) -> Option<Timestamp> {
+    let candidate = target.stored?.candidates.iter().find(|one| one.tag == tag)?;
+    match candidate.gate.as_ref().and_then(Open::known)? {
+        Gate::WaitingForImage
+        | Gate::RegistryUnavailable
+        | Gate::RegistryDenied
+        | Gate::PlatformMissing => Some(candidate.since.as_ref()?.0),
+        _ => None,
+    }
+}
+
+/// Those of the `missing` platforms that the running image has.
+fn lost_platforms(
+    target: &Target<'_>,
+    missing: &[String],
+    findings: &mut Findings,
+) -> Check<Vec<String>> {
+    let mut lost = missing.to_vec();
+    if !lost.is_empty() {
+        let running = target.active.and_then(first_image).unwrap_or(target.live_image());
+        let Some(running) = registry::lookup(target, running, None, findings) else {
+            return Break(Outcome::Undecided);
+        };
+        if let Some(ImageAnswer::Present { missing_platforms, .. }) = running.value() {
+            lost.retain(|platform| !missing_platforms.contains(platform));
+        }
+    }
+    Continue(lost)
+}
+
+/// Suggests a `tag-template` that may find a missing image.
+fn template_hint(target: &Target<'_>, candidate: &Candidate) -> String {
+    let key = target.settings.prefix.key(TargetAnnotation::TagTemplate);
+    if candidate.tag.contains('+') && candidate.image_tag.contains('_') {
+        return format!(
+            "; if the image's tag has '-' for '+' or ends before it, set {key} to {{dashed}} or \
+             {{release}}"
+        );
+    }
+    if target.config.tag_template.is_some() {
+        return String::new();
+    }
+    let has_suffix = candidate.rank.version.as_ref().is_some_and(Version::has_suffix);
+    let running = target.asked_image();
+    match target.tag_form().template() {
+        Some(template) if *template != TagTemplate::default() || has_suffix => {
+            format!("; if its tag is not {template}, set {key}")
+        }
+        _ if running.as_ref().and_then(ImageRef::tag).and_then(Version::parse).is_none() => {
+            format!("; if the image's tag begins with 'v', set {key} to v{{version}}")
+        }
+        _ => String::new(),
+    }
+}

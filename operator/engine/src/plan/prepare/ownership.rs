@@ -1,0 +1,155 @@
+//! Decides whether an apply may be sent or forced, from the API server's last answer.
+
+use belay_api::{Duration, gates::WaitReason, reasons::ProgressingReason};
+use jiff::{SignedDuration, Timestamp};
+
+use super::Move;
+use crate::{
+    annotations::is_gitops,
+    observed::{HeldBy, Refusal, Refused},
+    plan::{
+        Intent, Outcome, Precondition,
+        report::{Findings, Stall, gitops_message},
+        target::Target,
+    },
+    time,
+};
+
+/// Delay after a failed apply. It doubles with each failure, up to `MAX_RETRY_SECONDS`.
+const RETRY_SECONDS: u64 = 15;
+const MAX_RETRY_SECONDS: u64 = 300;
+const RETRY_DENIED: SignedDuration = SignedDuration::from_mins(5);
+
+pub(super) enum Obstacle {
+    /// This GitOps controller owns an image.
+    GitOps(String),
+    /// The Release holds an image from another repository.
+    Repository(String),
+    /// These managers own an image, and Belay may not force them.
+    Conflict(Vec<String>),
+    /// The API server or admission rejected the apply.
+    Denied { message: String, retry: Timestamp },
+    /// The request failed and may succeed later.
+    Failed { message: String, retry: Timestamp },
+}
+
+/// Belay applies without force first, and forces only after a conflict has named known managers.
+pub(super) fn check(target: &Target<'_>, change: &Move<'_>) -> Result<Intent, Obstacle> {
+    if let Some(manager) = target.gitops() {
+        return Err(Obstacle::GitOps(manager.to_owned()));
+    }
+    if let Some(other) = change.images.iter().find(|one| !target.is_of_repository(&one.image)) {
+        let message = format!("{} is not of the target's repository", other.image);
+        return Err(Obstacle::Repository(message));
+    }
+    let attempt = change.rollback.map(|(_, attempt)| attempt);
+    let force = match last_refusal(target, &change.release, attempt) {
+        Some(refused) => retry(target, refused, &change.force_against)?,
+        None => false,
+    };
+    let workload = target.workload;
+    Ok(Intent {
+        from: Precondition {
+            uid: workload.uid.clone(),
+            resource_version: workload.resource_version.clone(),
+        },
+        generation: workload.rollout.generation,
+        images: change.images.clone(),
+        release: change.release.clone(),
+        force,
+        attempt,
+    })
+}
+
+pub(super) fn last_refusal<'a>(
+    target: &Target<'a>,
+    release: &str,
+    attempt: Option<i32>,
+) -> Option<&'a Refused> {
+    target.observed.refused.as_ref().filter(|refused| {
+        refused.release == release
+            && refused.attempt == attempt
+            && refused.generation == target.workload.rollout.generation
+    })
+}
+
+/// Whether to send a refused apply again with force, or why not to send it now.
+pub(super) fn retry(
+    target: &Target<'_>,
+    refused: &Refused,
+    force_against: &[&str],
+) -> Result<bool, Obstacle> {
+    // A Rollback retries by counting a new attempt.
+    let is_due = |retry| refused.attempt.is_none() && target.now >= retry;
+    match &refused.cause {
+        Refusal::Conflict { managers } => {
+            let adopted = target.adopted_managers();
+            let may_force = |manager: &str| {
+                !is_gitops(manager)
+                    && (is_replaceable(target, manager)
+                        || adopted.contains(&manager)
+                        || force_against.contains(&manager))
+            };
+            let is_allowed = !managers.is_empty() && managers.iter().all(|one| may_force(one));
+            if is_allowed { Ok(true) } else { Err(Obstacle::Conflict(managers.clone())) }
+        }
+        Refusal::Denied { message } => {
+            let (message, retry) = (message.clone(), time::plus(refused.at, RETRY_DENIED));
+            if is_due(retry) { Ok(false) } else { Err(Obstacle::Denied { message, retry }) }
+        }
+        Refusal::Failed { message } => {
+            let delay = RETRY_SECONDS << refused.times.saturating_sub(1).min(5);
+            let delay = Duration::from_secs(delay.min(MAX_RETRY_SECONDS));
+            let (message, retry) = (message.clone(), time::after(refused.at, delay));
+            if is_due(retry) { Ok(false) } else { Err(Obstacle::Failed { message, retry }) }
+        }
+    }
+}
+
+fn is_replaceable(target: &Target<'_>, manager: &str) -> bool {
+    let owners = target.other_owners().into_iter().chain(&target.workload.annotation_held_by);
+    let mut entries = owners.filter(|owner| owner.manager == manager).peekable();
+    // `kubectl apply --server-side` co-owns every image that it leaves unchanged. If it changed one,
+    // `decide` has stopped the update already.
+    let is_tool = |owner: &HeldBy| target.is_tool(owner) || (manager == "kubectl" && owner.applies);
+    // The API server gives this manager every field after `managedFields` were cleared.
+    manager == belay_ownership::BEFORE_FIRST_APPLY
+        || (entries.peek().is_some() && entries.all(is_tool))
+}
+
+/// Reports why a move that is not a Rollback waits.
+pub(super) fn report(target: &Target<'_>, obstacle: Obstacle, findings: &mut Findings) -> Outcome {
+    match obstacle {
+        Obstacle::GitOps(manager) => {
+            findings.stall(Stall::GitOpsPreventsMove, gitops_message(&manager));
+        }
+        Obstacle::Repository(message) => findings.stall(Stall::RepositoryDiffers, message),
+        Obstacle::Conflict(managers) => {
+            let (managers, name) = (managers.join(", "), &target.config.target);
+            let message =
+                format!("{managers} owns the image; to take it over: kubectl release adopt {name}");
+            findings.stall(Stall::FieldConflict, message);
+        }
+        Obstacle::Denied { message, retry } => {
+            findings.wake(retry);
+            findings.stall(Stall::ApplyRefused, message);
+        }
+        Obstacle::Failed { message, retry } => {
+            findings.progress_unless_set(ProgressingReason::Rolling, message);
+            findings.wait_until(WaitReason::ApiBackoff, retry);
+            return Outcome::Preparing;
+        }
+    }
+    Outcome::Idle
+}
+
+/// The status keeps showing a refusal while Belay retries the apply.
+pub(super) fn keep_refusal(target: &Target<'_>, release: &str, findings: &mut Findings) {
+    match last_refusal(target, release, None).map(|refused| &refused.cause) {
+        Some(Refusal::Denied { message }) => findings.stall(Stall::ApplyRefused, message),
+        Some(Refusal::Failed { message }) => {
+            findings.progress_unless_set(ProgressingReason::Rolling, message);
+        }
+        Some(Refusal::Conflict { .. }) | None => {}
+    }
+}

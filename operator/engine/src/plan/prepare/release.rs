@@ -1,0 +1,137 @@
+//! Stores a candidate as a Release with its images, before they are applied.
+
+use std::ops::ControlFlow::{Break, Continue};
+
+use belay_api::{
+    Release,
+    conditions::{ConditionStatus, ReleaseState},
+    events::EventReason,
+    gates::Gate,
+    reasons::{Note, ReleaseReadyReason},
+    release::ContainerImage,
+};
+
+use super::{
+    Check, Move,
+    image::{self, Checked},
+    ownership,
+};
+use crate::{
+    annotations::ContainerName,
+    block::{Allowed, Block},
+    history::{images, last_activation},
+    image::ImageRef,
+    plan::{
+        Notice, Outcome, Step,
+        common::objects::{Origin, create_release, put, write_block, write_release},
+        pause,
+        report::{Findings, Stall},
+        target::Target,
+    },
+    selection::Candidate,
+};
+
+pub(super) fn for_candidate<'a>(
+    target: &Target<'a>,
+    candidate: &Candidate,
+    force_against: Option<&'a str>,
+    findings: &mut Findings,
+) -> Check<Move<'a>> {
+    let image = match target.repository() {
+        Ok(repository) => repository.with_tag(&candidate.image_tag),
+        Err(message) => return stall(Stall::RepositoryDiffers, message, findings),
+    };
+    let (name, force_against) =
+        (target.release_name(&candidate.tag), Vec::from_iter(force_against));
+    // While the API server refuses the apply, polling the registry would be wasted.
+    if let Some(refused) = ownership::last_refusal(target, &name, None)
+        && let Err(obstacle) = ownership::retry(target, refused, &force_against)
+    {
+        findings.want(image, Some(name));
+        return Break(ownership::report(target, obstacle, findings));
+    }
+    let checked = image::check(target, candidate, image, findings)?;
+    let Some(release) = target.history.release(&name) else {
+        findings.want(checked.image, Some(name.clone()));
+        if target.is_name_taken(&name) {
+            let message = format!("a Release of another target is called {name}");
+            return stall(Stall::ReleaseNameTaken, message, findings);
+        }
+        return Break(Outcome::Write(create_release(
+            target,
+            &candidate.tag,
+            Origin::Source,
+            findings,
+        )));
+    };
+    // The id survives a rename of the repository.
+    let id = release.status.as_ref().and_then(|status| status.repository_id);
+    if !target.is_from_source(release) && id.is_none_or(|id| target.repository_id() != Some(id)) {
+        let message = format!("{name} is a Release of another repository");
+        return stall(Stall::ReleaseNameTaken, message, findings);
+    }
+    if let Some(message) = moved_tag(release, candidate, &checked) {
+        findings.note(Note::TagMoved, &message);
+        findings.gate(Gate::TagMoved, message);
+        return Break(Outcome::Idle);
+    }
+    findings.want(checked.image.clone(), Some(name));
+    if let Some(step) =
+        store_images(target, release, &checked).or_else(|| use_allow(target, release, candidate))
+    {
+        return Break(Outcome::Write(step));
+    }
+    let event = Some(Notice::of(EventReason::Applying, format!("moving to {}", candidate.tag)));
+    Continue(Move { force_against, event, ..Move::to(target, release) })
+}
+
+fn stall<T>(stall: Stall, message: String, findings: &mut Findings) -> Check<T> {
+    findings.stall(stall, message);
+    Break(Outcome::Idle)
+}
+
+fn moved_tag(release: &Release, candidate: &Candidate, checked: &Checked) -> Option<String> {
+    // The same release may have run as another variant, which has another digest.
+    let is_same_tag = |one: &&ContainerImage| {
+        one.asked.parse::<ImageRef>().is_ok_and(|old| old.tag() == Some(&candidate.image_tag))
+    };
+    let before = images(release).first().filter(is_same_tag)?.digest.as_ref()?;
+    let now = checked.digest.as_ref().filter(|now| *now != before)?;
+    Some(format!("{} named {before} before, and names {now} now", candidate.tag))
+}
+
+fn store_images(target: &Target<'_>, release: &Release, checked: &Checked) -> Option<Step> {
+    let image = |container: &ContainerName| {
+        let container = container.to_string();
+        let old = images(release).iter().find(|one| one.container == container);
+        ContainerImage {
+            container,
+            asked: checked.image.clone(),
+            stored: old.filter(|old| old.asked == checked.image).and_then(|old| old.stored.clone()),
+            digest: checked.digest.clone().or_else(|| old?.digest.clone()),
+        }
+    };
+    let mut status = release.status.clone().unwrap_or_default();
+    status.signature = Some(release.config().signature().as_str().to_owned());
+    status.repository_id = target.repository_id().or(status.repository_id);
+    status.images = target.config.containers.iter().map(image).collect();
+    if release.status.as_ref() == Some(&status) || target.history.is_active(release) {
+        return None;
+    }
+    if pause::will_pause(target) {
+        let pausing = ReleaseState::from(ReleaseReadyReason::Pausing);
+        put(&mut status.conditions, pausing, ConditionStatus::Unknown, "", target.now);
+    }
+    Some(write_release(release, status))
+}
+
+/// Records in each block that covers the candidate that its next activation uses `allow` up.
+fn use_allow(target: &Target<'_>, release: &Release, candidate: &Candidate) -> Option<Step> {
+    let ordinal = last_activation(release).map_or(1, |last| last.ordinal.saturating_add(1));
+    let allowed = Some(Allowed { value: target.allowed()?.to_owned(), ordinal });
+    let rank = target.rank_of_tag(&candidate.tag);
+    let (blocked, block) = target.blocks().find(|(_, block)| {
+        target.covers(block, &candidate.tag, &rank) && block.allowed != allowed
+    })?;
+    Some(write_block(blocked, &Block { allowed, ..block.clone() }))
+}

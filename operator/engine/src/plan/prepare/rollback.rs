@@ -1,0 +1,82 @@
+//! Prepares one attempt of a Rollback.
+
+use std::ops::ControlFlow::{Break, Continue};
+
+use belay_api::{Release, Rollback, gates::WaitReason, reasons::Rejection};
+
+use super::{Check, Move, Obstacle};
+use crate::{
+    history::{attempts, created, is_system, tag},
+    plan::{
+        Look, Outcome,
+        common::rollback_status::{End, MAX_ATTEMPTS},
+        registry::{Recheck, recheck},
+        report::Findings,
+        target::Target,
+    },
+};
+
+pub(super) fn attempt<'a>(
+    target: &Target<'a>,
+    rollback: &'a Rollback,
+    to: &Release,
+    findings: &mut Findings,
+) -> Check<Move<'a>> {
+    let Some(attempt) = attempts(rollback).filter(|count| *count != 0) else {
+        return Break(Outcome::Write(target.history.count_attempt(rollback, 1)));
+    };
+    let mut change = Move { rollback: Some((rollback, attempt)), ..Move::to(target, to) };
+    if !is_system(rollback) {
+        // The user has decided against the images that were there when they created the Rollback.
+        let created = created(&rollback.metadata);
+        let mut owners = target.other_owners();
+        owners.retain(|owner| owner.time.is_some() && owner.time <= created);
+        change.force_against = owners.into_iter().map(|owner| owner.manager.as_str()).collect();
+        return Continue(change);
+    }
+    match recheck(target, rollback, to) {
+        Recheck::Unchanged => {}
+        Recheck::ByDigest(pinned) => {
+            change.images.iter_mut().for_each(|one| one.image.clone_from(&pinned));
+        }
+        Recheck::Ask(image) => {
+            findings.look(Look::Image(image));
+            return Break(Outcome::Undecided);
+        }
+        Recheck::Gone => {
+            let message = format!("the registry does not have the image of {} any more", tag(to));
+            let step = target.history.end_rollback(rollback, &End::failed(message), findings);
+            return Break(Outcome::Write(step));
+        }
+    }
+    Continue(change)
+}
+
+pub(super) fn fail(
+    target: &Target<'_>,
+    rollback: &Rollback,
+    attempt: i32,
+    obstacle: Obstacle,
+    findings: &mut Findings,
+) -> Outcome {
+    let end = match obstacle {
+        Obstacle::GitOps(_) => End::rejected(Rejection::ManagedByGitOps),
+        Obstacle::Conflict(managers) => {
+            End::failed(format!("{} owns the image", managers.join(", ")))
+        }
+        Obstacle::Repository(message) | Obstacle::Denied { message, .. } => End::failed(message),
+        Obstacle::Failed { message, .. } => {
+            let next =
+                rollback.status.as_ref().and_then(|status| status.next_attempt_time.as_ref());
+            if let Some(next) = next.filter(|next| target.now < next.0) {
+                findings.wait_until(WaitReason::RollbackBackoff, next.0);
+                return Outcome::Preparing;
+            }
+            if attempt < MAX_ATTEMPTS {
+                return Outcome::Write(target.history.count_attempt(rollback, attempt + 1));
+            }
+            End::failed(message)
+        }
+    };
+    Outcome::Write(target.history.end_rollback(rollback, &end, findings))
+}

@@ -1,0 +1,181 @@
+//! Ends and begins activations.
+
+use belay_api::{
+    Release,
+    conditions::{
+        ANALYSIS_PASSED, ANALYSIS_STARTED,
+        ConditionStatus::{False, True, Unknown},
+        ReleaseState,
+    },
+    events::EventReason,
+    gates::Verdict,
+    limits,
+    reasons::{ActiveReason, HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
+    release::{
+        Activation, ActivationWorkload, ContainerImage, PreviousRelease, ReleaseRef, ReleaseStatus,
+    },
+};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use crate::{
+    history::{
+        activations, attempts, from_release, last_activation, name, open_activation, tag,
+        to_release,
+    },
+    image::ImageRef,
+    plan::{
+        Step,
+        common::objects::{Health, put, put_health, update_release},
+        report::Findings,
+        target::Target,
+    },
+    stored::github_initiator,
+};
+
+/// Ends an activation before it begins the next, so that at most one Release is ever active.
+pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+    // A recreated workload needs a verdict of its own, even if it has the same image.
+    let ended = target.releases().find(|release| {
+        open_activation(release).is_some_and(|open| {
+            !target.is_of_this_workload(open) || !target.history.is_active(release)
+        })
+    });
+    if let Some(ended) = ended {
+        return update_release(ended, |status| end(target, ended, status, findings));
+    }
+    let active = target.active?;
+    update_release(active, |status| {
+        if open_activation(active).is_none() {
+            begin(target, active, status, findings);
+        }
+        store_images(target, status);
+    })
+}
+
+fn end(
+    target: &Target<'_>,
+    release: &Release,
+    status: &mut ReleaseStatus,
+    findings: &mut Findings,
+) {
+    let Some(last) = status.activations.last_mut() else { return };
+    let is_rolled_back =
+        target.history.pending().any(|one| from_release(one) == Some(name(release)));
+    let (active, ready, verdict) = match (is_rolled_back, target.active) {
+        (true, _) => {
+            (ActiveReason::RolledBack, ReleaseReadyReason::RolledBack, Verdict::RolledBack)
+        }
+        (false, Some(_)) => {
+            (ActiveReason::Superseded, ReleaseReadyReason::Superseded, Verdict::Superseded)
+        }
+        (false, None) => {
+            (ActiveReason::ImageChanged, ReleaseReadyReason::Superseded, Verdict::Superseded)
+        }
+    };
+    // The successor began with Belay's apply. Pods created since then count towards its verdict.
+    let applied = target.active.and(target.applied_at()).filter(|at| *at >= last.start_time.0);
+    last.end_time = Some(Time(applied.unwrap_or(target.now).max(last.start_time.0)));
+    if !target.is_of_this_workload(last) {
+        last.message = Some("the workload was recreated".to_owned());
+    } else if !target.owns_images() {
+        let owner = target.owner();
+        last.message = Some(Activation::changed_by_message(owner));
+        let message = format!("{owner} changed the image away from {}", tag(release));
+        findings.event(EventReason::ImageChanged, message);
+    }
+    let was_judged = last.verdict.is_some();
+    last.verdict.get_or_insert(verdict.into());
+    status.progress = None;
+    put(&mut status.conditions, ReleaseState::from(active), False, "", target.now);
+    if !was_judged {
+        let healthy = (Unknown, HealthyReason::Superseded);
+        put_health(status, &Health { healthy, ready, message: "" }, target.now);
+    }
+}
+
+fn begin(
+    target: &Target<'_>,
+    release: &Release,
+    status: &mut ReleaseStatus,
+    findings: &mut Findings,
+) {
+    let (now, (reason, initiator)) = (target.now, cause(target, release));
+    let ends = target.releases().filter_map(|one| Some(last_activation(one)?.end_time.as_ref()?.0));
+    let last_end = ends.max();
+    // An apply that changed nothing leaves an older time in `managedFields`.
+    let start = target.applied_at().filter(|at| Some(*at) >= last_end).unwrap_or(now);
+    let workload = Some(ActivationWorkload { uid: target.workload.uid.clone() });
+    let previous = target.last_active().map(|one| target.history.reference(one));
+    status.signature.get_or_insert_with(|| release.config().signature().as_str().to_owned());
+    activate(status, start, &initiator, workload, previous);
+    put(&mut status.conditions, ReleaseState::from(reason), True, "", now);
+    let (healthy, ready) = ((Unknown, HealthyReason::Rolling), ReleaseReadyReason::Rolling);
+    put_health(status, &Health { healthy, ready, message: "" }, now);
+    let required = ReleaseState::from(RollbackRequiredReason::RolloutInProgress);
+    put(&mut status.conditions, required, Unknown, "", now);
+    findings.event(EventReason::Active, format!("{} is active, by {initiator}", tag(release)));
+}
+
+/// Why a Release became active, and who initiated that.
+fn cause(target: &Target<'_>, release: &Release) -> (ActiveReason, String) {
+    if !target.has_applied(release) {
+        let is_first = target.releases().all(|one| activations(one).is_empty());
+        let reason = if is_first { ActiveReason::Baseline } else { ActiveReason::WrittenByOther };
+        return (reason, target.owner().to_owned());
+    }
+    let mut attempted = target.history.pending().filter(|one| attempts(one).is_some());
+    if let Some(rollback) = attempted.find(|one| to_release(one) == Some(name(release))) {
+        return (ActiveReason::Applied, rollback.spec.initiated_by.principal.clone());
+    }
+    let is_restored = !activations(release).is_empty() && !target.has_run_here(release);
+    let reason = if is_restored { ActiveReason::Restored } else { ActiveReason::Applied };
+    (reason, github_initiator(tag(release)))
+}
+
+/// Records the images as the API server stored them, which admission may have rewritten.
+fn store_images(target: &Target<'_>, status: &mut ReleaseStatus) {
+    for container in &target.config.containers {
+        let (name, live) = (container.to_string(), target.live(container));
+        if live.is_empty() || live.chars().count() > limits::IMAGE {
+            continue;
+        }
+        match status.images.iter_mut().find(|one| one.container == name) {
+            Some(image) => image.stored = Some(live.to_owned()),
+            None => status.images.push(ContainerImage {
+                container: name,
+                asked: live.to_owned(),
+                stored: Some(live.to_owned()),
+                digest: live.parse().ok().as_ref().and_then(ImageRef::digest).map(str::to_owned),
+            }),
+        }
+    }
+}
+
+/// Appends an activation, and clears the progress and analysis of the previous one.
+pub(crate) fn activate(
+    status: &mut ReleaseStatus,
+    start: Timestamp,
+    initiator: &str,
+    workload: Option<ActivationWorkload>,
+    previous: Option<ReleaseRef>,
+) {
+    let ordinal = status.activations.last().map_or(1, |last| last.ordinal.saturating_add(1));
+    status.activations.push(Activation {
+        ordinal,
+        start_time: Time(start),
+        end_time: None,
+        initiator: Some(limits::clip(initiator, limits::PRINCIPAL)),
+        verdict: None,
+        message: None,
+        workload,
+    });
+    let excess = status.activations.len().saturating_sub(limits::ACTIVATIONS);
+    status.activations.drain(..excess);
+    status.progress = None;
+    status.conditions.retain(|one| ![ANALYSIS_STARTED, ANALYSIS_PASSED].contains(&&*one.type_));
+    if status.previous_release.is_none() && ordinal == 1 {
+        status.previous_release = previous
+            .map(|release_ref| PreviousRelease { release_ref, transition_time: Time(start) });
+    }
+}

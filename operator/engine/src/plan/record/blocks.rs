@@ -1,0 +1,65 @@
+//! Blocks a failed Release, and keeps every block and its condition current.
+
+use belay_api::{
+    Release,
+    conditions::{ConditionStatus, ReleaseState},
+    reasons::BlockedReason,
+};
+
+use crate::{
+    block::{Block, Mark},
+    history::{is_healthy, must_roll_back, open_activation},
+    plan::{
+        Step,
+        common::objects::{put, update_release, write_block},
+        report::Findings,
+        target::Target,
+    },
+};
+
+pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+    let failed = target.active.filter(|active| must_roll_back(active));
+    let new = failed.and_then(|one| target.block_failure(one, open_activation(one)?.ordinal));
+    new.or_else(|| {
+        target.blocks().find_map(|(release, block)| {
+            refresh(target, release, block).or_else(|| mirror(target, release, block, findings))
+        })
+    })
+}
+
+fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step> {
+    if block.allowed.as_ref().is_some_and(|used| target.config.allow.as_ref() != Some(&used.value))
+    {
+        return Some(write_block(release, &Block { allowed: None, ..block.clone() }));
+    }
+    // A block written during a GitHub outage lacks publication times. Without them it would cover
+    // every later release that has no version.
+    let complete =
+        |mark: &Mark| if mark.published.is_some() { mark.clone() } else { target.mark(&mark.tag) };
+    let mut new =
+        Block { from: complete(&block.from), to: block.to.as_ref().map(complete), ..block.clone() };
+    let has_recovered = is_healthy(release)
+        && open_activation(release).is_some_and(|open| open.ordinal > block.ordinal);
+    if has_recovered && block.to.is_none() && block.counts_at(target.now) {
+        new.until = Some(target.now);
+    }
+    (new != *block).then(|| write_block(release, &new))
+}
+
+/// Copies the annotation into the condition `Blocked`.
+fn mirror(
+    target: &Target<'_>,
+    release: &Release,
+    block: &Block,
+    findings: &mut Findings,
+) -> Option<Step> {
+    let counts = block.counts_at(target.now);
+    if let Some(until) = block.until.filter(|_| counts) {
+        findings.wake(until);
+    }
+    let state = ReleaseState::from(if counts { block.reason } else { BlockedReason::Expired });
+    let message = block.to.as_ref().map(|to| format!("left for {}", to.tag)).unwrap_or_default();
+    update_release(release, |status| {
+        put(&mut status.conditions, state, ConditionStatus::from(counts), &message, target.now);
+    })
+}

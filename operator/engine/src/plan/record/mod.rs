@@ -1,0 +1,60 @@
+//! Stage 1: brings the stored Releases up to date with the workload.
+//!
+//! Any write ends the reconcile, so the later stages can rely on what is stored.
+
+mod activation;
+mod availability;
+mod blocks;
+mod running_tag;
+mod verdict;
+
+pub(super) use self::{activation::activate, availability::UNAVAILABLE};
+use super::{Step, common::analysis::Deployer, pause, report::Findings, target::Target};
+use crate::{judge::RolloutState, observed::Registries};
+
+/// The state of the active Release.
+#[derive(Default)]
+pub(super) struct Rollout {
+    /// `None` without an active Release, and until its activation is stored.
+    pub(super) state: Option<RolloutState>,
+    /// Whether the bake waits until KEDA has resumed.
+    pub(super) awaits_resume: bool,
+    /// Whether the workload has lost its availability after the bake.
+    pub(super) is_unavailable: bool,
+}
+
+pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Option<Step>) {
+    if let Some(step) = restore_status(target).or_else(|| activation::record(target, findings)) {
+        return (Rollout::default(), Some(step));
+    }
+    let (rollout, step) = verdict::record(target, findings);
+    let step = step.or_else(|| {
+        running_tag::check(target, findings);
+        pause::sync(target, &rollout, findings)
+    });
+    if step.is_some() {
+        return (rollout, step);
+    }
+    let (is_unavailable, step) = availability::record(target, &rollout, findings);
+    let analysis = target.observed.automation.analysis.as_ref();
+    let step = step
+        .or_else(|| target.history.record_analysis(analysis?, Deployer::Belay, findings))
+        .or_else(|| blocks::record(target, findings));
+    (Rollout { is_unavailable, ..rollout }, step)
+}
+
+/// Whoever may create a Release can write its saved status, so that must not add a registry.
+fn restore_status(target: &Target<'_>) -> Option<Step> {
+    let is_trusted = |image: &str| {
+        target.neighbours.registries != Registries::OfLiveImages || target.uses_registry_of(image)
+    };
+    target.history.restore_status(|status| {
+        status.images.retain_mut(|image| {
+            // Admission may have moved it to the registry that the workload runs from.
+            if let Some(stored) = image.stored.as_ref().filter(|_| !is_trusted(&image.asked)) {
+                image.asked.clone_from(stored);
+            }
+            is_trusted(&image.asked)
+        });
+    })
+}

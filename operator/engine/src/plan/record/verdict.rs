@@ -1,0 +1,173 @@
+//! Judges the active Release's rollout and stores the result.
+
+use belay_api::{
+    Release,
+    conditions::{
+        AVAILABLE, CONTAINERS_STARTED,
+        ConditionStatus::{False, True, Unknown},
+        ReleaseState,
+    },
+    events::EventReason,
+    gates::{Verdict, WaitReason},
+    limits,
+    reasons::{
+        AvailableReason, HealthyReason, ProgressingReason, ReleaseReadyReason,
+        RollbackRequiredReason,
+    },
+    release::{Progress, ReleaseStatus},
+};
+use jiff::Timestamp;
+
+use super::Rollout;
+use crate::{
+    history::{condition, is_healthy, open_activation, reason, tag},
+    judge::{Failure, RolloutState, Terms, judge},
+    plan::{
+        Step,
+        common::objects::{Health, put, put_health, update_release},
+        pause,
+        report::Findings,
+        target::Target,
+    },
+    stored::WORKLOAD_PAUSED,
+};
+
+pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Option<Step>) {
+    let Some((active, open)) = target.active.and_then(|one| Some((one, open_activation(one)?)))
+    else {
+        return (Rollout::default(), None);
+    };
+    if open.verdict.is_some() {
+        let state = if is_healthy(active) {
+            RolloutState::Healthy
+        } else {
+            let message = open.message.clone().unwrap_or_default();
+            RolloutState::Failed(Failure::new(HealthyReason::DeadlineExceeded, message))
+        };
+        return (Rollout { state: Some(state), ..Rollout::default() }, None);
+    }
+    let progress = active.status.as_ref().and_then(|one| one.progress.clone()).unwrap_or_default();
+    let succeeded = progress.succeeded_time.as_ref().map_or(target.now, |time| time.0);
+    let awaits_resume = pause::awaits_resume(target, succeeded);
+    let terms = Terms { awaits_resume, ..target.terms(open.start_time.0) };
+    let judgement = judge(&target.rollout_facts(), &terms, &progress, target.now);
+    if let Some(wake) = judgement.wake {
+        findings.wake(wake);
+    }
+    let state = judgement.state;
+    let message = describe(target, active, &state, findings);
+    let awaits_resume = awaits_resume && matches!(state, RolloutState::Baking { .. });
+    if awaits_resume {
+        pause::await_resume(target, succeeded, findings);
+    }
+    let step = update_release(active, |status| {
+        status.progress = Some(judgement.progress).filter(|one| *one != Progress::default());
+        store(&state, &message, status, target.now);
+    });
+    (Rollout { state: Some(state), awaits_resume, is_unavailable: false }, step)
+}
+
+/// Reports the state on the ReleaseTarget, and returns the message for the Release's conditions.
+fn describe(
+    target: &Target<'_>,
+    active: &Release,
+    state: &RolloutState,
+    findings: &mut Findings,
+) -> String {
+    match state {
+        RolloutState::Rolling { trouble, deadline } => {
+            let (reason, message) = match trouble {
+                Some(trouble) => (trouble.kind.progressing_reason(), trouble.message.clone()),
+                None => stored_trouble(target, active)
+                    .unwrap_or((ProgressingReason::Rolling, String::new())),
+            };
+            findings.progress(reason, &message);
+            if deadline.is_some() {
+                findings.waiting(WaitReason::Deadline, *deadline);
+            }
+            message
+        }
+        RolloutState::Paused => {
+            findings.progress(ProgressingReason::TargetPaused, WORKLOAD_PAUSED);
+            WORKLOAD_PAUSED.to_owned()
+        }
+        RolloutState::Baking { until } => {
+            findings.progress(ProgressingReason::Baking, "");
+            if until.is_some() {
+                findings.waiting(WaitReason::Bake, *until);
+            }
+            String::new()
+        }
+        RolloutState::ScaledToZero => String::new(),
+        RolloutState::Healthy => {
+            findings.event(EventReason::Healthy, format!("{} is healthy", tag(active)));
+            String::new()
+        }
+        RolloutState::Failed(Failure { message, .. }) => {
+            findings.event(EventReason::Failed, format!("{} failed: {message}", tag(active)));
+            message.clone()
+        }
+    }
+}
+
+/// The stored pod problem. It stays while the pods are unknown, as they are after a restart.
+fn stored_trouble(target: &Target<'_>, active: &Release) -> Option<(ProgressingReason, String)> {
+    let message = &condition(active, "Healthy")?.message;
+    if target.observed.pods.value().is_some()
+        || reason(active, "Healthy") != Some(HealthyReason::Rolling)
+        || message.is_empty()
+        || message == WORKLOAD_PAUSED
+    {
+        return None;
+    }
+    let stored = target.stored_progress().and_then(|one| one.reason.parse().ok());
+    let stored = stored.filter(|reason| {
+        matches!(reason, ProgressingReason::ImagePullFailed | ProgressingReason::Unschedulable)
+    });
+    Some((stored.unwrap_or(ProgressingReason::Rolling), message.clone()))
+}
+
+fn store(state: &RolloutState, message: &str, status: &mut ReleaseStatus, now: Timestamp) {
+    let (healthy, ready) = match state {
+        RolloutState::Rolling { .. } | RolloutState::Paused => {
+            ((Unknown, HealthyReason::Rolling), ReleaseReadyReason::Rolling)
+        }
+        RolloutState::ScaledToZero => {
+            ((Unknown, HealthyReason::ScaledToZero), ReleaseReadyReason::ScaledToZero)
+        }
+        RolloutState::Baking { .. } => {
+            ((Unknown, HealthyReason::Baking), ReleaseReadyReason::Baking)
+        }
+        RolloutState::Healthy => ((True, HealthyReason::Baked), ReleaseReadyReason::Healthy),
+        RolloutState::Failed(failure) => ((False, failure.reason), ReleaseReadyReason::Failed),
+    };
+    put_health(status, &Health { healthy, ready, message }, now);
+    let conditions = &mut status.conditions;
+    // Both belong to a verdict, so any that exist are from an earlier activation.
+    conditions.retain(|one| ![AVAILABLE, CONTAINERS_STARTED].contains(&&*one.type_));
+    let not_required = ReleaseState::from(RollbackRequiredReason::RolloutHealthy);
+    let verdict = match state {
+        RolloutState::Rolling { .. } | RolloutState::Paused | RolloutState::ScaledToZero => return,
+        RolloutState::Baking { .. } => return put(conditions, not_required, False, "", now),
+        RolloutState::Healthy => {
+            put(conditions, AvailableReason::MinimumReplicasAvailable, True, "", now);
+            put(conditions, not_required, False, "", now);
+            Verdict::Healthy
+        }
+        RolloutState::Failed(failure) => {
+            if let Some(reason) = failure.not_started {
+                put(conditions, reason, False, message, now);
+            }
+            let required = ReleaseState::from(RollbackRequiredReason::RolloutFailed);
+            put(conditions, required, True, "", now);
+            Verdict::Failed
+        }
+    };
+    status.progress = None;
+    if let Some(last) = status.activations.last_mut() {
+        last.verdict = Some(verdict.into());
+        if verdict == Verdict::Failed {
+            last.message = Some(limits::clip(message, limits::ITEM_MESSAGE));
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! The ReleaseTarget's conditions.
+
+use belay_api::{
+    Release,
+    conditions::{
+        ConditionStatus::{self, False, True, Unknown},
+        State as _, TargetState, carry_transition_times,
+    },
+    reasons::{HeldReason, ProgressingReason, TargetReadyReason},
+    shell::quote,
+    target::TargetStatus,
+};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+
+use super::Findings;
+use crate::{
+    annotations::Hold,
+    history::{is_system, must_roll_back, tag},
+    judge::RolloutState,
+    plan::{
+        Outcome,
+        record::{Rollout, UNAVAILABLE},
+        target::Target,
+    },
+};
+
+type Ready = (ConditionStatus, TargetReadyReason, String);
+
+/// The conditions that need a valid target.
+pub(super) struct Health {
+    /// A failed read or a stall overrides it.
+    ready: Ready,
+    held: Option<(HeldReason, String)>,
+}
+
+pub(super) fn build(
+    findings: &Findings,
+    health: Option<Health>,
+    stored: Option<&TargetStatus>,
+    now: Timestamp,
+) -> Vec<Condition> {
+    let stall = findings.stalls.iter().min_by_key(|(stall, _)| *stall);
+    let (ready, held) = health.map(|health| (health.ready, health.held)).unzip();
+    let (status, reason, message) = match (&findings.unknown, stall) {
+        (Some(why), _) => (Unknown, TargetReadyReason::Unknown, why.clone()),
+        (None, Some((_, message))) => (False, TargetReadyReason::Stalled, message.clone()),
+        (None, None) => ready.unwrap_or((Unknown, TargetReadyReason::Unknown, String::new())),
+    };
+    let condition = |state: TargetState, status, message: &str| {
+        state.condition(status, message, None, Time(now))
+    };
+    let mut all = vec![
+        condition(reason.into(), status, &message),
+        match &findings.progress {
+            Some((reason, message)) => condition((*reason).into(), True, message),
+            None => condition(ProgressingReason::Idle.into(), False, ""),
+        },
+    ];
+    all.extend(stall.map(|(stall, message)| condition(stall.reason().into(), True, message)));
+    all.extend(held.flatten().map(|(reason, message)| condition(reason.into(), True, &message)));
+    let notes = findings.notes.values();
+    all.extend(notes.map(|(note, message)| note.condition(True, message, None, Time(now))));
+    if let Some(stored) = stored {
+        carry_transition_times(&mut all, &stored.conditions);
+    }
+    all
+}
+
+pub(super) fn health(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    outcome: &Outcome,
+    findings: &Findings,
+) -> Health {
+    let held = held(target);
+    let is_leaving = matches!(
+        findings.progress,
+        Some((ProgressingReason::RollingBack | ProgressingReason::Pausing, _))
+    );
+    let ready =
+        if let Some(active) = target.active.filter(|_| rollout.is_unavailable && !is_leaving) {
+            let message = format!("{} was healthy, but {UNAVAILABLE}", tag(active));
+            (False, TargetReadyReason::Failed, message)
+        } else if let Some((_, message)) = &held {
+            (Unknown, TargetReadyReason::Held, message.clone())
+        } else if let Some((_, message)) = &findings.progress {
+            (Unknown, TargetReadyReason::Progressing, message.clone())
+        } else {
+            let settled = (!matches!(outcome, Outcome::Write(_))).then(|| settled(target, rollout));
+            settled.flatten().unwrap_or((Unknown, TargetReadyReason::Progressing, String::new()))
+        };
+    Health { ready, held }
+}
+
+/// `Ready` of a target with nothing under way.
+fn settled(target: &Target<'_>, rollout: &Rollout) -> Option<Ready> {
+    let Some(active) = target.active else {
+        let message = format!("no Release names {}, which runs", target.live_image());
+        return target.has_history().then_some((Unknown, TargetReadyReason::Unknown, message));
+    };
+    match rollout.state.as_ref()? {
+        RolloutState::Failed(failure) => {
+            Some((False, TargetReadyReason::Failed, failure.message.clone()))
+        }
+        RolloutState::Healthy | RolloutState::ScaledToZero => {
+            let reason = if replaced_a_failure(target, active) {
+                TargetReadyReason::RolledBack
+            } else {
+                TargetReadyReason::Ready
+            };
+            Some((True, reason, format!("{} runs", tag(active))))
+        }
+        RolloutState::Rolling { .. } | RolloutState::Paused | RolloutState::Baking { .. } => None,
+    }
+}
+
+/// Whether a Rollback from a failed Release made this one active.
+fn replaced_a_failure(target: &Target<'_>, active: &Release) -> bool {
+    target.history.rollback_to(active).is_some_and(|rollback| {
+        is_system(rollback)
+            || target.blocks().any(|(release, block)| {
+                must_roll_back(release) && block.to.as_ref().is_some_and(|to| to.tag == tag(active))
+            })
+    })
+}
+
+fn held(target: &Target<'_>) -> Option<(HeldReason, String)> {
+    Some(match target.config.hold.as_ref()? {
+        Hold::Here => (HeldReason::OnHold, "no forward moves".to_owned()),
+        Hold::Tag(tag) if !target.is_held_elsewhere() => {
+            (HeldReason::OnHold, format!("held at {tag}"))
+        }
+        Hold::Tag(tag) => {
+            let message = format!(
+                "held at {tag}, which does not run; to go there: kubectl release rollback {} --to {}",
+                target.config.target,
+                quote(tag)
+            );
+            (HeldReason::Mismatch, message)
+        }
+    })
+}

@@ -1,0 +1,63 @@
+//! What the target needs from the controller: a pod watch, and a slot among the rollouts.
+
+use belay_api::{gates::Gate, reasons::ProgressingReason};
+
+use super::Findings;
+use crate::{
+    history::open_activation,
+    judge::RolloutState,
+    plan::{Demand, Look, Outcome, Slot, Step, record::Rollout, target::Target},
+};
+
+/// Returns whether to watch pods, and the demand.
+pub(super) fn of(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    outcome: &Outcome,
+    findings: &Findings,
+) -> (bool, Demand) {
+    let begins_move = matches!(outcome, Outcome::Write(Step::Apply(_) | Step::CreateRollback(_)));
+    let writes = matches!(outcome, Outcome::Write(_));
+    let pods = begins_move || findings.needs_pods || is_judging(target, rollout, writes);
+    let waits_at = |gate| findings.selection.candidates.iter().any(|one| one.gate == Some(gate));
+    let demand = Demand {
+        slot: slot(outcome, findings),
+        waits_for_slot: waits_at(Gate::ConcurrencyLimit),
+        waits_for_success: waits_at(Gate::FailedElsewhere),
+        is_adoption: pods
+            && !begins_move
+            && target.history.rollbacks.is_empty()
+            && target.annotated().is_none(),
+    };
+    (pods, demand)
+}
+
+fn is_judging(target: &Target<'_>, rollout: &Rollout, writes: bool) -> bool {
+    match &rollout.state {
+        Some(RolloutState::Rolling { .. } | RolloutState::Paused | RolloutState::Baking { .. }) => {
+            true
+        }
+        // A Rollback usually follows within a few writes.
+        Some(RolloutState::Failed(_)) => writes,
+        Some(RolloutState::Healthy | RolloutState::ScaledToZero) => false,
+        // This reconcile stores the activation, and the next one judges it.
+        None => {
+            let is_unjudged =
+                |active| open_activation(active).is_none_or(|open| open.verdict.is_none());
+            writes && target.workload.rollout.wanted != 0 && target.active.is_some_and(is_unjudged)
+        }
+    }
+}
+
+fn slot(outcome: &Outcome, findings: &Findings) -> Slot {
+    let reads_scaler = findings.lookups.contains(&Look::Scaler);
+    let is_pausing = matches!(findings.progress, Some((ProgressingReason::Pausing, _)));
+    match outcome {
+        Outcome::Write(Step::CreateRelease(_) | Step::ClaimPause(_) | Step::Apply(_)) => Slot::Hold,
+        Outcome::Write(_) => Slot::Keep,
+        Outcome::Undecided if reads_scaler => Slot::Keep,
+        _ if reads_scaler && is_pausing => Slot::Hold,
+        // A pause that cannot be confirmed must not keep other targets waiting.
+        _ => Slot::Free,
+    }
+}

@@ -1,0 +1,91 @@
+//! Stage 4: assembles the plan, with the ReleaseTarget's whole status.
+
+mod conditions;
+mod demand;
+mod findings;
+mod notes;
+mod stall;
+mod status;
+
+use belay_api::{annotations::Mode, conditions::find, target::TargetStatus};
+use jiff::Timestamp;
+
+pub(super) use self::{
+    findings::Findings,
+    stall::{Stall, gitops_message},
+};
+use super::{Outcome, Plan, record::Rollout, target::Target};
+use crate::{observed::WorkloadFacts, settings::Settings};
+
+pub(super) fn report(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    outcome: Outcome,
+    mut findings: Findings,
+) -> Plan {
+    notes::add(target, &mut findings);
+    let status = (!matches!(outcome, Outcome::Undecided))
+        .then(|| Box::new(status::build(target, rollout, &outcome, &findings)));
+    let (pods, demand) = demand::of(target, rollout, &outcome, &findings);
+    let step = match outcome {
+        Outcome::Write(step) => Some(step),
+        Outcome::Undecided | Outcome::Preparing | Outcome::Idle => None,
+    };
+    let is_at_rest = step.is_none()
+        && target.config.mode == Mode::Apply
+        && status.is_some()
+        && status.as_deref() == target.stored;
+    let idle_step = is_at_rest.then(|| target.history.save_status()).flatten();
+    Plan { step, idle_step, status, pods, demand, ..findings.into_plan() }
+}
+
+/// Makes the ReleaseTarget name this operator, and changes nothing else in an existing one.
+pub(super) fn claim(target: &Target<'_>, findings: Findings) -> Plan {
+    if target.stored.is_none() {
+        return report(target, &Rollout::default(), Outcome::Idle, findings);
+    }
+    let status = status::identified(target.stored, target.workload, target.settings);
+    Plan { status: Some(Box::new(status)), ..findings.into_plan() }
+}
+
+/// The plan for a workload with invalid annotations.
+pub(super) fn invalid(
+    problems: String,
+    workload: &WorkloadFacts,
+    settings: &Settings,
+    stored: Option<&TargetStatus>,
+    now: Timestamp,
+) -> Plan {
+    let mut findings = Findings::default();
+    findings.stall(Stall::InvalidConfig, problems);
+    let status = TargetStatus {
+        waiting: None,
+        conditions: conditions::build(&findings, None, stored, now),
+        ..status::identified(stored, workload, settings)
+    };
+    Plan { status: Some(Box::new(status)), ..Plan::default() }
+}
+
+/// The plan after a failed read: `Ready` becomes Unknown, and everything else stays.
+pub(super) fn unknown(
+    why: &str,
+    workload: &WorkloadFacts,
+    settings: &Settings,
+    stored: Option<&TargetStatus>,
+    now: Timestamp,
+) -> Plan {
+    let mut findings = Findings::default();
+    findings.unknown(why);
+    let mut status = status::identified(stored, workload, settings);
+    let new = conditions::build(&findings, None, stored, now);
+    for kept in std::mem::replace(&mut status.conditions, new) {
+        match status.conditions.iter_mut().find(|one| one.type_ == kept.type_) {
+            Some(one) if one.type_ != "Ready" => *one = kept,
+            Some(_) => {}
+            None => status.conditions.push(kept),
+        }
+    }
+    // A rollout that was under way keeps its pod watch.
+    let pods = find(&status.conditions, "Progressing").is_some_and(|one| one.status == "True");
+    Plan { status: Some(Box::new(status)), pods, ..Plan::default() }
+}

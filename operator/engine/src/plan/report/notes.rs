@@ -1,0 +1,86 @@
+//! Notes that follow from the target alone, whatever the stages decided.
+
+use belay_api::{
+    NamedValue as _,
+    annotations::ImageCheck,
+    conditions::{ConditionStatus, carry_transition_times, find},
+    gates::SelectionNote,
+    limits,
+    reasons::Note,
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+
+use super::Findings;
+use crate::{
+    annotations::nearest,
+    history::images,
+    plan::{pause, target::Target},
+    version::TagTemplate,
+};
+
+pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
+    pause::report_overdue(target, findings);
+    if !target.unknown_annotations.is_empty() {
+        findings.note(Note::UnknownAnnotation, unknown_annotations(target));
+    }
+    if !target.config.left_out.is_empty() {
+        let names: Vec<_> = target.config.left_out.iter().map(ToString::to_string).collect();
+        findings.note(Note::ContainerLeftOut, format!("not followed: {}", names.join(", ")));
+    }
+    let limitations = &target.observed.limitations;
+    if let Some(why) = &limitations.pods_listed {
+        findings.note(Note::PodsListed, why);
+    }
+    if limitations.no_platforms && target.config.image_check == ImageCheck::Required {
+        let message = "nodes cannot be listed, so image platforms are not checked";
+        findings.note(Note::PlatformsNotChecked, message);
+    }
+    let applied = target.active.filter(|_| target.owns_images()).into_iter().flat_map(images);
+    let mut stored = applied.filter_map(|image| Some((&image.asked, image.stored.as_ref()?)));
+    if let Some((asked, stored)) = stored.find(|(asked, stored)| asked != stored) {
+        findings.note(Note::ChangedByAdmission, format!("asked for {asked}, stored {stored}"));
+    }
+}
+
+fn unknown_annotations(target: &Target<'_>) -> String {
+    let prefix = &target.settings.prefix;
+    let describe = |name: &String| {
+        let hint = nearest(name).map(|known| format!("; is {} meant?", prefix.key(known)));
+        format!("{prefix}/{name} is not a Belay annotation{}", hint.unwrap_or_default())
+    };
+    target.unknown_annotations.iter().map(describe).collect::<Vec<_>>().join("; ")
+}
+
+/// The notes about selection. They stay as stored while the source has not answered.
+pub(super) fn about_selection(target: &Target<'_>, findings: &Findings) -> Vec<Condition> {
+    let stored = target.stored.map(|stored| stored.conditions.as_slice()).unwrap_or_default();
+    let note = |note: SelectionNote, message: Option<String>| {
+        if target.versions().is_none() {
+            return find(stored, note.as_str()).cloned();
+        }
+        Some(Condition {
+            type_: note.to_string(),
+            status: ConditionStatus::True.to_string(),
+            reason: note.to_string(),
+            message: limits::clip(&message?, limits::CONDITION_MESSAGE),
+            observed_generation: None,
+            last_transition_time: Time(target.now),
+        })
+    };
+    let derived = note(SelectionNote::TagFormDerived, derived_form(target));
+    let unclear = note(SelectionNote::NextReleaseUnclear, findings.selection.unclear.clone());
+    let mut notes: Vec<_> = derived.into_iter().chain(unclear).collect();
+    carry_transition_times(&mut notes, stored);
+    notes
+}
+
+/// The derived form, unless it is the plain `{version}`.
+fn derived_form(target: &Target<'_>) -> Option<String> {
+    let form = target.tag_form();
+    let template = form.template()?;
+    if target.config.digest.is_none() && target.pins_digest() {
+        return Some(format!("{template}, pinned by digest"));
+    }
+    let is_derived = target.config.tag_template.is_none() && *template != TagTemplate::default();
+    is_derived.then(|| template.to_string())
+}

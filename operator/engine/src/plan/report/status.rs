@@ -1,0 +1,161 @@
+//! The fields of the ReleaseTarget's status.
+
+use belay_api::{
+    Open,
+    gates::ForgeBudget,
+    limits,
+    target::{
+        BlockStatus, CandidateStatus, Current, ForgeStatus, Revert, TargetStatus, Waiting, Wanted,
+        Workload,
+    },
+};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+
+use super::{Findings, conditions, notes};
+use crate::{
+    block::Block,
+    history::{first_image, image_for, name, open_activation},
+    image::ImageRef,
+    observed::{Forge, WorkloadFacts},
+    plan::{Outcome, pause, record::Rollout, target::Target},
+    settings::Settings,
+    text,
+};
+
+pub(super) fn build(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    outcome: &Outcome,
+    findings: &Findings,
+) -> TargetStatus {
+    let health = conditions::health(target, rollout, outcome, findings);
+    let mut conditions = conditions::build(findings, Some(health), target.stored, target.now);
+    conditions.extend(notes::about_selection(target, findings));
+    let waiting = findings.waiting;
+    TargetStatus {
+        containers: target.config.containers.iter().map(ToString::to_string).collect(),
+        current: current(target),
+        wanted: wanted(target, findings),
+        candidates: candidates(target, outcome, findings),
+        active: target.active.map(|active| name(active).to_owned()),
+        hold: target.config.hold.as_ref().map(|hold| hold.as_str().to_owned()),
+        blocked: blocked(target),
+        reverts: reverts(target, findings),
+        pause: pause::status(target, findings.keeps_pause_status),
+        waiting: waiting
+            .map(|(reason, until)| Waiting { reason: reason.into(), until: until.map(Time) }),
+        forge: forge(target),
+        conditions,
+        ..identified(None, target.workload, target.settings)
+    }
+}
+
+/// The stored status, marked as this operator's and as about this workload.
+pub(super) fn identified(
+    stored: Option<&TargetStatus>,
+    workload: &WorkloadFacts,
+    settings: &Settings,
+) -> TargetStatus {
+    TargetStatus {
+        instance: Some(settings.instance.clone()),
+        annotation_prefix: Some(settings.prefix.as_str().to_owned()),
+        workload: Some(Workload {
+            api_version: workload.api_version.clone(),
+            kind: workload.kind.clone(),
+            name: workload.name.clone(),
+            uid: workload.uid.clone(),
+        }),
+        ..stored.cloned().unwrap_or_default()
+    }
+}
+
+fn current(target: &Target<'_>) -> Option<Current> {
+    let live = Some(target.live_image()).filter(|live| !live.is_empty())?;
+    let parsed = live.parse::<ImageRef>().ok();
+    let recorded = || image_for(target.active?, target.config.containers.first()?)?.digest.clone();
+    let open = target.active.filter(|active| open_activation(active).is_some());
+    Some(Current {
+        image: Some(text::clipped(live.to_owned(), limits::IMAGE)),
+        tag: parsed.as_ref().and_then(ImageRef::tag).map(str::to_owned),
+        digest: parsed.as_ref().and_then(ImageRef::digest).map(str::to_owned).or_else(recorded),
+        release: open.map(|active| name(active).to_owned()),
+    })
+}
+
+fn wanted(target: &Target<'_>, findings: &Findings) -> Option<Wanted> {
+    let running = || {
+        let active = target.active?;
+        Some((first_image(active)?.to_owned(), Some(name(active).to_owned())))
+    };
+    let (image, release) =
+        findings.wanted.clone().or_else(running).filter(|one| !one.0.is_empty())?;
+    let tag = image.parse().ok().as_ref().and_then(ImageRef::tag).map(str::to_owned);
+    let image = Some(text::clipped(image, limits::IMAGE));
+    let stored = target.stored.and_then(|stored| stored.wanted.as_ref());
+    let since = stored.filter(|stored| stored.image == image).and_then(|one| one.since.clone());
+    Some(Wanted { image, tag, release, since: since.or(Some(Time(target.now))) })
+}
+
+fn candidates(target: &Target<'_>, outcome: &Outcome, findings: &Findings) -> Vec<CandidateStatus> {
+    let stored = target.stored.map(|stored| stored.candidates.as_slice()).unwrap_or_default();
+    let selected = &findings.selection.candidates;
+    // Selection may not have run in this reconcile.
+    if selected.is_empty() && (!matches!(outcome, Outcome::Idle) || target.versions().is_none()) {
+        return stored.to_vec();
+    }
+    let mut all: Vec<CandidateStatus> = Vec::new();
+    for candidate in selected {
+        if candidate.tag.is_empty() || all.iter().any(|one| one.tag == candidate.tag) {
+            continue;
+        }
+        let gate = candidate.gate.map(Open::from);
+        let stored = stored.iter().find(|one| one.tag == candidate.tag && one.gate == gate);
+        all.push(CandidateStatus {
+            tag: candidate.tag.clone(),
+            gate,
+            message: Some(candidate.message.clone()).filter(|text| !text.is_empty()),
+            since: stored.and_then(|stored| stored.since.clone()).or(Some(Time(target.now))),
+        });
+    }
+    all
+}
+
+/// The blocks in force, highest version first.
+fn blocked(target: &Target<'_>) -> Vec<BlockStatus> {
+    let mut blocks: Vec<_> = target.blocks().map(|(_, block)| block).collect();
+    blocks.retain(|block| block.counts_at(target.now));
+    let rank = |block: &Block| block.from.rank(&target.config.tag_pattern);
+    blocks.sort_by(|one, other| rank(other).order(&rank(one)));
+    let status = |block: &Block| BlockStatus {
+        from: limits::clip(&block.from.tag, limits::TAG),
+        to: block.to.as_ref().map(|mark| limits::clip(&mark.tag, limits::TAG)),
+        reason: block.reason.into(),
+        until: block.until.map(Time),
+        count: Some(block.count),
+    };
+    blocks.into_iter().take(limits::BLOCKS).map(status).collect()
+}
+
+fn reverts(target: &Target<'_>, findings: &Findings) -> Vec<Revert> {
+    let mut reverts = target.stored.map(|stored| stored.reverts.clone()).unwrap_or_default();
+    if let Some((manager, image)) = &findings.revert {
+        reverts.push(Revert {
+            manager: limits::clip(manager, limits::FIELD_MANAGER),
+            value: limits::clip(image, limits::IMAGE),
+            time: Time(target.now),
+        });
+        let excess = reverts.len().saturating_sub(limits::REVERTS);
+        reverts.drain(..excess);
+    }
+    reverts
+}
+
+fn forge(target: &Target<'_>) -> Option<ForgeStatus> {
+    let (budget, reset_time) = match target.observed.forge.value() {
+        Some(Forge::Throttled { until }) => (ForgeBudget::Exhausted, Some(Time(*until))),
+        Some(Forge::Found { is_low: true, .. }) => (ForgeBudget::Low, None),
+        Some(_) => (ForgeBudget::Ok, None),
+        None => return target.stored?.forge.clone(),
+    };
+    Some(ForgeStatus { budget: budget.into(), reset_time })
+}

@@ -1,0 +1,155 @@
+//! The writes that a plan can ask for.
+
+use belay_api::{
+    Release, Rollback,
+    annotations::{PauseMode, ProgressAnnotation},
+    policy::PolicyStatus,
+    release::ReleaseStatus,
+    rollback::RollbackStatus,
+};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
+use serde::{Deserialize, Serialize};
+
+use crate::{annotations::ContainerName, pause::Claim};
+
+/// One write. A status is written whole, and creating an object that exists is no error.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum Step {
+    CreateRelease(Box<Release>),
+    ReleaseStatus {
+        name: String,
+        from: Precondition,
+        status: Box<ReleaseStatus>,
+    },
+    /// Write a Release's annotation `blocked`.
+    BlockRelease {
+        name: String,
+        from: Precondition,
+        value: String,
+    },
+    /// Write the annotation `saved-status`.
+    SaveStatus {
+        kind: RecordKind,
+        name: String,
+        from: Precondition,
+        value: String,
+    },
+    /// Write an annotation about work in progress.
+    Annotate {
+        kind: RecordKind,
+        name: String,
+        from: Precondition,
+        key: ProgressAnnotation,
+        value: String,
+    },
+    /// Set or remove the annotation `active` of a Release from a pipeline.
+    MarkActive {
+        name: String,
+        from: Precondition,
+        active: bool,
+    },
+    PolicyStatus {
+        name: String,
+        from: Precondition,
+        status: Box<PolicyStatus>,
+    },
+    CreateAnalysisRun(serde_json::Value),
+    /// Apply images and the `release` annotation to the workload.
+    Apply(Intent),
+    /// Claim the pause of a ScaledObject, or renew the claim.
+    ClaimPause(PauseIntent),
+    /// Remove the fields that Belay's field manager for pauses owns on a ScaledObject.
+    DropPause {
+        scaled_object: String,
+        from: Precondition,
+    },
+    /// Remove a pause that an earlier operator left.
+    RemovePause {
+        scaled_object: String,
+        from: Precondition,
+        /// The keys of the annotations with which that operator marked it.
+        marks: Vec<String>,
+    },
+    CreateRollback(Box<Rollback>),
+    RollbackStatus {
+        name: String,
+        from: Precondition,
+        status: Box<RollbackStatus>,
+    },
+    DeleteRelease {
+        name: String,
+        from: Precondition,
+    },
+    DeleteRollback {
+        name: String,
+        from: Precondition,
+    },
+    /// Delete the ReleaseTarget of a workload that is no longer followed.
+    DeleteTarget {
+        uid: String,
+    },
+}
+
+/// The version of the object that a step was decided from.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Precondition {
+    pub uid: String,
+    pub resource_version: String,
+}
+
+impl Precondition {
+    pub(super) fn of(metadata: &ObjectMeta) -> Self {
+        Self {
+            uid: metadata.uid.clone().unwrap_or_default(),
+            resource_version: metadata.resource_version.clone().unwrap_or_default(),
+        }
+    }
+}
+
+/// The kinds that Belay annotates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RecordKind {
+    Release,
+    Rollback,
+}
+
+/// A server-side apply to the workload, with these fields and no others.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Intent {
+    pub from: Precondition,
+    /// The workload's generation before the apply.
+    pub generation: i64,
+    /// One for each followed container.
+    pub images: Vec<IntendedImage>,
+    /// The value of the `release` annotation.
+    pub release: String,
+    /// Whether to take the fields from their other managers.
+    pub force: bool,
+    /// The number of a Rollback's attempt; `None` for other moves.
+    #[serde(default)]
+    pub attempt: Option<i32>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct IntendedImage {
+    pub container: ContainerName,
+    pub image: String,
+}
+
+/// A server-side apply to a ScaledObject, never forced. It writes KEDA's annotation for the mode,
+/// `pause-owner` and `pause-expires`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct PauseIntent {
+    pub scaled_object: String,
+    pub from: Precondition,
+    /// Never [`PauseMode::None`].
+    pub mode: PauseMode,
+    pub claim: Claim,
+    pub expires: Timestamp,
+}

@@ -1,0 +1,127 @@
+//! Which Release runs, and which ran before.
+//!
+//! The live images and the `release` annotation decide this in every reconcile. So if the operator
+//! crashes between an apply and its record, the next reconcile repairs the record.
+
+use std::cmp::Ordering;
+
+use belay_api::{Release, release::Activation};
+use jiff::{SignedDuration, Timestamp};
+
+use super::Target;
+use crate::{
+    history::{
+        activations, created, image_for, images, is_written_by_other, last_activation, name,
+        open_activation,
+    },
+    time,
+};
+
+/// How long after a workload a restore from backup may still create its Releases.
+const RESTORE_WINDOW: SignedDuration = SignedDuration::from_mins(10);
+
+/// A Release whose image another field manager has replaced.
+pub(crate) struct Replaced<'a> {
+    pub(crate) release: &'a Release,
+    pub(crate) activation: &'a Activation,
+    pub(crate) ended: Timestamp,
+}
+
+impl<'a> Target<'a> {
+    pub(super) fn find_active(&self) -> Option<&'a Release> {
+        let runs = |release: &Release, or_asked: bool| {
+            self.config.containers.iter().all(|container| {
+                let live = self.live(container);
+                image_for(release, container).is_some_and(|image| {
+                    image.stored.as_deref() == Some(live) || (or_asked && image.asked == live)
+                })
+            })
+        };
+        // While Belay owns the images, its annotation counts even if admission has rewritten them.
+        if let Some(named) = self.annotated_release()
+            && !images(named).is_empty()
+            && (self.owns_images() || runs(named, true))
+        {
+            return Some(named);
+        }
+        let has_run = |release: &Release| last_activation(release).is_some();
+        let newest = |or_asked| {
+            self.releases().filter(|release| runs(release, or_asked)).max_by(|one, other| {
+                has_run(one).cmp(&has_run(other)).then_with(|| self.by_age(one, other))
+            })
+        };
+        let open = self.releases().find(|one| open_activation(one).is_some() && runs(one, false));
+        open.or_else(|| newest(false)).or_else(|| newest(true))
+    }
+
+    /// The Release whose activation ended last, other than the active one.
+    pub(crate) fn last_active(&self) -> Option<&'a Release> {
+        let ended = |release: &Release| Some(last_activation(release)?.end_time.as_ref()?.0);
+        self.releases()
+            .filter(|release| !self.history.is_active(release) && ended(release).is_some())
+            .max_by(|one, other| {
+                ended(one).cmp(&ended(other)).then_with(|| self.by_age(one, other))
+            })
+    }
+
+    pub(crate) fn active_or_last(&self) -> Option<&'a Release> {
+        self.active.or_else(|| self.last_active())
+    }
+
+    pub(crate) fn replaced(&self) -> Option<Replaced<'a>> {
+        if self.owns_images() || self.active.is_some_and(|active| !is_written_by_other(active)) {
+            return None;
+        }
+        let release = self.last_active()?;
+        let activation = last_activation(release).filter(|last| self.is_of_this_workload(last))?;
+        activation.changed_by()?;
+        Some(Replaced { release, activation, ended: activation.end_time.as_ref()?.0 })
+    }
+
+    /// False for an activation on a deleted workload of this name, or on another one with this target.
+    pub(crate) fn is_of_this_workload(&self, activation: &Activation) -> bool {
+        match &activation.workload {
+            Some(workload) => workload.uid == self.workload.uid,
+            None => activation.start_time.0 >= self.workload.created,
+        }
+    }
+
+    pub(crate) fn has_run_here(&self, release: &Release) -> bool {
+        activations(release).iter().any(|one| self.is_of_this_workload(one))
+    }
+
+    /// Whether any Release has been active on this workload.
+    pub(crate) fn has_history(&self) -> bool {
+        self.releases().any(|release| self.has_run_here(release))
+    }
+
+    /// Oldest first. Times are whole seconds, so the version and then the name break ties.
+    pub(crate) fn by_age(&self, one: &Release, other: &Release) -> Ordering {
+        let times = |release: &Release| match last_activation(release) {
+            Some(last) => (
+                Some(last.start_time.0),
+                Some(last.end_time.as_ref().map_or(Timestamp::MAX, |time| time.0)),
+            ),
+            None => (created(&release.metadata), None),
+        };
+        times(one)
+            .cmp(&times(other))
+            .then_with(|| self.rank(one).order(&self.rank(other)))
+            .then_with(|| name(one).cmp(name(other)))
+    }
+
+    /// Until when a restore from backup may create more Releases. A restored workload has Belay's
+    /// annotation from its creation on.
+    pub(crate) fn restore_ends(&self) -> Option<Timestamp> {
+        self.annotated()?;
+        let created = self.workload.created;
+        let end = Some(time::plus(created, RESTORE_WINDOW)).filter(|end| self.now < *end)?;
+        let mut owners = self.workload.annotation_held_by.iter();
+        let was_applied_here = owners.any(|one| self.is_belay(one) && one.time >= Some(created));
+        let is_from_elsewhere = self.annotated_release().is_none_or(|named| {
+            named.status.is_none()
+                || self.releases().flat_map(activations).any(|one| !self.is_of_this_workload(one))
+        });
+        (is_from_elsewhere && !was_applied_here).then_some(end)
+    }
+}

@@ -1,0 +1,144 @@
+//! The blocks on a target's Releases, and the annotation `allow` that overrides them once.
+
+use belay_api::{Release, annotations::OwnAnnotation, reasons::BlockedReason};
+
+use super::Target;
+use crate::{
+    block::{Allowed, Block, MAX_TEMPORARY, Mark},
+    history::{activations, created, is_same, last_activation, tag},
+    neighbours::failed_by_environment,
+    plan::{Step, common::objects::write_block},
+    time,
+    version::Rank,
+};
+
+impl<'a> Target<'a> {
+    pub(super) fn parse_blocks(&self) -> Vec<(&'a Release, Block)> {
+        let key = self.settings.prefix.key(OwnAnnotation::Blocked);
+        let parse = |release: &'a Release| {
+            let text = release.metadata.annotations.as_ref()?.get(&key)?;
+            // An unreadable annotation still blocks its own Release.
+            let block = Block::parse(text).unwrap_or_else(|_| Block {
+                from: self.mark(tag(release)),
+                to: None,
+                reason: BlockedReason::RolledBack,
+                until: None,
+                count: 1,
+                ordinal: last_activation(release).map_or(0, |last| last.ordinal),
+                allowed: None,
+                left: None,
+            });
+            let activation = activations(release).iter().find(|one| one.ordinal == block.ordinal);
+            let left = activation.and_then(|one| Some(one.end_time.as_ref()?.0));
+            Some((release, Block { left, ..block }))
+        };
+        self.releases().filter_map(parse).collect()
+    }
+
+    /// Every block, expired ones too, with the Release that carries it.
+    pub(crate) fn blocks(&self) -> impl Iterator<Item = (&'a Release, &Block)> {
+        self.blocks.iter().map(|(release, block)| (*release, block))
+    }
+
+    pub(crate) fn block(&self, release: &Release) -> Option<&Block> {
+        self.blocks().find(|(one, _)| is_same(one, release)).map(|(_, block)| block)
+    }
+
+    /// The block that the activation `ordinal` of a Release has caused.
+    pub(crate) fn block_of(&self, release: &Release, ordinal: i64) -> Option<&Block> {
+        self.block(release).filter(|block| block.ordinal == ordinal)
+    }
+
+    pub(crate) fn covers(&self, block: &Block, tag: &str, rank: &Rank) -> bool {
+        block.counts_at(self.now) && block.covers(tag, rank, &self.config.tag_pattern)
+    }
+
+    pub(crate) fn is_blocked(&self, release: &Release) -> bool {
+        let rank = self.rank(release);
+        // Belay does not ask GitHub about old releases, so the Release's age identifies a hotfix.
+        let is_hotfix = |block: &Block| {
+            rank.published.is_none()
+                && block.from.tag != tag(release)
+                && block.left.is_some_and(|left| created(&release.metadata) > Some(left))
+        };
+        self.blocks().any(|(_, block)| self.covers(block, tag(release), &rank) && !is_hotfix(block))
+    }
+
+    pub(crate) fn mark(&self, tag: &str) -> Mark {
+        Mark { tag: tag.to_owned(), published: self.published(tag) }
+    }
+
+    /// The value of `allow`, until the activation that it permits has begun.
+    pub(crate) fn allowed(&self) -> Option<&str> {
+        let allow = self.config.allow.as_deref()?;
+        let mut uses = self.blocks().filter_map(|(_, block)| block.allowed.as_ref());
+        let Some(used) = uses.find(|used| used.value == allow) else { return Some(allow) };
+        let named = self.releases().find(|release| self.has_tag(release, allow));
+        let has_begun = named.is_some_and(|release| {
+            activations(release).iter().any(|one| one.ordinal >= used.ordinal)
+        });
+        (!has_begun).then_some(allow)
+    }
+
+    /// Whether `text` is the Release's release tag or its image tag.
+    fn has_tag(&self, release: &Release, text: &str) -> bool {
+        let tag = tag(release);
+        tag == text || self.image_tag(&self.tag_form(), tag).as_deref() == Some(text)
+    }
+
+    /// Blocks a Release whose activation `ordinal` failed, unless that is done.
+    pub(crate) fn block_failure(&self, release: &Release, ordinal: i64) -> Option<Step> {
+        let reason = if failed_by_environment(release, self.config.fail_fast) {
+            BlockedReason::BlockedTemporarily
+        } else {
+            BlockedReason::RolloutFailed
+        };
+        let is_due = self.block_of(release, ordinal).is_none();
+        is_due.then(|| self.new_block(release, ordinal, None, reason))
+    }
+
+    /// Blocks a Release and every version between it and the tag `to`, unless that is done.
+    pub(crate) fn block_down_to(
+        &self,
+        from: &Release,
+        ordinal: i64,
+        to: &str,
+        reason: BlockedReason,
+    ) -> Option<Step> {
+        let end = self.block_of(from, ordinal).and_then(|block| block.to.as_ref());
+        end.is_none_or(|end| end.tag != to).then(|| self.new_block(from, ordinal, Some(to), reason))
+    }
+
+    fn new_block(
+        &self,
+        from: &Release,
+        ordinal: i64,
+        to: Option<&str>,
+        reason: BlockedReason,
+    ) -> Step {
+        let (old, extended) = (self.block(from), self.block_of(from, ordinal));
+        let count = old.map_or(0, |old| old.count).saturating_add(i32::from(extended.is_none()));
+        let (reason, until) = match reason {
+            BlockedReason::BlockedTemporarily if count <= MAX_TEMPORARY => {
+                let end = time::after(self.now, self.settings.windows.temporary_block);
+                (reason, Some(extended.and_then(|old| old.until).unwrap_or(end)))
+            }
+            BlockedReason::BlockedTemporarily => (BlockedReason::RolloutFailed, None),
+            _ => (reason, None),
+        };
+        // If `allow` only bypassed the breaker, no block has recorded its use yet.
+        let allow = self.config.allow.as_deref().filter(|allow| self.has_tag(from, allow));
+        let used = allow.map(|allow| Allowed { value: allow.to_owned(), ordinal });
+        let block = Block {
+            from: self.mark(tag(from)),
+            to: to.map(|tag| self.mark(tag)),
+            reason,
+            until,
+            count: count.max(1),
+            ordinal,
+            allowed: old.and_then(|old| old.allowed.clone()).or(used),
+            left: None,
+        };
+        write_block(from, &block)
+    }
+}

@@ -1,0 +1,175 @@
+//! The immutable view of a followed workload that every stage reads.
+
+mod active;
+mod blocks;
+mod images;
+mod owners;
+mod route;
+mod versions;
+
+use belay_api::{
+    NamedValue as _, Release,
+    annotations::OwnAnnotation,
+    conditions::{TargetCondition, find},
+    reasons::Note,
+    target::TargetStatus,
+};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+
+pub(super) use self::{active::Replaced, owners::NOBODY};
+use crate::{
+    annotations::{Reading, TargetSettings},
+    block::Block,
+    history::{History, created, name},
+    judge::{Facts, Terms},
+    observed::{Neighbours, Observed, WorkloadFacts},
+    settings::Settings,
+};
+
+pub(super) struct Target<'a> {
+    pub(super) observed: &'a Observed,
+    /// The operator's configuration.
+    pub(super) settings: &'a Settings,
+    pub(super) now: Timestamp,
+    pub(super) workload: &'a WorkloadFacts,
+    /// The workload's annotations.
+    pub(super) config: Box<TargetSettings>,
+    /// Annotations under Belay's prefix that Belay does not know.
+    pub(super) unknown_annotations: Vec<String>,
+    /// The ReleaseTarget's status, as the last reconcile left it.
+    pub(super) stored: Option<&'a TargetStatus>,
+    pub(super) neighbours: &'a Neighbours,
+    /// Its Releases are sorted by name.
+    pub(super) history: History<'a>,
+    /// The Release that the pod template runs.
+    pub(super) active: Option<&'a Release>,
+    blocks: Vec<(&'a Release, Block)>,
+}
+
+pub(super) enum NoTarget<'a> {
+    NotFollowed,
+    /// The problems with the workload's annotations.
+    Invalid(String),
+    /// Why a fact could not be read.
+    Unknown(&'a str),
+}
+
+impl<'a> Target<'a> {
+    pub(super) fn new(
+        observed: &'a Observed,
+        settings: &'a Settings,
+        now: Timestamp,
+    ) -> Result<Self, NoTarget<'a>> {
+        let workload = observed.workload.get().map_err(NoTarget::Unknown)?;
+        let workload = workload.as_ref().ok_or(NoTarget::Unknown("the workload is gone"))?;
+        let record = observed.target.get().map_err(NoTarget::Unknown)?;
+        let (config, unknown_annotations) = match workload.reading(settings) {
+            Reading::Followed { settings, unknown } => (settings, unknown),
+            Reading::NotFollowed => return Err(NoTarget::NotFollowed),
+            Reading::Problems(problems) => {
+                let texts: Vec<_> = problems.iter().map(ToString::to_string).collect();
+                return Err(NoTarget::Invalid(texts.join("; ")));
+            }
+        };
+        let target = config.target.clone();
+        let mut releases: Vec<_> =
+            observed.releases.get().map_err(NoTarget::Unknown)?.iter().collect();
+        releases.retain(|one| one.config().target_name == target.as_str());
+        releases.sort_by_key(|release| name(release));
+        let mut rollbacks: Vec<_> =
+            observed.rollbacks.get().map_err(NoTarget::Unknown)?.iter().collect();
+        rollbacks.retain(|one| one.spec.to_release_ref.target == target.as_str());
+        rollbacks.sort_by_key(|one| (created(&one.metadata), &one.metadata.name));
+        let namespace = &observed.namespace;
+        let mut target = Self {
+            observed,
+            settings,
+            now,
+            workload,
+            config,
+            unknown_annotations,
+            stored: record.as_ref().map(|record| &record.status),
+            neighbours: observed.neighbours.get().map_err(NoTarget::Unknown)?,
+            history: History {
+                namespace,
+                target,
+                releases,
+                rollbacks,
+                active: None,
+                settings,
+                now,
+            },
+            active: None,
+            blocks: Vec::new(),
+        };
+        target.blocks = target.parse_blocks();
+        target.active = target.find_active();
+        target.history.active = target.active;
+        Ok(target)
+    }
+
+    pub(super) fn releases(&self) -> impl Iterator<Item = &'a Release> {
+        self.history.releases.iter().copied()
+    }
+
+    /// The value of the workload's `release` annotation.
+    pub(super) fn annotated(&self) -> Option<&'a str> {
+        let key = self.settings.prefix.key(OwnAnnotation::Release);
+        self.workload.annotations.get(&key).map(String::as_str)
+    }
+
+    /// The Release that the `release` annotation names.
+    pub(super) fn annotated_release(&self) -> Option<&'a Release> {
+        self.history.release(self.annotated()?)
+    }
+
+    /// The stored `Progressing` condition.
+    pub(super) fn stored_progress(&self) -> Option<&'a Condition> {
+        find(&self.stored?.conditions, TargetCondition::Progressing.as_str())
+    }
+
+    pub(super) fn stored_note(&self, note: Note) -> Option<&'a Condition> {
+        find(&self.stored?.conditions, note.as_str())
+    }
+
+    /// The workload as kubectl's arguments.
+    pub(super) fn kubectl_args(&self) -> String {
+        let WorkloadFacts { kind, name, .. } = self.workload;
+        format!("-n {} {}/{name}", self.observed.namespace, kind.to_lowercase())
+    }
+
+    /// The workload's status and pods, for the judge.
+    pub(super) fn rollout_facts(&self) -> Facts {
+        Facts {
+            images_are_stored: true,
+            pods: self.observed.pods.value().cloned(),
+            pods_pending: self.observed.limitations.pods_pending,
+            ..self.workload.rollout.clone()
+        }
+    }
+
+    /// The limits for a rollout that began at `applied`.
+    pub(super) fn terms(&self, applied: Timestamp) -> Terms {
+        Terms {
+            awaits_resume: false,
+            resume: super::pause::resume_timeout(self),
+            applied,
+            deadline: self.config.deadline,
+            bake: self.config.bake,
+            fast: self.settings.windows.fast_failure,
+            fail_fast: self.config.fail_fast,
+            followed: self.config.containers.clone(),
+        }
+    }
+
+    /// Whether pods of an earlier template are left, or no new pod has come up. Scaling a finished
+    /// rollout does not count.
+    pub(super) fn has_unfinished_rollout(&self) -> bool {
+        let facts = &self.workload.rollout;
+        let is_complete =
+            facts.progressing.as_ref().is_some_and(|one| one.reason == "NewReplicaSetAvailable");
+        facts.replicas != facts.updated
+            || (facts.updated > 0 && facts.available == 0 && !is_complete)
+    }
+}

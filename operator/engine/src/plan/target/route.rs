@@ -1,0 +1,63 @@
+//! Where a Rollback may go.
+
+use belay_api::{Release, reasons::Rejection};
+
+use super::Target;
+use crate::{
+    history::{images, name, was_healthy},
+    observed::Registries,
+};
+
+impl<'a> Target<'a> {
+    /// The Release that a Rollback from `from` goes to.
+    pub(crate) fn resolve(
+        &self,
+        from: &'a Release,
+        named: Option<&str>,
+        force: bool,
+    ) -> Result<&'a Release, Rejection> {
+        let Some(named) = named else {
+            return self.destinations(from).first().copied().ok_or(Rejection::NoReleaseToGoTo);
+        };
+        match self.history.release(named) {
+            None if self.is_name_taken(named) => Err(Rejection::OtherTarget),
+            None => Err(Rejection::ReleaseNotFound),
+            Some(to) if self.history.is_active(to) => Err(Rejection::AlreadyActive),
+            Some(to) if !self.has_our_images(to) => Err(Rejection::OtherRepository),
+            Some(to) if !self.has_permitted_registries(to) => Err(Rejection::NotAllowed),
+            Some(to) if !force && !was_healthy(to) => Err(Rejection::NotHealthy),
+            Some(to) if !force && self.is_blocked(to) => Err(Rejection::Blocked),
+            Some(to) => Ok(to),
+        }
+    }
+
+    /// The Releases that a Rollback may go to without force, in the order in which it tries them.
+    pub(crate) fn destinations(&self, from: &'a Release) -> Vec<&'a Release> {
+        let is_eligible = |release: &Release| {
+            was_healthy(release)
+                && !self.is_blocked(release)
+                && !self.history.is_active(release)
+                && self.has_our_images(release)
+        };
+        self.history.destinations(from, is_eligible, |one, other| self.by_age(one, other))
+    }
+
+    /// Whether any observed Release has this name, whatever its target.
+    pub(crate) fn is_name_taken(&self, wanted: &str) -> bool {
+        self.observed.releases.value().is_some_and(|all| all.iter().any(|one| name(one) == wanted))
+    }
+
+    fn has_our_images(&self, release: &Release) -> bool {
+        let images = images(release);
+        !images.is_empty() && images.iter().all(|image| self.is_of_repository(&image.asked))
+    }
+
+    /// Whoever can write a Release can put any host into it, and the same path on another host need
+    /// not be a mirror.
+    fn has_permitted_registries(&self, release: &Release) -> bool {
+        images(release).iter().all(|image| match &self.neighbours.registries {
+            Registries::Listed { refused } => !refused.contains(&image.asked),
+            Registries::OfLiveImages => self.uses_registry_of(&image.asked),
+        })
+    }
+}

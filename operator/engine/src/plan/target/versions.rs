@@ -1,0 +1,107 @@
+//! Relates Releases and image tags to the published versions.
+
+use belay_api::{Release, Signature, names::release_name};
+use jiff::Timestamp;
+
+use super::Target;
+use crate::{
+    annotations::{Hold, RepoSlug},
+    history::{APPLICATION, tag},
+    image::ImageRef,
+    observed::Forge,
+    plan::common::objects::FROM_IMAGE,
+    selection::{GithubRelease, GithubReleases, Running, RunningVersion, TagForm},
+    version::Rank,
+};
+
+impl<'a> Target<'a> {
+    /// The published versions, if the source has answered.
+    pub(crate) fn versions(&self) -> Option<&'a GithubReleases> {
+        match self.observed.forge.value()? {
+            Forge::Found { releases, .. } => Some(releases),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn repository_id(&self) -> Option<i64> {
+        match self.observed.forge.value()? {
+            Forge::Found { repository_id, .. } => Some(*repository_id),
+            _ => None,
+        }
+    }
+
+    pub(crate) fn version(&self, tag: &str) -> Option<&'a GithubRelease> {
+        self.versions()?.get(tag)
+    }
+
+    pub(super) fn published(&self, tag: &str) -> Option<Timestamp> {
+        self.version(tag)?.published
+    }
+
+    pub(crate) fn rank(&self, release: &Release) -> Rank {
+        self.rank_of_tag(tag(release))
+    }
+
+    pub(crate) fn rank_of_tag(&self, tag: &str) -> Rank {
+        Rank::of(tag, &self.config.tag_pattern, self.published(tag))
+    }
+
+    pub(crate) fn release_name(&self, tag: &str) -> String {
+        let target = &self.config.target;
+        release_name(target, &Signature::of(target.as_str(), [(APPLICATION, tag)]))
+    }
+
+    /// Whether a Release names the repository that the workload follows.
+    pub(crate) fn is_from_source(&self, release: &Release) -> bool {
+        release.config().revisions.iter().any(|revision| {
+            let source = revision.source.as_deref().and_then(|one| one.parse::<RepoSlug>().ok());
+            source.as_ref() == Some(&self.config.repo)
+        })
+    }
+
+    /// The tags that selection starts from. `image` is [`Self::asked_image`].
+    pub(crate) fn running<'i>(&self, image: Option<&'i ImageRef>) -> Running<'i>
+    where
+        'a: 'i,
+    {
+        let release = self.active.filter(|active| {
+            active.config().revisions.iter().all(|one| one.type_.as_deref() != Some(FROM_IMAGE))
+        });
+        Running { release_tag: release.map(tag), image_tag: image.and_then(ImageRef::tag) }
+    }
+
+    fn version_of(&self, running: Running<'_>) -> RunningVersion {
+        let none = GithubReleases::default();
+        RunningVersion::of(running, self.versions().unwrap_or(&none), &self.config)
+    }
+
+    pub(crate) fn tag_form(&self) -> TagForm {
+        self.version_of(self.running(self.asked_image().as_ref())).form
+    }
+
+    /// The image tag that belongs to a release tag.
+    pub(crate) fn image_tag(&self, form: &TagForm, tag: &str) -> Option<String> {
+        let commit = self.version(tag).and_then(|one| one.commit.as_deref());
+        form.image_tag(tag, commit, &self.config.tag_pattern)
+    }
+
+    /// The tag and rank of what runs: from the active Release, or else from the live image.
+    pub(crate) fn live_version(&self) -> (String, Rank) {
+        if let Some(active) = self.active {
+            return (tag(active).to_owned(), self.rank(active));
+        }
+        let image = self.live_image().parse::<ImageRef>().ok();
+        let image_tag = image.as_ref().and_then(ImageRef::tag);
+        let version = self.version_of(Running { release_tag: None, image_tag });
+        let fallback = || image_tag.unwrap_or(self.live_image()).to_owned();
+        (version.tag.unwrap_or_else(fallback), version.rank)
+    }
+
+    /// Whether `hold` names a tag that does not run.
+    pub(crate) fn is_held_elsewhere(&self) -> bool {
+        let Some(Hold::Tag(held)) = &self.config.hold else { return false };
+        let image = self.live_image().parse::<ImageRef>().ok();
+        let is_live = image.as_ref().and_then(ImageRef::tag) == Some(held.as_str());
+        !is_live && self.active.is_none_or(|active| tag(active) != held)
+    }
+}
