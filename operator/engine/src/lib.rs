@@ -20,7 +20,6 @@ pub mod judge;
 pub mod migration;
 pub mod neighbours;
 pub mod observed;
-pub mod old_plan;
 pub mod pause;
 pub mod placement;
 pub mod plan;

@@ -37,10 +37,6 @@ impl World {
         self.show_claims();
         let now = at(self.now);
         let decided = plan(&self.seen, &self.settings, now);
-        let before = belay_engine::old_plan::plan(&self.seen, &self.settings, now);
-        if decided != before {
-            return Err(format!("the planners differ:\n{decided:?}\n{before:?}"));
-        }
         if self.passes.is_multiple_of(512) {
             replayed(&self.seen, &self.settings, now, &decided)?;
         }

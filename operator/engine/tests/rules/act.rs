@@ -12,12 +12,7 @@ use crate::case::{Case, Fate, US, at, held_by};
 impl Case {
     /// What a pass decides now.
     pub(crate) fn plan(&self) -> Plan {
-        self.plan_pipeline().unwrap_or_else(|| {
-            let (observed, settings, now) = (&self.observed, &self.settings, at(self.now));
-            let decided = plan(observed, settings, now);
-            assert_eq!(decided, belay_engine::old_plan::plan(observed, settings, now));
-            decided
-        })
+        self.plan_pipeline().unwrap_or_else(|| plan(&self.observed, &self.settings, at(self.now)))
     }
 
     /// One pass, carried out; whether anything came of it.

@@ -164,10 +164,6 @@ impl Case {
             release_limit: self.observed.neighbours.value()?.release_limit.clone(),
             deployment: self.outside.answer.clone(),
         };
-        let (target, now) = ("web".parse().unwrap(), at(self.now));
-        let decided = plan_pipeline(&target, &facts, &self.settings, now);
-        let before = belay_engine::old_plan::plan_pipeline(&target, &facts, &self.settings, now);
-        assert_eq!(decided, before);
-        Some(decided)
+        Some(plan_pipeline(&"web".parse().unwrap(), &facts, &self.settings, at(self.now)))
     }
 }

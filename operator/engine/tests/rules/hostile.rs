@@ -264,7 +264,7 @@ proptest! {
         let decided = plan(&observed, &Settings::default(), now);
         check(&decided, now)?;
         // The same facts, the same plan.
-        prop_assert_eq!(belay_engine::old_plan::plan(&observed, &Settings::default(), now), decided);
+        prop_assert_eq!(plan(&observed, &Settings::default(), now), decided);
     }
 
     #[test]

@@ -31,29 +31,29 @@ impl PauseKey {
 
 impl ScalerFacts {
     /// Another manager's pause that stops scale-in.
-    pub(crate) fn foreign_pause(&self) -> Option<&PauseKey> {
+    pub(super) fn foreign_pause(&self) -> Option<&PauseKey> {
         self.pauses.iter().find(|key| key.holds() && !key.is_ours)
     }
 
     /// A pause that Belay's field manager owns, alone or with others.
-    pub(crate) fn our_pause(&self, mode: PauseMode) -> Option<&PauseKey> {
+    pub(super) fn our_pause(&self, mode: PauseMode) -> Option<&PauseKey> {
         let kind = PauseKind::of(mode)?;
         self.pauses.iter().find(|key| key.kind == kind && key.is_ours && key.holds())
     }
 
-    pub(crate) fn has_our_pause(&self) -> bool {
+    pub(super) fn has_our_pause(&self) -> bool {
         self.pauses.iter().any(|key| key.is_ours)
     }
 
     /// This mode's annotation, if another manager has set it to false.
-    pub(crate) fn refusal(&self, mode: PauseMode) -> Option<&PauseKey> {
+    pub(super) fn refusal(&self, mode: PauseMode) -> Option<&PauseKey> {
         let kind = PauseKind::of(mode)?;
         self.pauses.iter().find(|key| key.kind == kind && !key.is_ours && !key.holds())
     }
 
     /// Checks that the pause claimed at `since` had stopped scale-in at `read`. The error says what is
     /// missing.
-    pub(crate) fn is_frozen(
+    pub(super) fn is_frozen(
         &self,
         mode: PauseMode,
         since: Timestamp,
@@ -81,7 +81,7 @@ impl ScalerFacts {
     }
 
     /// Whether the HPA follows the ScaledObject's own spec again.
-    pub(crate) fn is_resumed(&self, since: Timestamp, read: Timestamp) -> bool {
+    pub(super) fn is_resumed(&self, since: Timestamp, read: Timestamp) -> bool {
         let Some(hpa) = &self.hpa else { return false };
         let asked = self.scale_down.as_deref().unwrap_or(DEFAULT_POLICY);
         let is_observed = hpa.is_observed().unwrap_or_else(|| read >= time::plus(since, GRACE));
