@@ -1,7 +1,7 @@
 //! The plan that the engine hands to the controller.
 
 use belay_api::{
-    NamedValue as _, events::EventReason, reasons::StalledReason, target::TargetStatus,
+    NamedValue as _, extra::AnyEventReason, reasons::StalledReason, target::TargetStatus,
 };
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -80,14 +80,15 @@ pub enum Look {
 #[non_exhaustive]
 pub struct Notice {
     pub is_warning: bool,
-    /// An [`EventReason`] or a [`StalledReason`].
+    /// An [`AnyEventReason`] or a [`StalledReason`].
     pub reason: String,
     /// The same cause gives the same text, so that Kubernetes can merge repeats.
     pub message: String,
 }
 
 impl Notice {
-    pub fn of(reason: EventReason, message: impl Into<String>) -> Self {
+    pub fn of(reason: impl Into<AnyEventReason>, message: impl Into<String>) -> Self {
+        let reason = reason.into();
         let is_warning = reason.is_warning();
         Self { is_warning, reason: reason.as_str().to_owned(), message: message.into() }
     }

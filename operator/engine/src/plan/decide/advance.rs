@@ -29,7 +29,7 @@ pub(super) fn choose(
     select::poll_overdue_images(target, &selection, findings);
     match &selection.question {
         Some(Question::Order(one)) => {
-            findings.stall(Stall::CannotCompare, how_to_order(target, one))
+            findings.stall(Stall::CannotCompare, how_to_order(target, one));
         }
         Some(Question::Form(message)) => findings.stall(Stall::CannotCompare, message),
         None => {}

@@ -148,12 +148,10 @@ fn by_person<'a>(
     }
     // `kubectl rollout undo` also restores the annotations of the old ReplicaSet. One from before
     // Belay's first update has no `release` annotation.
-    let is_undo = target.active.is_some_and(|active| match target.annotated() {
-        Some(annotated) => annotated == name(active),
-        None => {
-            let before = activations(active).iter().nth_back(1);
-            is_back && before.is_some_and(|before| !is_update(active, before))
-        }
+    let is_undo = target.active.is_some_and(|active| {
+        let before = activations(active).iter().nth_back(1);
+        let ran_before_belay = is_back && before.is_some_and(|before| !is_update(active, before));
+        target.annotated().map_or(ran_before_belay, |annotated| annotated == name(active))
     });
     if is_undo {
         return Continue(ImageChange::Undo { manager });

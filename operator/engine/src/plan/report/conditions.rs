@@ -57,10 +57,10 @@ pub(super) fn build(
             None => condition(ProgressingReason::Idle.into(), False, ""),
         },
     ];
-    all.extend(stall.map(|(stall, message)| condition(stall.reason().into(), True, message)));
+    all.extend(stall.map(|(stall, message)| stall.reason().condition(message, Time(now))));
     all.extend(held.flatten().map(|(reason, message)| condition(reason.into(), True, &message)));
     let notes = findings.notes.values();
-    all.extend(notes.map(|(note, message)| note.condition(True, message, None, Time(now))));
+    all.extend(notes.map(|(note, message)| note.condition(message, Time(now))));
     if let Some(stored) = stored {
         carry_transition_times(&mut all, &stored.conditions);
     }

@@ -19,7 +19,7 @@ pub(super) fn of(
     let begins_move = matches!(outcome, Outcome::Write(Step::Apply(_) | Step::CreateRollback(_)));
     let writes = matches!(outcome, Outcome::Write(_));
     let pods = begins_move || findings.needs_pods || is_judging(target, rollout, writes);
-    let waits_at = |gate| findings.selection.candidates.iter().any(|one| one.gate == Some(gate));
+    let waits_at = |gate: Gate| findings.gate.as_ref().is_some_and(|(one, _)| *one == gate);
     let demand = Demand {
         slot: slot(outcome, findings),
         waits_for_slot: waits_at(Gate::ConcurrencyLimit),

@@ -6,11 +6,11 @@
 use std::collections::BTreeMap;
 
 use belay_api::{
-    NamedValue as _, Release,
-    events::EventReason,
-    gates::{Gate, WaitReason},
+    Release,
+    extra::{AnyEventReason, AnyGate, AnyNote},
+    gates::WaitReason,
     limits,
-    reasons::{Note, ProgressingReason},
+    reasons::ProgressingReason,
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -33,9 +33,11 @@ pub(crate) struct Findings {
     pub(super) progress: Option<(ProgressingReason, String)>,
     has_foreign_rollout: bool,
     pub(super) waiting: Option<(WaitReason, Option<Timestamp>)>,
-    pub(super) notes: BTreeMap<&'static str, (Note, String)>,
+    pub(super) notes: BTreeMap<&'static str, (AnyNote, String)>,
     pub(super) unknown: Option<String>,
     pub(super) selection: Selection,
+    /// Why the candidate that selection chose does not start.
+    pub(super) gate: Option<(AnyGate, String)>,
     /// An image and the name of its Release.
     pub(super) wanted: Option<(String, Option<String>)>,
     /// A manager and the image that it put back.
@@ -72,7 +74,7 @@ impl Findings {
         self.notices.push(notice);
     }
 
-    pub(crate) fn event(&mut self, reason: EventReason, message: impl Into<String>) {
+    pub(crate) fn event(&mut self, reason: impl Into<AnyEventReason>, message: impl Into<String>) {
         self.notice(Notice::of(reason, message));
     }
 
@@ -123,7 +125,8 @@ impl Findings {
         self.wake(until);
     }
 
-    pub(crate) fn note(&mut self, note: Note, message: impl Into<String>) {
+    pub(crate) fn note(&mut self, note: impl Into<AnyNote>, message: impl Into<String>) {
+        let note = note.into();
         self.notes.insert(note.as_str(), (note, message.into()));
     }
 
@@ -136,13 +139,8 @@ impl Findings {
         self.selection = selection;
     }
 
-    /// Says why the chosen candidate does not start.
-    pub(crate) fn gate(&mut self, gate: Gate, message: String) {
-        let Selection { candidates, choice, .. } = &mut self.selection;
-        if let Some(candidate) = choice.and_then(|index| candidates.get_mut(index)) {
-            candidate.gate = Some(gate);
-            candidate.message = text::clipped(message, limits::ITEM_MESSAGE);
-        }
+    pub(crate) fn gate(&mut self, gate: impl Into<AnyGate>, message: String) {
+        self.gate = Some((gate.into(), text::clipped(message, limits::ITEM_MESSAGE)));
     }
 
     pub(crate) fn want(&mut self, image: String, release: Option<String>) {

@@ -1,6 +1,6 @@
 //! Why a target is stalled, and which cause it shows.
 
-use belay_api::reasons::StalledReason;
+use belay_api::{extra::AnyStalledReason, reasons::StalledReason};
 
 /// The causes of a stall, in order of precedence: the status shows the first one that applies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -32,26 +32,29 @@ pub(crate) enum Stall {
 }
 
 impl Stall {
-    pub(super) fn reason(self) -> StalledReason {
+    pub(super) fn reason(self) -> AnyStalledReason {
+        use AnyStalledReason::Base;
         match self {
-            Self::InvalidConfig => StalledReason::InvalidConfig,
-            Self::ScaledObjectShared => StalledReason::DuplicateTarget,
-            Self::GitOpsPreventsMove | Self::GitOpsOwnsImage => StalledReason::ManagedByGitOps,
-            Self::ApplyRefused => StalledReason::ApplyRefused,
-            Self::FieldConflict => StalledReason::FieldConflict,
-            Self::RepositoryDiffers => StalledReason::RepositoryDiffers,
-            Self::ReleaseNameTaken => StalledReason::ReleaseNameTaken,
-            Self::TugOfWar => StalledReason::TugOfWar,
-            Self::ChangedByPerson => StalledReason::ChangedByPerson,
-            Self::FirstRolloutStuck | Self::RolloutFailed | Self::ForeignRolloutStuck => {
-                StalledReason::Broken
+            Self::InvalidConfig => Base(StalledReason::InvalidConfig),
+            Self::ScaledObjectShared => Base(StalledReason::DuplicateTarget),
+            Self::GitOpsPreventsMove | Self::GitOpsOwnsImage => {
+                Base(StalledReason::ManagedByGitOps)
             }
-            Self::RollbackFailed => StalledReason::RollbackFailed,
-            Self::RepositoryReplaced => StalledReason::RepositoryReplaced,
-            Self::RepositoryNotFound => StalledReason::RepositoryNotFound,
-            Self::CannotCompare => StalledReason::CannotCompare,
-            Self::BreakerOpen => StalledReason::BreakerOpen,
-            Self::NotAllowed => StalledReason::NotAllowed,
+            Self::ApplyRefused => Base(StalledReason::ApplyRefused),
+            Self::FieldConflict => Base(StalledReason::FieldConflict),
+            Self::RepositoryDiffers => Base(StalledReason::RepositoryDiffers),
+            Self::ReleaseNameTaken => Base(StalledReason::ReleaseNameTaken),
+            Self::TugOfWar => Base(StalledReason::TugOfWar),
+            Self::ChangedByPerson => Base(StalledReason::ChangedByPerson),
+            Self::FirstRolloutStuck | Self::RolloutFailed | Self::ForeignRolloutStuck => {
+                Base(StalledReason::Broken)
+            }
+            Self::RollbackFailed => Base(StalledReason::RollbackFailed),
+            Self::RepositoryReplaced => Base(StalledReason::RepositoryReplaced),
+            Self::RepositoryNotFound => Base(StalledReason::RepositoryNotFound),
+            Self::CannotCompare => Base(StalledReason::CannotCompare),
+            Self::BreakerOpen => Base(StalledReason::BreakerOpen),
+            Self::NotAllowed => Base(StalledReason::NotAllowed),
         }
     }
 }

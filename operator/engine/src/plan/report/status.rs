@@ -1,7 +1,7 @@
 //! The fields of the ReleaseTarget's status.
 
 use belay_api::{
-    Open,
+    extra::AnyGate,
     gates::ForgeBudget,
     limits,
     target::{
@@ -104,16 +104,22 @@ fn candidates(target: &Target<'_>, outcome: &Outcome, findings: &Findings) -> Ve
         return stored.to_vec();
     }
     let mut all: Vec<CandidateStatus> = Vec::new();
-    for candidate in selected {
+    for (index, candidate) in selected.iter().enumerate() {
         if candidate.tag.is_empty() || all.iter().any(|one| one.tag == candidate.tag) {
             continue;
         }
-        let gate = candidate.gate.map(Open::from);
+        let (gate, message) = match &findings.gate {
+            Some((gate, message)) if findings.selection.choice == Some(index) => {
+                (Some(*gate), message)
+            }
+            _ => (candidate.gate.map(AnyGate::from), &candidate.message),
+        };
+        let gate = gate.map(AnyGate::to_status);
         let stored = stored.iter().find(|one| one.tag == candidate.tag && one.gate == gate);
         all.push(CandidateStatus {
             tag: candidate.tag.clone(),
             gate,
-            message: Some(candidate.message.clone()).filter(|text| !text.is_empty()),
+            message: Some(message.clone()).filter(|text| !text.is_empty()),
             since: stored.and_then(|stored| stored.since.clone()).or(Some(Time(target.now))),
         });
     }
