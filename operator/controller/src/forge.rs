@@ -1,4 +1,4 @@
-//! What the shared readings of GitHub say about one target.
+//! Converts the poller's shared results into the facts about one target.
 
 use belay_adapters::forge::{Reading, Unknown, View};
 use belay_engine::{
@@ -7,18 +7,18 @@ use belay_engine::{
     selection::{ForgeAsk, GithubRelease, GithubReleases},
 };
 
-/// Who may see what.
+/// Whether a target's namespace may follow its repository.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RepoAccess {
-    /// Whether the configuration permits this repository, if it is public.
+    /// Whether it is allowed if the repository is public.
     pub(crate) public: bool,
-    /// Whether it does, if it is private.
+    /// Whether it is allowed if the repository is private.
     pub(crate) private: bool,
-    /// Whether GitHub is asked without a credential.
+    /// Whether GitHub is read without a credential.
     pub(crate) is_anonymous: bool,
 }
 
-/// The fact for one target of a repository.
+/// Extracts what one target asked for from its repository's last poll.
 pub(crate) fn fact(
     view: Option<&View>,
     ask: &ForgeAsk,
@@ -39,7 +39,7 @@ pub(crate) fn fact(
             Fact::known(Forge::Found { repository_id, releases, is_anonymous, is_low }, read)
         }
         Ok(forge) => Fact::known(forge, read),
-        // Other words would tell a tenant which private repositories exist.
+        // A different message would tell a tenant which private repositories exist.
         Err(Unknown::Hidden) if !access.private => Fact::known(Forge::NotAllowed, read),
         Err(Unknown::Hidden) => Fact::known(Forge::NotFound, read),
         Err(Unknown::Throttled { until }) => Fact::known(Forge::Throttled { until: *until }, read),
@@ -54,12 +54,12 @@ pub(crate) fn fact(
     }
 }
 
-/// The latest release, if the reading has it.
+/// Returns the latest release, if the poll found one.
 pub(crate) fn latest(reading: &Reading) -> Option<GithubRelease> {
     reading.latest.clone()?.ok()?
 }
 
-/// Whether the answer to this is still under way: GitHub was not asked yet, or not for all of it.
+/// Whether the poller has yet to read some or all of what the target asked for.
 pub(crate) fn is_under_way(view: Option<&View>, ask: &ForgeAsk, access: RepoAccess) -> bool {
     if !access.public && !access.private {
         return false;
@@ -79,7 +79,8 @@ fn read_of<'r>(
     if !is_allowed {
         return Ok(Forge::NotAllowed);
     }
-    // A limit that began in a part that this target does not need delays its next poll all the same.
+    // A rate limit delays this target's next poll even if it hit a part that the target does not
+    // need.
     if let Some(throttled @ Unknown::Throttled { .. }) = reading.problem() {
         return Err(throttled);
     }
@@ -127,10 +128,10 @@ fn read_of<'r>(
     Ok(Forge::Found { repository_id, releases, is_anonymous, is_low: false })
 }
 
-/// The category of a reading that is under way.
+/// The error category of a part that has not been read yet.
 const UNDER_WAY: &str = "not-read";
 
-/// The last reading was made before this target asked for more; the next one is under way.
+/// The error for a part that the target asked for after the last poll. The next poll will read it.
 static NOT_READ: std::sync::LazyLock<Unknown> = std::sync::LazyLock::new(|| Unknown::Failed {
     why: "GitHub was not asked for all of it yet".to_owned(),
     category: UNDER_WAY,

@@ -1,4 +1,4 @@
-//! Asking a registry for an image, for one target.
+//! Checks an image in its registry on behalf of one target.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -17,32 +17,31 @@ use crate::{
     stores::Workload,
 };
 
-/// How images are checked.
+/// The clients and the configuration for image checks.
 pub(crate) struct Images {
     pub(crate) client: kube::Client,
     pub(crate) registry: Registry,
-    /// How it is asked.
     pub(crate) config: RegistryConfig,
-    /// What tenants may have asked.
+    /// The limits on what tenants can request.
     pub(crate) allow: Allow,
     /// See [`Images::line`].
     pub(crate) lines: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
 }
 
-/// A question, with all that it depends on.
+/// The inputs of one image check.
 pub(crate) struct Question {
     pub(crate) namespace: String,
     pub(crate) workload: Arc<Workload>,
     pub(crate) image: String,
-    /// What was asked for where admission stored what is live.
+    /// The images that Belay applied, where an admission webhook rewrote them to the live ones.
     pub(crate) asked_before: Vec<String>,
-    /// Platforms of the nodes that its pods can run on.
+    /// The platforms of the nodes that the workload's pods can run on.
     pub(crate) platforms: BTreeSet<(String, String)>,
 }
 
 impl Images {
-    /// Checks of running tags go one by one, because all of them are due after a start. Each registry has
-    /// its own line, so that one which hangs holds up no other.
+    /// Returns the lock that serializes checks of running tags, which are all due at once after a
+    /// start. Each registry has its own, so one that hangs delays no other.
     pub(crate) fn line(&self, image: &str) -> Arc<tokio::sync::Mutex<()>> {
         let registry = Image::parse(image).map(|image| image.registry().to_owned());
         let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
@@ -50,7 +49,7 @@ impl Images {
         lines.entry(registry.unwrap_or_default()).or_default().clone()
     }
 
-    /// What the registry says.
+    /// Checks the image. An error gives an unknown fact.
     pub(crate) async fn ask(&self, question: &Question, clock: &ServerClock) -> Fact<ImageAnswer> {
         let answer = self.answer(question).await;
         let now = clock.now();
@@ -77,7 +76,7 @@ impl Images {
             return Ok(ImageAnswer::NotAllowed);
         }
         let asked = self.config.asked(&image);
-        // A credential is for the host that it was given for: a mirror needs one of its own.
+        // Look credentials up by the host that is contacted: a mirror needs its own.
         let credentials = if self.config.read_pull_secrets {
             let Question { namespace, workload, .. } = question;
             let (secrets, account) = (&workload.pull_secrets, &workload.service_account);
@@ -106,7 +105,8 @@ impl Images {
         match answer {
             Ok(answer) => Ok(answer),
             Err(RegistryError::NotAllowed { host, why, .. }) => {
-                // Only the administrator learns why: the reason would show a tenant the network.
+                // Log the reason only for the administrator, because it would reveal the network to
+                // a tenant.
                 tracing::warn!(
                     image = question.image,
                     "{why}; to permit that, add {host} to allowHosts"
@@ -118,7 +118,7 @@ impl Images {
         }
     }
 
-    /// The platforms of nodes that the image is not for.
+    /// Returns the nodes' platforms that the image does not support.
     async fn missing(
         &self,
         question: &Question,
@@ -141,7 +141,7 @@ impl Images {
     }
 }
 
-/// What kind of answer it is, for metrics.
+/// The label of a result in metrics.
 pub(crate) fn category(answer: &Fact<ImageAnswer>) -> &'static str {
     match answer.value() {
         Some(ImageAnswer::Present { .. }) => "present",

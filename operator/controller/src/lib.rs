@@ -3,7 +3,7 @@
 //! Start reading at `reconcile`: observe, plan, act, report. The engine plans and does no I/O; the
 //! adapters read and write.
 //!
-//! This crate is the inside of a program. Its items may change in any version.
+//! This crate is internal. Its items may change in any version.
 
 #![allow(missing_docs, reason = "not a public library")]
 

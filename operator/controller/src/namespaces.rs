@@ -1,4 +1,4 @@
-//! The annotations of namespaces, which are read when needed and not watched.
+//! Reads the annotations of namespaces on demand, without a watch.
 
 use std::{
     collections::HashMap,
@@ -13,16 +13,16 @@ use k8s_openapi::api::core::v1::Namespace;
 use kube::{Api, Client};
 use tokio::time::Instant;
 
-/// How long what a namespace says is used.
+/// How long a namespace's release limit is cached.
 const NAMESPACE_KEPT: Duration = Duration::from_mins(5);
 
-/// Answers about namespaces, each used for a while.
+/// The cached release limit of each namespace.
 #[derive(Default)]
 pub(crate) struct Namespaces(Mutex<HashMap<String, (Instant, ReleaseLimit)>>);
 
 impl Namespaces {
-    /// What the namespace says about how many Releases are kept. Without the permission to read it, the
-    /// default counts.
+    /// Returns how many Releases the namespace keeps. Without permission to read it, the default
+    /// applies.
     pub(crate) async fn release_limit(
         &self,
         client: &Client,
@@ -38,7 +38,7 @@ impl Namespaces {
         self.read_release_limit(client, prefix, namespace).await
     }
 
-    /// The same as the API server has it now.
+    /// Like `release_limit`, but bypasses the cache.
     pub(crate) async fn read_release_limit(
         &self,
         client: &Client,

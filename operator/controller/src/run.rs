@@ -50,19 +50,14 @@ const MAX_LISTS: usize = 8;
 
 /// The operator's clients and configuration.
 pub struct Parts {
-    /// The API server.
     pub client: kube::Client,
     /// The API server's time.
     pub clock: ServerClock,
-    /// GitHub.
     pub forge: Forge,
-    /// How repositories are polled.
     pub poll: PollerSettings,
-    /// Registries.
     pub registry: Registry,
-    /// What decisions depend on.
+    /// The settings that decisions depend on.
     pub settings: Settings,
-    /// Everything else.
     pub options: Options,
 }
 
@@ -70,23 +65,22 @@ pub struct Parts {
 pub struct Options {
     /// The only namespace to follow, or `None` for all.
     pub only: Option<String>,
-    /// How registries are asked.
     pub registry: RegistryConfig,
     /// The repositories and registries that tenants may use.
     pub allow: Allow,
-    /// Absent while analysis is switched off.
+    /// `None` if analysis is off.
     pub analysis: Option<AnalysisConfig>,
     /// The server of the driver `argocd`.
     pub argocd: Option<ArgoCd>,
-    /// Who holds the Lease: the name of the pod.
+    /// The Lease's holder identity: the name of the pod.
     pub holder: String,
-    /// How long the Lease holds after it was renewed.
+    /// The Lease duration.
     pub lease: Duration,
-    /// How long another installation must be silent before this one takes its targets over.
+    /// How long another installation's Lease must go unrenewed before this one takes its targets
+    /// over.
     pub absence: Duration,
     /// Concurrent reconciles.
     pub at_once: usize,
-    /// The metrics to update.
     pub metrics: Arc<Metrics>,
 }
 

@@ -56,7 +56,7 @@ impl Watches<'_> {
     }
 }
 
-/// Takes the objects of one kind to the stores.
+/// Feeds the events of one kind into the stores.
 struct Feed {
     stores: Arc<Stores>,
     starting: Option<mpsc::Sender<()>>,

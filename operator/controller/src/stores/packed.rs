@@ -5,16 +5,16 @@ use std::sync::Arc;
 use belay_api::Release;
 use lz4_flex::block::{compress_prepend_size_with_dict, decompress_size_prepended_with_dict};
 
-/// More costs time for each Release, and saves little.
+/// The size limit of the dictionary. A larger one slows every Release down and saves little.
 const DICTIONARY: usize = 4 << 10;
 
 pub(super) enum Packed {
     Compressed(Box<[u8]>, Arc<[u8]>),
-    /// One that its JSON would not bring back as it is.
+    /// A Release that would not survive a round trip through JSON.
     Whole(Arc<Release>),
 }
 
-/// Most of a Release is the same as in any other, so the longest one so far serves as the dictionary.
+/// Compresses Releases. They are much alike, so the longest one so far serves as the dictionary.
 #[derive(Default)]
 pub(super) struct Packer(Arc<[u8]>);
 
@@ -37,7 +37,7 @@ impl Packer {
 }
 
 impl Packed {
-    /// Never `None` for what [`Packer::pack`] has returned.
+    /// Never returns `None` for a value from [`Packer::pack`].
     pub(super) fn unpack(&self) -> Option<Arc<Release>> {
         match self {
             Self::Compressed(bytes, dictionary) => {

@@ -1,4 +1,4 @@
-//! What the stores keep of ScaledObjects, and whom a change concerns.
+//! Tests of the stored ScaledObjects, and of the keys that a change queues.
 
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -131,7 +131,7 @@ fn a_claim_outlives_its_target_under_a_key_of_its_own() {
     claimed("web-scaler", 1, "shop-web").put(&bench.stores);
     assert_eq!(bench.unfollowed_claims("shop-web"), [""; 0]);
     bench.enqueued();
-    // The target is renamed: nobody has the old one any more.
+    // The target is renamed, so no workload has the old name.
     bench.follow("web", 2, 1, &[("target", "renamed")]);
     assert_eq!(bench.enqueued(), ["target shop/renamed", "target shop/shop-web"]);
     assert_eq!(bench.claims("web"), [""; 0]);

@@ -1,4 +1,4 @@
-//! What the stores say after a series of events.
+//! Tests of the stores' content after a series of events.
 
 use std::sync::{Arc, Mutex};
 
@@ -31,7 +31,7 @@ impl Bench {
         std::mem::take(&mut *self.enqueued.lock().unwrap())
     }
 
-    /// What is planned for the Deployment with this name.
+    /// Returns the snapshot for the Deployment with this name.
     pub(super) fn seen(&self, name: &str) -> Snapshot {
         let key = self.stores.inner().key_of(&workload(name));
         self.stores.snapshot(&key)
@@ -212,7 +212,7 @@ fn a_record_under_another_name_is_a_former_one() {
     assert_eq!(seen.record.unwrap().metadata.name.as_deref(), Some("web"));
     let former = |workload: &str| bench.former(workload);
     assert_eq!(former("web"), ["old"]);
-    // It says another one now, then it goes.
+    // The ReleaseTarget names another workload, and is then deleted.
     let mut moved = target("old", "api");
     moved.metadata.resource_version = Some("2".to_owned());
     moved.put(&bench.stores);
@@ -236,7 +236,7 @@ fn rollouts_and_failures_elsewhere_are_those_of_other_targets() {
     assert_eq!(seen.failed_elsewhere, ["v2"]);
 }
 
-/// Counts how often others hear that they may go on.
+/// Counts how often waiting targets are woken.
 fn freed(bench: &Bench) -> Arc<Mutex<u32>> {
     let freed: Arc<Mutex<u32>> = Arc::default();
     let count = freed.clone();

@@ -1,8 +1,8 @@
-//! Which of two versions of one object is newer.
+//! Compares the resourceVersions of one object.
 
-/// Whether `new` replaces `old`. The answer to our own write may arrive before the watch delivers
-/// what came before it; resourceVersions of one resource are decimal numbers that grow (KEP-5504),
-/// and where one is not, the later arrival wins.
+/// Whether `new` replaces `old`. The response to our own write may arrive before older watch
+/// events. The resourceVersions of one resource are increasing decimal numbers (KEP-5504). If one
+/// is not a number, the later arrival wins.
 pub(super) fn replaces(old: Option<&str>, new: Option<&str>) -> bool {
     let number = |text: Option<&str>| text?.parse::<u128>().ok();
     match (number(old), number(new)) {
