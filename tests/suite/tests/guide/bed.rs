@@ -1,9 +1,8 @@
-//! The clusters that the pages are run on: one where Belay is installed, one where it is not yet.
+//! The clusters that the pages run on: one with Belay installed, and one without.
 //!
-//! A page says what a reader types. What stands behind it here: `ghcr.io` is a registry of this host
-//! (the operator's `registry.mirrors`), GitHub is scripted, and `charts/belay` is a copy whose defaults
-//! lead to both. A page has the namespace `shop` and the owner `acme` for itself, by other names, and
-//! finds the release v1.0.0 of `acme/web` published.
+//! Pages show what a reader types. Here `ghcr.io` is a local registry, GitHub is a mock, and
+//! `charts/belay` is a copy whose defaults point to both. Each page gets its own names in place of
+//! `shop` and `acme`, and starts with the release v1.0.0 of `acme/web`.
 
 use std::{
     fs,
@@ -38,7 +37,12 @@ const HOME: &str = "belay-system";
 /// The public project that the quick start follows. Here it is scripted like the others.
 const SAMPLE: &str = "stefanprodan/podinfo";
 
-/// A cluster with what its pages need around it.
+pub(crate) fn read_page(name: &str) -> Result<String> {
+    fs::read_to_string(top(&format!("docs/guide/{name}.md")))
+        .with_context(|| format!("read the page {name}"))
+}
+
+/// A cluster, with the mock GitHub and the registry that its pages use.
 pub(crate) struct Bed {
     pub(crate) cluster: &'static Cluster,
     desk: Arc<Desk>,
@@ -48,7 +52,7 @@ pub(crate) struct Bed {
 }
 
 impl Bed {
-    /// A cluster without Belay, but with all that it asks.
+    /// A cluster without Belay, ready for the installation.
     pub(crate) async fn empty(cluster: &'static Cluster) -> Result<Self> {
         let github = GitHub::start().await?;
         github.set_limits(LimitSettings::off())?;
@@ -85,12 +89,11 @@ impl Bed {
         .await
     }
 
-    /// Runs a page: with Helm 4, or with each Helm where one of its blocks belongs to one.
+    /// Runs a page with Helm 4, or with both Helms if one of its blocks names a version.
     pub(crate) async fn play(&self, name: &str) -> Result<()> {
-        let text = fs::read_to_string(top(&format!("docs/guide/{name}.md")))
-            .with_context(|| format!("read the page {name}"))?;
+        let text = read_page(name)?;
         let told = |error: anyhow::Error| {
-            anyhow::anyhow!("docs/guide/{name}.md: {error:#}\n{}", self.node.trouble())
+            anyhow::anyhow!("docs/guide/{name}.md: {error:#}\n{}", self.trouble())
         };
         if Page::read(&text, Major::Four)?.for_each_helm {
             let three = self.play_with(name, &text, Major::Three, "-3");
@@ -98,6 +101,11 @@ impl Bed {
             return tokio::try_join!(three, four).map(drop).map_err(told);
         }
         self.play_with(name, &text, Major::Four, "").await.map(drop).map_err(told)
+    }
+
+    /// Describes the operator's state, for the message of a failed test.
+    pub(crate) fn trouble(&self) -> String {
+        self.node.trouble()
     }
 
     /// Runs the commands of a text, and returns the folder that they ran in.
@@ -139,7 +147,7 @@ impl Bed {
         Ok(session.work)
     }
 
-    /// What a clone of this repository has that pages name, with the defaults of this bed.
+    /// Copies the files of a clone that pages use, and points the chart at the mocks.
     fn furnish(&self, work: &Path, owner: &str) -> Result<()> {
         fs::create_dir_all(work.join("docs"))?;
         copy(&top("charts"), &work.join("charts"), &|text| text)?;

@@ -28,6 +28,18 @@ fn commands_are_found_with_their_continuations_and_output() {
 }
 
 #[test]
+fn hidden_commands_run_in_order_with_the_visible_ones() {
+    let text = "<!-- console\n$ a\nout\n-->\n<!-- a remark -->\n```console\n$ b\n```\n\
+                <!-- console helm3\n$ c\n-->\n";
+    let page = Page::read(text, Major::Three).unwrap();
+    assert_eq!(
+        page.steps,
+        [command(2, "a", &["out"]), command(7, "b", &[]), command(10, "c", &[])]
+    );
+    assert_eq!(Page::read(text, Major::Four).unwrap().steps.len(), 2);
+}
+
+#[test]
 fn files_are_written_where_the_page_shows_them() {
     let text = "```console\n$ a\n```\n```yaml file=x.yaml\nb: 1\n```\n";
     let page = Page::read(text, Major::Four).unwrap();
@@ -51,6 +63,8 @@ fn what_is_not_run_is_kept_with_its_reason() {
 #[case::output_without_a_command("```console\na\n```\n")]
 #[case::output_after_another_block("```console\n$ a\n```\n```console\nout\n```\n")]
 #[case::no_end("```console\n$ a\n")]
+#[case::a_comment_without_an_end("<!-- console\n$ a\n```\n")]
+#[case::a_comment_without_a_mark("<!--\n$ a\n-->\n")]
 #[case::another_reason("```console not-run=slow\n$ a\n```\n")]
 #[case::a_file_elsewhere("```yaml file=../a\na: 1\n```\n")]
 fn a_page_that_would_not_be_run_whole_is_an_error(#[case] page: &str) {

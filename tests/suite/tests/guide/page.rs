@@ -1,9 +1,9 @@
-//! What a page of the guide has for the executor: commands with what they print, and files.
+//! Parses a guide page into the commands to run, their expected output, and the files to write.
 
 use anyhow::{Result, bail, ensure};
 use belay_suite::helms::Major;
 
-/// What a block of commands that nothing runs is marked as.
+/// Languages of blocks that are not run.
 const TEXT: [&str; 4] = ["json", "sh", "text", "yaml"];
 
 /// Why a command may be left out: it needs a cloud, or GitHub itself.
@@ -12,7 +12,6 @@ const REASONS: [&str; 2] = ["cloud", "github"];
 /// A page, as one Helm runs it.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Page {
-    /// What is done, in its order.
     pub(crate) steps: Vec<Step>,
     /// The commands that are not run, each as `REASON: COMMAND`.
     pub(crate) not_run: Vec<String>,
@@ -20,24 +19,23 @@ pub(crate) struct Page {
     pub(crate) for_each_helm: bool,
 }
 
-/// One step.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Step {
-    /// A command, with its place in the page and what is shown of its output.
+    /// `shown` is the output that the page expects.
     Command { line: usize, command: String, shown: Vec<String> },
     /// A file that the page shows.
     File { name: String, text: String },
 }
 
-/// A fenced block: the line of its opening fence, what follows the fence, what is in it.
+/// A fenced code block, or a `<!-- console` comment, which runs but is hidden from readers.
 struct Block<'p> {
     line: usize,
     info: &'p str,
+    end: &'static str,
     lines: Vec<&'p str>,
 }
 
 impl Page {
-    /// Reads a page.
     pub(crate) fn read(text: &str, major: Major) -> Result<Self> {
         let mut page = Self::default();
         for block in blocks(text)? {
@@ -112,14 +110,20 @@ fn blocks(text: &str) -> Result<Vec<Block<'_>>> {
     let mut blocks = Vec::new();
     let mut open: Option<Block<'_>> = None;
     for (line, text) in (1..).zip(text.lines()) {
-        match (text.strip_prefix("```"), open.take()) {
-            (Some(_), Some(block)) => blocks.push(block),
-            (Some(info), None) => open = Some(Block { line, info, lines: Vec::new() }),
-            (None, Some(mut block)) => {
+        if let Some(block) = &mut open {
+            if text.starts_with(block.end) {
+                blocks.extend(open.take());
+            } else {
                 block.lines.push(text);
-                open = Some(block);
             }
-            (None, None) => {}
+        } else if let Some(info) = text.strip_prefix("```") {
+            open = Some(Block { line, info, end: "```", lines: Vec::new() });
+        } else if let Some(info) = text.strip_prefix("<!-- ")
+            && info.starts_with("console")
+        {
+            open = Some(Block { line, info, end: "-->", lines: Vec::new() });
+        } else {
+            ensure!(!text.starts_with("$ "), "line {line}: a command outside a block is not run");
         }
     }
     let left = open.map(|block| block.line);

@@ -11,17 +11,18 @@ use belay_suite::helms::Major;
 use belay_testkit::{Cluster, cluster::Options, keda::Keda};
 use rstest::rstest;
 
-use super::{bed::Bed, page::Page, session::top};
+use super::{
+    bed::{Bed, read_page},
+    page::Page,
+    session::top,
+};
 
-/// Pages that begin where Belay is not installed, in this order.
-const FROM_NOTHING: [&str; 6] = ["install", "upgrade", "keda", "private", "migrate", "uninstall"];
+/// Pages that reconfigure the operator. They run in this order, between the two parts of `install`.
+const RECONFIGURING: &[&str] = &["keda", "access", "migrate"];
 
-/// Pages that begin where it is.
-const INSTALLED: [&str; 7] =
-    ["annotate", "helm", "hold", "pipelines", "quickstart", "rollback", "troubleshooting"];
-
-/// Pages that the tests of the post-renderer run.
-const ELSEWHERE: [&str; 2] = ["post-renderer", "ci"];
+/// Pages that share one installation. Each also needs a case in the test below.
+const INSTALLED: &[&str] =
+    &["annotate", "helm", "hold", "pipelines", "quickstart", "rollback", "troubleshooting"];
 
 /// Commands that no page runs, with the page and the reason.
 const NOT_RUN: &str = include_str!("not-run.txt");
@@ -45,9 +46,16 @@ async fn from_the_installation_to_its_end() -> Result<()> {
     let bed = Bed::empty(cluster).await?;
     // One page is about it; the others find the operator beside it.
     let _keda = Keda::start(cluster).await?;
-    for page in FROM_NOTHING {
+    let text = read_page("install")?;
+    let (install, uninstall) = text.split_once("## Uninstall").context("find the last section")?;
+    let failed = || format!("docs/guide/install.md\n{}", bed.trouble());
+    bed.play_with("install", install, Major::Four, "").await.with_context(failed)?;
+    for page in RECONFIGURING {
         bed.play(page).await?;
     }
+    // Padded, so that errors have the page's line numbers.
+    let uninstall = "\n".repeat(install.lines().count()) + uninstall;
+    bed.play_with("uninstall", &uninstall, Major::Four, "").await.with_context(failed)?;
     Ok(())
 }
 
@@ -62,10 +70,11 @@ fn names() -> Result<BTreeSet<String>> {
 
 #[test]
 fn every_page_with_commands_is_run() -> Result<()> {
-    let run = [&FROM_NOTHING[..], &INSTALLED, &ELSEWHERE].concat();
-    let index = fs::read_to_string(top("docs/guide/README.md"))?;
+    // The post-renderer's own tests run its page.
+    let run = [RECONFIGURING, INSTALLED, &["install", "post-renderer"]].concat();
+    let index = read_page("README")?;
     for name in names()? {
-        let text = fs::read_to_string(top(&format!("docs/guide/{name}.md")))?;
+        let text = read_page(&name)?;
         let page = Page::read(&text, Major::Four).with_context(|| name.clone())?;
         let has_commands = page.for_each_helm || !page.steps.is_empty();
         assert_eq!(has_commands, run.contains(&name.as_str()), "{name}");
@@ -81,7 +90,7 @@ fn every_page_with_commands_is_run() -> Result<()> {
 fn the_commands_that_are_not_run_are_these() -> Result<()> {
     let mut found = Vec::new();
     for name in names()? {
-        let text = fs::read_to_string(top(&format!("docs/guide/{name}.md")))?;
+        let text = read_page(&name)?;
         let page = Page::read(&text, Major::Four)?;
         found.extend(page.not_run.iter().map(|command| format!("{name}: {command}")));
     }

@@ -1,4 +1,4 @@
-//! The recipes of `ci.md`, with the real tools. Each installs a release, then upgrades it after the
+//! The recipes of `helm.md`, with the real tools. Each installs a release, then upgrades it after the
 //! operator has changed the image.
 
 use std::fs;
@@ -57,7 +57,7 @@ async fn a_recipe_keeps_the_operators_image(
     let cluster = Cluster::shared().await?;
     let (namespace, folder) = (cluster.namespace("shop").await?, tempfile::tempdir()?);
     let work = folder.path();
-    let guide = fs::read_to_string(top("docs/guide/ci.md"))?.replace("shop", &namespace);
+    let guide = fs::read_to_string(top("docs/guide/helm.md"))?.replace("shop", &namespace);
     fs::create_dir(work.join("kustomized"))?;
     for (name, words) in FILES {
         let block = guide.split("```").skip(1).step_by(2).find(|block| block.contains(words));

@@ -70,7 +70,7 @@ impl<'c> Home<'c> {
 
 /// The block of commands in the guide that contains `words`.
 pub(crate) fn documented(words: &str) -> Result<String> {
-    let page = fs::read_to_string(belay_dist::root().join("docs/guide/packages.md"))?;
+    let page = fs::read_to_string(belay_dist::root().join("docs/guide/install.md"))?;
     let mut blocks = page.split("```").filter_map(|block| block.strip_prefix("sh\n"));
     let block = blocks.find(|block| block.contains(words));
     let block = block.with_context(|| format!("the guide does not show `{words}`"))?;

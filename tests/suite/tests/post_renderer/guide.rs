@@ -1,5 +1,5 @@
-//! The commands of `post-renderer.md` and then `ci.md`, run with each Helm by the executor of
-//! the guide. Here, and not with the other pages, because no operator may take part.
+//! The commands of `post-renderer.md`, run with each Helm. The page is tested here because it needs
+//! a cluster without an operator.
 //!
 //! All blocks of one Helm share a shell, a home, and a namespace, which stands where the page says
 //! `shop`.
@@ -32,8 +32,7 @@ use self::{
 async fn the_commands_of_the_guide_do_what_it_shows(#[case] major: Major) -> Result<()> {
     let cluster = Cluster::shared().await?;
     let namespace = cluster.namespace("shop").await?;
-    let text = fs::read_to_string(top("docs/guide/post-renderer.md"))?
-        + &fs::read_to_string(top("docs/guide/ci.md"))?;
+    let text = fs::read_to_string(top("docs/guide/post-renderer.md"))?;
     let page = Page::read(&text.replace("shop", &namespace), major)?;
     ensure!(page.for_each_helm && page.not_run.is_empty(), "the page is not what is tested here");
     let folder = tempfile::tempdir()?;
