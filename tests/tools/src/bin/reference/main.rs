@@ -47,7 +47,7 @@ fn post_renderer() -> Result<String> {
     writeln!(
         page,
         "An option overrides its variable. See also [the guide](../guide/post-renderer.md), \
-         [`belay install-plugin`](../guide/packages.md), and [the \
+         [`belay install-plugin`](../guide/helm.md#set-up), and [the \
          schema](belay-report.schema.json) of `--report json`.\n"
     )?;
     page.push_str(&table(command.get_arguments()));
