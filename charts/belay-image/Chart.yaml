@@ -1,5 +1,5 @@
 apiVersion: v2
 name: belay-image
-description: A template that keeps the image which an operator has put in place, for those who cannot run a post-renderer
+description: A template that keeps an operator's image across Helm upgrades, without a post-renderer
 type: library
 version: 0.1.0

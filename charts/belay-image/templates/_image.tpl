@@ -1,24 +1,25 @@
 {{- /*
-The image of a container: the live one where an operator owns it, else the chart's.
+Returns a container's live image if an operator owns it, otherwise the chart's.
 
     image: {{ include "belay-image.image" (dict
       "root" $ "name" (include "web.fullname" .) "container" "app"
       "image" (printf "%s:%s" .Values.image.repository .Values.image.tag)) }}
 
-root              the root context ($): its release is the one that is rendered
+root              the root context ($)
 name              name of the workload
 container         name of the container; init:NAME for an init container
 image             the chart's image
-kind              of the workload; Deployment unless it is given, StatefulSet or DaemonSet
-namespace         of the workload; that of the release unless it is given
-fieldManager      who moves images; belay-operator unless it is given
-annotationPrefix  belay.dev unless it is given
+kind              Deployment (default), StatefulSet or DaemonSet
+namespace         namespace of the workload; default: the release's
+fieldManager      the operator's field manager; default: belay-operator
+annotationPrefix  default: belay.dev
 acceptRepository  true: the chart may change the image's repository
 
-It answers with the live image if Belay follows the container (the workload carries the annotations `release` and `repo`,
-and its annotation `container` names it, or it is the only one), or if the field manager owns the container's image. It fails where the chart's repository is neither the live one nor that of the
-annotation `image`, and where the workload cannot be read. Without a cluster (helm template, helm lint, a dry run on the
-client) it answers with the chart's image.
+An operator owns the image if its field manager does, or if Belay follows the container: the workload has the annotations
+`release` and `repo`, and the container is the only one or is named in `container`.
+
+Fails if the workload cannot be read, or if the chart's repository is neither the live one nor that of the annotation `image`.
+Without a cluster (helm template, helm lint, a client-side dry run) it returns the chart's image.
 */ -}}
 {{- define "belay-image.image" -}}
 {{- range $key := list "root" "name" "container" "image" -}}
@@ -75,7 +76,7 @@ client) it answers with the chart's image.
 {{- end -}}
 {{- end -}}
 
-{{- /* The repository of an image: without tag and digest, Docker Hub's names written in full. */ -}}
+{{- /* Strips tag and digest, and expands Docker Hub's short names. */ -}}
 {{- define "belay-image.repository" -}}
 {{- $name := regexReplaceAll "@.*$" . "" -}}
 {{- $name = regexReplaceAll ":[^:/]*$" $name "" -}}

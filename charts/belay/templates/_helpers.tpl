@@ -1,4 +1,4 @@
-{{/* Name of the Deployment, the roles, the Lease. */}}
+{{/* Name of the Deployment, the roles and the Lease. */}}
 {{- define "belay.fullname" -}}
 {{- if .Values.fullnameOverride -}}
 {{- .Values.fullnameOverride -}}
@@ -10,8 +10,8 @@
 {{- end -}}
 
 {{/*
-Name of what has no namespace. Two releases may have the same name in two namespaces; a colon can stand in
-neither, so no two of these are the same.
+Name of cluster-scoped objects. It includes the namespace, because releases in two namespaces can have the same name.
+Neither part can contain a colon, so the result is unique.
 */}}
 {{- define "belay.clusterWideName" -}}
 {{- printf "%s:%s" .Release.Namespace (include "belay.fullname" .) -}}
@@ -21,13 +21,13 @@ neither, so no two of these are the same.
 {{- .Values.serviceAccount.name | default (include "belay.fullname" .) -}}
 {{- end -}}
 
-{{/* Labels of all pods, that of the uninstall too. */}}
+{{/* Labels of all pods, including the uninstall hook's. */}}
 {{- define "belay.podLabels" -}}
 app.kubernetes.io/name: belay
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
-{{/* Labels that never change; a Deployment's selector cannot. */}}
+{{/* These must never change, because a Deployment's selector is immutable. */}}
 {{- define "belay.selectorLabels" -}}
 {{ include "belay.podLabels" . }}
 app.kubernetes.io/component: operator
@@ -41,7 +41,7 @@ app.kubernetes.io/part-of: belay
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 
-{{/* Name of what exists only while the release is being uninstalled. A Job's name may have 63 characters. */}}
+{{/* Name of the uninstall hook's objects. A Job's name is limited to 63 characters. */}}
 {{- define "belay.releaseName" -}}
 {{- printf "%s-release-pauses" (include "belay.fullname" . | trunc 48 | trimSuffix "-") -}}
 {{- end -}}
@@ -54,7 +54,7 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 {{- end -}}
 
-{{/* Another component than the operator's: its Deployment must not take the Job's pod for its own. */}}
+{{/* A separate component label, so that the operator's Deployment does not select the Job's pod. */}}
 {{- define "belay.releaseLabels" -}}
 {{ include "belay.podLabels" . }}
 app.kubernetes.io/component: release-pauses
@@ -64,7 +64,7 @@ app.kubernetes.io/part-of: belay
 helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 {{- end -}}
 
-{{/* Of weight `.`: what has a lower one is there before. */}}
+{{/* Hook annotations with the weight `.`. Helm creates lower weights first. */}}
 {{- define "belay.releaseHook" -}}
 helm.sh/hook: pre-delete
 helm.sh/hook-weight: {{ . | quote }}
@@ -80,7 +80,7 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- end -}}
 {{- end -}}
 
-{{/* Without the ids that are null, which only some versions of Helm remove themselves. */}}
+{{/* Drops null IDs, which only some versions of Helm do themselves. */}}
 {{- define "belay.podSecurityContext" -}}
 {{- $set := dict -}}
 {{- range $key, $value := .Values.podSecurityContext -}}
@@ -89,19 +89,19 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- toYaml $set -}}
 {{- end -}}
 
-{{/* Nothing if no webhook is received. */}}
+{{/* Empty if GitHub's webhook is off. */}}
 {{- define "belay.webhookPort" -}}
 {{- if (.Values.webhook).secretName -}}{{ .Values.webhook.port | default 8082 }}{{- end -}}
 {{- end -}}
 
-{{/* "true" or nothing. */}}
+{{/* "true" or empty. */}}
 {{- define "belay.readPullSecrets" -}}
 {{- if kindIs "bool" .Values.registry.readPullSecrets -}}
 {{- if .Values.registry.readPullSecrets -}}true{{- end -}}
 {{- else if eq .Values.scope "namespace" -}}true{{- end -}}
 {{- end -}}
 
-{{/* Refuses values that are each valid and make no sense together; the schema refuses the rest. */}}
+{{/* Rejects invalid combinations of values. The schema checks single values. */}}
 {{- define "belay.validate" -}}
 {{- if ne (empty (.Values.github.app).id) (empty ((.Values.github.app).keySecret).name) -}}
 {{- fail "a GitHub App needs both github.app.id and github.app.keySecret.name" -}}
@@ -124,10 +124,10 @@ helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 {{- fail "scope=cluster needs rbac.clusterWide=true: without a ClusterRole the operator sees no workload; use scope=namespace where only one namespace may be written" -}}
 {{- end -}}
 {{- if and (not .Values.serviceAccount.create) (not .Values.serviceAccount.name) -}}
-{{- fail "serviceAccount.create=false needs serviceAccount.name: the rights would otherwise go to an account that nobody makes" -}}
+{{- fail "serviceAccount.create=false needs serviceAccount.name: otherwise the roles are bound to an account that does not exist" -}}
 {{- end -}}
 {{- if eq (include "belay.serviceAccountName" .) "default" -}}
-{{- fail "serviceAccount.name may not be default: every pod of the namespace that names no account would get the operator's rights" -}}
+{{- fail "serviceAccount.name may not be default: every pod of the namespace that names no account would get the operator's permissions" -}}
 {{- end -}}
 {{- if and .Values.github.caSecret.name (hasPrefix "http:" .Values.github.url) -}}
 {{- fail (printf "github.caSecret needs an https address: github.url=%s uses no certificate" .Values.github.url) -}}

@@ -49,7 +49,7 @@ subjects:
 {{- end }}
 {{- if and (eq .Values.scope "cluster") (include "belay.readPullSecrets" .) }}
 ---
-# Bound by nobody here: each namespace that wants its private registries asked binds it by a RoleBinding.
+# The chart does not bind this role. Each namespace opts in with a RoleBinding.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -7,7 +7,7 @@ metadata:
   labels:
     {{- include "belay.labels" . | nindent 4 }}
 spec:
-  # Only to be found by: each replica is asked by itself.
+  # Headless, because Prometheus scrapes each replica directly.
   clusterIP: None
   selector:
     {{- include "belay.selectorLabels" . | nindent 4 }}
@@ -34,7 +34,7 @@ spec:
   endpoints:
   - port: health
     path: /metrics
-    # Where a metric has a label `namespace`, it is that of a workload and not the operator's.
+    # Keeps a metric's `namespace` label, which names the workload's namespace and not the operator's.
     honorLabels: true
     interval: {{ .Values.serviceMonitor.interval }}
 {{- end }}
@@ -61,7 +61,7 @@ spec:
       expr: max(belay_targets_stalled{reason="TugOfWar"}) > 0
       labels: {severity: warning}
       annotations:
-        summary: Belay has given an image up, because another manager puts its own back each time
+        summary: Belay stopped updating an image, because another field manager keeps reverting it
         description: "`kubectl release why` names the workload and the manager; with Helm, use the post-renderer."
     - alert: BelayImageReverted
       expr: max(belay_targets_reverted) > 0
@@ -69,14 +69,14 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: Helm or a person put an older image back, and the newer release is blocked
-        description: "`kubectl release status -A` names the workload. If that was not meant, run `kubectl release resume NAME --allow TAG`, and use the post-renderer with Helm."
+        description: "`kubectl release status -A` names the workload. If that was an accident, run `kubectl release resume NAME --allow TAG`, and use the post-renderer with Helm."
     - alert: BelayStalePause
       expr: max(belay_pauses_overdue) > 0
       for: 5m
       labels: {severity: critical}
       annotations:
-        summary: A ScaledObject is paused by Belay for longer than the claim lasts
-        description: "Its workload is not scaled in. `kubectl get scaledobjects -A` shows pauses; `belay-operator release-pauses` drops those of Belay."
+        summary: Belay's pause of a ScaledObject has expired but is still in place
+        description: "The workload cannot scale in. `kubectl get scaledobjects -A` shows pauses; `belay-operator release-pauses` removes Belay's."
     - alert: BelayApiBudgetLow
       expr: belay_forge_budget_remaining / belay_forge_budget_limit < 0.1
       for: 10m
@@ -84,20 +84,20 @@ spec:
       annotations:
         summary: Less than a tenth of GitHub's rate limit is left
         description: "New releases are seen later. A token raises the limit; a longer pollInterval uses less of it."
-    # Where nothing is asked nothing fails. Both sides have the same labels, or they would never match.
+    # Fires only if polls were attempted. Both sides need the same labels to match.
     - alert: BelayNoSuccessfulPoll
       expr: sum by (namespace) (increase(belay_forge_polls_total[{{ $patience }}s])) > 0 unless max by (namespace) (belay_forge_last_success_timestamp_seconds) > time() - {{ $patience }}
       for: 5m
       labels: {severity: warning}
       annotations:
-        summary: "Belay asks GitHub in vain: it can read no repository"
-        description: "Nothing new is rolled out. The log of the operator, and `kubectl release why`, say what GitHub answers."
+        summary: Belay cannot read any repository on GitHub
+        description: "No new releases are deployed. The operator's log and `kubectl release why` show GitHub's response."
     - alert: BelayBreakerOpen
       expr: max(belay_targets_stalled{reason="BreakerOpen"}) > 0
       labels: {severity: warning}
       annotations:
-        summary: Two moves of a workload were taken back within a day, so it moves forward no more
-        description: "`kubectl release status` names it; `kubectl release resume NAME --allow TAG` tries a release all the same."
+        summary: Updates of a workload have stopped, because two were rolled back within a day
+        description: "`kubectl release status` names it; `kubectl release resume NAME --allow TAG` tries a release anyway."
     - alert: BelayNoLeader
       expr: max by (namespace) (belay_leader) < 1
       for: 5m
@@ -108,7 +108,7 @@ spec:
 {{- end }}
 {{- if .Values.dashboard.install }}
 ---
-# For Grafana's sidecar, which looks for the label.
+# Grafana's sidecar finds this by its label.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -30,7 +30,7 @@ rules:
   resources: [releases]
   verbs: [patch]
 {{- if .Values.rbac.editCanRollback }}
-# A policy makes Rollbacks.
+# Writing a policy amounts to creating Rollbacks.
 - apiGroups: [belay.dev]
   resources: [automatedrollbackpolicies]
   verbs: [create, update, patch, delete]

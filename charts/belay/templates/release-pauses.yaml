@@ -57,7 +57,7 @@ metadata:
   annotations:
     {{- include "belay.releaseHook" -1 | nindent 4 }}
 rules:
-# The operator itself, and whether it has stopped.
+# To stop the operator, and confirm that it has stopped.
 - apiGroups: [apps]
   resources: [deployments/scale]
   resourceNames: [{{ include "belay.fullname" . | quote }}]
@@ -98,7 +98,7 @@ metadata:
   annotations:
     {{- include "belay.releaseHook" 0 | nindent 4 }}
 spec:
-  # Shorter than Helm waits for a hook, so that Helm says what failed and not that it waited in vain.
+  # Shorter than Helm's timeout, so that Helm reports the Job's failure instead of a timeout.
   activeDeadlineSeconds: 240
   backoffLimit: 2
   template:

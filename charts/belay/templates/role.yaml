@@ -7,7 +7,7 @@ metadata:
   labels:
     {{- include "belay.labels" . | nindent 4 }}
 rules:
-# Kubernetes does not know a name before an object is created, so a create cannot be limited to one.
+# RBAC cannot limit `create` to a resource name.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [create]
