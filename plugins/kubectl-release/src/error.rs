@@ -58,6 +58,8 @@ pub struct Details {
     pub class: Class,
     /// The API server's reason, such as `NotFound`; `None` if it was not the server that refused.
     pub reason: Option<String>,
+    /// Whether the API server named the object that its answer is about.
+    pub names_object: bool,
     /// What was attempted, on what, and why it failed: one sentence without a prefix.
     pub message: String,
     /// Why, line by line.
@@ -74,6 +76,7 @@ impl Error {
         Self(Box::new(Details {
             class,
             reason: None,
+            names_object: false,
             message: message.into(),
             causes: Vec::new(),
             hints: Vec::new(),
@@ -107,7 +110,9 @@ impl Error {
         };
         let reason = Some(&status.reason).filter(|reason| !reason.is_empty()).cloned();
         let reason = reason.unwrap_or_else(|| status.code.to_string());
-        Self::new(class, said).reason(reason)
+        let mut error = Self::new(class, said).reason(reason);
+        error.names_object = status.details.as_ref().is_some_and(|one| !one.name.is_empty());
+        error
     }
 
     /// What kube said about `attempt`.

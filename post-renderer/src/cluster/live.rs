@@ -4,13 +4,17 @@ use std::collections::BTreeMap;
 
 use belay_api::{
     AnnotationPrefix,
-    annotations::{OwnAnnotation, TargetAnnotation},
+    annotations::{GroupAnnotation, OwnAnnotation, TargetAnnotation},
 };
-use belay_engine::post_render::{
-    Followed, Live, LiveContainer, LiveObject, Owner, Unread,
-    replicas::{self, Replicas},
+use belay_engine::{
+    annotations::{self, ContainerName},
+    post_render::{
+        Followed, Live, LiveContainer, LiveObject, Owner, Unread,
+        replicas::{self, Replicas},
+    },
+    workload::{Spec, may_be_followed},
 };
-use belay_ownership::{FieldPath, Ownership};
+use belay_ownership::Ownership;
 use bytes::Bytes;
 use http::StatusCode;
 use serde::Deserialize;
@@ -28,9 +32,7 @@ use crate::{
 /// Which object.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObjectKey {
-    /// The plural of its kind, in `apps/v1`.
-    resource: &'static str,
-    kind: &'static str,
+    kind: WorkloadKind,
     /// The namespace.
     pub namespace: String,
     /// The name.
@@ -40,13 +42,7 @@ pub struct ObjectKey {
 impl ObjectKey {
     /// An object of that kind.
     pub fn new(kind: WorkloadKind, namespace: &str, name: &str) -> Self {
-        let resource = match kind {
-            WorkloadKind::Deployment => "deployments",
-            WorkloadKind::StatefulSet => "statefulsets",
-            WorkloadKind::DaemonSet => "daemonsets",
-        };
-        let (namespace, name) = (namespace.to_owned(), name.to_owned());
-        Self { resource, kind: kind.as_str(), namespace, name }
+        Self { kind, namespace: namespace.to_owned(), name: name.to_owned() }
     }
 }
 
@@ -56,11 +52,11 @@ pub type Fetched = Result<Option<Found>, Unread>;
 /// A live object.
 #[derive(Debug)]
 pub struct Found {
+    kind: WorkloadKind,
     annotations: BTreeMap<String, String>,
     ownership: Ownership,
     replicas: Option<i64>,
-    containers: Vec<Container>,
-    init_containers: Vec<Container>,
+    containers: Vec<annotations::LiveContainer>,
     prefix: AnnotationPrefix,
     /// The whole answer and its path, so that `--fields all` need not ask again.
     answer: Option<(Bytes, String)>,
@@ -86,32 +82,6 @@ struct Metadata {
     managed_fields: Ownership,
 }
 
-#[derive(Debug, Deserialize)]
-struct Spec {
-    replicas: Option<i64>,
-    template: Template,
-}
-
-#[derive(Debug, Deserialize)]
-struct Template {
-    spec: PodSpec,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct PodSpec {
-    containers: Vec<Container>,
-    #[serde(default)]
-    init_containers: Option<Vec<Container>>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Container {
-    name: String,
-    #[serde(default)]
-    image: Option<String>,
-}
-
 impl Cluster {
     /// Reads all of `keys`, one GET each, in their order; `prefix` is that of Belay's annotations.
     pub async fn workloads(&self, keys: &[ObjectKey], prefix: &AnnotationPrefix) -> Vec<Fetched> {
@@ -123,11 +93,12 @@ impl Cluster {
     }
 
     async fn workload(&self, key: &ObjectKey, prefix: &AnnotationPrefix) -> Fetched {
-        let ObjectKey { resource, namespace, name, .. } = key;
-        let workloads = collection("apps/v1", resource, Some(namespace))?;
+        let ObjectKey { kind, namespace, name } = key;
+        let (api_version, resource) = (kind.api_version(), kind.plural());
+        let workloads = collection(api_version, resource, Some(namespace))?;
         let path = format!("{workloads}/{}", segment(name)?);
         let (status, body) = self.get(&path, JSON).await?;
-        let rule = rule("apps/v1", resource, "get", Some(namespace));
+        let rule = rule(api_version, resource, "get", Some(namespace));
         let answer = match status {
             StatusCode::OK => parse(key, &body, prefix)
                 .map(|found| Some(Found { answer: Some((body, path)), ..found })),
@@ -145,7 +116,7 @@ pub(super) fn parse(
 ) -> Result<Found, String> {
     let object: Object = serde_json::from_slice(body).map_err(|error| error.to_string())?;
     let Metadata { name, namespace, annotations, managed_fields: ownership } = object.metadata;
-    if (object.api_version.as_str(), object.kind.as_str()) != ("apps/v1", key.kind)
+    if WorkloadKind::of(&object.api_version, &object.kind) != Some(key.kind)
         || (&name, &namespace) != (&key.name, &key.namespace)
     {
         return Err("it is another object".to_owned());
@@ -155,13 +126,13 @@ pub(super) fn parse(
         let (manager, problem) = (&undecodable.manager, &undecodable.problem);
         return Err(format!("its managedFields: the entry of {manager:?}: {problem}"));
     }
-    let PodSpec { containers, init_containers } = object.spec.template.spec;
+    let pod = object.spec.pod().ok_or("it has no pod template")?;
     Ok(Found {
+        kind: key.kind,
         annotations: annotations.unwrap_or_default(),
         ownership,
-        replicas: object.spec.replicas,
-        containers,
-        init_containers: init_containers.unwrap_or_default(),
+        replicas: object.spec.replicas.map(i64::from),
+        containers: pod.containers(),
         prefix: prefix.clone(),
         answer: None,
     })
@@ -185,7 +156,11 @@ impl Found {
         self.annotations.get("meta.helm.sh/release-name").map(String::as_str)
     }
 
-    /// Its replicas beside those that the chart writes; a DaemonSet has none.
+    pub(crate) fn is_in_group(&self) -> bool {
+        self.annotations.contains_key(&self.prefix.key(GroupAnnotation::Group))
+    }
+
+    /// Its replicas beside those that the chart writes. DaemonSets and CronJobs have none.
     pub fn replicas(&self, chart: Option<&str>) -> Option<Replicas> {
         let number = |text: &str| text.parse::<i64>().map_or_else(|_| text.into(), Into::into);
         let owners = self.ownership.at(&replicas::path()).owners;
@@ -203,44 +178,27 @@ impl Found {
             own(self.prefix.key(OwnAnnotation::Release)).is_some(),
             own(self.prefix.key(TargetAnnotation::Repo)).is_some(),
         );
-        let containers = match list {
-            ContainerList::Containers => &self.containers,
-            ContainerList::InitContainers => &self.init_containers,
-        };
-        let live = containers.iter().find(|live| live.name == container);
+        let is_init = list == ContainerList::InitContainers;
+        let name = ContainerName { is_init, name: container.to_owned() };
+        let named = own(self.prefix.key(TargetAnnotation::Container));
+        let live = self.containers.iter().find(|live| live.name == name);
         Live::Found(LiveObject {
             followed: match followed {
-                Followed::Yes if !self.names(list, container) => Followed::No,
+                Followed::Yes if !may_be_followed(named.as_deref(), &name) => Followed::No,
                 followed => followed,
             },
             release_name: self.release_name().map(str::to_owned),
             release_namespace: own("meta.helm.sh/release-namespace".to_owned()),
             image_annotation: own(self.prefix.key(TargetAnnotation::Image)),
             container: live.map(|live| LiveContainer {
-                image: live.image.clone().unwrap_or_default(),
-                owners: self.owners(list, container),
+                image: live.image.clone(),
+                owners: self.owners(&name),
             }),
         })
     }
 
-    /// Whether Belay moves the image of this container: its annotation `container` names it, or is
-    /// absent. Another container of the same workload is the chart's alone.
-    fn names(&self, list: ContainerList, container: &str) -> bool {
-        match self.annotations.get(&self.prefix.key(TargetAnnotation::Container)) {
-            // Belay takes the only container then; where there are several it should not follow the
-            // workload at all, and keeping an image is the smaller evil.
-            None => list == ContainerList::Containers,
-            Some(names) => {
-                names.split(',').map(str::trim).any(|name| match name.strip_prefix("init:") {
-                    Some(init) => list == ContainerList::InitContainers && init == container,
-                    None => list == ContainerList::Containers && name == container,
-                })
-            }
-        }
-    }
-
-    fn owners(&self, list: ContainerList, container: &str) -> Vec<Owner> {
-        let answer = self.ownership.at(&FieldPath::image(list.as_str(), container));
+    fn owners(&self, container: &ContainerName) -> Vec<Owner> {
+        let answer = self.ownership.at(&self.kind.image_path(container));
         answer.owners.iter().map(|owner| owner.entry.identity().into()).collect()
     }
 }

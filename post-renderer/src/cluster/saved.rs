@@ -18,7 +18,7 @@ pub(crate) fn read_saved(path: &Path, prefix: &AnnotationPrefix) -> Result<Saved
     workloads(path, prefix).map_err(|why| {
         format!(
             "read the live objects from {}: {why}; write the file with `kubectl get \
-             deployments,statefulsets,daemonsets -n NAMESPACE -o yaml --show-managed-fields`",
+             deployments,statefulsets,daemonsets,cronjobs -n NAMESPACE -o yaml --show-managed-fields`",
             path.display()
         )
     })

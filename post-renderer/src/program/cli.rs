@@ -104,7 +104,7 @@ pub struct Cli {
     pub offline: bool,
 
     /// Contact no cluster and take the live objects from this file, as written by
-    /// kubectl get deployments,statefulsets,daemonsets -o yaml --show-managed-fields
+    /// kubectl get deployments,statefulsets,daemonsets,cronjobs -o yaml --show-managed-fields
     #[arg(long, value_name = "FILE", env = "BELAY_LIVE", help_heading = RUN)]
     pub live: Option<PathBuf>,
 

@@ -6,6 +6,7 @@ use std::{
     path::Path,
 };
 
+use belay_api::{NamedValue as _, annotations::GroupAnnotation};
 use belay_connect::{error_chain, file};
 use belay_engine::post_render::{
     Apply, Live, Unread,
@@ -27,6 +28,13 @@ use crate::{
 
 /// Ends an error of `--fields all`.
 pub(super) const READS_ALL: &str = "--fields all must read every object of the release";
+
+/// Belay follows a CronJob only as a member of a group. Charts without groups therefore need no
+/// request, and no permission, for their CronJobs.
+pub(super) fn is_always_read(target: &Target) -> bool {
+    target.kind != WorkloadKind::CronJob
+        || target.annotations.contains_key(GroupAnnotation::Group.as_str())
+}
 
 /// The live objects, and where they are from.
 #[derive(Default)]
@@ -57,6 +65,26 @@ impl Observed {
     fn keys(&self, targets: &[&Target]) -> Vec<ObjectKey> {
         let keys: BTreeSet<_> = targets.iter().filter_map(|target| self.key(target)).collect();
         keys.into_iter().collect()
+    }
+
+    /// Whether the images of this workload get a verdict.
+    pub(super) fn covers(&self, target: &Target) -> bool {
+        is_always_read(target)
+            || self.key(target).is_some_and(|key| self.objects.contains_key(&key))
+    }
+
+    /// Reads the workloads. The remaining CronJobs follow only if a live workload is in a group, because
+    /// the annotation may have been set with kubectl.
+    fn read(&mut self, targets: &[&Target], mut read: impl FnMut(&[ObjectKey]) -> Vec<Fetched>) {
+        let (first, mut rest): (Vec<&Target>, Vec<_>) =
+            targets.iter().copied().partition(|target| is_always_read(target));
+        let keys = self.keys(&first);
+        self.objects.extend(keys.iter().cloned().zip(read(&keys)));
+        if self.objects.values().flatten().flatten().any(cluster::Found::is_in_group) {
+            rest.retain(|target| !self.covers(target));
+            let keys = self.keys(&rest);
+            self.objects.extend(keys.iter().cloned().zip(read(&keys)));
+        }
     }
 
     pub(super) fn reference<'a>(&'a self, object: &'a Object) -> Reference<'a> {
@@ -211,7 +239,10 @@ pub(super) fn observe(
 
 fn all_name_their_namespace(setting: &Setting, targets: &[&Target]) -> bool {
     !setting.cli.keeps(Fields::All)
-        && targets.iter().all(|target| target.namespace.as_ref().is_some_and(|own| !own.is_empty()))
+        && targets
+            .iter()
+            .filter(|target| is_always_read(target))
+            .all(|target| target.namespace.as_ref().is_some_and(|own| !own.is_empty()))
 }
 
 fn from_cluster(
@@ -233,20 +264,16 @@ fn from_cluster(
     report.context = destination.context.as_ref().map(Fact::from);
     report.namespace = Some(Fact::from(&destination.namespace));
     reporter.save_progress(report);
-    let observed =
+    let mut observed =
         Observed { namespace: destination.namespace.value.clone(), ..Observed::default() };
-    let keys = observed.keys(targets);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("start the runtime: {error}"))?;
     // Retries end before the deadline, so that the error can quote the server.
     let cluster = Cluster::new(&destination, cli.timeout / 5 * 4);
     let cluster = cluster.map_err(|error| error_chain(&error))?;
-    let fetched = runtime.block_on(cluster.workloads(&keys, &cli.annotation_prefix));
-    Ok(Observed {
-        objects: keys.into_iter().zip(fetched).collect(),
-        connection: Some((cluster, runtime)),
-        ..observed
-    })
+    observed
+        .read(targets, |keys| runtime.block_on(cluster.workloads(keys, &cli.annotation_prefix)));
+    Ok(Observed { connection: Some((cluster, runtime)), ..observed })
 }
 
 fn from_file(
@@ -285,10 +312,9 @@ fn from_file(
     report.notes.push(format!(
         "the live objects are from {file}; a workload that it lacks counts as not installed"
     ));
-    let observed = Observed { namespace: namespace.value, saved: all, ..Observed::default() };
-    let objects =
-        observed.keys(targets).into_iter().map(|key| (key.clone(), Ok(saved.remove(&key))));
-    Ok(Observed { objects: objects.collect(), ..observed })
+    let mut observed = Observed { namespace: namespace.value, saved: all, ..Observed::default() };
+    observed.read(targets, |keys| keys.iter().map(|key| Ok(saved.remove(key))).collect());
+    Ok(observed)
 }
 
 /// The release: told, or the one that all live objects name.

@@ -13,7 +13,7 @@ use crate::{
         Setting, apply,
         cli::Fields,
         fields::{Decided, Facts},
-        observe::{Observed, observe},
+        observe::{Observed, is_always_read, observe},
     },
     report::{Line, Report, outcome_note},
     scan::{self, Container, Manifest, Target},
@@ -33,7 +33,7 @@ pub(super) fn render<'i>(
     let manifest = scan::read(input, setting.cli.annotation_prefix.as_str().to_owned())
         .map_err(|error| error_chain(&error))?;
     report.input.documents = split::count(&manifest.documents);
-    report.input.workloads = manifest.targets.len();
+    report.input.workloads = manifest.targets.iter().filter(|one| is_always_read(one)).count();
     if input.trim_ascii().is_empty() && is_fed_by_helm_4(setting) {
         // Legal only because the chart has no document: a comment alone deletes the whole release.
         return Ok(Cow::Borrowed(NO_DOCUMENT));
@@ -157,7 +157,7 @@ fn verdicts(
         manifest.targets.iter().filter(|t| wanted(t) && t.name.is_some()).collect();
     let (mut live, mut method) = (Observed::default(), None);
     let reads_all = cli.keeps(Fields::All) && report.input.documents > 0;
-    let reads = !cli.offline && (reads_all || !named.is_empty());
+    let reads = !cli.offline && (reads_all || named.iter().any(|target| is_always_read(target)));
     if reads {
         method = apply::stated(setting, manifest)?;
         live = observe(setting, manifest, &named, report)?;
@@ -288,7 +288,8 @@ fn settings(setting: &Setting) -> Settings {
 
 fn each(manifest: &Manifest<'_>, observed: &Observed, settings: &Settings) -> Images {
     let mut verdicts = Vec::new();
-    for (index, target) in manifest.targets.iter().enumerate() {
+    let targets = manifest.targets.iter().enumerate();
+    for (index, target) in targets.filter(|(_, target)| observed.covers(target)) {
         for (place, container) in target.containers.iter().enumerate() {
             let live = if target.hook || settings.offline {
                 Live::NotFound

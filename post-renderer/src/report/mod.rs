@@ -58,7 +58,7 @@ pub struct Input {
     pub bytes: usize,
     /// Documents that hold more than comments.
     pub documents: usize,
-    /// Workloads: Deployments, StatefulSets and DaemonSets of `apps/v1`.
+    /// Workloads: Deployments, StatefulSets and DaemonSets, and CronJobs that the chart puts in a group.
     pub workloads: usize,
 }
 

@@ -53,7 +53,9 @@ impl<'t, 'a> Extractor<'t, 'a> {
         let api_version = self.text(root, "apiVersion").ok()?;
         Some(
             kind.ends_with("List")
-                || WorkloadKind::of(api_version.unwrap_or("apps/v1"), kind).is_some(),
+                || kind.parse::<WorkloadKind>().is_ok_and(|kind| {
+                    api_version.is_none_or(|version| version == kind.api_version())
+                }),
         )
     }
 
@@ -124,7 +126,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         {
             self.annotations(annotations, 0, &mut target)?;
         }
-        let pod = self.path(object, &["spec", "template", "spec"])?;
+        let pod = self.path(object, kind.pod_spec_path())?;
         for list in [ContainerList::Containers, ContainerList::InitContainers] {
             let Some(pod) = pod else { break };
             let Some(containers) = self.get(pod, list.as_str())? else { continue };

@@ -36,7 +36,8 @@ impl Target {
 
     /// The path of a container's image in the document.
     pub fn image_path(&self, container: &Container) -> FieldPath {
-        let list = FieldPath::of_fields(["spec", "template", "spec", container.list.as_str()]);
+        let list = self.kind.pod_spec_path().iter().copied().chain([container.list.as_str()]);
+        let list = FieldPath::of_fields(list);
         self.in_document(&list).join(index(container.index)).join(Element::field("image"))
     }
 

@@ -15,6 +15,7 @@ mod tree;
 use std::{borrow::Cow, collections::BTreeMap, fmt};
 
 use belay_connect::dialect::{Keep, respelled};
+pub use belay_engine::workload::WorkloadKind;
 use memchr::memmem::Finder;
 
 pub(crate) use self::layout::{Entry, Layout};
@@ -56,49 +57,11 @@ pub struct Manifest<'a> {
     pub(crate) prefix: Cow<'a, str>,
 }
 
-/// The kinds of `apps/v1` whose images Belay knows.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub enum WorkloadKind {
-    /// `Deployment`
-    Deployment,
-    /// `StatefulSet`
-    StatefulSet,
-    /// `DaemonSet`
-    DaemonSet,
-}
-
-impl WorkloadKind {
-    /// The `kind` of the object.
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Deployment => "Deployment",
-            Self::StatefulSet => "StatefulSet",
-            Self::DaemonSet => "DaemonSet",
-        }
-    }
-
-    /// The kind, if `api_version` and `kind` are those of a target. A Deployment of another group
-    /// is none.
-    pub fn of(api_version: &str, kind: &str) -> Option<Self> {
-        (api_version == "apps/v1").then_some(())?;
-        [Self::Deployment, Self::StatefulSet, Self::DaemonSet]
-            .into_iter()
-            .find(|known| known.as_str() == kind)
-    }
-}
-
-impl fmt::Display for WorkloadKind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(self.as_str())
-    }
-}
-
 /// A workload in the manifest.
 #[derive(Debug, Clone)]
 pub struct Target {
     /// Which document it stands in.
     pub document: usize,
-    /// Its kind; the group is `apps/v1`.
     pub kind: WorkloadKind,
     /// Its name. Helm 4 passes documents without one.
     pub name: Option<String>,

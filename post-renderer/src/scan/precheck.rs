@@ -3,18 +3,18 @@
 
 use memchr::{memchr_iter, memmem::Finder};
 
-/// Kinds of workload that Belay knows, all of `apps/v1`.
-pub(crate) const KINDS: [&str; 3] = ["Deployment", "StatefulSet", "DaemonSet"];
+use crate::scan::WorkloadKind;
 
 /// The searches, prepared once for a stream.
 pub(crate) struct Precheck {
     containers: Finder<'static>,
-    kinds: [Finder<'static>; 3],
+    kinds: [Finder<'static>; WorkloadKind::ALL.len()],
 }
 
 impl Precheck {
     pub(crate) fn new() -> Self {
-        Self { containers: Finder::new("ontainers"), kinds: KINDS.map(Finder::new) }
+        let kinds = WorkloadKind::ALL.map(|kind| Finder::new(kind.as_str()));
+        Self { containers: Finder::new("ontainers"), kinds }
     }
 
     /// Whether `body` can hold a target. Never false for one: YAML writes a word in one piece, but
@@ -67,7 +67,7 @@ fn names_our_kind(after_key: &[u8]) -> bool {
     let value = value.strip_prefix(b"\"").or(value.strip_prefix(b"'")).unwrap_or(value);
     let end = value.iter().position(|byte| !byte.is_ascii_alphanumeric()).unwrap_or(value.len());
     let word = &value[..end];
-    KINDS.iter().any(|kind| kind.as_bytes() == word) || word.ends_with(b"List")
+    WorkloadKind::ALL.iter().any(|kind| kind.as_str().as_bytes() == word) || word.ends_with(b"List")
 }
 
 #[cfg(test)]

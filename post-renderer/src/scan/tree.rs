@@ -22,6 +22,7 @@ enum Place {
     Metadata,
     Annotations,
     Spec,
+    JobTemplate,
     Template,
     PodSpec,
     Containers,
@@ -39,7 +40,8 @@ impl Place {
             (Self::Items | Self::Containers | Self::Value | Self::Elsewhere, _) => Self::Elsewhere,
             (_, "<<") => self,
             (Self::Object, "metadata") => Self::Metadata,
-            (Self::Object, "spec") => Self::Spec,
+            (Self::Object | Self::JobTemplate, "spec") => Self::Spec,
+            (Self::Spec, "jobTemplate") => Self::JobTemplate,
             (Self::Object, "items") => Self::Items,
             (Self::Object, "kind" | "apiVersion")
             | (Self::Metadata, "name" | "namespace")

@@ -61,6 +61,14 @@ impl Workload {
         job.pod_spec("restartPolicy", json!("Never"))
     }
 
+    /// Turns a [`Self::job`] with its containers into a CronJob that runs once a year.
+    pub fn scheduled(mut self) -> Self {
+        let job = self.object["spec"].take();
+        self.object["kind"] = json!("CronJob");
+        self.object["spec"] = json!({ "schedule": "0 0 1 1 *", "jobTemplate": { "spec": job } });
+        self
+    }
+
     /// Adds a container.
     pub fn image(self, container: &str, image: &str) -> Self {
         self.push("containers", container, image)

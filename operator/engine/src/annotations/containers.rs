@@ -5,7 +5,7 @@ use std::{fmt, str::FromStr};
 use belay_api::limits;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use crate::image::ImageRef;
+use crate::{image::ImageRef, workload::followed_containers};
 
 const INIT: &str = "init:";
 
@@ -84,10 +84,7 @@ pub(super) struct Followed {
 
 /// Finds the containers that the annotation names, or the only one there is.
 pub(super) fn follow(value: Option<&str>, live: &[LiveContainer]) -> Result<Followed, String> {
-    let containers = match value {
-        Some(value) => named(value, live)?,
-        None => only(live)?,
-    };
+    let containers = followed_containers(value, live)?;
     let images = |name: &ContainerName| live.iter().find(|one| one.name == *name);
     let parsed = |one: &LiveContainer| one.image.parse::<ImageRef>().ok();
     let mut followed = containers.iter().filter_map(images);
@@ -109,38 +106,6 @@ pub(super) fn follow(value: Option<&str>, live: &[LiveContainer]) -> Result<Foll
     };
     let left_out = live.iter().filter(is_left_out).map(|one| one.name.clone()).collect();
     Ok(Followed { containers, left_out })
-}
-
-fn named(value: &str, live: &[LiveContainer]) -> Result<Vec<ContainerName>, String> {
-    let mut containers: Vec<ContainerName> = Vec::new();
-    for text in value.split(',') {
-        let name: ContainerName = text.trim().parse()?;
-        if containers.contains(&name) {
-            return Err(format!("{name} is listed twice"));
-        }
-        if containers.len() == limits::CONTAINERS {
-            return Err(format!("more than {} containers", limits::CONTAINERS));
-        }
-        if !live.iter().any(|one| one.name == name) {
-            return Err(format!("the workload has no container {name}; it has {}", list(live)));
-        }
-        containers.push(name);
-    }
-    Ok(containers)
-}
-
-fn only(live: &[LiveContainer]) -> Result<Vec<ContainerName>, String> {
-    let mut ordinary = live.iter().filter(|one| !one.name.is_init);
-    match (ordinary.next(), ordinary.next()) {
-        (Some(only), None) => Ok(vec![only.name.clone()]),
-        (None, _) => Err("the workload has no containers".to_owned()),
-        _ => Err(format!("it is needed, because there are several: {}", list(live))),
-    }
-}
-
-fn list(live: &[LiveContainer]) -> String {
-    let names: Vec<_> = live.iter().take(10).map(|one| one.name.to_string()).collect();
-    limits::clip(&names.join(", "), 300)
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! What is wrong with one container, and how to say it.
 
+use jiff::SignedDuration;
+
 use super::{ContainerFacts, Exit};
 
 /// Exit codes of a process that the kubelet stopped: it obeyed SIGTERM, was killed, or died of it.
@@ -86,6 +88,16 @@ impl ContainerFacts {
         match self.exit.as_ref().and_then(|exit| exit.message.as_ref()).or(waiting) {
             Some(message) => format!("{}: {message}", parts.join(", ")),
             None => parts.join(", "),
+        }
+    }
+
+    /// How long its problem must last before it fails a rollout early. A crash needs about 45 seconds
+    /// to reach its third restart. `CreateContainerError` has no restarts, and gets the same time.
+    pub(super) fn grace_period(&self, usual: SignedDuration) -> SignedDuration {
+        if self.waiting.as_deref() == Some("CreateContainerError") {
+            usual.saturating_add(usual / 2)
+        } else {
+            usual
         }
     }
 

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::annotations::ContainerName;
 
-/// A Deployment's spec and status, as far as a rollout is judged by them. Absent numbers are 0.
+/// The parts of a workload's spec and status that a rollout is judged by. Absent numbers are 0.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Facts {
@@ -15,7 +15,7 @@ pub struct Facts {
     pub observed_generation: i64,
     /// Whether the template's images are those that were stored.
     pub images_are_stored: bool,
-    /// `spec.paused`.
+    /// `spec.paused`, or an update strategy of a StatefulSet that holds the rollout.
     pub paused: bool,
     /// `spec.replicas`: how many are wanted.
     pub wanted: i32,
@@ -39,6 +39,47 @@ pub struct Facts {
     pub pods: Option<Vec<PodFacts>>,
     /// Whether the pods are unknown only because their first list has not arrived.
     pub pods_pending: bool,
+    pub kind: KindFacts,
+}
+
+impl Facts {
+    /// Whether pods of an earlier template are left, or the current one has not come up. A scale-out
+    /// after a finished rollout does not count.
+    pub fn is_unfinished(&self) -> bool {
+        let has_not_come_up = match &self.kind {
+            KindFacts::Deployment => {
+                let reason = self.progressing.as_ref().map(|condition| condition.reason.as_str());
+                self.updated > 0 && self.available == 0 && reason != Some("NewReplicaSetAvailable")
+            }
+            KindFacts::StatefulSet(set) => !set.is_complete,
+            KindFacts::CronJob => false,
+        };
+        self.replicas != self.updated || has_not_come_up
+    }
+}
+
+/// What only one kind of workload has.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum KindFacts {
+    #[default]
+    Deployment,
+    StatefulSet(StatefulSetFacts),
+    /// It has no rollout: the next Job uses the template.
+    CronJob,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct StatefulSetFacts {
+    /// The revision of the last template that its controller has seen.
+    pub update_revision: String,
+    /// Whether all pods have been Ready on that revision.
+    pub is_complete: bool,
+    /// Whether its `podManagementPolicy` is `OrderedReady`.
+    pub is_ordered: bool,
+    /// The field, and its value, that keeps a new template from reaching all pods.
+    pub unsupported: Option<String>,
 }
 
 /// Whether a workload has a pod available, and as many as its strategy promises.
@@ -77,6 +118,9 @@ pub struct ReplicaFailure {
 pub struct PodFacts {
     /// Its name.
     pub name: String,
+    /// A StatefulSet reuses the names of its pods.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub uid: String,
     /// Whether it is of the current template.
     pub is_new: bool,
     /// When it was created.

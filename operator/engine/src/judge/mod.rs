@@ -9,6 +9,7 @@ mod facts;
 mod pod;
 mod pods;
 mod rollout;
+mod stuck;
 
 use belay_api::{
     Duration,
@@ -20,9 +21,11 @@ use jiff::Timestamp;
 pub use self::{
     container::Problem,
     facts::{
-        Availability, ContainerFacts, Exit, Facts, PodFacts, ProgressingFacts, ReplicaFailure,
+        Availability, ContainerFacts, Exit, Facts, KindFacts, PodFacts, ProgressingFacts,
+        ReplicaFailure, StatefulSetFacts,
     },
     rollout::judge,
+    stuck::stuck_pods,
 };
 use crate::annotations::ContainerName;
 

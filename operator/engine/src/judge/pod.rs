@@ -33,6 +33,7 @@ impl PodFacts {
         let reason = status.and_then(|status| status.reason.as_deref());
         Self {
             name: metadata.name.clone().unwrap_or_default(),
+            uid: metadata.uid.clone().unwrap_or_default(),
             is_new,
             created: metadata.creation_timestamp.as_ref().map_or(Timestamp::MIN, |time| time.0),
             started: status.and_then(|status| status.start_time.as_ref()).map(|time| time.0),
@@ -50,6 +51,9 @@ impl PodFacts {
     /// Takes exits from an earlier status of the same pod. The kubelet sometimes reports a restart
     /// with an empty `lastState`, and the exit before it is then the best evidence of the cause.
     pub fn keep_exits(&mut self, earlier: &Self) {
+        if self.uid != earlier.uid {
+            return;
+        }
         for container in self.containers.iter_mut().filter(|one| one.restarts > 0) {
             let before = earlier.containers.iter().find(|one| one.name == container.name);
             if let (None, Some(exit)) = (&container.exit, before.and_then(|one| one.exit.as_ref()))

@@ -7,19 +7,21 @@ use belay_api::{
 use jiff::Timestamp;
 
 use super::{ContainerFacts, Facts, Failure, PodFacts, Problem, Terms, Trouble, TroubleKind};
+use crate::time;
 
 /// From so many restarts on a crash loop is certain.
 const CRASHES: i32 = 3;
 /// The longest part of a message of others that is repeated.
 const MAX_MESSAGE: usize = 500;
 
-/// A cause that can end a rollout before its deadline, and since when it stands.
+/// A cause that can end a rollout before its deadline.
 pub(super) struct Certain {
-    pub(super) since: Timestamp,
+    /// When it has lasted long enough.
+    pub(super) due: Timestamp,
     pub(super) failure: Failure,
 }
 
-/// The cause that has stood longest. While the workload is degraded, every pull error is one.
+/// The cause that is due first. While the workload is degraded, every pull error is one.
 pub(super) fn certain(pods: &[PodFacts], terms: &Terms, is_degraded: bool) -> Option<Certain> {
     containers(pods)
         .filter_map(|(pod, container)| {
@@ -45,10 +47,11 @@ pub(super) fn certain(pods: &[PodFacts], terms: &Terms, is_degraded: bool) -> Op
             };
             // A pod that waited for a node has not tried anything yet.
             let since = pod.started.unwrap_or(pod.created).max(terms.applied);
+            let due = time::plus(since, container.grace_period(time::signed(terms.fast)));
             let failure = Failure { reason, message: describe(pod, container)?, not_started };
-            Some((Certain { since, failure }, container.exit.is_none()))
+            Some((Certain { due, failure }, container.exit.is_none()))
         })
-        .min_by_key(|(certain, lacks_exit)| (certain.since, *lacks_exit))
+        .min_by_key(|(certain, lacks_exit)| (certain.due, *lacks_exit))
         .map(|(certain, _)| certain)
 }
 
@@ -58,6 +61,15 @@ fn crash_loops(pod: &PodFacts, container: &ContainerFacts, terms: &Terms) -> boo
     container.problem() == Some(Problem::Crash)
         && container.restarts >= CRASHES + i32::from(container.running)
         && pod.created >= terms.applied
+}
+
+/// Whether a container of the pod cannot start, or crashes again and again.
+pub(super) fn is_broken(pod: &PodFacts) -> bool {
+    pod.containers.iter().any(|container| {
+        container
+            .problem()
+            .is_some_and(|one| one != Problem::Crash || container.restarts >= CRASHES)
+    })
 }
 
 fn has_no_image(pods: &[PodFacts], container: &ContainerFacts) -> bool {

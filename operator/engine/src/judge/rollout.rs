@@ -8,7 +8,9 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-use super::{Facts, Failure, Judgement, RolloutState, Terms, Trouble, TroubleKind, pods};
+use super::{
+    Facts, Failure, Judgement, KindFacts, RolloutState, Terms, Trouble, TroubleKind, pods, stuck,
+};
 use crate::time;
 
 /// Kubernetes stamps its conditions with whole seconds.
@@ -20,6 +22,13 @@ const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(1);
 /// this activation asked to be remembered; a new activation starts with none.
 pub fn judge(facts: &Facts, terms: &Terms, progress: &Progress, now: Timestamp) -> Judgement {
     let judge = Judge { facts, terms, now };
+    if facts.kind == KindFacts::CronJob {
+        return Judgement {
+            state: RolloutState::Healthy,
+            progress: Progress::default(),
+            wake: None,
+        };
+    }
     if facts.paused {
         return paused(progress);
     }
@@ -102,8 +111,7 @@ impl Judge<'_> {
             let is_urgent = is_degraded
                 || self.terms.fail_fast
                 || certain.failure.reason == HealthyReason::InvalidImageName;
-            let ends =
-                if is_urgent { time::after(certain.since, self.terms.fast) } else { deadline };
+            let ends = if is_urgent { certain.due } else { deadline };
             if is_late || self.now >= ends {
                 return failed(progress, certain.failure);
             }
@@ -144,6 +152,11 @@ impl Judge<'_> {
             return Failure::new(trouble.kind.healthy_reason(), trouble.message);
         }
         let (cause, never_started) = pods::stuck(known, self.terms).unwrap_or_else(|| {
+            if let Some(pod) = stuck::unready_old_pods(self.facts).next() {
+                let cause =
+                    format!("the StatefulSet waits for its old pod {} to be ready", pod.name);
+                return (cause, progress.updated.unwrap_or_default() == 0);
+            }
             if progress.updated.unwrap_or_default() == 0 {
                 let cause = "no pod of it was created; old pods may still be ending";
                 return (cause.to_owned(), true);

@@ -15,6 +15,7 @@ use crate::{
     annotations::{ContainerName, LiveContainer, Reading, Subject, Support, read},
     judge::{Availability, Facts, ProgressingFacts, ReplicaFailure},
     settings::Settings,
+    workload::WorkloadObject,
 };
 
 /// A workload.
@@ -72,6 +73,34 @@ pub struct HeldBy {
 }
 
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
+impl WorkloadObject {
+    /// `release_key` is the whole key of the `release` annotation.
+    pub fn facts(&self, release_key: &str) -> WorkloadFacts {
+        let metadata = &self.metadata;
+        let ownership = Ownership::decode(metadata.managed_fields.as_deref().unwrap_or_default());
+        let state = |live: LiveContainer| ContainerState {
+            held_by: held_by(&ownership, &self.kind.image_path(&live.name)),
+            live,
+        };
+        let annotations = metadata.annotations.iter().flatten();
+        let annotations = annotations.filter(|(key, _)| *key != LAST_APPLIED);
+        let path = FieldPath::of_fields(["metadata", "annotations", release_key]);
+        WorkloadFacts {
+            api_version: self.kind.api_version().to_owned(),
+            kind: self.kind.to_string(),
+            name: metadata.name.clone().unwrap_or_default(),
+            uid: metadata.uid.clone().unwrap_or_default(),
+            resource_version: metadata.resource_version.clone().unwrap_or_default(),
+            created: metadata.creation_timestamp.as_ref().map_or(Timestamp::MIN, |time| time.0),
+            deleting: metadata.deletion_timestamp.is_some(),
+            annotations: annotations.map(|(key, value)| (key.clone(), value.clone())).collect(),
+            annotation_held_by: held_by(&ownership, &path),
+            containers: self.containers().into_iter().map(state).collect(),
+            rollout: self.rollout(),
+        }
+    }
+}
 
 impl WorkloadFacts {
     /// What a Deployment says; `release_key` is the whole key of the `release` annotation.
@@ -203,6 +232,7 @@ fn facts(deployment: &Deployment) -> Facts {
         availability: None,
         pods: None,
         pods_pending: false,
+        kind: crate::judge::KindFacts::Deployment,
     };
     facts.availability =
         condition("Available").map(|condition| availability(deployment, &facts, condition));

@@ -2,7 +2,10 @@
 
 use std::{fmt, str::FromStr};
 
+use belay_ownership::{Element, FieldPath};
 use serde::{Deserialize, Serialize};
+
+use crate::annotations::ContainerName;
 
 /// A kind of object with a pod template.
 #[derive(
@@ -85,6 +88,17 @@ impl WorkloadKind {
             Self::Deployment | Self::StatefulSet | Self::DaemonSet => &["spec", "template", "spec"],
             Self::CronJob => &["spec", "jobTemplate", "spec", "template", "spec"],
         }
+    }
+
+    /// The path of a container, as `managedFields` names it.
+    pub fn container_path(self, container: &ContainerName) -> FieldPath {
+        let list = self.pod_spec_path().iter().copied().chain([container.list()]);
+        FieldPath::of_fields(list).join(Element::item("name", container.name.as_str()))
+    }
+
+    /// The path of a container's image.
+    pub fn image_path(self, container: &ContainerName) -> FieldPath {
+        self.container_path(container).join(Element::field("image"))
     }
 }
 

@@ -73,9 +73,9 @@ fn restarted(count: i32, second: i64) -> Facts {
     31, false,
     "pod a app CrashLoopBackOff: exit code 128 (StartError), 3 restarts: exec: no such file")]
 #[case::empty_last_state(back_off(&json!({})), 31, false, "pod a app CrashLoopBackOff: 3 restarts")]
-#[case::no_command(json!({ "state": waits("CreateContainerError", "no command specified") }), 31, false,
+#[case::no_command(json!({ "state": waits("CreateContainerError", "no command specified") }), 46, false,
     "pod a app CreateContainerError: no command specified")]
-#[case::busy_runtime(json!({ "state": waits("CreateContainerError", "context deadline exceeded") }), 31, true,
+#[case::busy_runtime(json!({ "state": waits("CreateContainerError", "context deadline exceeded") }), 46, true,
     "pod a app CreateContainerError: context deadline exceeded")]
 #[case::root(json!({ "state": waits("CreateContainerConfigError", "container has runAsNonRoot") }), 31, false,
     "pod a app CreateContainerConfigError: container has runAsNonRoot")]

@@ -4,6 +4,7 @@
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
 mod containers;
+mod kinds;
 mod samples;
 
 use belay_api::{Duration, reasons::HealthyReason, release::Progress};

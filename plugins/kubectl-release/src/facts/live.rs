@@ -7,13 +7,16 @@ use belay_api::{
     annotations::{Mode, OwnAnnotation, TargetAnnotation},
     names::IMAGE_FIELD_MANAGER,
 };
-use belay_engine::{annotations::ContainerName, image::ImageRef};
+use belay_engine::{
+    annotations::{self, ContainerName},
+    image::ImageRef,
+    workload::{WorkloadKind, WorkloadObject, followed_containers},
+};
 use belay_ownership::{FieldPath, Identity, Operation, Ownership};
 use kube::{
     ResourceExt as _,
     api::{DynamicObject, TypeMeta},
 };
-use serde_json::Value;
 
 use crate::print::object;
 
@@ -72,11 +75,14 @@ impl Live {
         let TypeMeta { api_version, kind } = object.types.clone().unwrap_or_default();
         let name = object.name_any();
         let ownership = Ownership::decode(object.managed_fields());
-        let spec = object.data.get("spec").unwrap_or(&Value::Null);
-        let containers = ["initContainers", "containers"]
-            .into_iter()
-            .flat_map(|list| containers(spec, list, &ownership))
-            .collect();
+        let workload = workload(object);
+        let container = |live: annotations::LiveContainer| {
+            let owners = ownership.at(&workload.kind.image_path(&live.name)).owners;
+            let owners = owners.iter().map(|owner| owner.entry.identity().clone()).collect();
+            LiveContainer { name: live.name, image: live.image, owners }
+        };
+        let containers = workload.containers().into_iter().map(container).collect();
+        let rollout = workload.rollout();
         Self {
             resource: object::name(&api_version, &kind, &name),
             kind,
@@ -84,9 +90,14 @@ impl Live {
             containers,
             has_owners: ownership.has_entries(),
             operator: operator(&ownership, prefix),
-            replicas: replicas(object),
+            replicas: Replicas {
+                wanted: rollout.wanted.into(),
+                updated: rollout.updated.into(),
+                available: rollout.available.into(),
+                is_observed: rollout.observed_generation >= rollout.generation,
+            },
             revision: object.annotations().get("deployment.kubernetes.io/revision").cloned(),
-            progress_deadline: spec.get("progressDeadlineSeconds").and_then(Value::as_i64),
+            progress_deadline: rollout.progress_deadline.map(i64::from),
             name,
         }
     }
@@ -109,20 +120,34 @@ impl Live {
     /// The followed containers, by the names of the ReleaseTarget; where that says nothing, by the
     /// annotation, or the only one.
     pub fn followed(&self, names: &[String], prefix: &AnnotationPrefix) -> Vec<&LiveContainer> {
-        let annotated = self.annotation(prefix, TargetAnnotation::Container).unwrap_or_default();
-        let annotated: Vec<String> = annotated
-            .split(',')
-            .map(|name| name.trim().to_owned())
-            .filter(|name| !name.is_empty())
-            .collect();
-        let names = if names.is_empty() { annotated.as_slice() } else { names };
-        let ordinary = || self.containers.iter().filter(|one| !one.name.is_init);
-        if names.is_empty() {
-            return if ordinary().count() == 1 { ordinary().collect() } else { Vec::new() };
-        }
-        let is_named = |one: &&LiveContainer| names.contains(&one.name.to_string());
-        self.containers.iter().filter(is_named).collect()
+        let plain = |one: &LiveContainer| annotations::LiveContainer {
+            name: one.name.clone(),
+            image: String::new(),
+        };
+        let names = if names.is_empty() {
+            let all: Vec<_> = self.containers.iter().map(plain).collect();
+            followed_containers(self.annotation(prefix, TargetAnnotation::Container), &all)
+                .unwrap_or_default()
+        } else {
+            names.iter().filter_map(|name| name.parse().ok()).collect()
+        };
+        self.containers.iter().filter(|one| names.contains(&one.name)).collect()
     }
+
+    /// Other kinds with a pod template have it where a Deployment does.
+    pub fn layout(&self) -> WorkloadKind {
+        self.kind.parse().unwrap_or_default()
+    }
+
+    pub fn has_replicas(&self) -> bool {
+        self.layout() != WorkloadKind::CronJob
+    }
+}
+
+/// Parses an object with a pod template. An unknown kind is read like a Deployment.
+pub fn workload(object: &DynamicObject) -> WorkloadObject {
+    let kind = object.types.as_ref().and_then(|types| types.kind.parse().ok());
+    WorkloadObject::from_parts(kind.unwrap_or_default(), object.metadata.clone(), &object.data)
 }
 
 impl LiveContainer {
@@ -172,27 +197,6 @@ pub fn owner(identity: &Identity) -> String {
     format!("{} ({}{subresource})", identity.manager(), identity.operation())
 }
 
-fn containers(spec: &Value, list: &str, ownership: &Ownership) -> Vec<LiveContainer> {
-    let all =
-        spec.pointer("/template/spec").and_then(|pod| pod.get(list)).and_then(Value::as_array);
-    let text = |container: &Value, key: &str| {
-        container.get(key).and_then(Value::as_str).unwrap_or_default().to_owned()
-    };
-    all.map(Vec::as_slice)
-        .unwrap_or_default()
-        .iter()
-        .map(|container| {
-            let name = text(container, "name");
-            let answer = ownership.at(&FieldPath::image(list, &name));
-            LiveContainer {
-                owners: answer.owners.iter().map(|owner| owner.entry.identity().clone()).collect(),
-                image: text(container, "image"),
-                name: ContainerName { is_init: list == "initContainers", name },
-            }
-        })
-        .collect()
-}
-
 /// Who applied the `release` annotation: nobody else does.
 fn operator(ownership: &Ownership, prefix: &AnnotationPrefix) -> String {
     let key = prefix.key(OwnAnnotation::Release);
@@ -205,34 +209,10 @@ fn operator(ownership: &Ownership, prefix: &AnnotationPrefix) -> String {
         .map_or_else(|| IMAGE_FIELD_MANAGER.to_owned(), |owner| owner.manager().to_owned())
 }
 
-fn replicas(object: &DynamicObject) -> Replicas {
-    let number = |at: &str| object.data.pointer(at).and_then(Value::as_i64);
-    let status = |name: &str| number(&format!("/status/{name}")).unwrap_or_default();
-    let is_observed = number("/status/observedGeneration")
-        .zip(object.metadata.generation)
-        .is_none_or(|(observed, generation)| observed >= generation);
-    let is_daemon_set = object.types.as_ref().is_some_and(|types| types.kind == "DaemonSet");
-    if is_daemon_set {
-        return Replicas {
-            wanted: status("desiredNumberScheduled"),
-            updated: status("updatedNumberScheduled"),
-            available: status("numberAvailable"),
-            is_observed,
-        };
-    }
-    Replicas {
-        // The API server's default.
-        wanted: number("/spec/replicas").unwrap_or(1),
-        updated: status("updatedReplicas"),
-        available: status("availableReplicas"),
-        is_observed,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use rstest::rstest;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     use super::*;
 

@@ -116,7 +116,8 @@ pub struct TroubledPod {
 }
 
 impl TroubledPod {
-    /// All of them. Pods of older revisions are on their way out.
+    /// Pods of a Deployment's older revisions are left out, because they are about to be deleted. Those
+    /// of a StatefulSet count: they can block its rollout.
     pub fn all(snapshot: &Snapshot) -> Vec<Self> {
         let newest = snapshot.replica_sets.items().first();
         let pods = snapshot.pods.items().iter();
@@ -164,7 +165,10 @@ pub fn is_of(pod: &Pod, set: &ReplicaSet) -> bool {
 }
 
 /// What hinders the move that is under way.
-pub fn trouble(summary: &Summary) -> Option<(&Cause<ProgressingReason>, Explanation)> {
+pub fn trouble<'s>(
+    summary: &'s Summary,
+    pod: Option<&TroubledPod>,
+) -> Option<(&'s Cause<ProgressingReason>, Explanation)> {
     let cause = summary.progressing.as_ref()?;
     let explanation = match cause.reason? {
         reason @ (ProgressingReason::CouldNotFreeze
@@ -174,13 +178,8 @@ pub fn trouble(summary: &Summary) -> Option<(&Cause<ProgressingReason>, Explanat
         | ProgressingReason::QuotaExceeded
         | ProgressingReason::AdmissionDenied
         | ProgressingReason::ImageReverted) => Explanation::of(reason),
-        // These two have no reason of their own, but the message has the kubelet's word.
-        ProgressingReason::Rolling => {
-            let mut words =
-                [HealthyReason::CrashLoopBackOff, HealthyReason::CreateContainerConfigError]
-                    .into_iter();
-            Explanation::of(words.find(|word| cause.message.contains(word.as_str()))?)
-        }
+        // A crash or a missing Secret has no reason of its own, so the pod has to tell.
+        ProgressingReason::Rolling => pod?.explanation()?,
         ProgressingReason::Idle
         | ProgressingReason::FirstSight
         | ProgressingReason::Pausing

@@ -8,15 +8,12 @@ use belay_api::{
 };
 use belay_engine::{
     annotations::is_gitops,
-    observed::{
-        Automation, Fact as Told, Limitations, Neighbours, Observed, TargetRecord, WorkloadFacts,
-    },
+    observed::{Automation, Fact as Told, Limitations, Neighbours, Observed, TargetRecord},
     plan::{Foreseen, foresee_rollback},
     settings::Settings,
     version::{Rank, TagPattern},
 };
 use jiff::Timestamp;
-use k8s_openapi::api::apps::v1::Deployment;
 use kube::ResourceExt as _;
 
 use super::{
@@ -229,12 +226,8 @@ fn observe(
         Fact::Known(None) => return Err("the workload is gone".to_owned()),
         Fact::Unknown(why) => return Err(why.words().to_owned()),
     };
-    let deployment: Deployment = workload
-        .clone()
-        .try_parse()
-        .map_err(|error| format!("the workload cannot be read as a Deployment: {error}"))?;
     let key = prefix.key(belay_api::annotations::OwnAnnotation::Release);
-    let facts = WorkloadFacts::of(&deployment, &key);
+    let facts = super::live::workload(workload).facts(&key);
     let record = snapshot.target().map(|target| TargetRecord {
         uid: target.metadata.uid.clone().unwrap_or_default(),
         status: target.status.clone().unwrap_or_default(),

@@ -19,6 +19,8 @@ pub struct PodLine {
     pub created: Option<Timestamp>,
     /// How far it is, or what is wrong.
     pub info: String,
+    /// The container that `info` starts with.
+    container: Option<String>,
 }
 
 /// Waiting for these is no trouble.
@@ -30,7 +32,8 @@ impl PodLine {
         let facts = PodFacts::of(pod, true);
         let (icon, word, info) = describe(pod, &facts);
         let created = pod.metadata.creation_timestamp.as_ref().map(|time| time.0);
-        Self { name: facts.name, icon, word, created, info }
+        let container = trouble(&facts).map(|(name, ..)| name);
+        Self { name: facts.name, icon, word, created, info, container }
     }
 
     /// Whether something is wrong with it that does not pass by itself.
@@ -40,7 +43,8 @@ impl PodLine {
 
     /// For a log: `pod web-1 app ImagePullBackOff: manifest unknown`.
     pub fn brief(&self) -> String {
-        match self.info.split_once(": ") {
+        let details = |name| self.info.strip_prefix(name)?.strip_prefix(": ");
+        match self.container.as_deref().and_then(|name| Some((name, details(name)?))) {
             Some((container, info)) => {
                 format!("pod {} {container} {}: {info}", self.name, self.word)
             }
@@ -54,6 +58,17 @@ impl PodLine {
     }
 }
 
+/// The first container with a problem, kubectl's word for it, and the details.
+fn trouble(facts: &PodFacts) -> Option<(String, &str, String)> {
+    facts.containers.iter().filter(|_| !facts.disrupted).find_map(|container| {
+        let (word, details) = container.summary().or_else(|| {
+            let word = container.waiting.as_deref().filter(|word| !HARMLESS.contains(word))?;
+            Some((word, container.message.clone().unwrap_or_default()))
+        })?;
+        Some((container.name.to_string(), word, details))
+    })
+}
+
 fn describe(pod: &Pod, facts: &PodFacts) -> (Icon, String, String) {
     let ready = ready(pod);
     if facts.deleting {
@@ -62,17 +77,9 @@ fn describe(pod: &Pod, facts: &PodFacts) -> (Icon, String, String) {
     if let Some(message) = &facts.unschedulable {
         return (Icon::Bad, "Unschedulable".to_owned(), message.clone());
     }
-    let trouble = facts.containers.iter().find_map(|container| {
-        let (word, details) = container.summary().or_else(|| {
-            let word = container.waiting.as_deref().filter(|word| !HARMLESS.contains(word))?;
-            Some((word, container.message.clone().unwrap_or_default()))
-        })?;
-        let name = &container.name;
-        let info = if details.is_empty() { name.to_string() } else { format!("{name}: {details}") };
-        Some((Icon::Bad, word.to_owned(), info))
-    });
-    if let Some(trouble) = trouble.filter(|_| !facts.disrupted) {
-        return trouble;
+    if let Some((name, word, details)) = trouble(facts) {
+        let info = if details.is_empty() { name } else { format!("{name}: {details}") };
+        return (Icon::Bad, word.to_owned(), info);
     }
     let status = pod.status.as_ref();
     let phase = status.and_then(|status| status.phase.as_deref()).unwrap_or("Unknown");
@@ -137,6 +144,13 @@ mod tests {
 
     fn waits(reason: &str, message: Option<&str>) -> Value {
         json!({"waiting": {"reason": reason, "message": message}})
+    }
+
+    #[test]
+    fn a_colon_in_the_schedulers_message_names_no_container() {
+        let line = line(json!({"conditions": [{"type": "PodScheduled", "status": "False",
+            "reason": "Unschedulable", "message": "0/2 nodes are available: no cpu"}]}));
+        assert_eq!(line.brief(), "pod web-1 Unschedulable 0/2 nodes are available: no cpu");
     }
 
     #[rstest]

@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
+use belay_engine::workload::WorkloadKind;
 use kube::{
     Api, Resource,
-    api::{ApiResource, DynamicObject, ListParams, TypeMeta},
+    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams, TypeMeta},
     core::NamespaceResourceScope,
 };
 use serde::de::DeserializeOwned;
@@ -127,6 +128,11 @@ pub fn kind_of<K: Resource<DynamicType = ()>>() -> ApiResource {
     ApiResource::erase::<K>(&())
 }
 
+pub fn workload_resource(kind: WorkloadKind) -> ApiResource {
+    let gvk = GroupVersionKind::gvk(kind.group(), "v1", kind.as_str());
+    ApiResource::from_gvk_with_plural(&gvk, kind.plural())
+}
+
 /// `deployments.apps`, as kubectl writes it.
 pub fn resource(kind: &ApiResource) -> String {
     match kind.group.as_str() {
@@ -135,11 +141,9 @@ pub fn resource(kind: &ApiResource) -> String {
     }
 }
 
-/// The API server says `the server could not find the requested resource` of a path that it does not
-/// know, and names the object otherwise.
+/// A 404 for a missing object names it. A 404 for a path that is not served does not.
 fn is_unserved(error: &Error) -> bool {
-    let phrases = ["could not find the requested resource", "page not found"];
-    error.class == Class::NotFound && phrases.iter().any(|phrase| error.message.contains(phrase))
+    error.class == Class::NotFound && !error.names_object
 }
 
 fn unserved(kind: &ApiResource) -> Error {

@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 
 use belay_api::{Release, ReleaseTarget, Rollback, target::Workload};
+use belay_engine::workload::WorkloadKind;
 use futures::join;
 use k8s_openapi::{
     api::{
-        apps::v1::{DaemonSet, Deployment, ReplicaSet, StatefulSet},
+        apps::v1::{Deployment, ReplicaSet},
         core::v1::{Pod, Secret},
     },
     apimachinery::pkg::apis::meta::v1::LabelSelector,
@@ -19,7 +20,7 @@ use kube::{
 use serde::de::DeserializeOwned;
 
 use super::{
-    api::{kind_of, typed},
+    api::{kind_of, typed, workload_resource},
     fact::{Fact, Why},
     snapshot::{Object, Parts, Snapshot},
 };
@@ -131,11 +132,8 @@ impl Cluster {
         api_version: &str,
         kind: &str,
     ) -> Result<ApiResource, Error> {
-        match (api_version, kind) {
-            ("apps/v1", "Deployment") => return Ok(kind_of::<Deployment>()),
-            ("apps/v1", "StatefulSet") => return Ok(kind_of::<StatefulSet>()),
-            ("apps/v1", "DaemonSet") => return Ok(kind_of::<DaemonSet>()),
-            _ => {}
+        if let Some(kind) = WorkloadKind::of(api_version, kind) {
+            return Ok(workload_resource(kind));
         }
         let (group, version) = api_version.split_once('/').unwrap_or(("", api_version));
         let gvk = GroupVersionKind::gvk(group, version, kind);
@@ -199,6 +197,9 @@ impl Cluster {
     }
 
     async fn pods(&self, namespace: &str, workload: &DynamicObject) -> Result<Vec<Pod>, Why> {
+        if workload.types.as_ref().is_some_and(|types| types.kind == "CronJob") {
+            return Ok(Vec::new());
+        }
         let params = ListParams::default().labels_from(&selector_of(workload)?);
         Ok(self.within("list pods", self.namespaced(namespace).list(&params)).await?.items)
     }

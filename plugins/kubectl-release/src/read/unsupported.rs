@@ -1,11 +1,10 @@
 //! Workloads that have Belay's annotation, but are of a kind that the operator does not follow.
 
-use belay_api::{AnnotationPrefix, annotations::TargetAnnotation};
+use std::collections::HashMap;
+
+use belay_api::{AnnotationPrefix, ReleaseTarget, annotations::TargetAnnotation};
+use belay_engine::workload::WorkloadKind;
 use futures::future::join_all;
-use k8s_openapi::api::{
-    apps::v1::{DaemonSet, StatefulSet},
-    batch::v1::CronJob,
-};
 use kube::{
     ResourceExt as _,
     api::{ApiResource, GroupVersionKind, ListParams},
@@ -13,7 +12,7 @@ use kube::{
 
 use super::{
     Fact, Snapshot,
-    api::{kind_of, resource},
+    api::{kind_of, resource, workload_resource},
 };
 use crate::{
     Cluster,
@@ -33,18 +32,59 @@ pub struct Unsupported {
     pub fix: String,
 }
 
+/// An annotated workload that is not a Deployment.
+struct Annotated {
+    kind: ApiResource,
+    namespace: String,
+    name: String,
+    /// The ReleaseTarget that the operator keeps for it.
+    target: Option<String>,
+}
+
+impl Annotated {
+    fn unsupported(self, prefix: &AnnotationPrefix) -> Unsupported {
+        let Self { kind, namespace, name, .. } = self;
+        let (key, word) = (prefix.key(TargetAnnotation::Repo), &kind.kind);
+        let (why, fix) = if word.parse().is_ok_and(|one| WorkloadKind::FOLLOWABLE.contains(&one)) {
+            (
+                format!("Belay follows {word}s only if its chart's value `kinds` lists {word}"),
+                format!("add {word} to `kinds`; if it is there, check that the operator runs"),
+            )
+        } else {
+            let remove = format!("kubectl annotate {} {name} -n {namespace}", resource(&kind));
+            (
+                format!("Belay does not follow {word}s"),
+                format!("update its image yourself, and run: {remove} {key}-"),
+            )
+        };
+        let message = format!("the {word} {name} has {key}, but is not followed: {why}");
+        Unsupported { namespace, name, message, fix }
+    }
+}
+
 impl Cluster {
-    /// Those of a namespace or of all, or only those called `name`; and why some kinds are unknown.
+    /// Searches one namespace or all, optionally by name. Also returns why some kinds are unknown.
     pub async fn unsupported(
         &self,
         namespace: Option<&str>,
         name: Option<&str>,
         prefix: &AnnotationPrefix,
     ) -> (Vec<Unsupported>, Vec<Error>) {
+        let (found, errors) = self.annotated(namespace, name, prefix).await;
+        let found = found.into_iter().filter(|one| one.target.is_none());
+        (found.map(|one| one.unsupported(prefix)).collect(), errors)
+    }
+
+    async fn annotated(
+        &self,
+        namespace: Option<&str>,
+        name: Option<&str>,
+        prefix: &AnnotationPrefix,
+    ) -> (Vec<Annotated>, Vec<Error>) {
         let rollout =
             ApiResource::from_gvk(&GroupVersionKind::gvk("argoproj.io", "v1alpha1", "Rollout"));
-        let kinds =
-            [kind_of::<StatefulSet>(), kind_of::<DaemonSet>(), kind_of::<CronJob>(), rollout];
+        let others = WorkloadKind::ALL.into_iter().filter(|kind| *kind != WorkloadKind::Deployment);
+        let kinds: Vec<_> = others.map(workload_resource).chain([rollout]).collect();
         let field_selector = name.map(|name| format!("metadata.name={name}"));
         let params = ListParams { field_selector, ..ListParams::default() };
         let lists = kinds.iter().map(async |kind| {
@@ -54,33 +94,45 @@ impl Cluster {
         let key = prefix.key(TargetAnnotation::Repo);
         let (mut found, mut errors) = (Vec::new(), Vec::new());
         for (kind, listed) in kinds.iter().zip(join_all(lists).await) {
-            let items = match listed {
-                Ok(listed) => listed.items,
+            match listed {
+                Ok(listed) => found.extend(
+                    listed
+                        .items
+                        .into_iter()
+                        .filter(|one| one.annotations().contains_key(&key))
+                        .map(|one| (kind, one)),
+                ),
                 // Authorization comes first, so "forbidden" does not say that a CRD is installed.
-                Err(error) if error.class == Class::NotFound || kind.kind == "Rollout" => continue,
-                Err(error) => {
-                    errors.push(error);
-                    continue;
-                }
-            };
-            for one in items.iter().filter(|one| one.annotations().contains_key(&key)) {
-                let (namespace, name) = (one.namespace().unwrap_or_default(), one.name_any());
-                let message = format!(
-                    "the {} {name} has {key}, but is not followed: Belay follows only Deployments",
-                    kind.kind
-                );
-                let fix =
-                    format!("kubectl annotate {} {name} -n {namespace} {key}-", resource(kind));
-                found.push(Unsupported { namespace, name, message, fix });
+                Err(error) if error.class == Class::NotFound || kind.kind == "Rollout" => {}
+                Err(error) => errors.push(error),
             }
         }
-        (found, errors)
+        if found.is_empty() {
+            return (Vec::new(), errors);
+        }
+        let all = ListParams::default();
+        let targets = match self.list(&kind_of::<ReleaseTarget>(), namespace, &all).await {
+            Ok(targets) => targets,
+            Err(error) if error.class == Class::NotFound => Vec::new(),
+            Err(error) => return (Vec::new(), vec![error]),
+        };
+        let by_uid: HashMap<_, _> = targets
+            .iter()
+            .filter_map(|one| Some((one.data["status"]["workload"]["uid"].as_str()?, one)))
+            .collect();
+        let found = found.into_iter().map(|(kind, one)| Annotated {
+            kind: kind.clone(),
+            namespace: one.namespace().unwrap_or_default(),
+            name: one.name_any(),
+            target: one.uid().and_then(|uid| Some(by_uid.get(uid.as_str())?.name_any())),
+        });
+        (found.collect(), errors)
     }
 
-    /// Like [`Snapshot::required_target`], but says so if the name is that of an unsupported workload.
+    /// Like [`Snapshot::required_target`], but explains a name that belongs to a workload of another kind.
     ///
     /// # Errors
-    /// The ReleaseTarget could not be read, or is not there.
+    /// The ReleaseTarget could not be read, or does not exist.
     pub async fn require_target(
         &self,
         snapshot: &Snapshot,
@@ -89,10 +141,16 @@ impl Cluster {
         if matches!(snapshot.target, Fact::Known(None)) {
             let (namespace, name) = (&snapshot.namespace, &snapshot.name);
             let prefix = snapshot.prefix(prefix);
-            if let Some(one) = self.unsupported(Some(namespace), Some(name), &prefix).await.0.pop()
-            {
-                let error = Error::new(Class::NotFound, one.message).reason("NotFound");
-                return Err(error.hint(format!("update its image yourself, and run: {}", one.fix)));
+            if let Some(one) = self.annotated(Some(namespace), Some(name), &prefix).await.0.pop() {
+                let (message, hint) = if let Some(target) = &one.target {
+                    let message =
+                        format!("the target of the {} {name} is called {target}", one.kind.kind);
+                    (message, format!("kubectl release status {target} -n {namespace}"))
+                } else {
+                    let Unsupported { message, fix, .. } = one.unsupported(&prefix);
+                    (message, fix)
+                };
+                return Err(Error::new(Class::NotFound, message).reason("NotFound").hint(hint));
             }
         }
         snapshot.required_target().map(drop)

@@ -82,7 +82,8 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
     let is_observed = live.as_ref().is_some_and(|live| live.is_observed(&prefix));
     let end_observing = status.workload.as_ref().filter(|_| is_observed).map(|workload| {
         let key = prefix.key(TargetAnnotation::Mode);
-        format!("kubectl annotate -n {} deployment/{} {key}-", snapshot.namespace, workload.name)
+        let kind = workload.kind.to_lowercase();
+        format!("kubectl annotate -n {} {kind}/{} {key}-", snapshot.namespace, workload.name)
     });
     let ground = Ground {
         namespace: &snapshot.namespace,

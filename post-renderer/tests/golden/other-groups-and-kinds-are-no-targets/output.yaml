@@ -10,9 +10,9 @@ spec:
         image: web:1
 ---
 apiVersion: batch/v1
-kind: CronJob
+kind: Job
 metadata: {name: Deployment}
-spec: {jobTemplate: {spec: {template: {spec: {containers: [{name: app, image: x}]}}}}}
+spec: {template: {spec: {containers: [{name: app, image: x}]}}}
 ---
 apiVersion: extensions/v1beta1
 kind: DaemonSet

@@ -2,13 +2,12 @@
 //! does not see at all.
 
 use anyhow::{Result, ensure};
+use belay_components::Binary;
 use belay_suite::{
     helms::Major,
     operator::{Bed, Wiring, support::following_to},
 };
 use belay_testkit::objects::Workload;
-use k8s_openapi::api::apps::v1::StatefulSet;
-use kube::{Api, api::PostParams};
 use kubectl_release::Exit;
 
 use crate::{helms::Scene, run::Cli, shown::has};
@@ -60,25 +59,35 @@ async fn the_line_about_helm_is_about_this_release() -> Result<()> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_annotated_stateful_set_is_said_not_to_be_followed() -> Result<()> {
-    const FINDING: &str = "the StatefulSet db has belay.dev/repo, but is not followed";
+async fn an_annotated_workload_of_another_kind_is_said_not_to_be_followed() -> Result<()> {
     let scene = Scene::new().await?;
-    let api: Api<StatefulSet> = Api::namespaced(scene.cluster.admin()?, &scene.namespace);
-    for (name, key) in [("db", "belay.dev/repo"), ("cache", "other.example/repo")] {
-        let set = Workload::stateful_set(name).image("app", "db:1").annotation(key, "acme/db");
-        api.create(&PostParams::default(), &serde_json::from_value(set.json().clone())?).await?;
+    let repo = |workload: Workload| workload.annotation("belay.dev/repo", "acme/db");
+    let set = |name| Workload::stateful_set(name).image("app", "db:1");
+    let workloads = [
+        (repo(set("db")), "only if its chart's value `kinds` lists StatefulSet"),
+        (repo(Workload::daemon_set("agent").image("app", "db:1")), "does not follow DaemonSets"),
+        (repo(Workload::job("report").image("app", "db:1").scheduled()), "`kinds` lists CronJob"),
+    ];
+    let other = set("cache").annotation("other.example/repo", "acme/db");
+    for workload in workloads.iter().map(|(workload, _)| workload).chain([&other]) {
+        let kubectl = scene.cluster.tool(Binary::Kubectl)?.args(["create", "-f", "-"]);
+        kubectl.args(["-n", &scene.namespace]).input(workload.json().to_string()).ok().await?;
     }
-    for (words, exit) in [
-        ("status", Exit::Done),
-        ("status db", Exit::Error),
-        ("why db", Exit::Error),
-        ("doctor", Exit::Bad),
-        ("doctor db", Exit::Bad),
-    ] {
-        let words: Vec<_> = words.split(' ').collect();
-        let ran = Cli::new(scene.cluster, &scene.namespace, &words).run().await;
-        let all = format!("{}{}", ran.stdout, ran.stderr);
-        ensure!(ran.exit == exit && all.contains(FINDING) && !all.contains("cache"), "{ran:?}");
+    for (workload, why) in &workloads {
+        let (kind, name) = (workload.json()["kind"].as_str().unwrap_or_default(), workload.name());
+        let finding = format!("the {kind} {name} has belay.dev/repo, but is not followed");
+        for (words, exit) in [
+            (&["status"][..], Exit::Done),
+            (&["status", name], Exit::Error),
+            (&["why", name], Exit::Error),
+            (&["doctor"], Exit::Bad),
+            (&["doctor", name], Exit::Bad),
+        ] {
+            let ran = Cli::new(scene.cluster, &scene.namespace, words).run().await;
+            let all = format!("{}{}", ran.stdout, ran.stderr);
+            has(&all, &[&finding, why])?;
+            ensure!(ran.exit == exit && !all.contains("cache"), "{ran:?}");
+        }
     }
     Ok(())
 }

@@ -93,6 +93,62 @@ async fn what_is_kept_depends_on_the_fields_and_on_what_can_be_read() -> Result<
     Ok(())
 }
 
+const GROUP: &str = "apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: web}
+spec:
+  selector: {matchLabels: {app: web}}
+  template:
+    metadata: {labels: {app: web}}
+    spec: {containers: [{name: app, image: web:1}]}
+---
+apiVersion: batch/v1
+kind: CronJob
+metadata: {name: report}
+spec:
+  schedule: 0 0 1 1 *
+  jobTemplate:
+    spec:
+      template: {spec: {restartPolicy: Never, containers: [{name: app, image: report:1}]}}
+";
+
+#[tokio::test]
+async fn a_cron_job_is_read_only_in_a_release_with_a_group() -> Result<()> {
+    let cluster = Cluster::shared().await?;
+    let namespace = cluster.namespace("cron").await?;
+    let kubectl = async |words: &str, input: &str| {
+        let tool = cluster.tool(Binary::Kubectl)?.args(["-n", &namespace]);
+        tool.args(words.split(' ')).input(input).ok().await
+    };
+    kubectl("apply --server-side --field-manager=helm -f -", GROUP).await?;
+    kubectl("set image cronjob/report app=report:2 --field-manager=belay-operator", "").await?;
+    let rules = json!([{ "apiGroups": ["apps"], "resources": ["*"], "verbs": ["get"] }]);
+    let access = helms::account(cluster, &namespace, "narrow", &rules).await?;
+    let narrow = cluster.write_kubeconfig(&format!("narrow-{namespace}"), &access)?;
+    let admin = cluster.admin_kubeconfig();
+    let run = async |kubeconfig, chart: &str| {
+        Belay::with_kubeconfig(kubeconfig, &namespace)?.input(chart).run().await
+    };
+    let ended = run(&narrow, GROUP).await?;
+    assert_eq!(ended.passed(), GROUP.as_bytes());
+    assert!(!ended.report().contains("CronJob"), "{}", ended.report());
+
+    let in_chart =
+        GROUP.replace("{name: report}", "{name: report, annotations: {belay.dev/group: a}}");
+    assert_eq!(
+        run(&admin, &in_chart).await?.passed(),
+        in_chart.replace("report:1", "report:2").as_bytes()
+    );
+
+    kubectl("annotate statefulset/web belay.dev/group=a", "").await?;
+    assert_eq!(
+        run(&admin, GROUP).await?.passed(),
+        GROUP.replace("report:1", "report:2").as_bytes()
+    );
+    run(&narrow, GROUP).await?.refused(&["CronJob", r#"["cronjobs"], verbs: ["get"]"#]);
+    Ok(())
+}
+
 /// A server whose Deployment was scaled to 5, and that answers all lists and dry runs alike.
 async fn server(others: Answer) -> Result<FakeServer> {
     let mut web = live("shop", "web", CHART_IMAGE);

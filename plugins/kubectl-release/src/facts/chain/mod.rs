@@ -241,7 +241,7 @@ fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
     if let Some(cause) = &standing.progressing
         && let Some(step) = cause.reason.and_then(of_progressing)
     {
-        let trouble = trouble(standing).map(|(_, explanation)| explanation);
+        let trouble = trouble(standing, ground.trouble).map(|(_, explanation)| explanation);
         return Some(Break {
             step,
             icon: if trouble.is_some() { Icon::Bad } else { Icon::Busy },
@@ -431,6 +431,9 @@ fn replicas(ground: &Ground<'_>) -> String {
     let Some(live) = ground.live else {
         return "unknown: the workload could not be read".to_owned();
     };
+    if !live.has_replicas() {
+        return "none: the next Job runs the image".to_owned();
+    }
     let numbers = &live.replicas;
     let trouble = pod_suffix(ground, "");
     let pause = super::pause::sentence(ground.status, ground.now);

@@ -42,13 +42,21 @@ fn of(status: &TargetStatus) -> Chain {
 }
 
 fn with_pod(status: &TargetStatus, trouble: Option<&TroubledPod>) -> Chain {
+    with_release(status, trouble, None)
+}
+
+fn with_release(
+    status: &TargetStatus,
+    trouble: Option<&TroubledPod>,
+    active: Option<&Release>,
+) -> Chain {
     let ground = Ground {
         namespace: "shop",
         name: "cart",
         status,
         live: None,
         followed: &[],
-        active: None,
+        active,
         source: "GitHub acme/cart, range ^0.5",
         trouble,
         fallen: None,
@@ -168,6 +176,39 @@ fn every_phase_of_a_crash_loop_reads_the_same(
     let expected = "CrashLoopBackOff: pod cart-1 app: exit code 3 (Error), 4 restarts";
     assert_eq!(chain.links[4].text, expected);
     assert_eq!(chain.next[0], "kubectl logs cart-1 -c app --previous");
+}
+
+#[test]
+fn the_words_of_a_message_choose_no_hint() {
+    let rolling = condition(ProgressingReason::Rolling, "waits for the Job CrashLoopBackOff");
+    let chain = of(&status(vec![condition(TargetReadyReason::Progressing, ""), rolling], &[]));
+    assert_eq!(broken(&chain), Some((Step::Rollout, Icon::Busy)));
+    assert!(chain.next.iter().all(|command| !command.contains("logs")), "{chain:?}");
+}
+
+#[rstest]
+#[case::lost_after_the_bake("False", Step::Health)]
+#[case::failed_in_the_rollout("True", Step::Rollout)]
+fn lost_availability_breaks_the_last_link(#[case] available: &str, #[case] step: Step) {
+    let message = "v0.4.0 was healthy, but too few pods have been available for over a minute";
+    let failed = condition(TargetReadyReason::Failed, message);
+    let failed = Condition { status: "False".to_owned(), ..failed };
+    let available =
+        Condition { type_: AVAILABLE.to_owned(), status: available.to_owned(), ..failed.clone() };
+    let active: Release = serde_json::from_value(json!({
+        "metadata": { "name": "cart-1" },
+        "config": { "targetName": "cart", "revisions": [] },
+        "status": { "conditions": [available] },
+    }))
+    .unwrap();
+    let exit = json!({"terminated": {"exitCode": 3, "reason": "Error"}});
+    let chain =
+        with_release(&status(vec![failed], &[]), pod(&exit, &exit, 9).as_ref(), Some(&active));
+    assert_eq!(broken(&chain), Some((step, Icon::Bad)));
+    assert!(chain.cause.as_ref().unwrap().contains(message), "{chain:?}");
+    assert!(!chain.title.contains("up to date"), "{chain:?}");
+    assert!(chain.links.iter().any(|link| link.text.contains(message)), "{chain:?}");
+    assert!(chain.next.iter().any(|one| one.contains("rollback cart")), "{chain:?}");
 }
 
 #[rstest]

@@ -4,7 +4,6 @@ use belay_api::{
     AnnotationPrefix,
     annotations::{OwnAnnotation, TargetAnnotation},
 };
-use belay_ownership::FieldPath;
 use kube::{ResourceExt as _, api::DynamicObject};
 use serde_json::Value;
 
@@ -71,7 +70,7 @@ impl Guards {
         container: &LiveContainer,
         prefix: &AnnotationPrefix,
     ) -> Guard {
-        if live.kind != "Deployment" || live.annotation(prefix, TargetAnnotation::Repo).is_none() {
+        if live.annotation(prefix, TargetAnnotation::Repo).is_none() {
             return Guard::Off;
         }
         let (policies, bindings) = match (self.policies.get(), self.bindings.get()) {
@@ -80,9 +79,11 @@ impl Guards {
             _ => return Guard::Unknown,
         };
         let key = format!("'{}'", prefix.key(TargetAnnotation::Repo));
+        let resource = format!("\"{}s\"", live.kind.to_lowercase());
         let is_guard = |policy: &&DynamicObject| {
             policy.name_any().ends_with(".helm-guard")
                 && policy.data["spec"]["matchConditions"].to_string().contains(&key)
+                && policy.data["spec"]["matchConstraints"].to_string().contains(&resource)
         };
         let names: Vec<_> = policies.iter().filter(is_guard).map(DynamicObject::name_any).collect();
         let applies = |spec: &&Value| {
@@ -116,7 +117,7 @@ impl Guards {
             return;
         }
         for container in live.followed(&[], prefix) {
-            let path = FieldPath::image(container.name.list(), &container.name.name).to_string();
+            let path = live.layout().image_path(&container.name).to_string();
             let is_about_it = |field: &Value| {
                 field["kind"] == live.kind && field["name"] == live.name && field["path"] == path
             };
@@ -161,9 +162,10 @@ mod tests {
         };
         let labels = only.map(|name| json!({ "kubernetes.io/metadata.name": name }));
         let guards = Guards {
-            policies: named(
-                json!({ "matchConditions": [format!("'{guarded_prefix}/repo' in a")] }),
-            ),
+            policies: named(json!({
+                "matchConditions": [format!("'{guarded_prefix}/repo' in a")],
+                "matchConstraints": { "resourceRules": [{ "resources": ["deployments"] }] },
+            })),
             bindings: named(json!({
                 "policyName": "a.helm-guard", "validationActions": ["Deny"],
                 "matchResources": { "namespaceSelector": { "matchLabels": labels } },
@@ -179,6 +181,8 @@ mod tests {
         let live = Live::of(&workload, &prefix);
         let of = |guards: &Guards| guards.of("shop", &live, &live.containers[0], &prefix);
         assert_eq!(of(&guards), expected);
+        let unguarded = Live { kind: "StatefulSet".to_owned(), ..live.clone() };
+        assert_eq!(guards.of("shop", &unguarded, &live.containers[0], &prefix), Guard::Off);
         let bindings = Fact::Unknown(Why::Forbidden(String::new()));
         assert_eq!(of(&Guards { bindings, ..guards }), Guard::Unknown);
     }

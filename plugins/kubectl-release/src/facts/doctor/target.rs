@@ -18,7 +18,7 @@ use crate::{
         explanation::Explanation,
         helm::{Forecast, Outcome, Source},
         live::{Live, LiveContainer, owner},
-        obstacle::{Stuck, trouble},
+        obstacle::{Stuck, TroubledPod, trouble},
         plan::followed,
         summary::Summary,
     },
@@ -102,8 +102,11 @@ pub fn examine(target: &Examined<'_>, now: Timestamp) -> Vec<Finding> {
 
 fn standing(target: &Examined<'_>, status: &TargetStatus) -> Finding {
     let standing = Summary::of(Some(status));
+    let pods = TroubledPod::all(target.snapshot);
     let level = match standing.reason {
-        Some(TargetReadyReason::Progressing) if trouble(&standing).is_some() => Level::Warning,
+        Some(TargetReadyReason::Progressing) if trouble(&standing, pods.first()).is_some() => {
+            Level::Warning
+        }
         Some(
             TargetReadyReason::Ready | TargetReadyReason::Progressing | TargetReadyReason::Held,
         ) => Level::Ok,
@@ -233,14 +236,13 @@ fn overwritten(
     container: &LiveContainer,
 ) -> Option<Finding> {
     let ownership = Ownership::decode(workload.managed_fields());
-    let list = container.name.list();
-    let path = FieldPath::container(list, &container.name.name);
+    let path = live.layout().container_path(&container.name);
     let holds = |path: &FieldPath| {
         ownership.at(path).owners.iter().any(|one| {
             one.entry.manager() == live.operator && one.entry.operation() == Operation::Apply
         })
     };
-    let is_lost = holds(&path) && !holds(&FieldPath::image(list, &container.name.name));
+    let is_lost = holds(&path) && !holds(&live.layout().image_path(&container.name));
     is_lost.then(|| {
         let owners: Vec<String> = container.owners.iter().map(owner).collect();
         let by = if owners.is_empty() { "somebody".to_owned() } else { owners.join(", ") };

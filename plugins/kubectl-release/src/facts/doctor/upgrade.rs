@@ -15,7 +15,7 @@ use belay_engine::post_render::{
     owners::{KeepField, is_controller},
     replicas, shown,
 };
-use belay_ownership::{FieldPath, Identity};
+use belay_ownership::Identity;
 use serde_json::{Value, json};
 
 use super::{Check, Finding, Level};
@@ -104,9 +104,8 @@ impl<'a> Upgrade<'a> {
             let owners = live.containers.iter().flat_map(|one| &one.owners).map(Identity::manager);
             image_owners.extend(owners.filter(|one| is_controller(one)).map(str::to_owned));
             for drift in installed.drift.iter().flatten() {
-                let is_it = |one: &&LiveContainer| {
-                    drift.path == FieldPath::image(one.name.list(), &one.name.name)
-                };
+                let is_it =
+                    |one: &&LiveContainer| drift.path == live.layout().image_path(&one.name);
                 let remedy = if kept.iter().any(is_it) {
                     Remedy::Kept
                 } else {

@@ -6,6 +6,7 @@
 
 use belay_connect::file::{self, FileError};
 use belay_engine::image::ImageRef;
+use belay_engine::workload::WorkloadKind;
 use serde_json::Value;
 
 use super::record::Record;
@@ -96,7 +97,8 @@ fn container(object: &Value, wanted: Container<'_>) -> Option<Value> {
     if text("/kind") != Some(wanted.kind) || text("/metadata/name") != Some(wanted.object) {
         return None;
     }
-    let containers = object.pointer("/spec/template/spec")?.get(wanted.list)?.as_array()?;
+    let path = wanted.kind.parse::<WorkloadKind>().unwrap_or_default().pod_spec_path();
+    let containers = path.iter().fold(object, |at, key| &at[key])[wanted.list].as_array()?;
     let is_it = |one: &&Value| one.get("name").and_then(Value::as_str) == Some(wanted.name);
     containers.iter().find(is_it).cloned()
 }

@@ -13,7 +13,10 @@ use crate::{
     Cluster, Error,
     cli::doctor::DoctorArgs,
     error::Class,
-    facts::doctor::{Check, Examined, Finding, Guards, Level, examine},
+    facts::{
+        doctor::{Check, Examined, Finding, Guards, Level, examine},
+        summary::Summary,
+    },
     read::{Parts, api::kind_of, unsupported::Unsupported},
 };
 
@@ -67,7 +70,12 @@ pub(super) async fn findings(
         .map(|one| (one.namespace().unwrap_or_else(|| own.to_owned()), one.name_any()))
         .collect();
     let reads = names.iter().map(|(space, name)| async move {
-        let snapshot = cluster.snapshot(space, name, parts).await;
+        let mut snapshot = cluster.snapshot(space, name, parts).await;
+        // Only pods tell why a rollout is slow. Targets at rest need no list of them.
+        if Summary::of(snapshot.status()).progressing.is_some() {
+            let parts = Parts { replica_sets: true, pods: true, ..parts };
+            snapshot = cluster.snapshot(space, name, parts).await;
+        }
         let prefix = snapshot.prefix(asked);
         let said = Some(space.as_str()).filter(|space| cluster.is_namespace_told || *space != own);
         let findings = examine(

@@ -17,6 +17,7 @@ impl Seen<'_> {
         let standing = &self.standing;
         let namespace = options.namespace.as_deref();
         let name = &self.snapshot.name;
+        let pods = TroubledPod::all(self.snapshot);
         let mut lines = Vec::new();
         let mut say = |label: &str, text: &str| {
             if !text.is_empty() {
@@ -47,10 +48,13 @@ impl Seen<'_> {
                 Some(Explanation::of(reason))
             }
             (None, Some(TargetReadyReason::Progressing)) => {
-                trouble(standing).map(|(cause, explanation)| {
+                let trouble = trouble(standing, pods.first());
+                if let Some(cause) = &standing.progressing
+                    && (trouble.is_some() || self.snapshot.pods.value().is_none())
+                {
                     say("Cause", &cause.message);
-                    explanation
-                })
+                }
+                trouble.map(|(_, explanation)| explanation)
             }
             (None, Some(TargetReadyReason::Ready | TargetReadyReason::Stalled) | None) => None,
         };
@@ -61,7 +65,7 @@ impl Seen<'_> {
         // Whoever reads this has run it.
         let own = format!("kubectl release status {target}");
         commands.retain(|command| *command != own);
-        if let Some(pod) = TroubledPod::all(self.snapshot).first() {
+        if let Some(pod) = pods.first() {
             commands = commands.iter().map(|command| pod.fill(command, namespace)).collect();
         }
         let is_rolled_back = standing.reason == Some(TargetReadyReason::RolledBack);

@@ -132,6 +132,9 @@ pub(super) fn row(member: &Member, options: &Options) -> Vec<Line> {
 }
 
 fn ready(live: &Live) -> Line {
+    if !live.has_replicas() {
+        return "-".into();
+    }
     let replicas = live.replicas;
     let text = format!("{}/{}", replicas.available, replicas.wanted);
     let paint = if replicas.available >= replicas.wanted { Paint::Plain } else { Paint::Warn };

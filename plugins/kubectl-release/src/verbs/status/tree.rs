@@ -55,7 +55,7 @@ fn rows(seen: &Seen<'_>, options: &Options) -> Vec<Row> {
     let mut rows = vec![Row {
         prefix: String::new(),
         name: live.name.clone(),
-        kind: kind(&live.kind),
+        kind: live.layout().as_str(),
         icon: standing.icon(),
         status: standing.word.clone(),
         created: created.map(|time| time.0),
@@ -77,15 +77,6 @@ fn rows(seen: &Seen<'_>, options: &Options) -> Vec<Row> {
         }
     }
     rows
-}
-
-fn kind(kind: &str) -> &'static str {
-    match kind {
-        "Deployment" => "Deployment",
-        "StatefulSet" => "StatefulSet",
-        "DaemonSet" => "DaemonSet",
-        _ => "Workload",
-    }
 }
 
 /// The newest revision and those with pods left; with `--all-revisions` all of them.
@@ -137,7 +128,7 @@ fn pod_rows<'p>(pods: impl Iterator<Item = &'p Pod>, indent: &str) -> Vec<Row> {
     let mut pods: Vec<_> = pods.map(PodLine::of).collect();
     pods.sort_by_key(|pod| (pod.created, pod.name.clone()));
     let count = pods.len();
-    let row = |(index, PodLine { name, icon, word, created, info })| {
+    let row = |(index, PodLine { name, icon, word, created, info, .. })| {
         let prefix = branch(indent, index + 1 == count);
         Row { prefix, name, kind: "Pod", icon, status: word, created, info }
     };

@@ -229,6 +229,9 @@ impl<'s> Seen<'s> {
         let name =
             told.map(|told| crate::print::object::name(&told.api_version, &told.kind, &told.name));
         match (&self.live, &self.snapshot.workload) {
+            (Some(live), _) if !live.has_replicas() => {
+                options.line("Target", live.resource.clone().into(), Line::new())
+            }
             (Some(live), _) => {
                 let replicas = live.replicas;
                 let mut numbers = format!("{}/{} available", replicas.available, replicas.wanted);

@@ -1,0 +1,131 @@
+//! Maps the spec and status of each kind to the facts that a rollout is judged by.
+
+use jiff::Timestamp;
+use k8s_openapi::{
+    api::apps::v1::DeploymentCondition, apimachinery::pkg::util::intstr::IntOrString,
+};
+
+use super::{WorkloadKind, WorkloadObject};
+use crate::judge::{
+    Availability, Facts, KindFacts, ProgressingFacts, ReplicaFailure, StatefulSetFacts,
+};
+
+impl WorkloadObject {
+    /// The caller adds the pods, and whether the images are the stored ones.
+    pub fn rollout(&self) -> Facts {
+        let generation = self.metadata.generation.unwrap_or_default();
+        let counts = Facts {
+            generation,
+            observed_generation: self.status.observed_generation,
+            // The API server's default.
+            wanted: self.spec.replicas.unwrap_or(1),
+            replicas: self.status.replicas,
+            updated: self.status.updated_replicas,
+            available: self.status.available_replicas,
+            ..Facts::default()
+        };
+        match self.kind {
+            WorkloadKind::Deployment => self.deployment(counts),
+            WorkloadKind::StatefulSet => self.stateful_set(counts),
+            WorkloadKind::CronJob => Facts {
+                generation,
+                observed_generation: generation,
+                kind: KindFacts::CronJob,
+                ..Facts::default()
+            },
+            // The operator never reads one.
+            WorkloadKind::DaemonSet => counts,
+        }
+    }
+
+    fn deployment(&self, counts: Facts) -> Facts {
+        let text = |text: &Option<String>| text.clone().unwrap_or_default();
+        let max_unavailable = self.max_unavailable().unwrap_or_default();
+        let availability = self.condition("Available").map(|condition| {
+            let changed = condition.last_transition_time.as_ref().map(|time| time.0);
+            if counts.wanted == 0 {
+                Availability { available: true, since: None }
+            } else if max_unavailable < counts.wanted {
+                Availability { available: condition.status == "True", since: changed }
+            } else {
+                // The strategy allows every pod to be unavailable, so the condition is always True.
+                let since = self.status_written().or(changed);
+                Availability { available: counts.available > 0, since }
+            }
+        });
+        Facts {
+            paused: self.spec.paused,
+            max_unavailable,
+            progressing: self.condition("Progressing").map(|condition| ProgressingFacts {
+                reason: text(&condition.reason),
+                last_update: condition.last_update_time.as_ref().map(|time| time.0),
+            }),
+            progress_deadline: self.spec.progress_deadline_seconds,
+            replica_failure: self
+                .condition("ReplicaFailure")
+                .filter(|condition| condition.status == "True")
+                .map(|condition| ReplicaFailure {
+                    reason: text(&condition.reason),
+                    message: text(&condition.message),
+                }),
+            availability,
+            ..counts
+        }
+    }
+
+    fn stateful_set(&self, counts: Facts) -> Facts {
+        let strategy = &self.spec.update_strategy;
+        let partition = strategy.rolling_update.as_ref().and_then(|update| update.partition);
+        let unsupported = match (strategy.type_.as_deref(), partition) {
+            (Some(other), _) if other != "RollingUpdate" => {
+                Some(format!("spec.updateStrategy.type is {other}"))
+            }
+            (_, Some(partition @ 1..)) => {
+                Some(format!("spec.updateStrategy.rollingUpdate.partition is {partition}"))
+            }
+            _ => None,
+        };
+        // It replaces one pod at a time. Pods that a scale-out has not created yet are not missing.
+        let needed = counts.wanted.min(counts.replicas).saturating_sub(1).max(1);
+        let available = counts.wanted == 0 || counts.available >= needed;
+        Facts {
+            // Such a strategy holds a rollout as `spec.paused` does, so no deadline may run.
+            paused: unsupported.is_some(),
+            max_unavailable: 1,
+            availability: Some(Availability { available, since: self.status_written() }),
+            kind: KindFacts::StatefulSet(StatefulSetFacts {
+                update_revision: self.status.update_revision.clone(),
+                is_complete: self.status.current_revision == self.status.update_revision,
+                is_ordered: self.spec.pod_management_policy.as_deref() != Some("Parallel"),
+                unsupported,
+            }),
+            ..counts
+        }
+    }
+
+    fn condition(&self, kind: &str) -> Option<&DeploymentCondition> {
+        self.status.conditions.as_ref()?.iter().find(|condition| condition.type_ == kind)
+    }
+
+    /// As the Deployment controller computes it: rounded down, but 1 if no surge is allowed either.
+    fn max_unavailable(&self) -> Option<i32> {
+        let update = self.spec.strategy.rolling_update.as_ref()?;
+        let hundredths = |value: Option<&IntOrString>| match value? {
+            IntOrString::Int(pods) => pods.checked_mul(100),
+            IntOrString::String(text) => {
+                text.strip_suffix('%')?.parse::<i32>().ok()?.checked_mul(self.spec.replicas?)
+            }
+        };
+        let least = i32::from(hundredths(update.max_surge.as_ref()) == Some(0));
+        Some((hundredths(update.max_unavailable.as_ref())? / 100).max(least))
+    }
+
+    /// The counts have held at least since this time.
+    fn status_written(&self) -> Option<Timestamp> {
+        let entries = self.metadata.managed_fields.iter().flatten();
+        entries
+            .filter(|entry| entry.subresource.as_deref() == Some("status"))
+            .filter_map(|entry| Some(entry.time.as_ref()?.0))
+            .max()
+    }
+}

@@ -1,0 +1,109 @@
+//! StatefulSets and CronJobs, from their JSON to a verdict.
+
+use belay_engine::{
+    judge::{Facts, KindFacts, PodFacts, stuck_pods},
+    workload::WorkloadObject,
+};
+use rstest::rstest;
+use serde_json::{Value, from_value, json};
+
+use crate::samples::{crashing, pod, ready, replay, terms, unobserved, waiting, with_pods};
+
+/// Three replicas are wanted. The counts are replicas, updated and available.
+fn stateful_set(spec: &Value, [replicas, updated, available]: [i32; 3]) -> Facts {
+    let mut set = json!({
+        "kind": "StatefulSet",
+        "metadata": { "generation": 4 },
+        "spec": spec,
+        "status": {
+            "observedGeneration": 4, "currentRevision": "db-a", "updateRevision": "db-b",
+            "replicas": replicas, "updatedReplicas": updated, "availableReplicas": available,
+        },
+    });
+    set["spec"]["replicas"] = json!(3);
+    Facts { images_are_stored: true, ..from_value::<WorkloadObject>(set).unwrap().rollout() }
+}
+
+#[rstest]
+#[case::one_is_new([3, 1, 3], "rolling", true)]
+#[case::one_is_being_replaced([2, 2, 2], "rolling", true)]
+#[case::within_min_ready_seconds([3, 3, 2], "rolling", true)]
+#[case::scaling_out([2, 2, 1], "rolling", true)]
+#[case::two_are_down([3, 3, 1], "rolling", false)]
+#[case::the_first_is_down([1, 1, 0], "rolling", false)]
+#[case::complete([3, 3, 3], "baking", true)]
+fn a_stateful_set_is_judged_by_its_counts(
+    #[case] counts: [i32; 3],
+    #[case] word: &str,
+    #[case] is_available: bool,
+) {
+    let facts = stateful_set(&json!({}), counts);
+    assert_eq!(facts.availability.unwrap().available, is_available);
+    assert_eq!(replay(&terms(), &[(1, facts)]).0, [word]);
+}
+
+#[rstest]
+#[case(json!({ "type": "OnDelete" }), Some("spec.updateStrategy.type is OnDelete"))]
+#[case(json!({ "type": "RollingUpdate", "rollingUpdate": { "partition": 2 } }),
+    Some("spec.updateStrategy.rollingUpdate.partition is 2"))]
+#[case(json!({ "type": "RollingUpdate", "rollingUpdate": { "partition": 0 } }), None)]
+#[case(json!({ "type": "RollingUpdate" }), None)]
+fn a_strategy_that_holds_the_rollout_stops_the_deadline(
+    #[case] strategy: Value,
+    #[case] expected: Option<&str>,
+) {
+    let facts = stateful_set(&json!({ "updateStrategy": strategy }), [3, 1, 3]);
+    let KindFacts::StatefulSet(set) = &facts.kind else { panic!("{facts:?}") };
+    assert_eq!(set.unsupported.as_deref(), expected);
+    let (words, _) = replay(&terms(), &[(1, facts.clone()), (900, facts)]);
+    assert_eq!(words[1], expected.map_or("failed DeadlineExceeded", |_| "paused"));
+}
+
+fn old(pod: PodFacts) -> PodFacts {
+    PodFacts { is_new: false, ..pod }
+}
+
+fn broken(name: &str) -> PodFacts {
+    old(crashing(pod(name, -90), "app", 4))
+}
+
+#[rstest]
+#[case::highest_first(vec![broken("db-10"), broken("db-2"), broken("db-9")], "db-10 db-9 db-2", true)]
+#[case::cannot_pull(vec![old(waiting(pod("db-2", -90), "app", "ErrImagePull", ""))], "db-2", true)]
+#[case::only_unready(vec![old(pod("db-2", -90))], "db-2", false)]
+#[case::restarted_once(vec![old(crashing(pod("db-2", -90), "app", 1))], "db-2", false)]
+#[case::broke_after_the_start(vec![broken("db-1"), ready(pod("db-2", 3))], "db-1", false)]
+#[case::ready(vec![old(ready(pod("db-2", -90)))], "", false)]
+#[case::new(vec![crashing(pod("db-2", -90), "app", 4)], "", false)]
+#[case::terminating(vec![PodFacts { deleting: true, ..broken("db-2") }], "", false)]
+#[case::node_is_lost(vec![PodFacts { disrupted: true, ..broken("db-2") }], "", false)]
+fn an_unready_old_pod_blocks_an_ordered_rollout(
+    #[case] pods: Vec<PodFacts>,
+    #[case] expected: &str,
+    #[case] also_forward: bool,
+) {
+    let names = |facts: &Facts, is_rollback| {
+        let stuck = stuck_pods(facts, &terms(), is_rollback);
+        stuck.iter().map(|pod| pod.name.as_str()).collect::<Vec<_>>().join(" ")
+    };
+    let ordered = with_pods(stateful_set(&json!({}), [3, 2, 2]), &pods);
+    assert_eq!(names(&ordered, true), expected);
+    assert_eq!(names(&ordered, false), if also_forward { expected } else { "" });
+    assert_eq!(names(&unobserved(ordered), true), "");
+    let parallel = stateful_set(&json!({ "podManagementPolicy": "Parallel" }), [3, 2, 2]);
+    assert_eq!(names(&with_pods(parallel, &pods), true), "");
+}
+
+#[test]
+fn a_cron_job_is_healthy_as_soon_as_it_has_the_image() {
+    let pod = json!({ "spec": { "containers": [{ "name": "app", "image": "report:7" }] } });
+    let job: WorkloadObject = from_value(json!({
+        "kind": "CronJob",
+        "metadata": { "generation": 2 },
+        "spec": { "jobTemplate": { "spec": { "template": pod } } },
+        "status": { "active": [{ "name": "report-1" }] },
+    }))
+    .unwrap();
+    assert_eq!(job.containers()[0].image, "report:7");
+    assert_eq!(replay(&terms(), &[(0, job.rollout())]).0, ["healthy"]);
+}
