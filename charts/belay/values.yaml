@@ -23,6 +23,14 @@ annotationPrefix: belay.dev
 # cluster: workloads of every namespace. namespace: only those in the Helm release's namespace.
 scope: cluster
 
+# The kinds of workload that Belay follows: Deployment, StatefulSet, CronJob. The operator gets permissions only for these.
+kinds: [Deployment]
+
+statefulSets:
+  # An ordered StatefulSet never replaces a broken pod, even after a rollback. true: the operator deletes that pod; this needs
+  # the admission policy. false: the target stalls and shows the command.
+  deleteStuckPods: false
+
 # Name under which the operator owns images. Pauses always belong to belay-operator-pause.
 fieldManager: belay-operator
 

@@ -39,8 +39,8 @@ before 1.33 refuse.
 
 {{/* That the same containers stand in the same order, each as it was but for some keys. */}}
 {{- define "belay.equalContainers" -}}
-{{- $after := printf "variables.after.spec.template.spec.?%s.orValue([])" .of -}}
-{{- $before := printf "variables.before.spec.template.spec.?%s.orValue([])" .of -}}
+{{- $after := printf "variables.after%s.?%s.orValue([])" .pod .of -}}
+{{- $before := printf "variables.before%s.?%s.orValue([])" .pod .of -}}
 {{- $equal := include "belay.equalMaps" (dict "a" "a" "b" "b" "allowed" (printf "k in ['%s']" (join "', '" .keys))) -}}
 {{ $after }}.map(a, a.name) == {{ $before }}.map(b, b.name) && {{ $after }}.all(a, {{ $before }}.exists(b, a.name == b.name && {{ $equal }}))
 {{- end -}}

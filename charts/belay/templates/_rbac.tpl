@@ -4,15 +4,17 @@ Workloads are never created, updated or deleted: without `create`, server-side a
 that somebody deleted.
 */}}
 {{- define "belay.targetRules" -}}
-- apiGroups: [apps]
-  resources: [deployments]
+{{- range include "belay.workloads" . | fromJsonArray -}}
+- apiGroups: [{{ .group }}]
+  resources: [{{ .resource }}]
   verbs: [get, list, watch, patch]
+{{ end -}}
 - apiGroups: [apps]
   resources: [replicasets]
   verbs: [list, watch]
 - apiGroups: [""]
   resources: [pods]
-  verbs: [list, watch]
+  verbs: [list, watch{{ if include "belay.deleteStuckPods" . }}, delete{{ end }}]
 # KEDA's ScaledObjects are paused by annotations; the HPAs that it makes of them show that a pause took hold.
 - apiGroups: [keda.sh]
   resources: [scaledobjects]

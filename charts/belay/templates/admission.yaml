@@ -14,27 +14,30 @@ a later Kubernetes adds is refused as well. Nobody else is concerned.
 {{- $podFields := concat (list "containers" "initContainers") ($mutations.podFields | default list) }}
 {{- $containerFields := concat (list "image") ($mutations.containerFields | default list) }}
 {{- $hint := "if a mutating webhook changed more, set admissionPolicy.allowMutations" }}
+{{- range include "belay.workloads" . | fromJsonArray }}
+{{- $policy := printf "%s.%s" $name (ternary "images" (print .resource "-images") (eq .resource "deployments")) }}
+{{- $spec := ternary ".spec.jobTemplate.spec" ".spec" (eq .resource "cronjobs") }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
-  name: {{ $name }}.images
+  name: {{ $policy }}
   labels:
-    {{- include "belay.labels" . | nindent 4 }}
+    {{- include "belay.labels" $ | nindent 4 }}
 spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
-    - apiGroups: [apps]
+    - apiGroups: [{{ .group }}]
       apiVersions: [v1]
       operations: [CREATE, UPDATE, DELETE]
-      resources: [deployments, deployments/*]
+      resources: [{{ .resource }}, {{ .resource }}/*]
   matchConditions:
   - name: the-operator
     expression: request.userInfo.username == {{ $account | squote }}
-  {{- if not .Values.serviceAccount.create }}
+  {{- if and (eq .resource "deployments") (not $.Values.serviceAccount.create) }}
   # On uninstall the same account stops the operator.
   - name: not-its-own-scale
-    expression: {{ printf "!(request.?subResource.orValue('') == 'scale' && request.namespace == '%s' && request.name == '%s')" .Release.Namespace (include "belay.fullname" .) | quote }}
+    expression: {{ printf "!(request.?subResource.orValue('') == 'scale' && request.namespace == '%s' && request.name == '%s')" $.Release.Namespace (include "belay.fullname" $) | quote }}
   {{- end }}
   # dyn silences the type checker: at run time an object is a map of all fields that the server knows.
   variables:
@@ -53,31 +56,38 @@ spec:
     expression: {{ include "belay.unchanged" (dict "of" ".metadata.?labels.orValue({})" "allowed" $labels) | quote }}
   - message: the operator changes annotations {{ $prefix }}/* alone; {{ $hint }}
     expression: {{ include "belay.equalAnnotations" (dict "allowed" (printf "k.startsWith('%s/') || %s" $prefix $annotations)) | quote }}
+  {{- if eq .resource "cronjobs" }}
+  - message: the operator changes nothing in the spec but the job template
+    expression: {{ include "belay.equalBut" (dict "of" ".spec" "keys" (list "jobTemplate")) | quote }}
+  - message: the operator does not change the metadata of the job template
+    expression: {{ include "belay.equalBut" (dict "of" ".spec.jobTemplate" "keys" (list "spec")) | quote }}
+  {{- end }}
   - message: of the spec the operator changes the template alone
-    expression: {{ include "belay.equalBut" (dict "of" ".spec" "keys" (list "template")) | quote }}
+    expression: {{ include "belay.equalBut" (dict "of" $spec "keys" (list "template")) | quote }}
   - message: of the template the operator changes the pod's spec alone
-    expression: {{ include "belay.equalBut" (dict "of" ".spec.template.metadata" "keys" (list "annotations" "labels")) | quote }}
+    expression: {{ include "belay.equalBut" (dict "of" (print $spec ".template.metadata") "keys" (list "annotations" "labels")) | quote }}
   - message: the operator changes no annotations of the template; {{ $hint }}
-    expression: {{ include "belay.unchanged" (dict "of" ".spec.template.metadata.?annotations.orValue({})" "allowed" $annotations) | quote }}
+    expression: {{ include "belay.unchanged" (dict "of" (print $spec ".template.metadata.?annotations.orValue({})") "allowed" $annotations) | quote }}
   - message: the operator changes no labels of the template; {{ $hint }}
-    expression: {{ include "belay.unchanged" (dict "of" ".spec.template.metadata.?labels.orValue({})" "allowed" $labels) | quote }}
+    expression: {{ include "belay.unchanged" (dict "of" (print $spec ".template.metadata.?labels.orValue({})") "allowed" $labels) | quote }}
   - message: of the pod's spec the operator changes containers alone; {{ $hint }}
-    expression: {{ include "belay.equalBut" (dict "of" ".spec.template.spec" "keys" $podFields) | quote }}
+    expression: {{ include "belay.equalBut" (dict "of" (print $spec ".template.spec") "keys" $podFields) | quote }}
   - message: of containers the operator changes the image alone; {{ $hint }}
-    expression: {{ include "belay.equalContainers" (dict "of" "containers" "keys" $containerFields) | quote }}
+    expression: {{ include "belay.equalContainers" (dict "pod" (print $spec ".template.spec") "of" "containers" "keys" $containerFields) | quote }}
   - message: of init containers the operator changes the image alone; {{ $hint }}
-    expression: {{ include "belay.equalContainers" (dict "of" "initContainers" "keys" $containerFields) | quote }}
+    expression: {{ include "belay.equalContainers" (dict "pod" (print $spec ".template.spec") "of" "initContainers" "keys" $containerFields) | quote }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
 metadata:
-  name: {{ $name }}.images
+  name: {{ $policy }}
   labels:
-    {{- include "belay.labels" . | nindent 4 }}
+    {{- include "belay.labels" $ | nindent 4 }}
 spec:
-  policyName: {{ $name }}.images
+  policyName: {{ $policy }}
   validationActions: [Deny]
 ---
+{{- end }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -121,4 +131,90 @@ metadata:
 spec:
   policyName: {{ $name }}.pauses
   validationActions: [Deny]
+{{- if include "belay.deleteStuckPods" . }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}.stuck-pods
+  labels:
+    {{- include "belay.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [DELETE]
+      resources: [pods]
+  matchConditions:
+  - name: the-operator
+    expression: request.userInfo.username == {{ $account | squote }}
+  validations:
+  - message: the operator deletes only pods of StatefulSets
+    expression: >-
+      'statefulset.kubernetes.io/pod-name' in oldObject.metadata.?labels.orValue({})
+      && oldObject.metadata.?ownerReferences.orValue([]).exists(owner,
+        owner.?controller.orValue(false) && owner.apiVersion == 'apps/v1' && owner.kind == 'StatefulSet')
+  - message: the operator deletes no pod that is Ready
+    expression: "!oldObject.?status.?conditions.orValue([]).exists(one, one.type == 'Ready' && one.status == 'True')"
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}.stuck-pods
+  labels:
+    {{- include "belay.labels" . | nindent 4 }}
+spec:
+  policyName: {{ $name }}.stuck-pods
+  validationActions: [Deny]
+---
+{{- /*
+Only the StatefulSet shows that it is followed, so this policy runs once for each StatefulSet of the pod's namespace.
+The API server looks up parameters before it checks who is asking. A failed lookup must therefore not deny the request,
+or it would keep everybody from deleting pods. That is why this is separate from the policy above.
+*/}}
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}.followed-pods
+  labels:
+    {{- include "belay.labels" . | nindent 4 }}
+spec:
+  failurePolicy: Ignore
+  paramKind:
+    apiVersion: apps/v1
+    kind: StatefulSet
+  matchConstraints:
+    objectSelector:
+      matchExpressions:
+      - key: statefulset.kubernetes.io/pod-name
+        operator: Exists
+    resourceRules:
+    - apiGroups: [""]
+      apiVersions: [v1]
+      operations: [DELETE]
+      resources: [pods]
+  matchConditions:
+  - name: the-operator
+    expression: request.userInfo.username == {{ $account | squote }}
+  validations:
+  - message: the operator deletes only pods of StatefulSets that have {{ $prefix }}/repo
+    expression: >-
+      '{{ $prefix }}/repo' in params.metadata.?annotations.orValue({})
+      || !oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.name == params.metadata.name)
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}.followed-pods
+  labels:
+    {{- include "belay.labels" . | nindent 4 }}
+spec:
+  policyName: {{ $name }}.followed-pods
+  paramRef:
+    selector: {}
+    parameterNotFoundAction: Allow
+  validationActions: [Deny]
+{{- end }}
 {{- end }}

@@ -57,6 +57,12 @@ spec:
         - {{ printf "--annotation-prefix=%s" .Values.annotationPrefix | quote }}
         - {{ printf "--field-manager=%s" .Values.fieldManager | quote }}
         - {{ printf "--lease-name=%s" (include "belay.fullname" .) | quote }}
+        {{- if ne (include "belay.kinds" .) "Deployment" }}
+        - --kinds={{ include "belay.kinds" . }}
+        {{- end }}
+        {{- if include "belay.deleteStuckPods" . }}
+        - --delete-stuck-pods
+        {{- end }}
         {{- with .Values.migrateFrom.fieldManager }}
         - {{ printf "--migrate-from-field-manager=%s" . | quote }}
         {{- end }}

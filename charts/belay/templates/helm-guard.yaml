@@ -23,10 +23,12 @@ spec:
   failurePolicy: Ignore
   matchConstraints:
     resourceRules:
-    - apiGroups: [apps]
+    {{- range include "belay.workloads" . | fromJsonArray }}
+    - apiGroups: [{{ .group }}]
       apiVersions: [v1]
       operations: [UPDATE]
-      resources: [deployments]
+      resources: [{{ .resource }}]
+    {{- end }}
   matchConditions:
   - name: written-by-helm
     expression: request.?options.?fieldManager.orValue('').matches('^(helm$|terraform-provider-helm|pulumi-resource-kubernetes)')
@@ -36,21 +38,29 @@ spec:
   # doctor finds the guard by its name, and its prefix by this condition.
   - name: followed
     expression: "'{{ $prefix }}/repo' in oldObject.metadata.?annotations.orValue({})"
+  # The post-renderer reads only CronJobs that are in a group.
+  - name: cronjob-in-a-group
+    expression: "request.resource.resource != 'cronjobs' || '{{ $prefix }}/group' in oldObject.metadata.?annotations.orValue({})"
   variables:
+  - name: before
+    expression: dyn(oldObject).spec.?jobTemplate.orValue(dyn(oldObject)).spec.template.spec
+  - name: after
+    expression: dyn(object).spec.?jobTemplate.orValue(dyn(object)).spec.template.spec
   - name: annotations
     expression: oldObject.metadata.annotations
   # Before its first update Belay leaves the image to Helm. `helm upgrade --force` removes the annotation that
   # marks that update, but the operator still owns the image.
   - name: kept
     expression: >-
-      ['containers', 'initContainers'].map(key, dyn(oldObject).spec.template.spec[?key].orValue([]).filter(c,
+      ['containers', 'initContainers'].map(key, variables.before[?key].orValue([]).filter(c,
         '{{ $prefix }}/release' in variables.annotations && ('{{ $prefix }}/container' in variables.annotations
           ? variables.annotations['{{ $prefix }}/container'].split(',').exists(name, name.trim() == (key == 'containers' ? '' : 'init:') + c.name)
           : key == 'containers')
         || dyn(oldObject).metadata.?managedFields.orValue([]).exists(entry, entry.manager == {{ .Values.fieldManager | toJson }}
-          && entry.?fieldsV1[?'f:spec'][?'f:template'][?'f:spec'][?'f:' + key][?'k:{"name":"' + c.name + '"}'][?'f:image'].hasValue())))
+          && entry.?fieldsV1[?'f:spec'][?'f:jobTemplate'].or(entry.?fieldsV1)
+            [?'f:spec'][?'f:template'][?'f:spec'][?'f:' + key][?'k:{"name":"' + c.name + '"}'][?'f:image'].hasValue())))
   - name: written
-    expression: dyn(object).spec.template.spec.containers + dyn(object).spec.template.spec.?initContainers.orValue([])
+    expression: variables.after.containers + variables.after.?initContainers.orValue([])
   # Docker Hub's repositories have several spellings.
   - name: changed
     expression: >-

@@ -1,7 +1,11 @@
 //! What the operator's own configuration says, for all targets.
 
+use std::collections::BTreeSet;
+
 use belay_api::{AnnotationPrefix, Duration};
 use serde::{Deserialize, Serialize};
+
+use crate::workload::WorkloadKind;
 
 /// The operator's configuration, as far as decisions depend on it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,12 +33,22 @@ pub struct Settings {
     /// Whether the Jobs of migrations may be created.
     #[serde(default)]
     pub migrations: bool,
+    /// The kinds of workload that are followed.
+    #[serde(default = "only_deployments")]
+    pub kinds: BTreeSet<WorkloadKind>,
+    /// Whether a pod that blocks the rollout of a StatefulSet may be deleted.
+    #[serde(default)]
+    pub delete_stuck_pods: bool,
     /// For how long after becoming healthy a Release that Helm takes back counts as rolled back.
     pub revert_window: Duration,
     /// How many rollouts may be under way at once.
     pub max_concurrent_rollouts: u32,
     /// How long things wait; shorter in tests.
     pub windows: Windows,
+}
+
+fn only_deployments() -> BTreeSet<WorkloadKind> {
+    [WorkloadKind::Deployment].into()
 }
 
 fn pause_field_manager() -> String {
@@ -97,6 +111,8 @@ impl Default for Settings {
             scaled_objects: false,
             image_check_skip: false,
             migrations: false,
+            kinds: only_deployments(),
+            delete_stuck_pods: false,
             revert_window: Duration::from_secs(3600),
             max_concurrent_rollouts: 10,
             windows: Windows::default(),

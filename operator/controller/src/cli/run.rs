@@ -7,6 +7,7 @@ use std::{
 
 use belay_adapters::registry::AllowedHost;
 use belay_api::{AnnotationPrefix, Duration, names};
+use belay_engine::workload::WorkloadKind;
 use clap::{ArgAction, Args, ValueEnum};
 
 use super::{GithubArguments, values};
@@ -27,6 +28,30 @@ pub struct Run {
     /// The prefix of Belay's annotations
     #[arg(long, value_name = "PREFIX", default_value_t, env = "BELAY_ANNOTATION_PREFIX")]
     pub annotation_prefix: AnnotationPrefix,
+
+    /// The kinds of workload to follow, separated by commas: Deployment, StatefulSet, CronJob
+    #[arg(
+        long,
+        value_name = "KIND",
+        default_value = "Deployment",
+        value_parser = values::workload_kind,
+        value_delimiter = ',',
+        env = "BELAY_KINDS"
+    )]
+    pub kinds: Vec<WorkloadKind>,
+
+    /// Delete an unready pod that blocks the rollout or rollback of an ordered StatefulSet; needs delete
+    /// on pods
+    #[arg(
+        long,
+        value_name = "true|false",
+        default_value_t = false,
+        default_missing_value = "true",
+        num_args = 0..=1,
+        action = ArgAction::Set,
+        env = "BELAY_DELETE_STUCK_PODS"
+    )]
+    pub delete_stuck_pods: bool,
 
     /// The field manager that owns the images which Belay writes
     #[arg(

@@ -4,7 +4,10 @@ use std::collections::BTreeSet;
 
 use belay_adapters::registry::Image;
 use belay_api::{Duration, limits, names::is_dns1123_subdomain};
-use belay_engine::annotations::{is_gitops, is_kubectl};
+use belay_engine::{
+    annotations::{is_gitops, is_kubectl},
+    workload::WorkloadKind,
+};
 use reqwest::Url;
 
 /// An invalid value. clap adds the option's name and the value to the message.
@@ -22,6 +25,11 @@ type Value<T> = Result<T, InvalidValue>;
 
 /// The range of the poll interval, in seconds.
 const INTERVALS: std::ops::RangeInclusive<u64> = 1..=86_400;
+
+pub(super) fn workload_kind(text: &str) -> Value<WorkloadKind> {
+    let kind = text.parse().ok().filter(|kind| WorkloadKind::FOLLOWABLE.contains(kind));
+    kind.ok_or_else(|| InvalidValue::new("expected Deployment, StatefulSet or CronJob"))
+}
 
 pub(super) fn namespace(text: &str) -> Value<String> {
     // A namespace is a single DNS label.

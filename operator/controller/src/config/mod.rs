@@ -118,6 +118,8 @@ impl Config {
             pause_marks: run.migrate_pause_mark.clone(),
             image_check_skip: run.allow_image_check_skip,
             migrations: run.migrations,
+            kinds: run.kinds.iter().copied().collect(),
+            delete_stuck_pods: run.delete_stuck_pods,
             revert_window: run.revert_window,
             max_concurrent_rollouts: run.max_concurrent_rollouts,
             ..Settings::default()

@@ -37,7 +37,11 @@ pub async fn migrating(cluster: &Cluster, marks: &[&str]) -> Result<Access> {
 }
 
 async fn install_as(cluster: &Cluster, namespace: &str, marks: &[&str]) -> Result<Access> {
-    let values = json!({ "migrateFrom": { "pauseMarks": marks } });
+    let values = json!({
+        "migrateFrom": { "pauseMarks": marks },
+        "kinds": ["Deployment", "StatefulSet", "CronJob"],
+        "statefulSets": { "deleteStuckPods": true },
+    });
     let tool = cluster.tool(Binary::Helm4)?.args(["template", RELEASE]).arg(chart());
     let tool = tool.args(["--namespace", namespace, "--values", "-", "--show-only"]);
     let tool = tool.args(["templates/admission.yaml", "--set", "admissionPolicy.install=true"]);

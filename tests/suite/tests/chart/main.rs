@@ -10,6 +10,7 @@ mod egress;
 mod failover;
 mod guard;
 mod hosted;
+mod kinds;
 mod migrations;
 mod people;
 mod pod;

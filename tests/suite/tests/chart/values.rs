@@ -239,6 +239,8 @@ fn compare(defaults: &Value, schema: &Value, path: &str, problems: &mut Vec<Stri
             "/allowDeployments",
             "/analysis",
             "/migrations",
+            "/kinds",
+            "/statefulSets",
             "/argocd",
             "/replicas",
             "/github/app",

@@ -1,0 +1,26 @@
+{{/* The followed kinds, separated by commas. `--reuse-values` from an older chart brings no value. */}}
+{{- define "belay.kinds" -}}
+{{- .Values.kinds | default (list "Deployment") | join "," -}}
+{{- end -}}
+
+{{/* The API group and resource of each followed kind, as a JSON list. */}}
+{{- define "belay.workloads" -}}
+{{- $all := list -}}
+{{- range include "belay.kinds" . | splitList "," -}}
+{{- $all = append $all (dict "group" (ternary "batch" "apps" (eq . "CronJob")) "resource" (printf "%ss" (lower .))) -}}
+{{- end -}}
+{{- toJson $all -}}
+{{- end -}}
+
+{{/* "true" or nothing. RBAC cannot limit the permission to broken pods, so it is never granted without the policy that does. */}}
+{{- define "belay.deleteStuckPods" -}}
+{{- if (.Values.statefulSets).deleteStuckPods -}}
+{{- if not (contains "StatefulSet" (include "belay.kinds" .)) -}}
+{{- fail "statefulSets.deleteStuckPods needs StatefulSet in kinds" -}}
+{{- end -}}
+{{- if not (include "belay.admissionPolicy" .) -}}
+{{- fail "statefulSets.deleteStuckPods needs the admission policy, which limits it to unready pods of followed StatefulSets: set admissionPolicy.install=true" -}}
+{{- end -}}
+true
+{{- end -}}
+{{- end -}}
