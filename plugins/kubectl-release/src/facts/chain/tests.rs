@@ -205,7 +205,7 @@ fn lost_availability_breaks_the_last_link(#[case] available: &str, #[case] step:
     let chain =
         with_release(&status(vec![failed], &[]), pod(&exit, &exit, 9).as_ref(), Some(&active));
     assert_eq!(broken(&chain), Some((step, Icon::Bad)));
-    assert!(chain.cause.as_ref().unwrap().contains(message), "{chain:?}");
+    assert!(chain.cause.as_ref().unwrap().contains("lost its availability"), "{chain:?}");
     assert!(!chain.title.contains("up to date"), "{chain:?}");
     assert!(chain.links.iter().any(|link| link.text.contains(message)), "{chain:?}");
     assert!(chain.next.iter().any(|one| one.contains("rollback cart")), "{chain:?}");

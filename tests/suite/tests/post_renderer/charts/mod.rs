@@ -293,7 +293,7 @@ fn equal<T: PartialEq + Debug>(what: &str, found: &T, wanted: &T) -> Result<()> 
 
 fn is_object(object: &Value, kind: &str, name: &str, namespace: Option<&str>) -> bool {
     let metadata = &object["metadata"];
-    object["apiVersion"] == "apps/v1"
+    matches!(object["apiVersion"].as_str(), Some("apps/v1" | "batch/v1"))
         && object["kind"] == kind
         && metadata["name"] == name
         && metadata["namespace"].as_str() == namespace
@@ -329,7 +329,8 @@ fn images_are_what_kubectl_reads(manifest: &Manifest<'_>, objects: &[Value]) -> 
         };
         let object = objects.iter().find(is_it).with_context(|| format!("no {name}"))?;
         for container in &target.containers {
-            let list = &object["spec"]["template"]["spec"][container.list.as_str()];
+            let pod = target.kind.pod_spec_path().iter().fold(object, |at, key| &at[key]);
+            let list = &pod[container.list.as_str()];
             let read = &list[container.index];
             equal(name, &container.name.as_deref(), &read["name"].as_str())?;
             let image = read["image"].as_str().filter(|image| !image.is_empty());
