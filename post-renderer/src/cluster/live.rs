@@ -1,4 +1,4 @@
-//! Live objects: what is asked, and what of the answer counts.
+//! Reads live workloads and extracts the fields that decisions need.
 
 use std::collections::BTreeMap;
 
@@ -29,27 +29,24 @@ use crate::{
     scan::{ContainerList, WorkloadKind},
 };
 
-/// Which object.
+/// Identifies a workload.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ObjectKey {
     kind: WorkloadKind,
-    /// The namespace.
     pub namespace: String,
-    /// The name.
     pub name: String,
 }
 
 impl ObjectKey {
-    /// An object of that kind.
     pub fn new(kind: WorkloadKind, namespace: &str, name: &str) -> Self {
         Self { kind, namespace: namespace.to_owned(), name: name.to_owned() }
     }
 }
 
-/// What the read of one object gave.
+/// The result of reading one workload. `Ok(None)` means that it does not exist.
 pub type Fetched = Result<Option<Found>, Unread>;
 
-/// A live object.
+/// A live workload.
 #[derive(Debug)]
 pub struct Found {
     kind: WorkloadKind,
@@ -58,7 +55,7 @@ pub struct Found {
     replicas: Option<i64>,
     containers: Vec<annotations::LiveContainer>,
     prefix: AnnotationPrefix,
-    /// The whole answer and its path, so that `--fields all` need not ask again.
+    /// The response body and request path, so that `--fields all` needs no second GET.
     answer: Option<(Bytes, String)>,
 }
 
@@ -83,10 +80,10 @@ struct Metadata {
 }
 
 impl Cluster {
-    /// Reads all of `keys`, one GET each, in their order; `prefix` is that of Belay's annotations.
+    /// Reads each workload with one GET. Results are in the order of `keys`.
     pub async fn workloads(&self, keys: &[ObjectKey], prefix: &AnnotationPrefix) -> Vec<Fetched> {
         let Some((first, others)) = keys.split_first() else { return Vec::new() };
-        // Alone, so that the others find a connection to share.
+        // Send the first request alone, so that the others can share its connection.
         let mut fetched = vec![self.workload(first, prefix).await];
         fetched.extend(together(others.iter().map(|key| self.workload(key, prefix))).await);
         fetched
@@ -122,7 +119,7 @@ pub(super) fn parse(
         return Err("it is another object".to_owned());
     }
     if let Some(undecodable) = ownership.undecodable().first() {
-        // An owner that cannot be seen may be the one that counts.
+        // The entry that cannot be decoded might own the image.
         let (manager, problem) = (&undecodable.manager, &undecodable.problem);
         return Err(format!("its managedFields: the entry of {manager:?}: {problem}"));
     }
@@ -145,13 +142,12 @@ impl std::fmt::Display for ObjectKey {
 }
 
 impl Found {
-    /// The whole object, if it is from the cluster.
+    /// Returns the whole object, or `None` if it came from a file.
     pub(crate) fn whole(&self) -> Option<Located> {
         let (body, path) = self.answer.as_ref()?;
         Some(Located { value: serde_json::from_slice(body).ok()?, path: Some(path.clone()) })
     }
 
-    /// `meta.helm.sh/release-name`.
     pub fn release_name(&self) -> Option<&str> {
         self.annotations.get("meta.helm.sh/release-name").map(String::as_str)
     }
@@ -171,7 +167,7 @@ impl Found {
         })
     }
 
-    /// The object in the words of the decision, with the container of that list and name.
+    /// Converts the workload and one of its containers into the engine's input.
     pub fn about(&self, list: ContainerList, container: &str) -> Live {
         let own = |key: String| self.annotations.get(&key).cloned();
         let followed = Followed::of(

@@ -1,4 +1,4 @@
-//! Live objects that `kubectl get` saved to a file.
+//! Reads live objects from a file that `kubectl get` wrote.
 
 use std::{collections::BTreeMap, path::Path};
 
@@ -10,10 +10,9 @@ use tower::BoxError;
 use super::{Found, ObjectKey, live};
 use crate::scan::WorkloadKind;
 
-/// The workloads in a file, and all of its objects.
+/// The workloads in a file, and all objects in it.
 type Saved = (BTreeMap<ObjectKey, Found>, Vec<Value>);
 
-/// Reads a file.
 pub(crate) fn read_saved(path: &Path, prefix: &AnnotationPrefix) -> Result<Saved, String> {
     workloads(path, prefix).map_err(|why| {
         format!(
@@ -29,7 +28,7 @@ fn workloads(path: &Path, prefix: &AnnotationPrefix) -> Result<Saved, BoxError> 
     let objects = file::objects(&file::read(path)?)?;
     for object in &objects {
         let Some(key) = key(object)? else { continue };
-        // Without owners every image would look like the chart's.
+        // Without managedFields, every image would appear to belong to the chart.
         if object["metadata"]["managedFields"].as_array().is_none_or(Vec::is_empty) {
             return Err(format!("{key} has no managedFields").into());
         }
@@ -42,7 +41,7 @@ fn workloads(path: &Path, prefix: &AnnotationPrefix) -> Result<Saved, BoxError> 
     Ok((workloads, objects))
 }
 
-/// `None` for an object that is no workload.
+/// Returns `None` if the object is not a workload.
 fn key(object: &Value) -> Result<Option<ObjectKey>, String> {
     let field = |path: &str| {
         let missing = || format!("an object has no {}", path[1..].replace('/', "."));

@@ -1,5 +1,3 @@
-//! The command line.
-
 use std::{
     env,
     ffi::{OsStr, OsString},
@@ -128,12 +126,11 @@ pub struct Cli {
     #[arg(long, env = "BELAY_QUIET", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub quiet: bool,
 
-    /// What clap knew of the sources.
+    /// The options that select the cluster, with whether each came from a flag or a variable.
     #[arg(skip)]
     given: Options,
 }
 
-/// `--fields`
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Fields {
     /// The image that an operator owns.
@@ -146,7 +143,6 @@ pub enum Fields {
     All,
 }
 
-/// `--mode`
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Mode {
     /// Strip where that is safe, otherwise preserve.
@@ -157,7 +153,6 @@ pub enum Mode {
     Strip,
 }
 
-/// `--report`
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Format {
     /// Lines.
@@ -166,7 +161,7 @@ pub enum Format {
     Json,
 }
 
-/// The options that say how to report a failure.
+/// The options needed to report a failure.
 #[derive(Debug)]
 pub(super) struct Reporting {
     pub(super) log_file: Option<PathBuf>,
@@ -176,7 +171,8 @@ pub(super) struct Reporting {
 }
 
 impl Reporting {
-    /// Picks them out of a command line that clap refuses; clap stops at the first error.
+    /// Extracts these options from a command line that clap rejected. clap stops at the first
+    /// error.
     pub(super) fn salvage(arguments: impl Iterator<Item = OsString>) -> Self {
         let words: Vec<_> = arguments.map(|word| word.to_string_lossy().into_owned()).collect();
         let value = |option: &str, variable: &str| {
@@ -213,10 +209,8 @@ impl From<Mode> for post_render::Mode {
 }
 
 impl Cli {
-    /// Reads the command line and the variables.
-    ///
-    /// # Errors
-    /// What clap prints: an error of usage, the help, the version.
+    /// Parses the command line and the environment. As usual with clap, `--help` and `--version`
+    /// are returned as errors.
     pub fn parse_from<I, T>(arguments: I) -> Result<Self, clap::Error>
     where
         I: IntoIterator<Item = T>,
@@ -238,7 +232,6 @@ impl Cli {
         Ok(cli)
     }
 
-    /// Whether `--fields` includes these.
     pub fn keeps(&self, fields: Fields) -> bool {
         self.fields.contains(&fields) || self.fields.contains(&Fields::All)
     }
@@ -252,14 +245,14 @@ impl Cli {
         }
     }
 
-    /// What the options say about the place, and which of them say it.
+    /// The options that select the cluster, namespace and release.
     pub fn place(&self) -> &Options {
         &self.given
     }
 
     fn given(&self, variables: Vec<String>) -> Options {
         let (mut kube, mut release) = (self.kube.clone(), self.release.clone());
-        // An empty value is one that is not set, but for the context, where it has a meaning.
+        // An empty value counts as unset, except for the context.
         for text in [
             &mut release,
             &mut kube.namespace,
@@ -276,8 +269,8 @@ impl Cli {
     }
 }
 
-/// Pipelines often set a variable to nothing, which then is as good as not set. Only for the context
-/// an empty value has a meaning.
+/// Treats an empty variable as unset, since CI pipelines often define them. The exception is the
+/// context, where empty means the current one.
 fn without_empty_variable(argument: Arg) -> Arg {
     let is_empty = |name: &OsStr| env::var_os(name).is_some_and(|value| value.is_empty());
     let unset = argument.get_env().is_some_and(is_empty) && argument.get_id() != "kube_context";
@@ -292,7 +285,7 @@ fn controller(name: &str) -> Result<String, &'static str> {
     }
 }
 
-/// `10s`, `1m30s`, `500ms`.
+/// Parses a duration such as `10s`, `1m30s` or `500ms`.
 fn duration(text: &str) -> Result<Duration, String> {
     let duration = match text.strip_suffix("ms") {
         Some(number) => {

@@ -1,4 +1,4 @@
-//! Gets the live objects: from the cluster where Helm applies, or from the file of `--live`.
+//! Reads the live objects from the cluster, or from the `--live` file.
 
 use std::{
     cell::OnceCell,
@@ -26,7 +26,7 @@ use crate::{
     scan::{Container, Manifest, Object, Target, WorkloadKind},
 };
 
-/// Ends an error of `--fields all`.
+/// The end of error messages under `--fields all`.
 pub(super) const READS_ALL: &str = "--fields all must read every object of the release";
 
 /// Belay follows a CronJob only as a member of a group. Charts without groups therefore need no
@@ -36,17 +36,17 @@ pub(super) fn is_always_read(target: &Target) -> bool {
         || target.annotations.contains_key(GroupAnnotation::Group.as_str())
 }
 
-/// The live objects, and where they are from.
+/// The live objects, and the connection for reading more.
 #[derive(Default)]
 pub(super) struct Observed {
-    /// The namespace for documents that name none.
+    /// The namespace for documents that do not set one.
     pub(super) namespace: String,
     pub(super) release: Option<String>,
     pub(super) connection: Option<(Cluster, Runtime)>,
     objects: BTreeMap<ObjectKey, Fetched>,
-    /// All objects of `--live`.
+    /// All objects in the `--live` file.
     saved: Vec<Value>,
-    /// With `--fields all`: the rendered objects other than hooks, each with the live one.
+    /// With `--fields all`, every rendered object except hooks, paired with its live object.
     pub(super) all: Vec<(Object, Option<Located>)>,
     records: OnceCell<Result<Vec<(String, Record)>, String>>,
     history: OnceCell<History>,
@@ -91,7 +91,7 @@ impl Observed {
         Reference::of(&object.value, &self.namespace)
     }
 
-    /// `None` for a workload that is not there, or has no replicas.
+    /// Returns `None` if the workload does not exist or has no replica count.
     pub(super) fn replicas(&self, target: &Target) -> Result<Option<Replicas>, String> {
         match self.key(target).and_then(|key| self.objects.get_key_value(&key)) {
             Some((_, Ok(Some(found)))) => Ok(found.replicas(target.replicas.as_deref())),
@@ -100,13 +100,13 @@ impl Observed {
         }
     }
 
-    /// A rendered workload that the cluster does not have.
+    /// Finds a rendered workload that does not exist in the cluster.
     pub(super) fn missing_workload(&self) -> Option<&ObjectKey> {
         self.connection.as_ref()?;
         self.objects.iter().find(|(_, fetched)| matches!(fetched, Ok(None))).map(|(key, _)| key)
     }
 
-    /// The newest record and the deployed one, read when they are first needed.
+    /// Returns the newest and the deployed release record, reading them on first use.
     fn records(&self, setting: &Setting) -> Result<&[(String, Record)], String> {
         let records = self.records.get_or_init(|| {
             let (cluster, runtime) =
@@ -121,14 +121,14 @@ impl Observed {
         records.as_deref().map_err(String::clone)
     }
 
-    /// The name of the newest record, and how it says that Helm 4 applies.
+    /// Returns the newest record's name and the apply method stored in it.
     pub(super) fn newest_record(&self, setting: &Setting) -> Result<(&str, Apply), String> {
         let (name, record) = self.records(setting)?.first().ok_or_else(String::new)?;
         Ok((name, record.apply))
     }
 
-    /// A rendered object as the revision has it that Helm compares with. An object that only a failed
-    /// upgrade created is found in the newest one.
+    /// Looks up a rendered object in the revision that Helm diffs against. An object that only a
+    /// failed upgrade created is taken from the newest revision.
     pub(super) fn previous(
         &self,
         setting: &Setting,
@@ -146,7 +146,7 @@ impl Observed {
         history.of(object)
     }
 
-    /// Reads objects of any kind, but none a second time.
+    /// Reads objects of any kind, reusing those already read.
     pub(super) fn objects(&self, wanted: &[Reference<'_>]) -> Vec<Result<Option<Located>, Unread>> {
         let known: Vec<_> = wanted.iter().map(|one| self.known(*one)).collect();
         let unknown = wanted.iter().zip(&known).filter(|(_, known)| known.is_none());
@@ -190,7 +190,7 @@ impl Observed {
         Ok(())
     }
 
-    /// Lists the objects of an API version, kind and resource.
+    /// `kind` holds the API version, the kind and the resource name.
     pub(super) fn list(
         &self,
         kind: (&str, &str, &str),
@@ -216,7 +216,7 @@ impl Observed {
     }
 }
 
-/// Reads the live objects of these workloads, and with `--fields all` all others.
+/// Reads the live workloads and, with `--fields all`, every other object.
 pub(super) fn observe(
     setting: &Setting,
     manifest: &Manifest<'_>,
@@ -268,7 +268,7 @@ fn from_cluster(
         Observed { namespace: destination.namespace.value.clone(), ..Observed::default() };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("start the runtime: {error}"))?;
-    // Retries end before the deadline, so that the error can quote the server.
+    // Stop retrying before the timeout, so that the error can quote the server's response.
     let cluster = Cluster::new(&destination, cli.timeout / 5 * 4);
     let cluster = cluster.map_err(|error| error_chain(&error))?;
     observed
@@ -317,7 +317,7 @@ fn from_file(
     Ok(observed)
 }
 
-/// The release: told, or the one that all live objects name.
+/// Returns the given release name, or else the one that all live objects agree on.
 fn release(
     told: Option<Sourced<String>>,
     observed: &Observed,

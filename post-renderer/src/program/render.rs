@@ -1,4 +1,4 @@
-//! From the bytes that came in to those that go out.
+//! Turns the input manifests into the output.
 
 use std::{borrow::Cow, fs};
 
@@ -21,10 +21,9 @@ use crate::{
     split, verify,
 };
 
-/// The one line that stands for no document where Helm 4 wants output.
+/// The output for a chart without documents. Helm 4 rejects empty output.
 const NO_DOCUMENT: &[u8] = b"# belay: the chart renders no document\n";
 
-/// Renders; every refusal is an error, in words.
 pub(super) fn render<'i>(
     setting: &Setting,
     input: &'i [u8],
@@ -35,7 +34,8 @@ pub(super) fn render<'i>(
     report.input.documents = split::count(&manifest.documents);
     report.input.workloads = manifest.targets.iter().filter(|one| is_always_read(one)).count();
     if input.trim_ascii().is_empty() && is_fed_by_helm_4(setting) {
-        // Legal only because the chart has no document: a comment alone deletes the whole release.
+        // This is safe only because the chart has no documents. Output that is just a comment
+        // deletes the whole release.
         return Ok(Cow::Borrowed(NO_DOCUMENT));
     }
     refuse_without_cluster(setting)?;
@@ -61,21 +61,23 @@ pub(super) fn render<'i>(
         verify::same_values(&output, &commented).map_err(|error| error_chain(&error) + advice)?;
         output = commented.into();
     }
-    // What is borrowed is the input itself.
+    // Borrowed output is the unchanged input.
     if let Cow::Owned(output) = &output {
         counted(&manifest, output)?;
     }
     Ok(output)
 }
 
-/// In a script, empty input may come from a step that failed, and Helm 4 must get to refuse it.
+/// Whether Helm 4 pipes its output directly to this process. In a script, empty input may come from
+/// a failed step, and must stay empty so that Helm rejects it.
 fn is_fed_by_helm_4(setting: &Setting) -> bool {
     let is_redirected = fs::metadata("/dev/stdin").is_ok_and(|stdin| stdin.is_file());
     let behind_script = setting.parent.helm().is_some_and(|helm| helm.behind_script);
     setting.environment.plugin_name.is_some() && !behind_script && !is_redirected
 }
 
-/// The lines of all containers that end the run; one cause is told once, however many it meets.
+/// Joins the messages of all failed verdicts. Containers that fail for the same cause share one
+/// message.
 fn failures(verdicts: &[(At, Verdict)], fields: &[Decided]) -> Option<String> {
     let mut lines: Vec<(&str, &str, usize)> = Vec::new();
     for (_, verdict) in verdicts {
@@ -96,8 +98,8 @@ fn failures(verdicts: &[(At, Verdict)], fields: &[Decided]) -> Option<String> {
     (!told.is_empty()).then_some(told)
 }
 
-/// Output without a document where the input had one deletes the release. `verify` has looked
-/// already; nothing else in this program is as dangerous, so it is counted once more.
+/// Checks the number of documents. `verify` already has, but losing all documents deletes the
+/// release, which is the worst thing this program could do.
 fn counted(manifest: &Manifest<'_>, output: &[u8]) -> Result<(), String> {
     let (before, after) = (split::count(&manifest.documents), split::count(&split::split(output)));
     if before == after && before > 0 {
@@ -106,10 +108,9 @@ fn counted(manifest: &Manifest<'_>, output: &[u8]) -> Result<(), String> {
     Err(format!("count the documents before writing them: {after}, where {before} came in"))
 }
 
-/// The place of a container in the manifest.
+/// The index of a target, and of a container in it.
 type At = (usize, usize);
 
-/// The verdict for each container, with its place.
 type Images = Vec<(At, Verdict)>;
 
 fn action(verdict: &Verdict) -> Option<Action<&str>> {
@@ -120,7 +121,8 @@ fn action(verdict: &Verdict) -> Option<Action<&str>> {
     }
 }
 
-/// A Helm that writes to a cluster must get that cluster's images, as they are now.
+/// Rejects `--offline` and `--live` if Helm is about to write to a cluster, since it then needs the
+/// current images.
 fn refuse_without_cluster(setting: &Setting) -> Result<(), String> {
     let (option, harm) = match (setting.cli.offline, &setting.cli.live) {
         (false, None) => return Ok(()),
@@ -144,7 +146,7 @@ fn refuse_without_cluster(setting: &Setting) -> Result<(), String> {
     }
 }
 
-/// One verdict for each container of each workload, and those for other fields.
+/// Returns one verdict per container of each workload, and the verdicts for other fields.
 fn verdicts(
     setting: &Setting,
     manifest: &Manifest<'_>,
@@ -167,8 +169,8 @@ fn verdicts(
     let images = |settings: &Settings| {
         if cli.keeps(Fields::Image) { each(manifest, &live, settings) } else { Vec::new() }
     };
-    // Which images are kept does not depend on how Helm applies. Its record is worth a request only
-    // if a decision does.
+    // Which images are kept does not depend on the apply method. Read the release record only if
+    // another decision does.
     let server_side = Settings { apply: Apply::ServerSide, ..settings.clone() };
     let trial = images(&server_side);
     let mut facts = Facts::default();
@@ -241,8 +243,8 @@ fn kept(manifest: &Manifest<'_>, observed: &Observed, images: &Images) -> Vec<Ke
     images.iter().filter_map(kept).collect()
 }
 
-/// Another rule may keep the image of a workload too, such as that of a hook. Its verdict takes the
-/// place of a pass.
+/// Merges a field verdict about a container's image (a hook's, for example) into that container's
+/// verdict, where it replaces a pass.
 fn one_for_each_image(manifest: &Manifest<'_>, images: &mut Images, fields: &mut Vec<Decided>) {
     fields.retain(|field| {
         let same = images.iter_mut().find(|((target, container), _)| {
@@ -332,8 +334,8 @@ fn line(target: &Target, container: &Container, observed: &Observed, verdict: &V
     }
 }
 
-/// Helm's automatic rollback does not call a post-renderer: the revision it falls back to may still
-/// have the chart's image.
+/// Warns that Helm's automatic rollback skips the post-renderer, so the revision it restores may
+/// still have the chart's image.
 fn first_upgrade_note(
     helm: &Invocation,
     settings: &Settings,

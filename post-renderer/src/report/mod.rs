@@ -1,4 +1,4 @@
-//! What a run tells: where it looked, how Helm applies, one line per decision, and how it ended.
+//! The report of a run: where it read from, how Helm applies, each decision, and the outcome.
 
 pub mod file;
 mod text;
@@ -45,7 +45,7 @@ pub struct Report {
     pub fields: Vec<FieldLine>,
     /// What a person should know besides.
     pub notes: Vec<String>,
-    /// Lines for the terminal: a change of the chart that may not arrive although the run succeeds.
+    /// Terminal warnings that a change in the chart may not be applied, although the run succeeds.
     #[serde(skip)]
     pub alerts: Vec<String>,
 }
@@ -72,7 +72,6 @@ pub struct Fact {
 }
 
 impl Fact {
-    /// A value of that source.
     pub fn new(value: impl Into<String>, from: impl Into<String>) -> Self {
         Self { value: value.into(), from: from.into() }
     }
@@ -151,7 +150,6 @@ pub enum Word {
 }
 
 impl Report {
-    /// An empty report.
     pub fn new() -> Self {
         Self {
             version: env!("CARGO_PKG_VERSION"),
@@ -170,15 +168,15 @@ impl Report {
         }
     }
 
-    /// The text report: facts, decisions, notes, the error; one line each.
+    /// Formats the report with one line per fact, decision, note and error.
     pub fn text(&self) -> String {
         text::text(self)
     }
 
-    /// The JSON report, in one line.
+    /// Formats the report as one line of JSON.
     pub fn json(&self) -> String {
         serde_json::to_string(self).unwrap_or_else(|error| {
-            // Strings and numbers alone: it cannot happen.
+            // Unreachable: the report holds only strings and numbers.
             serde_json::json!({ "succeeded": false, "error": error.to_string() }).to_string()
         }) + "\n"
     }
@@ -212,7 +210,7 @@ impl From<FieldDecision> for Word {
     }
 }
 
-/// What became of a decision that the splice could not carry out as it was meant.
+/// Returns a note if a field could not be stripped and was preserved instead.
 pub fn outcome_note(sentence: &str, outcome: Outcome) -> Option<String> {
     match outcome {
         Outcome::PreservedInstead(why) => {

@@ -1,4 +1,4 @@
-//! Reads the targets out of a tree, following aliases and merge keys without expanding them.
+//! Extracts the targets from a tree, following aliases and merge keys without expanding them.
 
 use std::cell::Cell;
 
@@ -12,18 +12,19 @@ use crate::scan::{
     tree::{Broken, Kind, NodeId, Tree},
 };
 
-/// How many merge keys or Lists may be followed one inside another.
+/// Nesting limit for merge keys and Lists.
 const MAX_FOLLOWED: usize = 32;
 
-/// A value, and where it is read from elsewhere too, if it is.
+/// A node with aliases resolved.
 #[derive(Debug, Clone, Copy)]
 struct Found {
     node: NodeId,
-    /// The alias, merge key or second reader through which an edit would show elsewhere.
+    /// If editing the node would also change another place, the offset of the alias or merge key
+    /// responsible.
     shared: Option<usize>,
 }
 
-/// What a List lends its items that have no `apiVersion` and `kind` of their own.
+/// The `apiVersion` and `kind` that a List gives to items without their own.
 #[derive(Debug, Clone, Copy)]
 struct Inherited<'s> {
     api_version: &'s str,
@@ -34,8 +35,8 @@ pub(crate) struct Extractor<'t, 'a> {
     tree: &'t Tree<'a>,
     document: usize,
     prefix: &'t str,
-    /// Visits that are left. An alias costs nothing to write, so what is read through aliases can
-    /// be far more than the document; reading ends where that is no longer in proportion.
+    /// Remaining node visits. Aliases can make a short document expand enormously, so reading stops
+    /// once the work is out of proportion to its size.
     budget: Cell<usize>,
 }
 
@@ -45,8 +46,8 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Self { tree, document, prefix, budget }
     }
 
-    /// Of a document that could not be read to its end: whether it is a target as far as it was
-    /// read; `None` where its kind was not reached.
+    /// Whether a partly parsed document looks like a target. `None` if parsing stopped before its
+    /// `kind`.
     pub(crate) fn is_target_so_far(&self) -> Option<bool> {
         let root = self.resolve(self.tree.root?);
         let kind = self.text(root, "kind").ok()??;
@@ -142,7 +143,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
             return Ok(());
         };
         self.spend(1 + entries.len(), map.node)?;
-        // Merges first: a key that is written itself wins.
+        // Read merge keys first, so that explicit keys override them.
         for &(key, value) in entries {
             if self.is_merge(key) && depth < MAX_FOLLOWED {
                 for source in self.sources(value) {
@@ -188,7 +189,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         })
     }
 
-    /// How the field at a path of keys and positions is written.
+    /// Returns the layout of the field at a path of keys and indices.
     pub(crate) fn field(&self, path: &FieldPath) -> Option<Layout> {
         let (Element::Field(key), above) = path.elements().split_last()? else { return None };
         let step = |found, element: &Element| match element {
@@ -199,7 +200,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         self.layout(above.iter().try_fold(self.resolve(self.tree.root?), step)?, key).ok()?
     }
 
-    /// `None` if `map` is no mapping.
+    /// Returns `None` if `map` is not a mapping.
     fn layout(&self, map: Found, name: &str) -> Result<Option<Layout>, Broken> {
         let node = &self.tree.nodes[map.node];
         let Kind::Mapping { entries, flow } = &node.kind else { return Ok(None) };
@@ -237,7 +238,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Ok(self.get(map, key)?.and_then(|found| text_of(&self.tree.nodes[found.node])))
     }
 
-    /// The value of a key: of the last one that is written, else of a merge key.
+    /// Looks up a key. The last explicit entry wins, and merge keys are the fallback.
     fn get(&self, map: Found, key: &str) -> Result<Option<Found>, Broken> {
         self.get_within(map, key, 0)
     }
@@ -270,7 +271,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Ok(None)
     }
 
-    /// Only a plain `<<`, or one with the tag that Helm 4 writes, merges.
+    /// `<<` is a merge key only if it is unquoted, or has the `!!merge` tag that Helm 4 writes.
     fn is_merge(&self, key: NodeId) -> bool {
         match &self.tree.nodes[key].kind {
             Kind::Scalar { text, style, tag } if text == "<<" => match tag {
@@ -283,7 +284,8 @@ impl<'t, 'a> Extractor<'t, 'a> {
         }
     }
 
-    /// What a merge key brings: a mapping, or each of a sequence.
+    /// Returns the mappings that a merge key includes. Its value is one mapping or a sequence of
+    /// them.
     fn sources(&self, value: NodeId) -> impl Iterator<Item = Found> {
         let found = self.resolve(value);
         let several = matches!(self.tree.nodes[found.node].kind, Kind::Sequence { .. });
@@ -302,7 +304,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         })
     }
 
-    /// Follows an alias; notes where a node is read from elsewhere.
+    /// Follows an alias, and records whether the node is shared.
     fn resolve(&self, node: NodeId) -> Found {
         let target = &self.tree.nodes[node];
         match target.kind {
@@ -325,7 +327,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
     }
 }
 
-/// What rules an edit of a field out.
+/// Returns the reason why the field cannot be edited, if there is one.
 fn hindrance(map: Found, layout: &Layout) -> Option<Hindrance> {
     if let Some(at) = map.shared {
         return Some(Hindrance { at, what: "its mapping is read through an alias too" });
@@ -333,7 +335,8 @@ fn hindrance(map: Found, layout: &Layout) -> Option<Hindrance> {
     if let (Some(merge), Some(&last)) = (&layout.merge, layout.own.last())
         && merge.entry > last
     {
-        // Go's yaml.v2, which Helm reads with, lets the later of the two win; yaml.v3 does not.
+        // Parsers disagree here: Go's yaml.v2, which Helm uses, lets the later entry win, and
+        // yaml.v3 does not.
         let at = layout.entries[merge.entry].key.start;
         return Some(Hindrance { at, what: "a merge key after it brings another one" });
     }

@@ -1,4 +1,4 @@
-//! Finds where a field of a document is written.
+//! Locates a field in a document.
 
 use belay_connect::dialect::{Keep, respelled};
 use belay_ownership::{Element, FieldPath};
@@ -8,27 +8,26 @@ use crate::scan::{
     extract::Extractor, odd_line_break, tree,
 };
 
-/// An entry of a mapping, which need not be there yet.
+/// A mapping entry, which may not exist yet.
 #[derive(Debug, Clone)]
 pub struct Field {
-    /// Which document it stands in.
+    /// The document's index.
     pub document: usize,
-    /// From the top of the document, by keys and positions.
+    /// The path from the document's root, by keys and indices.
     pub path: FieldPath,
-    /// What errors call it: `the image of Deployment web app`.
+    /// The field's name in errors, such as `the image of Deployment web app`.
     pub subject: String,
-    /// An image is never added, and takes nothing but an image reference.
+    /// An image field is never added, and only accepts an image reference.
     pub(crate) is_image: bool,
     pub(crate) layout: Layout,
 }
 
-/// The step to an item of a sequence.
 pub(super) fn index(at: usize) -> Element {
     Element::Index(at.try_into().unwrap_or(i64::MAX))
 }
 
 impl Target {
-    /// A path within the workload as one from the top of its document.
+    /// Converts a path within the workload to a path from its document's root.
     pub fn in_document(&self, path: &FieldPath) -> FieldPath {
         let lists = self.items.iter().flat_map(|&at| [Element::field("items"), index(at)]);
         FieldPath::new(lists.chain(path.elements().iter().cloned()).collect())
@@ -41,7 +40,7 @@ impl Target {
         self.in_document(&list).join(index(container.index)).join(Element::field("image"))
     }
 
-    /// The image of one of its containers, which the scan has found already.
+    /// Returns the image field of a container, using the layout from the scan.
     pub fn image(&self, container: &Container) -> Field {
         let namespace = self.namespace.as_deref().map(|namespace| format!("{namespace}/"));
         Field {
@@ -61,7 +60,7 @@ impl Target {
 }
 
 impl Manifest<'_> {
-    /// Any field of one of its documents. What stands in the way of an edit is told by the edit.
+    /// Locates any field. If it cannot be edited, the error comes from the edit.
     pub fn field(&self, document: usize, path: FieldPath, subject: String) -> Field {
         let at = self.documents[document].body;
         let layout = self.layout(document, &path).unwrap_or_else(|what| Layout {

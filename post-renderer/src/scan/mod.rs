@@ -1,8 +1,7 @@
-//! Finds the workloads of a stream, and where the images of their containers stand.
+//! Finds the workloads in a YAML stream, and the offsets of their containers' images.
 //!
-//! A document that is no target never fails the run, whatever is in it; a target that cannot be
-//! read does. Nothing is decided here, and what makes an edit hard is only noted: most containers
-//! are never edited.
+//! An unreadable target fails the run, but no other document does. Obstacles to editing are only
+//! recorded here, because most containers are never edited.
 
 mod extract;
 mod field;
@@ -35,24 +34,22 @@ use crate::{
     split::{Document, split},
 };
 
-/// Helm 4's name of the template that a document came from.
+/// Helm 4 sets this annotation to the template that produced the document.
 pub const FILENAME_ANNOTATION: &str = "postrenderer.helm.sh/postrender-filename";
 
-/// What makes a document a hook of Helm's, if its own metadata says so.
+/// Marks an object as a Helm hook.
 pub const HOOK_ANNOTATION: &str = "helm.sh/hook";
 
 const MOST_ALIASED: usize = 400_000;
 const TOO_MANY_ALIASES: &str = "the aliases of its document expand to more than 400,000 nodes";
 const NOT_STANDARD: &str = "what stands there is not standard YAML, and readers differ about it";
 
-/// A stream of documents with its targets.
+/// A YAML stream and the workloads in it.
 #[derive(Debug, Clone)]
 pub struct Manifest<'a> {
-    /// The bytes as they came.
     pub input: &'a [u8],
-    /// All documents, in order.
     pub documents: Vec<Document>,
-    /// The workloads among them, in order.
+    /// In document order.
     pub targets: Vec<Target>,
     pub(crate) prefix: Cow<'a, str>,
 }
@@ -60,38 +57,35 @@ pub struct Manifest<'a> {
 /// A workload in the manifest.
 #[derive(Debug, Clone)]
 pub struct Target {
-    /// Which document it stands in.
+    /// The document's index.
     pub document: usize,
     pub kind: WorkloadKind,
-    /// Its name. Helm 4 passes documents without one.
+    /// Optional, because Helm 4 passes documents without a name.
     pub name: Option<String>,
-    /// Its own namespace; charts rarely write one.
+    /// `metadata.namespace`, which charts rarely set.
     pub namespace: Option<String>,
-    /// Whether it is a hook of Helm's by its own metadata; Helm 4 passes hooks.
+    /// Whether it has Helm's hook annotation. Helm 4 passes hooks to the post-renderer.
     pub hook: bool,
-    /// The template it came from: the mark of Helm 4's input.
+    /// The template that produced it. Only Helm 4 sets this.
     pub filename: Option<String>,
     /// Belay's annotations, without the prefix: `image`, `repo`, …
     pub annotations: BTreeMap<String, String>,
-    /// `spec.replicas`, as it is written; empty for null.
+    /// The text of `spec.replicas`. Empty for null.
     pub replicas: Option<String>,
-    /// Its containers, then its init containers.
+    /// The containers, then the init containers.
     pub containers: Vec<Container>,
-    /// The indices of `items` that lead to it inside Lists; empty outside.
+    /// Its index in the `items` of each enclosing List.
     pub(crate) items: Vec<usize>,
 }
 
-/// The lists of a pod template that hold containers.
+/// The container lists of a pod template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ContainerList {
-    /// `containers`
     Containers,
-    /// `initContainers`
     InitContainers,
 }
 
 impl ContainerList {
-    /// The key in the pod template.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Containers => "containers",
@@ -100,42 +94,39 @@ impl ContainerList {
     }
 }
 
-/// A container of a target.
 #[derive(Debug, Clone)]
 pub struct Container {
-    /// The list it is in. Names are compared within one list.
+    /// Container names are only compared within one list.
     pub list: ContainerList,
-    /// Its place in the list; only to find it again, never to match it with a live container.
+    /// The index in that list. Never use it to match a live container.
     pub index: usize,
-    /// Its name; without one it matches nothing.
+    /// A container without a name matches no live container.
     pub name: Option<String>,
-    /// The image that a Go reader sees: that of the last key, or of a merge key. `None`: absent,
-    /// empty or null.
+    /// The image as a Go parser would see it: from the last `image` key, or from a merge key.
+    /// `None` if absent, empty or null.
     pub image: Option<String>,
-    /// Whether `image` is written, be it empty or null, or comes from a merge key. An absent image
-    /// is never added.
+    /// Whether `image` is present, even as empty or null or through a merge key. An absent image is
+    /// never added.
     pub has_image: bool,
     pub(crate) layout: Layout,
 }
 
 impl Container {
-    /// How the image that counts is written; `None` where the container has no such key itself.
+    /// How the effective image is written. `None` if the container has no `image` key of its own.
     pub fn form(&self) -> Option<Form> {
         self.layout.entry().map(|entry| entry.form)
     }
 }
 
-/// A line and a column, both from 1; columns count characters.
+/// A line and a column, both counted from 1. Columns count characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
-    /// The line.
     pub line: usize,
-    /// The column.
     pub column: usize,
 }
 
 impl Position {
-    /// The position of a byte of `input`.
+    /// Converts a byte offset into `input`.
     pub fn of(input: &[u8], at: usize) -> Self {
         let before = &input[..at.min(input.len())];
         let line_start = memchr::memrchr(b'\n', before).map_or(0, |newline| newline + 1);
@@ -153,40 +144,38 @@ impl fmt::Display for Position {
     }
 }
 
-/// What is wrong with a document, in the words of the parser.
+/// The parser's error message.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct Syntax(String);
 
-/// A manifest that cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ScanError {
-    /// The input is larger than [`MAX_INPUT`].
     #[error("read a manifest of {0} bytes: more than {MAX_INPUT} are refused")]
     TooLarge(usize),
-    /// The input has objects in an encoding that kubectl reads and this does not.
+    /// The input is UTF-16, which kubectl accepts but this scanner does not.
     #[error(
         "read the manifests: they are UTF-16; convert them to UTF-8, for example with `iconv -f UTF-16 -t UTF-8`"
     )]
     Utf16,
-    /// A document that is, or looks like, a target cannot be read.
+    /// A document that is, or looks like, a target cannot be parsed.
     #[error("read the workload in document {document} of the manifest, at {position}")]
     Unreadable {
-        /// The document, counted from 1.
+        /// Counted from 1.
         document: usize,
-        /// Where, in the whole input.
+        /// Relative to the whole input.
         position: Position,
-        /// What is wrong there.
         #[source]
         cause: Syntax,
     },
 }
 
-/// Splits `input` and finds its targets. `prefix` is that of Belay's annotations, without a slash.
+/// Splits `input` and finds its targets. `prefix` is Belay's annotation prefix, without a slash.
 ///
 /// # Errors
-/// The input is too large, or a target cannot be read.
+///
+/// Fails if the input is too large or a target cannot be parsed.
 pub fn read<'a>(
     input: &'a [u8],
     prefix: impl Into<Cow<'a, str>>,
@@ -211,7 +200,7 @@ pub fn read<'a>(
     Ok(Manifest { input, documents, targets, prefix })
 }
 
-/// Finds the targets of one document; `index` is only for errors and for [`Target::document`].
+/// Finds the targets in one document. `index` is only used in errors and [`Target::document`].
 pub(crate) fn read_document(
     input: &[u8],
     document: &Document,
@@ -244,7 +233,7 @@ pub(crate) fn read_document(
     };
     let by_libyaml = |at| without_spans(&text, at, index, prefix);
     match second {
-        // An odd line break may hide a workload from all but Helm's kind of reader.
+        // A Unicode line break can hide a workload from every parser but libyaml and Helm's.
         Ok(targets) => {
             Ok(odd.and_then(|at| by_libyaml(document.body + at)).or(targets).unwrap_or_default())
         }
@@ -253,7 +242,7 @@ pub(crate) fn read_document(
     }
 }
 
-/// `None` for a broken document that is no workload.
+/// Returns `None` for an invalid document that is not a workload.
 fn targets_in(
     text: &str,
     base: usize,
@@ -274,14 +263,15 @@ fn targets_in(
         let what = "U+0085, U+2028 or U+2029, which some YAML readers take for the end of a line";
         return Err(Broken { at: base + at, what: what.to_owned() });
     }
-    // Only the check of an edit expands them.
+    // Only verifying an edit expands aliases, so only edits are refused.
     if tree.aliased > MOST_ALIASED {
         hinder(&mut targets, base, TOO_MANY_ALIASES);
     }
     Ok(Some(targets))
 }
 
-/// The targets of a document that only Helm's kind of reader takes. They can be decided about, not edited.
+/// Finds the targets in a document that only libyaml and Helm accept. They get decisions, but
+/// cannot be edited.
 fn without_spans(text: &str, at: usize, index: usize, prefix: &str) -> Option<Vec<Target>> {
     let json = libyaml::as_json(text)?.replace(['\u{85}', '\u{2028}', '\u{2029}'], " ");
     let mut targets = targets_in(&json, 0, index, prefix).ok()??;
@@ -295,8 +285,8 @@ fn hinder(targets: &mut [Target], at: usize, what: &'static str) {
     }
 }
 
-/// Readers of the libyaml family break lines at these, others do not: what such a document means
-/// depends on who reads it.
+/// Finds a character that libyaml and its ports treat as a line break and other parsers do not. It
+/// makes the document ambiguous.
 fn odd_line_break(body: &[u8]) -> Option<usize> {
     if body.is_ascii() {
         return None;

@@ -1,11 +1,11 @@
-//! Decides from bytes alone which documents can hold a target, so that a stream of thousands of
-//! documents costs little more than the search for these words.
+//! Rules out documents by substring search, so that a stream of thousands of documents needs little
+//! parsing.
 
 use memchr::{memchr_iter, memmem::Finder};
 
 use crate::scan::WorkloadKind;
 
-/// The searches, prepared once for a stream.
+/// Substring searchers, built once per stream.
 pub(crate) struct Precheck {
     containers: Finder<'static>,
     kinds: [Finder<'static>; WorkloadKind::ALL.len()],
@@ -17,8 +17,8 @@ impl Precheck {
         Self { containers: Finder::new("ontainers"), kinds }
     }
 
-    /// Whether `body` can hold a target. Never false for one: YAML writes a word in one piece, but
-    /// for the escapes of double quotes, and a document that spells letters with these is parsed.
+    /// Whether `body` may contain a target. There are no false negatives: only escapes in double
+    /// quotes can disguise a word, and a document with such escapes is always parsed.
     pub(crate) fn can_hold_target(&self, body: &[u8]) -> bool {
         if self.containers.find(body).is_some()
             && self.kinds.iter().any(|kind| kind.find(body).is_some())
@@ -29,7 +29,7 @@ impl Precheck {
     }
 }
 
-/// Whether an escape of a double-quoted scalar could stand for a letter, or join two lines.
+/// Whether an escape in a double-quoted scalar could encode a letter or join two lines.
 fn spells_letters(body: &[u8]) -> bool {
     memchr_iter(b'\\', body).any(|at| {
         let digits = match body.get(at + 1) {
@@ -47,8 +47,8 @@ fn spells_letters(body: &[u8]) -> bool {
     })
 }
 
-/// Whether a document that no parser understands looks like a target: a `kind` of ours at column
-/// 0, or anywhere in a document that is written in flow style.
+/// Whether an unparsable document looks like a target: it has a workload's `kind` at column 0, or
+/// anywhere if it is in flow style.
 pub(crate) fn looks_like_target(body: &[u8]) -> bool {
     let flow = body.trim_ascii_start().first() == Some(&b'{');
     Finder::new("kind").find_iter(body).any(|at| {

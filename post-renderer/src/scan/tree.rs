@@ -1,9 +1,9 @@
-//! A tree of the few nodes of a document that can matter, with their byte spans.
+//! A tree of the nodes that rules need, with their byte spans.
 //!
-//! Built from parser events in one pass. Aliases stay aliases: nothing is ever expanded. What no
-//! rule looks at is dropped while reading, so that memory follows the containers and annotations
-//! of a document rather than its size; only a subtree with an anchor is kept whole, because an
-//! alias may make it part of a workload.
+//! The tree is built from parser events in one pass, and aliases are never expanded. Other nodes
+//! are dropped while parsing, so memory depends on a document's containers and annotations, not on
+//! its size. A subtree with an anchor is kept whole, because an alias may make it part of a
+//! workload.
 
 use std::{borrow::Cow, collections::HashMap, ops::Range};
 
@@ -14,7 +14,7 @@ use crate::MAX_NESTING;
 pub(crate) type NodeId = usize;
 pub(crate) type AnchorId = usize;
 
-/// What a place in an object is, as far as a rule cares.
+/// The role of a node in a Kubernetes object.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Place {
     Object,
@@ -27,16 +27,15 @@ enum Place {
     PodSpec,
     Containers,
     Container,
-    /// A scalar that is read.
+    /// A scalar that a rule reads.
     Value,
-    /// Anything else.
     Elsewhere,
 }
 
 impl Place {
     fn child(self, key: &str) -> Self {
         match (self, key) {
-            // A merge key brings more entries of the same mapping.
+            // A merge key keeps the place, since it adds entries to the same mapping.
             (Self::Items | Self::Containers | Self::Value | Self::Elsewhere, _) => Self::Elsewhere,
             (_, "<<") => self,
             (Self::Object, "metadata") => Self::Metadata,
@@ -82,27 +81,27 @@ pub(crate) enum Kind<'a> {
         items: Vec<NodeId>,
     },
     Alias(AnchorId),
-    /// A collection whose content no rule looks at.
+    /// A collection whose content no rule needs.
     Dropped,
 }
 
 #[derive(Debug)]
 pub(crate) struct Node<'a> {
     pub(crate) kind: Kind<'a>,
-    /// Offsets into the input. Of a block collection only the start is exact.
+    /// Offsets into the input. For a block collection, only the start is exact.
     pub(crate) span: Range<usize>,
-    /// 0: none.
+    /// 0 means none.
     pub(crate) anchor: AnchorId,
 }
 
-/// How often, and where first, an anchor is read.
+/// How many aliases refer to an anchor, and the offset of the first.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Uses {
     pub(crate) count: usize,
     pub(crate) first: usize,
 }
 
-/// Why reading stopped.
+/// A parse error.
 #[derive(Debug)]
 pub(crate) struct Broken {
     /// Offset into the input.
@@ -127,25 +126,26 @@ pub(crate) struct Tree<'a> {
     pub(crate) root: Option<NodeId>,
     pub(crate) anchors: HashMap<AnchorId, NodeId>,
     pub(crate) uses: HashMap<AnchorId, Uses>,
-    /// How many nodes its aliases stand for.
+    /// How many nodes the aliases would expand to.
     pub(crate) aliased: usize,
 }
 
-/// A collection that is being read.
+/// A collection that is being parsed.
 struct Frame {
-    /// `None`: dropped.
+    /// `None` if the collection is dropped.
     node: Option<NodeId>,
     place: Place,
-    /// Below an anchor: everything is kept.
+    /// Whether all descendants are kept, as they are below an anchor.
     whole: bool,
     mapping: bool,
-    /// Its anchor, and how many nodes came before it.
+    /// The collection's anchor, and the number of nodes before it.
     start: (AnchorId, usize),
-    /// In a mapping, after a key: the key, where it is kept, and what its value is.
+    /// Set between a mapping's key and its value: the key's node if it is kept, and the value's
+    /// place.
     key: Option<(Option<NodeId>, Place)>,
 }
 
-/// Which nodes a tree holds.
+/// Which nodes a tree keeps.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Keep {
     #[default]
@@ -159,7 +159,8 @@ struct Builder<'a> {
     tree: Tree<'a>,
     frames: Vec<Frame>,
     base: usize,
-    /// Nodes so far, and those of each anchored collection, as if aliases were expanded.
+    /// The number of nodes so far, as if aliases were expanded. `sizes` has the same for each
+    /// anchored collection.
     expanded: usize,
     sizes: HashMap<AnchorId, usize>,
 }
@@ -173,8 +174,8 @@ fn parser(text: &str) -> impl Iterator<Item = Result<(Event<'_>, Span), granit_p
     Parser::new_from_str_with_options(text, options)
 }
 
-/// Reads the first document of `text`, which starts at `base` in the input. The tree holds what
-/// was read before an error.
+/// Parses the first document in `text`, which starts at offset `base` of the input. After an error,
+/// the tree holds what was parsed until then.
 pub(crate) fn build(text: &str, base: usize, keep: Keep) -> (Tree<'_>, Result<(), Broken>) {
     let mut builder = Builder { keep, base, ..Builder::default() };
     for event in parser(text) {
@@ -241,7 +242,7 @@ impl<'a> Builder<'a> {
         self.frames.last().is_some_and(|frame| frame.mapping && frame.key.is_none())
     }
 
-    /// What the next node is, and whether it is kept whole.
+    /// Returns the next node's place, and whether it is kept whole.
     fn next_place(&self) -> (Place, bool) {
         let Some(frame) = self.frames.last() else {
             return (Place::Object, self.keep == Keep::Everything);
@@ -254,8 +255,8 @@ impl<'a> Builder<'a> {
         (place, frame.whole)
     }
 
-    /// Whether the next node is a key of a mapping that is kept, or anything in a container, whose
-    /// entries are all needed for their spans.
+    /// Whether the next node is needed for its span: a key of a kept mapping, or any entry of a
+    /// container.
     fn keeps_entries(&self) -> bool {
         let Some(frame) = self.frames.last() else { return false };
         let kept = frame.node.is_some_and(|node| {
@@ -264,7 +265,7 @@ impl<'a> Builder<'a> {
         kept && (frame.place == Place::Container || self.expects_key())
     }
 
-    /// Stores a node unless nothing can look at it.
+    /// Stores a node if it may be needed.
     fn place(&mut self, kind: Kind<'a>, span: Range<usize>, anchor: AnchorId) -> Option<NodeId> {
         let (place, whole) = self.next_place();
         self.expanded = self.expanded.saturating_add(1);
@@ -280,7 +281,7 @@ impl<'a> Builder<'a> {
         Some(node)
     }
 
-    /// Puts a finished scalar or alias, or a collection that starts, where it belongs.
+    /// Attaches a scalar, an alias or a newly opened collection to its parent.
     fn attach(&mut self, node: Option<NodeId>, key: Option<&str>) {
         let Some(frame) = self.frames.last_mut() else {
             self.tree.root = self.tree.root.or(node);

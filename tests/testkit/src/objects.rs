@@ -38,14 +38,12 @@ impl Workload {
         Self::new("Deployment", name)
     }
 
-    /// A StatefulSet.
     pub fn stateful_set(name: &str) -> Self {
         let mut set = Self::new("StatefulSet", name);
         set.object["spec"]["serviceName"] = json!(name);
         set
     }
 
-    /// A DaemonSet.
     pub fn daemon_set(name: &str) -> Self {
         Self::new("DaemonSet", name)
     }
@@ -79,7 +77,6 @@ impl Workload {
         self.push("initContainers", container, image)
     }
 
-    /// Sets the number of replicas.
     pub fn replicas(self, replicas: u32) -> Self {
         self.spec("replicas", json!(replicas))
     }
@@ -89,7 +86,7 @@ impl Workload {
         self.spec("progressDeadlineSeconds", json!(seconds))
     }
 
-    /// Binds its pods to a node, past the scheduler: how a pod gets to a scripted kubelet.
+    /// Binds the pods to a node without the scheduler, which is how they reach a scripted kubelet.
     pub fn on_node(self, node: &str) -> Self {
         self.pod_spec("nodeName", json!(node))
     }
@@ -118,12 +115,10 @@ impl Workload {
         self
     }
 
-    /// Its name.
     pub fn name(&self) -> &str {
         self.object["metadata"]["name"].as_str().unwrap_or_default()
     }
 
-    /// The object.
     pub fn json(&self) -> &Value {
         &self.object
     }
@@ -153,8 +148,8 @@ pub struct ScaledObject {
 }
 
 impl ScaledObject {
-    /// One of the name of the Deployment that it scales, with a cron trigger, which needs no metrics
-    /// server: between the two minutes of the year that it names nothing is wanted beyond the minimum.
+    /// A ScaledObject named after its Deployment. Its cron trigger needs no metrics server, and is
+    /// active only for one minute on 29 February.
     pub fn of(deployment: &str) -> Self {
         Self {
             object: json!({
@@ -176,13 +171,13 @@ impl ScaledObject {
         }
     }
 
-    /// Under another name than that of what it scales.
+    /// Gives it a different name than its Deployment.
     pub fn named(mut self, name: &str) -> Self {
         self.object["metadata"]["name"] = json!(name);
         self
     }
 
-    /// Sets the least and the greatest number of replicas.
+    /// Sets the minimum and maximum replicas.
     pub fn replicas(self, least: u32, greatest: u32) -> Self {
         self.spec("minReplicaCount", json!(least)).spec("maxReplicaCount", json!(greatest))
     }
@@ -204,12 +199,10 @@ impl ScaledObject {
         self
     }
 
-    /// Its name.
     pub fn name(&self) -> &str {
         self.object["metadata"]["name"].as_str().unwrap_or_default()
     }
 
-    /// The object.
     pub fn json(&self) -> &Value {
         &self.object
     }

@@ -50,17 +50,11 @@ impl Layer {
 
 impl Registry {
     /// Starts a registry in a cluster's run.
-    ///
-    /// # Errors
-    /// Why it is not there.
     pub async fn start(cluster: &Cluster) -> Result<Self, TestbedError> {
         Self::start_with(cluster.components().binary(Binary::Registry)?, cluster.run()).await
     }
 
     /// Starts a registry in any run.
-    ///
-    /// # Errors
-    /// Why it is not there.
     pub async fn start_with(binary: PathBuf, run: &Run) -> Result<Self, TestbedError> {
         let port = free_port()?;
         let mut command = Command::new(&binary);
@@ -100,9 +94,6 @@ impl Registry {
     }
 
     /// Puts an image without layers there and returns its digest.
-    ///
-    /// # Errors
-    /// [`TestbedError::Tool`] with the registry's answer.
     pub async fn push(&self, repository: &str, tag: &str) -> Result<String, TestbedError> {
         // The content differs with the tag, so that two tags never share a digest by accident.
         let config = json!({ "Labels": { "tag": format!("{repository}:{tag}") } });
@@ -110,9 +101,6 @@ impl Registry {
     }
 
     /// Gives one image many tags, much faster than [`Registry::push`] would.
-    ///
-    /// # Errors
-    /// [`TestbedError::Tool`] with the registry's answer.
     pub async fn push_tags(
         &self,
         repository: &str,

@@ -14,16 +14,16 @@ use crate::{
     chart_crds,
 };
 
-/// Where the programs' files live: all of this folder is generated.
+/// Everything in this folder is generated.
 const FOLDER: &str = "docs/reference";
 
-/// Where the chart's templates of CRDs live: all of this folder is generated too.
+/// The chart's CRD templates. Everything in this folder is generated too.
 const CHART: &str = "charts/belay/templates/crds";
 
 /// The page that a reader of the folder sees first.
 const INDEX: &str = "README.md";
 
-/// The programs that make them. Each prints one JSON object of file names and texts.
+/// The generators. Each prints one JSON object of file names and contents.
 const PROGRAMS: [&str; 2] = ["crdgen", "reference"];
 
 /// Writes the files, or compares them.
@@ -79,7 +79,7 @@ fn index(files: &BTreeMap<String, String>) -> String {
     )
 }
 
-/// Writes the files of a folder that are stale, and removes those that are not wanted.
+/// Writes the stale files in a folder, and removes those that are no longer generated.
 fn write(
     root: &Path,
     folder: &str,
@@ -102,7 +102,7 @@ fn write(
     Ok(())
 }
 
-/// Adds what one program printed to what the others did.
+/// Merges one generator's files into `wanted`.
 fn add(wanted: &mut BTreeMap<String, String>, program: &str, printed: &[u8]) -> Result<()> {
     let files: BTreeMap<String, String> =
         serde_json::from_slice(printed).with_context(|| format!("read the output of {program}"))?;
@@ -115,7 +115,7 @@ fn add(wanted: &mut BTreeMap<String, String>, program: &str, printed: &[u8]) -> 
     Ok(())
 }
 
-/// Names of files that differ, are missing, or are there without being generated.
+/// Returns the files that differ, are missing, or should not exist.
 fn compare(folder: &Path, wanted: &BTreeMap<String, String>) -> Result<Vec<String>> {
     let mut stale = Vec::new();
     for (name, text) in wanted {

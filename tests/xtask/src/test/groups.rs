@@ -11,7 +11,7 @@ pub(crate) enum Group {
     Units,
     /// The image as a pod runs it, the archives, `cargo install --git`. Makes a release build. Needs git,
     /// `unshare` and user namespaces.
-    // Runs beside the units, which have no deadlines that its compiler could make them miss.
+    // This runs beside the unit tests, which have no deadlines that its build could make them miss.
     Packages,
     /// `cargo xtask cross`. Needs a package manager for conda-forge.
     Cross,
