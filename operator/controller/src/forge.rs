@@ -3,8 +3,8 @@
 use belay_adapters::forge::{Reading, Unknown, View};
 use belay_engine::{
     Timestamp,
-    observed::{Fact, Forge},
-    selection::{ForgeAsk, GithubRelease, GithubReleases},
+    observed::{Fact, SourceAnswer},
+    selection::{ListedVersion, ReleaseQuery, Versions},
 };
 
 /// Whether a target's namespace may follow its repository.
@@ -21,12 +21,12 @@ pub(crate) struct RepoAccess {
 /// Extracts what one target asked for from its repository's last poll.
 pub(crate) fn fact(
     view: Option<&View>,
-    ask: &ForgeAsk,
+    ask: &ReleaseQuery,
     access: RepoAccess,
     now: Timestamp,
-) -> Fact<Forge> {
+) -> Fact<SourceAnswer> {
     if !access.public && !access.private {
-        return Fact::known(Forge::NotAllowed, now);
+        return Fact::known(SourceAnswer::NotAllowed, now);
     }
     let Some(view) = view else {
         let why = format!("GitHub was not asked for {} yet", ask.repo);
@@ -34,15 +34,17 @@ pub(crate) fn fact(
     };
     let read = view.reading.at;
     match read_of(&view.reading, ask, access) {
-        Ok(Forge::Found { repository_id, releases, is_anonymous, .. }) => {
+        Ok(SourceAnswer::Found { repository_id, releases, is_anonymous, .. }) => {
             let is_low = view.is_low;
-            Fact::known(Forge::Found { repository_id, releases, is_anonymous, is_low }, read)
+            Fact::known(SourceAnswer::Found { repository_id, releases, is_anonymous, is_low }, read)
         }
         Ok(forge) => Fact::known(forge, read),
         // A different message would tell a tenant which private repositories exist.
-        Err(Unknown::Hidden) if !access.private => Fact::known(Forge::NotAllowed, read),
-        Err(Unknown::Hidden) => Fact::known(Forge::NotFound, read),
-        Err(Unknown::Throttled { until }) => Fact::known(Forge::Throttled { until: *until }, read),
+        Err(Unknown::Hidden) if !access.private => Fact::known(SourceAnswer::NotAllowed, read),
+        Err(Unknown::Hidden) => Fact::known(SourceAnswer::NotFound, read),
+        Err(Unknown::Throttled { until }) => {
+            Fact::known(SourceAnswer::Throttled { until: *until }, read)
+        }
         Err(Unknown::Denied { status }) => {
             let why = format!(
                 "GitHub refuses the credential for {} ({status}); check the operator's token or App",
@@ -55,12 +57,12 @@ pub(crate) fn fact(
 }
 
 /// Returns the latest release, if the poll found one.
-pub(crate) fn latest(reading: &Reading) -> Option<GithubRelease> {
+pub(crate) fn latest(reading: &Reading) -> Option<ListedVersion> {
     reading.latest.clone()?.ok()?
 }
 
 /// Whether the poller has yet to read some or all of what the target asked for.
-pub(crate) fn is_under_way(view: Option<&View>, ask: &ForgeAsk, access: RepoAccess) -> bool {
+pub(crate) fn is_under_way(view: Option<&View>, ask: &ReleaseQuery, access: RepoAccess) -> bool {
     if !access.public && !access.private {
         return false;
     }
@@ -71,20 +73,20 @@ pub(crate) fn is_under_way(view: Option<&View>, ask: &ForgeAsk, access: RepoAcce
 
 fn read_of<'r>(
     reading: &'r Reading,
-    ask: &ForgeAsk,
+    ask: &ReleaseQuery,
     access: RepoAccess,
-) -> Result<Forge, &'r Unknown> {
+) -> Result<SourceAnswer, &'r Unknown> {
     let identity = reading.identity.as_ref()?;
     let is_allowed = if identity.private { access.private } else { access.public };
     if !is_allowed {
-        return Ok(Forge::NotAllowed);
+        return Ok(SourceAnswer::NotAllowed);
     }
     // A rate limit delays this target's next poll even if it hit a part that the target does not
     // need.
     if let Some(throttled @ Unknown::Throttled { .. }) = reading.problem() {
         return Err(throttled);
     }
-    let mut releases = GithubReleases::default();
+    let mut releases = Versions::default();
     if ask.wants.latest {
         match &reading.latest {
             Some(latest) => {
@@ -125,7 +127,7 @@ fn read_of<'r>(
     releases.items.retain(|release| known.insert(release.tag.clone()));
     let repository_id = i64::try_from(identity.id).unwrap_or(i64::MAX);
     let is_anonymous = access.is_anonymous;
-    Ok(Forge::Found { repository_id, releases, is_anonymous, is_low: false })
+    Ok(SourceAnswer::Found { repository_id, releases, is_anonymous, is_low: false })
 }
 
 /// The error category of a part that has not been read yet.

@@ -17,7 +17,7 @@ use belay_engine::{
     observed::{Fact, ImageAnswer, PauseRefused, Refused},
     placement::Placement,
     plan::Notice,
-    selection::ForgeAsk,
+    selection::ReleaseQuery,
 };
 use tokio::time::Instant;
 
@@ -48,7 +48,7 @@ pub(crate) struct State {
     /// The workload that the remaining fields are about.
     workload: Option<WorkloadId>,
     /// What the poller reads for this target.
-    pub(crate) followed: Option<ForgeAsk>,
+    pub(crate) followed: Option<ReleaseQuery>,
     /// Registry answers by image.
     pub(crate) images: Lookups<String, Fact<ImageAnswer>>,
     /// The registry's answer about the running image.

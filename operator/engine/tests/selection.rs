@@ -13,7 +13,7 @@ use belay_engine::{
     Timestamp,
     annotations::{LiveContainer, Reading, Subject, Support, TargetSettings, read},
     block::{Block, Mark},
-    selection::{Context, GithubRelease, GithubReleases, Missing, Running, Selection, select},
+    selection::{Context, ListedVersion, Missing, Running, Selection, Versions, select},
 };
 use rstest::rstest;
 
@@ -47,7 +47,7 @@ fn settings(annotations: &[(&str, &str)]) -> TargetSettings {
 
 /// A release per word: a tag, with `!` for a draft, `~` for a prerelease, `@H` for the hour of
 /// publication. The first one is GitHub's latest.
-fn releases(words: &str) -> GithubReleases {
+fn releases(words: &str) -> Versions {
     let items: Vec<_> = words
         .split_whitespace()
         .enumerate()
@@ -56,7 +56,7 @@ fn releases(words: &str) -> GithubReleases {
                 Some((tag, Ok(hour))) => (tag, hour),
                 _ => (word, 500 - i64::try_from(index).unwrap()),
             };
-            GithubRelease {
+            ListedVersion {
                 tag: tag.trim_matches(['!', '~']).to_owned(),
                 draft: tag.contains('!'),
                 prerelease: tag.contains('~'),
@@ -68,7 +68,7 @@ fn releases(words: &str) -> GithubReleases {
         })
         .collect();
     let latest = items.first().map(|release| release.tag.clone());
-    GithubReleases { items, latest, truncated: false }
+    Versions { items, latest, truncated: false }
 }
 
 struct Case<'a> {

@@ -27,7 +27,7 @@ mod wire;
 
 pub use belay_engine::{
     annotations::RepoSlug,
-    selection::{ForgeAsk, Wants},
+    selection::{ReleaseQuery, Wants},
 };
 
 pub use self::{

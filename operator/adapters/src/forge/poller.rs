@@ -12,7 +12,8 @@ use jiff::Timestamp;
 use tokio::sync::Notify;
 
 use super::{
-    Forge, ForgeAsk, Outcome, Pace, Reading, RepoSlug, Unknown, Wants, next_poll, reading::Requests,
+    Forge, Outcome, Pace, Reading, ReleaseQuery, RepoSlug, Unknown, Wants, next_poll,
+    reading::Requests,
 };
 use crate::clock::{after, between};
 
@@ -62,7 +63,7 @@ pub struct Poller {
 
 #[derive(Default)]
 struct State {
-    followers: BTreeMap<String, ForgeAsk>,
+    followers: BTreeMap<String, ReleaseQuery>,
     repositories: BTreeMap<RepoSlug, Entry>,
     totals: Totals,
 }
@@ -115,7 +116,7 @@ impl Poller {
 
     /// Sets what `follower` follows, replacing its previous repository. Anything that has not been
     /// read yet is polled at once.
-    pub fn follow(&self, follower: &str, followed: ForgeAsk) {
+    pub fn follow(&self, follower: &str, followed: ReleaseQuery) {
         let now = self.forge.client().now();
         let mut state = self.state();
         let before = state.followers.insert(follower.to_owned(), followed.clone());

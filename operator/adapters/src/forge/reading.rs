@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_engine::selection::{GithubRelease, GithubReleases, Wants};
+use belay_engine::selection::{ListedVersion, Versions, Wants};
 use jiff::Timestamp;
 use serde::{Deserialize, Deserializer, de};
 
@@ -11,7 +11,7 @@ use crate::object::Object;
 
 /// A release from GitHub's API, without its notes and assets.
 #[derive(Debug)]
-pub struct ReleaseBody(pub GithubRelease);
+pub struct ReleaseBody(pub ListedVersion);
 
 /// Git accepts no longer tag.
 const LONGEST_TAG: usize = 1_024;
@@ -43,7 +43,7 @@ impl<'de> Deserialize<'de> for ReleaseBody {
         let clip = |Object(it): Object<Author>| {
             belay_api::limits::clip(&it.login, belay_api::limits::PRINCIPAL)
         };
-        Ok(Self(GithubRelease {
+        Ok(Self(ListedVersion {
             tag: wire.tag_name,
             draft: wire.draft,
             prerelease: wire.prerelease,
@@ -123,17 +123,17 @@ pub struct Reading {
     /// The repository that the other parts belong to.
     pub identity: Result<Identity, Unknown>,
     /// GitHub's latest release, or `Ok(None)` if the repository has none.
-    pub latest: Option<Result<Option<GithubRelease>, Unknown>>,
+    pub latest: Option<Result<Option<ListedVersion>, Unknown>>,
     /// The list of releases, up to the page limit.
-    pub list: Option<Result<GithubReleases, Unknown>>,
+    pub list: Option<Result<Versions, Unknown>>,
     /// The first page of releases.
-    pub recent: Option<Result<Vec<GithubRelease>, Unknown>>,
+    pub recent: Option<Result<Vec<ListedVersion>, Unknown>>,
     /// The first page if the latest release is a backport, else empty; only if it was wanted.
-    pub backport: Option<Result<Vec<GithubRelease>, Unknown>>,
+    pub backport: Option<Result<Vec<ListedVersion>, Unknown>>,
     /// The commits of the releases that were read, by tag.
     pub commits: Option<Result<BTreeMap<String, String>, Unknown>>,
     /// The release of each requested tag, or `None` if it has none.
-    pub tags: BTreeMap<String, Result<Option<GithubRelease>, Unknown>>,
+    pub tags: BTreeMap<String, Result<Option<ListedVersion>, Unknown>>,
     pub requests: Requests,
 }
 

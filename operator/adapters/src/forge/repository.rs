@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use belay_engine::selection::{GithubRelease, GithubReleases, is_backport};
+use belay_engine::selection::{ListedVersion, Versions, is_backport};
 use jiff::Timestamp;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
@@ -66,9 +66,9 @@ struct Place {
 /// The cached first page of releases.
 #[derive(Debug)]
 struct Recent {
-    items: Vec<GithubRelease>,
+    items: Vec<ListedVersion>,
     /// The latest release when the page was read.
-    latest: Option<Part<GithubRelease>>,
+    latest: Option<Part<ListedVersion>>,
     /// When GitHub sent the page again although no release had changed.
     repeated: Option<Timestamp>,
 }
@@ -244,7 +244,7 @@ impl Attempt<'_> {
         };
         let identity = self.identity(repo, place, at).await?;
         place.is_hidden = identity == Err(Unknown::Hidden);
-        let settle = |part: Part<GithubRelease>| match (part, &identity) {
+        let settle = |part: Part<ListedVersion>| match (part, &identity) {
             (_, Err(Unknown::Hidden)) => Err(Unknown::Hidden),
             // A 404 means "no such release" only if the repository itself is readable.
             (Ok(None), Err(why)) => Err(why.clone()),
@@ -269,7 +269,7 @@ impl Attempt<'_> {
         &mut self,
         base: &str,
         place: &mut Place,
-    ) -> Result<Part<GithubRelease>, Again> {
+    ) -> Result<Part<ListedVersion>, Again> {
         let list = format!("{base}/releases?per_page=1");
         if place.has_no_releases {
             let page = place.take(self.get::<Vec<ReleaseBody>>(&list).await.into())?;
@@ -293,7 +293,7 @@ impl Attempt<'_> {
         &mut self,
         path: &str,
         place: &mut Place,
-    ) -> Result<Part<GithubRelease>, Again> {
+    ) -> Result<Part<ListedVersion>, Again> {
         let part = place.take(self.get::<ReleaseBody>(path).await.into())?;
         Ok(part.map(|page| page.map(|page| page.value.0.clone())))
     }
@@ -305,8 +305,8 @@ impl Attempt<'_> {
         &mut self,
         base: &str,
         place: &mut Place,
-        latest: Option<&Part<GithubRelease>>,
-    ) -> Result<Part<Vec<GithubRelease>>, Again> {
+        latest: Option<&Part<ListedVersion>>,
+    ) -> Result<Part<Vec<ListedVersion>>, Again> {
         let now = self.client.now();
         let before = place.recent.clone().filter(|before| before.latest.as_ref() == latest);
         if let Some(before) = &before
@@ -332,9 +332,9 @@ impl Attempt<'_> {
         &mut self,
         base: &str,
         place: &mut Place,
-        latest: &GithubRelease,
-        page: Option<Part<Vec<GithubRelease>>>,
-    ) -> Result<Part<Vec<GithubRelease>>, Again> {
+        latest: &ListedVersion,
+        page: Option<Part<Vec<ListedVersion>>>,
+    ) -> Result<Part<Vec<ListedVersion>>, Again> {
         if place.no_backport.as_ref() != Some(&latest.tag) {
             let page = match page {
                 Some(page) => page,
@@ -382,7 +382,7 @@ impl Attempt<'_> {
         base: &str,
         place: &mut Place,
         pages: u32,
-    ) -> Result<Part<GithubReleases>, Again> {
+    ) -> Result<Part<Versions>, Again> {
         // Remember a smaller page size only if it helps, because in an outage every size fails. Go
         // back to the default after a while, because smaller pages cover fewer releases.
         let now = self.client.now();
@@ -390,7 +390,7 @@ impl Attempt<'_> {
         let (mut size, since) = place.size.unwrap_or((0, now));
         'size: loop {
             let per_page = PER_PAGE.get(size).copied().unwrap_or(10);
-            let mut listing = GithubReleases::default();
+            let mut listing = Versions::default();
             for number in 1..=pages {
                 let path = format!("{base}/releases?per_page={per_page}&page={number}");
                 let answer = self.get::<Vec<ReleaseBody>>(&path).await;

@@ -2,7 +2,7 @@
 
 use std::{borrow::Cow, collections::HashSet, time::Duration};
 
-use belay_engine::selection::{GithubReleases, Shortlist, TagFilter};
+use belay_engine::selection::{Shortlist, TagFilter, Versions};
 use http::{HeaderMap, Method, StatusCode, header};
 use reqwest::Url;
 use serde::{Deserialize, Deserializer};
@@ -47,7 +47,7 @@ impl Registry {
         image: &Image,
         credentials: Credentials,
         filters: &[TagFilter],
-    ) -> Result<Tried<Vec<GithubReleases>>, String> {
+    ) -> Result<Tried<Vec<Versions>>, String> {
         let list = |credential: Option<PullCredential>| async move {
             let pages = self.list(image, credential.as_ref(), filters);
             tokio::time::timeout(TIMEOUT, pages).await.unwrap_or_else(|_| {
@@ -63,7 +63,7 @@ impl Registry {
         image: &Image,
         credential: Option<&PullCredential>,
         filters: &[TagFilter],
-    ) -> Result<Option<Vec<GithubReleases>>, RegistryError> {
+    ) -> Result<Option<Vec<Versions>>, RegistryError> {
         let base = self.base(image.host(), STAGE)?;
         let mut access = Access::anonymous(&base, credential);
         let mut first = image.url(&base, "tags", "list");

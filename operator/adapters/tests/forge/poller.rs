@@ -6,7 +6,7 @@ use std::{
 };
 
 use belay_adapters::forge::{
-    Forge, ForgeAsk, Poller, PollerSettings, RepoSlug, Unknown, View, Wants,
+    Forge, Poller, PollerSettings, ReleaseQuery, RepoSlug, Unknown, View, Wants,
 };
 use belay_testkit::{
     github::{GitHub, Matching, NewRelease, Reply, Rights, Times},
@@ -52,7 +52,7 @@ impl Running {
     }
 
     fn follow(&self, follower: &str, repo: &str, wants: Wants) {
-        self.poller.follow(follower, ForgeAsk { repo: slug(repo), wants });
+        self.poller.follow(follower, ReleaseQuery { repo: slug(repo), wants });
     }
 
     async fn until(&self, what: &str, repo: &str, good: impl Fn(&View) -> bool) -> Arc<View> {

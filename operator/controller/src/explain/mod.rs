@@ -16,9 +16,9 @@ use belay_adapters::{
 use belay_engine::{
     Timestamp,
     annotations::{Reading, TargetSettings},
-    observed::{Fact, Forge},
+    observed::{Fact, SourceAnswer},
     selection::{
-        Candidate, Context, ForgeAsk, GithubRelease, GithubReleases, Running, Selection, select,
+        Candidate, Context, ListedVersion, ReleaseQuery, Running, Selection, Versions, select,
     },
 };
 
@@ -41,7 +41,7 @@ pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanati
         Reading::NotFollowed => bail!("read the annotations: the repository is missing"),
     };
     let ask_after = |answered: Option<&Answered>| {
-        ForgeAsk::of(&workload, [], &settings, |_| answered.and_then(latest), clock.now())
+        ReleaseQuery::of(&workload, [], &settings, |_| answered.and_then(latest), clock.now())
             .context("read the annotations: they name no repository")
     };
     let first = ask_after(None)?;
@@ -63,13 +63,13 @@ pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanati
 }
 
 /// Extracts the releases with the same conversion that a reconcile uses.
-fn releases(answered: &Answered, ask: &ForgeAsk, is_anonymous: bool) -> Result<GithubReleases> {
+fn releases(answered: &Answered, ask: &ReleaseQuery, is_anonymous: bool) -> Result<Versions> {
     let repo = &ask.repo;
     let access = RepoAccess { public: true, private: true, is_anonymous };
     let view = View { reading: answered.clone(), next: answered.at, is_low: false };
     match fact(Some(&view), ask, access, answered.at) {
-        Fact::Known { value: Forge::Found { releases, .. }, .. } => Ok(releases),
-        Fact::Known { value: Forge::NotFound | Forge::NotAllowed, .. } => {
+        Fact::Known { value: SourceAnswer::Found { releases, .. }, .. } => Ok(releases),
+        Fact::Known { value: SourceAnswer::NotFound | SourceAnswer::NotAllowed, .. } => {
             let whom = if is_anonymous {
                 "to those without a token; a private one needs --github-token-file"
             } else {
@@ -77,7 +77,7 @@ fn releases(answered: &Answered, ask: &ForgeAsk, is_anonymous: bool) -> Result<G
             };
             bail!("read {repo}: GitHub shows no repository of this name {whom}")
         }
-        Fact::Known { value: Forge::Throttled { until }, .. } => {
+        Fact::Known { value: SourceAnswer::Throttled { until }, .. } => {
             bail!("read {repo}: GitHub asks not to be called before {until}")
         }
         Fact::Unknown { why, .. } => bail!("read {repo}: {why}"),
@@ -99,7 +99,7 @@ struct Judged {
 
 fn judge(
     settings: &TargetSettings,
-    mut releases: GithubReleases,
+    mut releases: Versions,
     running: Option<&str>,
     now: Timestamp,
 ) -> Judged {
@@ -129,11 +129,11 @@ fn judge(
 const NOTHING: &str = "";
 
 /// Adds a placeholder release that is older than all others, and returns it as the running one.
-fn older_than_all(releases: &mut GithubReleases) -> Running<'static> {
-    releases.items.push(GithubRelease {
+fn older_than_all(releases: &mut Versions) -> Running<'static> {
+    releases.items.push(ListedVersion {
         tag: NOTHING.to_owned(),
         published: Some(Timestamp::MIN),
-        ..GithubRelease::default()
+        ..ListedVersion::default()
     });
     Running { release_tag: Some(NOTHING), image_tag: None }
 }

@@ -5,10 +5,10 @@ use belay_api::{ReleaseTarget, TargetName};
 use belay_engine::{
     analysis::Templates,
     observed::{
-        Fact, Forge, Limitations, Neighbours, Observed, PipelineFacts, Registries, ReleaseLimit,
-        TargetRecord,
+        Fact, Limitations, Neighbours, Observed, PipelineFacts, Registries, ReleaseLimit,
+        SourceAnswer, TargetRecord,
     },
-    selection::ForgeAsk,
+    selection::ReleaseQuery,
 };
 
 use crate::{
@@ -169,14 +169,14 @@ impl Operator {
     }
 
     /// What the target needs from GitHub, or `None` if it follows no repository.
-    pub(super) fn ask(&self, snapshot: &Snapshot) -> Option<ForgeAsk> {
+    pub(super) fn ask(&self, snapshot: &Snapshot) -> Option<ReleaseQuery> {
         let workload = snapshot.workload.as_ref()?;
         let releases = snapshot.releases.iter().map(|one| &**one);
         let latest = |repo: &_| forge::latest(&self.poller.view(repo)?.reading);
-        ForgeAsk::of(&workload.facts, releases, &self.settings, latest, self.clock.now())
+        ReleaseQuery::of(&workload.facts, releases, &self.settings, latest, self.clock.now())
     }
 
-    pub(super) fn access(&self, key: &Key, ask: &ForgeAsk) -> RepoAccess {
+    pub(super) fn access(&self, key: &Key, ask: &ReleaseQuery) -> RepoAccess {
         let repo = ask.repo.as_str();
         let may = |is_private| self.allow.may_follow(key.namespace(), repo, is_private);
         RepoAccess {
@@ -193,7 +193,7 @@ impl Operator {
         forge::is_under_way(view.as_deref(), &ask, self.access(key, &ask))
     }
 
-    fn forge_fact(&self, key: &Key, snapshot: &Snapshot) -> Fact<Forge> {
+    fn forge_fact(&self, key: &Key, snapshot: &Snapshot) -> Fact<SourceAnswer> {
         let now = self.clock.now();
         let Some(ask) = self.ask(snapshot) else {
             return Fact::Unknown { why: "no repository is followed".to_owned(), read: now };

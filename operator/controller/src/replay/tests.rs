@@ -3,8 +3,10 @@
 use std::collections::BTreeMap;
 
 use belay_engine::{
-    observed::{Automation, Fact, Forge, Limitations, Neighbours, TargetRecord, WorkloadFacts},
-    selection::GithubReleases,
+    observed::{
+        Automation, Fact, Limitations, Neighbours, SourceAnswer, TargetRecord, WorkloadFacts,
+    },
+    selection::Versions,
 };
 use k8s_openapi::api::apps::v1::Deployment;
 use rstest::rstest;
@@ -35,9 +37,9 @@ fn file() -> DebugFile {
     }))
     .unwrap();
     let now: Timestamp = NOW.parse().unwrap();
-    let forge = Forge::Found {
+    let forge = SourceAnswer::Found {
         repository_id: 1,
-        releases: GithubReleases::default(),
+        releases: Versions::default(),
         is_anonymous: true,
         is_low: false,
     };

@@ -22,7 +22,7 @@ use crate::{
     analysis::AnalysisFacts,
     driver::{Answer, Drivers, Request},
     judge::PodFacts,
-    selection::GithubReleases,
+    selection::Versions,
 };
 
 /// All facts about one target.
@@ -39,7 +39,7 @@ pub struct Observed {
     /// The target's Rollbacks.
     pub rollbacks: Fact<Vec<Rollback>>,
     /// GitHub's response for the followed repository.
-    pub forge: Fact<Forge>,
+    pub forge: Fact<SourceAnswer>,
     /// The registry's responses, by image reference.
     #[serde(default)]
     pub images: BTreeMap<String, Fact<ImageAnswer>>,
@@ -108,11 +108,11 @@ pub struct TargetRecord {
 /// GitHub's response for a repository.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Forge {
+pub enum SourceAnswer {
     Found {
         /// The numeric ID, which survives a rename.
         repository_id: i64,
-        releases: GithubReleases,
+        releases: Versions,
         /// Whether the request had no credential.
         #[serde(default)]
         is_anonymous: bool,

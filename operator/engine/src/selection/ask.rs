@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use belay_api::{Release, annotations::OwnAnnotation, release::Activation};
 use jiff::Timestamp;
 
-use super::{GithubRelease, GithubReleases, Running, RunningVersion, scope::Scope};
+use super::{ListedVersion, Running, RunningVersion, Versions, scope::Scope};
 use crate::{
     annotations::{Reading, RepoSlug, TargetSettings},
     image::ImageRef,
@@ -19,7 +19,7 @@ use crate::{
 
 /// What a target must know of its repository.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ForgeAsk {
+pub struct ReleaseQuery {
     /// The repository.
     pub repo: RepoSlug,
     /// What must be read of it.
@@ -56,7 +56,7 @@ impl Wants {
     }
 }
 
-impl ForgeAsk {
+impl ReleaseQuery {
     /// What a workload needs to know; `None` if it is not followed, or its configuration cannot be
     /// followed. `releases` are those of its namespace. `latest` gives a repository's latest release
     /// once it was read: more is asked for if that one does not settle what is next.
@@ -64,7 +64,7 @@ impl ForgeAsk {
         workload: &WorkloadFacts,
         releases: impl IntoIterator<Item = &'r Release>,
         settings: &Settings,
-        latest: impl FnOnce(&RepoSlug) -> Option<GithubRelease>,
+        latest: impl FnOnce(&RepoSlug) -> Option<ListedVersion>,
         now: Timestamp,
     ) -> Option<Self> {
         let Reading::Followed { settings: target, .. } = workload.reading(settings) else {
@@ -95,7 +95,7 @@ impl ForgeAsk {
                 wants.tags.insert(format!("{}{}", latest.prefix, own.numbers));
             }
             let tag = Some(latest.tag.clone());
-            let known = GithubReleases { items: vec![latest], latest: tag, truncated: false };
+            let known = Versions { items: vec![latest], latest: tag, truncated: false };
             let running = RunningVersion::of(Running { release_tag, image_tag }, &known, &target);
             // A build's suffix has many spellings, which a guess may miss.
             let has_build = |one: Version| one.has_suffix() && one.is_final();

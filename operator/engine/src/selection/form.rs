@@ -1,6 +1,6 @@
 //! The form of the running image tag, which later image tags keep: its `v`, its variant.
 
-use super::GithubReleases;
+use super::Versions;
 use crate::{
     annotations::TargetSettings,
     version::{
@@ -162,7 +162,7 @@ pub(super) struct OwnVersion {
 /// and builds count for that.
 pub(super) fn own_version(
     image_tag: &str,
-    releases: &GithubReleases,
+    releases: &Versions,
     pattern: &TagPattern,
     any_suffix: bool,
 ) -> Option<OwnVersion> {

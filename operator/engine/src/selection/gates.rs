@@ -11,7 +11,7 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Context, GithubRelease, RunningVersion, Selection, form::Doubt, running::Mismatch, scope::Scope,
+    Context, ListedVersion, RunningVersion, Selection, form::Doubt, running::Mismatch, scope::Scope,
 };
 use crate::{
     annotations::{Hold, TargetSettings},
@@ -24,7 +24,7 @@ use crate::{
 const YIELD_AFTER: SignedDuration = SignedDuration::from_hours(1);
 
 pub(super) struct Ranked<'a> {
-    pub(super) release: &'a GithubRelease,
+    pub(super) release: &'a ListedVersion,
     pub(super) mismatch: Option<Mismatch>,
     pub(super) rank: Rank,
     pub(super) image_tag: Option<String>,
@@ -32,7 +32,7 @@ pub(super) struct Ranked<'a> {
 
 impl<'a> Ranked<'a> {
     pub(super) fn of(
-        release: &'a GithubRelease,
+        release: &'a ListedVersion,
         running: &RunningVersion,
         settings: &TargetSettings,
     ) -> Self {

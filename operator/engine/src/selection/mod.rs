@@ -14,7 +14,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    ask::{ForgeAsk, Wants},
+    ask::{ReleaseQuery, Wants},
     form::TagForm,
     running::{Running, RunningVersion},
     scope::is_backport,
@@ -26,7 +26,7 @@ use crate::version::Rank;
 /// A GitHub release.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct GithubRelease {
+pub struct ListedVersion {
     /// Its tag.
     pub tag: String,
     /// Not published yet.
@@ -52,9 +52,9 @@ pub struct GithubRelease {
 /// What is known of a repository's releases.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct GithubReleases {
+pub struct Versions {
     /// The releases that were read, in any order; [`Wants`] says which.
-    pub items: Vec<GithubRelease>,
+    pub items: Vec<ListedVersion>,
     /// The tag of the one that GitHub calls the latest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest: Option<String>,
@@ -63,9 +63,9 @@ pub struct GithubReleases {
     pub truncated: bool,
 }
 
-impl GithubReleases {
+impl Versions {
     /// The release of a tag, if it was read.
-    pub fn get(&self, tag: &str) -> Option<&GithubRelease> {
+    pub fn get(&self, tag: &str) -> Option<&ListedVersion> {
         self.items.iter().find(|one| one.tag == tag)
     }
 }

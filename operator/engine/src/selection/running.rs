@@ -1,7 +1,7 @@
 //! Which release runs, and which other releases can follow it.
 
 use super::{
-    GithubRelease, GithubReleases,
+    ListedVersion, Versions,
     form::{Doubt, Located, TagForm, own_version},
 };
 use crate::{
@@ -46,7 +46,7 @@ pub(super) enum Mismatch {
 impl RunningVersion {
     /// Takes the version from the active Release, or else from the release that fits the image tag,
     /// or else from the image tag alone.
-    pub fn of(running: Running<'_>, releases: &GithubReleases, settings: &TargetSettings) -> Self {
+    pub fn of(running: Running<'_>, releases: &Versions, settings: &TargetSettings) -> Self {
         let pattern = &settings.tag_pattern;
         let image_tag = running.image_tag.unwrap_or_default();
         let (tag, doubt) = match running.release_tag {
@@ -77,7 +77,7 @@ impl RunningVersion {
 
     pub(super) fn mismatch(
         &self,
-        release: &GithubRelease,
+        release: &ListedVersion,
         settings: &TargetSettings,
     ) -> Option<Mismatch> {
         let Some(text) = settings.tag_pattern.version_of(&release.tag) else {
@@ -109,16 +109,16 @@ impl RunningVersion {
 /// The release that an image tag was made from.
 fn identify<'r>(
     image_tag: &str,
-    releases: &'r GithubReleases,
+    releases: &'r Versions,
     settings: &TargetSettings,
-) -> Result<Option<&'r GithubRelease>, Doubt> {
+) -> Result<Option<&'r ListedVersion>, Doubt> {
     let pattern = &settings.tag_pattern;
     // `1.6.0-rc.1` and `1.6.0-r9` are not variants of the release `1.6.0`.
     let own = own_version(image_tag, releases, pattern, false);
     let covers_own = |found: &Located<'_>| {
         own.as_ref().is_none_or(|own| !own.has_suffix || found.after.len() <= own.rest)
     };
-    let fit = |release: &'r GithubRelease| {
+    let fit = |release: &'r ListedVersion| {
         let text = pattern.version_of(&release.tag)?;
         let parts = TagParts::of(text);
         let (product, bare) =
@@ -140,7 +140,7 @@ fn identify<'r>(
         return Ok(Some(release));
     }
     // The image tag does not confirm the prefix, so the match may be a coincidence.
-    let is_plain_above = |one: &GithubRelease| {
+    let is_plain_above = |one: &ListedVersion| {
         let version = Rank::of(&one.tag, pattern, None).version;
         version.is_some_and(|one| one.product().is_empty() && Some(&one) > rank.version.as_ref())
     };

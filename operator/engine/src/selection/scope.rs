@@ -3,7 +3,7 @@
 
 use jiff::Timestamp;
 
-use super::{GithubRelease, GithubReleases, RunningVersion};
+use super::{ListedVersion, RunningVersion, Versions};
 use crate::{
     annotations::TargetSettings,
     time,
@@ -27,7 +27,7 @@ impl Scope {
     pub(super) fn of(
         settings: &TargetSettings,
         running: &RunningVersion,
-        releases: &GithubReleases,
+        releases: &Versions,
         now: Timestamp,
     ) -> Self {
         if settings.lists_all() {
@@ -54,7 +54,7 @@ impl Scope {
 }
 
 /// Whether a higher release of the same product and variant existed when `latest` was published.
-pub fn is_backport(latest: &GithubRelease, releases: &[GithubRelease]) -> bool {
+pub fn is_backport(latest: &ListedVersion, releases: &[ListedVersion]) -> bool {
     let Some(own) = Version::find(&latest.tag) else { return false };
     let others = releases.iter().filter(|one| !one.draft && !one.prerelease);
     let others = others.filter(|one| one.tag != latest.tag).filter_map(|one| {

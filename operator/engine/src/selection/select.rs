@@ -6,7 +6,7 @@ use belay_api::{AnnotationPrefix, gates::Gate, limits};
 use jiff::Timestamp;
 
 use super::{
-    Candidate, GithubRelease, GithubReleases, Question, Running, RunningVersion, Selection,
+    Candidate, ListedVersion, Question, Running, RunningVersion, Selection, Versions,
     gates::{Concern, Gates, Ranked, Refusal},
     running::Mismatch,
     scope::Scope,
@@ -17,7 +17,7 @@ use crate::{annotations::TargetSettings, block::Block, text, version::Version};
 #[derive(Debug, Clone, Copy)]
 pub struct Context<'a> {
     /// The repository's releases.
-    pub releases: &'a GithubReleases,
+    pub releases: &'a Versions,
     /// For messages that name an annotation.
     pub prefix: &'a AnnotationPrefix,
     /// What runs.
@@ -99,7 +99,7 @@ fn considered<'a>(
     running: &RunningVersion,
 ) -> Vec<Ranked<'a>> {
     let is_latest =
-        |release: &GithubRelease| latest.is_some_and(|one| one.release.tag == release.tag);
+        |release: &ListedVersion| latest.is_some_and(|one| one.release.tag == release.tag);
     let is_next = |one: &Ranked<'_>| one.mismatch.is_none() && one.rank.is_above(&running.rank);
     all.filter(|one| match scope {
         Scope::All => true,

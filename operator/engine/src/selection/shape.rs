@@ -1,7 +1,7 @@
 //! The shape of an image tag. A repository holds far more than releases: variants, floating tags such
 //! as `1.6`, and builds of branches. Only a tag of the running tag's shape can follow it.
 
-use super::{GithubReleases, form::own_version};
+use super::{Versions, form::own_version};
 use crate::version::{TagParts, TagPattern, TagTemplate, Version};
 
 /// A single number of this length is a date or a commit, not a build number.
@@ -55,7 +55,7 @@ impl Shape {
                 .filter(|text| Version::find(text).is_some_and(|one| one.variant().is_empty())),
         };
         // Otherwise the annotations ask for another variant than the one that runs.
-        let without_variant = || own_version(image_tag, &GithubReleases::default(), pattern, false);
+        let without_variant = || own_version(image_tag, &Versions::default(), pattern, false);
         let text = text.or_else(|| Some(without_variant()?.text));
         let Some((shape, version)) = text.as_deref().and_then(Self::of_version) else {
             return (Self::default(), None);

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{GithubRelease, GithubReleases, shape::Shape};
+use super::{ListedVersion, Versions, shape::Shape};
 use crate::{
     annotations::TargetSettings,
     image::is_tag,
@@ -73,14 +73,14 @@ impl<'f> Shortlist<'f> {
     }
 
     /// The result, once every tag of the repository was added.
-    pub fn finish(mut self) -> GithubReleases {
+    pub fn finish(mut self) -> Versions {
         // A similar tag is news only while the running variant lacks its version.
         let highest = self.eligible.last().map(|(version, _)| version);
         self.similar.retain(|(version, _)| {
             highest.is_none_or(|highest| version > highest && !version.is_sibling_of(highest))
         });
         let tags = self.eligible.into_iter().chain(self.excluded).chain(self.similar);
-        let items = tags.map(|(_, tag)| GithubRelease { tag, ..GithubRelease::default() });
-        GithubReleases { items: items.collect(), ..GithubReleases::default() }
+        let items = tags.map(|(_, tag)| ListedVersion { tag, ..ListedVersion::default() });
+        Versions { items: items.collect(), ..Versions::default() }
     }
 }

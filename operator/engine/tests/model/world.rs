@@ -8,9 +8,10 @@ use belay_engine::{
     Timestamp,
     annotations::{ContainerName, LiveContainer},
     observed::{
-        Automation, Fact, Forge, HeldBy, Limitations, Neighbours, Observed, Refusal, TargetRecord,
+        Automation, Fact, HeldBy, Limitations, Neighbours, Observed, Refusal, SourceAnswer,
+        TargetRecord,
     },
-    selection::{GithubRelease, GithubReleases},
+    selection::{ListedVersion, Versions},
     settings::{Settings, Windows},
 };
 
@@ -62,7 +63,7 @@ pub(crate) struct World {
     pub(crate) seen: Observed,
     /// The version of the workload that was shown last.
     shown: u64,
-    pub(crate) github: Vec<GithubRelease>,
+    pub(crate) github: Vec<ListedVersion>,
     pub(crate) registry: BTreeSet<String>,
     /// Tags that name another image than before.
     pub(crate) moved: BTreeSet<String>,
@@ -103,9 +104,9 @@ impl World {
             dice.roll(2);
         }
         let deployment = Deployment::of(&[("app", &format!("{REPOSITORY}:1.0.0"))], START - 1000);
-        let forge = Forge::Found {
+        let forge = SourceAnswer::Found {
             repository_id: 7,
-            releases: GithubReleases::default(),
+            releases: Versions::default(),
             is_anonymous: false,
             is_low: false,
         };
@@ -215,7 +216,7 @@ impl World {
         if self.github.iter().any(|release| release.tag == tag) {
             return;
         }
-        self.github.push(GithubRelease {
+        self.github.push(ListedVersion {
             tag,
             draft: false,
             prerelease: false,
@@ -239,12 +240,13 @@ impl World {
             return;
         }
         let latest = self.github.iter().max_by_key(|release| release.published);
-        let releases = GithubReleases {
+        let releases = Versions {
             items: self.github.clone(),
             latest: latest.map(|release| release.tag.clone()),
             truncated: false,
         };
-        let found = Forge::Found { repository_id: 7, releases, is_anonymous: false, is_low: false };
+        let found =
+            SourceAnswer::Found { repository_id: 7, releases, is_anonymous: false, is_low: false };
         self.seen.forge = Fact::known(found, read);
     }
 

@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 
 use belay_api::{annotations::TargetAnnotation, gates::Verdict};
-use belay_engine::selection::ForgeAsk;
+use belay_engine::selection::ReleaseQuery;
 use rstest::rstest;
 
 use crate::case::{Case, DAY, HOUR, at, image, name_of};
 
-pub(crate) fn ask(case: &mut Case) -> Option<ForgeAsk> {
+pub(crate) fn ask(case: &mut Case) -> Option<ReleaseQuery> {
     let releases = case.releases().clone();
     let workload = case.workload().clone();
     let github = case.github().clone();
     let latest = |_: &_| github.get(github.latest.as_ref()?).cloned();
-    ForgeAsk::of(&workload, &releases, &case.settings, latest, at(case.now))
+    ReleaseQuery::of(&workload, &releases, &case.settings, latest, at(case.now))
 }
 
 fn tags(case: &mut Case) -> Vec<String> {

@@ -5,7 +5,7 @@ use std::mem::take;
 use belay_api::{Release, ReleaseTarget, gates::Gate, rollback::InitiatorType};
 use belay_engine::{
     Timestamp,
-    observed::{Fact, Forge, TargetRecord, WorkloadFacts},
+    observed::{Fact, SourceAnswer, TargetRecord, WorkloadFacts},
 };
 use rstest::rstest;
 use serde_json::{Value, from_value};
@@ -47,7 +47,8 @@ fn objects_of_the_first_version_keep_history_blocks_and_holds(
         case.publish(release["tag_name"].as_str().unwrap());
     }
     let active = case.releases().iter().find(|one| one.metadata.name == status.active).cloned();
-    let Fact::Known { value: Forge::Found { repository_id, .. }, .. } = &mut case.observed.forge
+    let Fact::Known { value: SourceAnswer::Found { repository_id, .. }, .. } =
+        &mut case.observed.forge
     else {
         panic!()
     };

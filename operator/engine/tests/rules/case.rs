@@ -20,10 +20,10 @@ use belay_engine::{
     annotations::LiveContainer,
     judge::{Facts, ProgressingFacts},
     observed::{
-        Automation, ContainerState, Fact, Forge, HeldBy, ImageAnswer, Limitations, Neighbours,
-        Observed, WorkloadFacts,
+        Automation, ContainerState, Fact, HeldBy, ImageAnswer, Limitations, Neighbours, Observed,
+        SourceAnswer, WorkloadFacts,
     },
-    selection::{GithubRelease, GithubReleases},
+    selection::{ListedVersion, Versions},
     settings::{Settings, Windows},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
@@ -144,8 +144,9 @@ impl Case {
                 ..Facts::default()
             },
         };
-        let releases = GithubReleases::default();
-        let forge = Forge::Found { repository_id: 7, releases, is_anonymous: false, is_low: false };
+        let releases = Versions::default();
+        let forge =
+            SourceAnswer::Found { repository_id: 7, releases, is_anonymous: false, is_low: false };
         let read = at(now);
         let observed = Observed {
             namespace: "shop".to_owned(),
@@ -217,8 +218,9 @@ impl Case {
         value
     }
 
-    pub(crate) fn github(&mut self) -> &mut GithubReleases {
-        let Fact::Known { value: Forge::Found { releases, .. }, .. } = &mut self.observed.forge
+    pub(crate) fn github(&mut self) -> &mut Versions {
+        let Fact::Known { value: SourceAnswer::Found { releases, .. }, .. } =
+            &mut self.observed.forge
         else {
             panic!("GitHub's answer is not known")
         };
@@ -236,7 +238,7 @@ impl Case {
     pub(crate) fn publish(&mut self, tag: &str) {
         let published =
             Some(at(self.now - HOUR + i64::try_from(self.github().items.len()).unwrap()));
-        let release = GithubRelease {
+        let release = ListedVersion {
             tag: tag.to_owned(),
             draft: false,
             prerelease: false,

@@ -5,7 +5,7 @@ use belay_api::{
     gates::{Gate, WaitReason},
 };
 use belay_engine::{
-    observed::{Fact, Forge, Refusal},
+    observed::{Fact, Refusal, SourceAnswer},
     plan::Step,
 };
 use rstest::rstest;
@@ -193,7 +193,8 @@ fn what_runs_is_compared_by_its_release_and_not_by_its_tag() {
 fn another_repository_under_the_old_name_stops(#[case] id: i64, #[case] expected: Option<&str>) {
     let mut case = Case::new();
     case.publish("v1.1.0");
-    let Fact::Known { value: Forge::Found { repository_id, .. }, .. } = &mut case.observed.forge
+    let Fact::Known { value: SourceAnswer::Found { repository_id, .. }, .. } =
+        &mut case.observed.forge
     else {
         panic!()
     };
@@ -203,11 +204,11 @@ fn another_repository_under_the_old_name_stops(#[case] id: i64, #[case] expected
 }
 
 #[rstest]
-#[case::not_found(Forge::NotFound, Some("RepositoryNotFound"), "Stalled")]
-#[case::not_allowed(Forge::NotAllowed, Some("NotAllowed"), "Stalled")]
-#[case::throttled(Forge::Throttled { until: at(1_800_010_000) }, None, "Ready")]
+#[case::not_found(SourceAnswer::NotFound, Some("RepositoryNotFound"), "Stalled")]
+#[case::not_allowed(SourceAnswer::NotAllowed, Some("NotAllowed"), "Stalled")]
+#[case::throttled(SourceAnswer::Throttled { until: at(1_800_010_000) }, None, "Ready")]
 fn what_github_says_is_shown_and_moves_nothing(
-    #[case] forge: Forge,
+    #[case] forge: SourceAnswer,
     #[case] stalled: Option<&str>,
     #[case] ready: &str,
 ) {
@@ -215,7 +216,7 @@ fn what_github_says_is_shown_and_moves_nothing(
     case.publish("v1.1.0");
     case.passes();
     let mut case = Case::new();
-    let is_throttled = matches!(forge, Forge::Throttled { .. });
+    let is_throttled = matches!(forge, SourceAnswer::Throttled { .. });
     case.observed.forge = Fact::known(forge, at(case.now));
     assert_eq!(case.work(100), []);
     assert_eq!(

@@ -4,7 +4,7 @@ use belay_api::{
     annotations::TargetAnnotation,
     gates::ForgeBudget::{self, Exhausted, Low},
 };
-use belay_engine::observed::{Fact, Forge};
+use belay_engine::observed::{Fact, SourceAnswer};
 use rstest::rstest;
 
 use crate::case::{Case, at};
@@ -44,14 +44,15 @@ fn what_is_left_of_githubs_limit_is_shown_in_one_word() {
     let budget = |case: &mut Case| case.status().forge.clone().unwrap().budget.known();
     let mut case = Case::new();
     assert_eq!(budget(&mut case), Some(ForgeBudget::Ok));
-    let Fact::Known { value: Forge::Found { is_low, .. }, .. } = &mut case.observed.forge else {
+    let Fact::Known { value: SourceAnswer::Found { is_low, .. }, .. } = &mut case.observed.forge
+    else {
         panic!("GitHub's answer is not known")
     };
     *is_low = true;
     case.passes();
     assert_eq!(budget(&mut case), Some(Low));
     let until = at(case.now + 60);
-    case.observed.forge = Fact::known(Forge::Throttled { until }, at(case.now));
+    case.observed.forge = Fact::known(SourceAnswer::Throttled { until }, at(case.now));
     case.passes();
     assert_eq!(budget(&mut case), Some(Exhausted));
 }

@@ -2,7 +2,7 @@
 
 use belay_api::annotations::TargetAnnotation;
 use belay_engine::{
-    observed::{Fact, Forge},
+    observed::{Fact, SourceAnswer},
     plan::{Plan, Step},
 };
 use rstest::rstest;
@@ -242,7 +242,7 @@ fn without_github_there_is_no_baseline_yet() {
         Fact::Unknown { why: "GitHub cannot be reached".to_owned(), read: now },
     );
     assert_eq!(case.work(HOUR), []);
-    case.observed.forge = Fact::known(Forge::Throttled { until: at(case.now + 60) }, now);
+    case.observed.forge = Fact::known(SourceAnswer::Throttled { until: at(case.now + 60) }, now);
     assert_eq!(case.work(30), []);
     case.observed.forge = known;
     case.work(100);

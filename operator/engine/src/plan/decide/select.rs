@@ -10,7 +10,7 @@ use belay_api::{
 
 use crate::{
     history::last_activation,
-    observed::{Forge, ImageAnswer},
+    observed::{ImageAnswer, SourceAnswer},
     plan::{
         registry,
         report::{Findings, Stall},
@@ -39,7 +39,7 @@ pub(super) fn list_only(target: &Target<'_>, findings: &mut Findings) {
 pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option<Selection> {
     let repo = &target.config.repo;
     match target.observed.forge.get() {
-        Ok(Forge::Found { releases, is_anonymous, .. }) => {
+        Ok(SourceAnswer::Found { releases, is_anonymous, .. }) => {
             if *is_anonymous {
                 findings.note(Note::Unauthenticated, "the operator has no GitHub token");
             }
@@ -64,14 +64,16 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
             };
             return Some(select(&target.config, &context));
         }
-        Ok(Forge::NotFound) => {
+        Ok(SourceAnswer::NotFound) => {
             findings.stall(Stall::RepositoryNotFound, format!("GitHub shows no repository {repo}"));
         }
-        Ok(Forge::NotAllowed) => {
+        Ok(SourceAnswer::NotAllowed) => {
             let message = format!("{repo} is not permitted, or does not exist");
             findings.stall(Stall::NotAllowed, message);
         }
-        Ok(Forge::Throttled { until }) => findings.wait_until(WaitReason::GitHubThrottled, *until),
+        Ok(SourceAnswer::Throttled { until }) => {
+            findings.wait_until(WaitReason::GitHubThrottled, *until)
+        }
         Err(why) => findings.unknown(why),
     }
     None

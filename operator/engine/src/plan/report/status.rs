@@ -16,7 +16,7 @@ use crate::{
     block::Block,
     history::{first_image, image_for, name, open_activation},
     image::ImageRef,
-    observed::{Forge, WorkloadFacts},
+    observed::{SourceAnswer, WorkloadFacts},
     plan::{Outcome, pause, record::Rollout, target::Target},
     settings::Settings,
     text,
@@ -158,8 +158,8 @@ fn reverts(target: &Target<'_>, findings: &Findings) -> Vec<Revert> {
 
 fn forge(target: &Target<'_>) -> Option<ForgeStatus> {
     let (budget, reset_time) = match target.observed.forge.value() {
-        Some(Forge::Throttled { until }) => (ForgeBudget::Exhausted, Some(Time(*until))),
-        Some(Forge::Found { is_low: true, .. }) => (ForgeBudget::Low, None),
+        Some(SourceAnswer::Throttled { until }) => (ForgeBudget::Exhausted, Some(Time(*until))),
+        Some(SourceAnswer::Found { is_low: true, .. }) => (ForgeBudget::Low, None),
         Some(_) => (ForgeBudget::Ok, None),
         None => return target.stored?.forge.clone(),
     };

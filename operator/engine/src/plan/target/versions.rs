@@ -8,29 +8,29 @@ use crate::{
     annotations::{Hold, RepoSlug},
     history::{APPLICATION, tag},
     image::ImageRef,
-    observed::Forge,
+    observed::SourceAnswer,
     plan::common::objects::FROM_IMAGE,
-    selection::{GithubRelease, GithubReleases, Running, RunningVersion, TagForm},
+    selection::{ListedVersion, Running, RunningVersion, TagForm, Versions},
     version::Rank,
 };
 
 impl<'a> Target<'a> {
     /// The published versions, if the source has answered.
-    pub(crate) fn versions(&self) -> Option<&'a GithubReleases> {
+    pub(crate) fn versions(&self) -> Option<&'a Versions> {
         match self.observed.forge.value()? {
-            Forge::Found { releases, .. } => Some(releases),
+            SourceAnswer::Found { releases, .. } => Some(releases),
             _ => None,
         }
     }
 
     pub(crate) fn repository_id(&self) -> Option<i64> {
         match self.observed.forge.value()? {
-            Forge::Found { repository_id, .. } => Some(*repository_id),
+            SourceAnswer::Found { repository_id, .. } => Some(*repository_id),
             _ => None,
         }
     }
 
-    pub(crate) fn version(&self, tag: &str) -> Option<&'a GithubRelease> {
+    pub(crate) fn version(&self, tag: &str) -> Option<&'a ListedVersion> {
         self.versions()?.get(tag)
     }
 
@@ -71,7 +71,7 @@ impl<'a> Target<'a> {
     }
 
     fn version_of(&self, running: Running<'_>) -> RunningVersion {
-        let none = GithubReleases::default();
+        let none = Versions::default();
         RunningVersion::of(running, self.versions().unwrap_or(&none), &self.config)
     }
 

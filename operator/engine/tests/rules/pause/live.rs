@@ -2,7 +2,7 @@
 
 use belay_api::{annotations::TargetAnnotation, gates::Verdict, rollback::InitiatorType};
 use belay_engine::{
-    observed::{Fact, Forge, PauseKind, Refusal},
+    observed::{Fact, PauseKind, Refusal, SourceAnswer},
     plan::{Look, Step},
 };
 use rstest::rstest;
@@ -258,7 +258,7 @@ fn a_rollback_of_a_paused_workload_waits_without_a_pause() {
     case.github().latest = Some("v1.0.0".to_owned());
 })]
 #[case::a_repository_that_is_gone(|case: &mut Case|
-    case.observed.forge = Fact::known(Forge::NotFound, crate::case::at(case.now)))]
+    case.observed.forge = Fact::known(SourceAnswer::NotFound, crate::case::at(case.now)))]
 fn a_claim_for_what_is_not_applied_after_all_is_dropped(#[case] change: fn(&mut Case)) {
     let mut case = Case::scaled();
     case.keda.is_down = true;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use belay_api::{annotations::TargetAnnotation, conditions::find};
-use belay_engine::selection::{GithubRelease, GithubReleases, is_backport};
+use belay_engine::selection::{ListedVersion, Versions, is_backport};
 
 use crate::{
     ask::ask,
@@ -58,24 +58,24 @@ const SCHEMES: &str = "
 ";
 
 /// Publishes the releases, and lets Belay work with only what it asks the source for.
-fn publish(case: &mut Case, source: &mut Vec<GithubRelease>, tags: &str) {
+fn publish(case: &mut Case, source: &mut Vec<ListedVersion>, tags: &str) {
     for tag in tags.split(',').filter(|tag| !tag.is_empty()) {
         case.wait(1);
         let commit = Some(format!("c0ffee{:a<34}", source.len()));
         source.retain(|one| one.tag != tag);
         let published = Some(at(case.now));
-        source.push(GithubRelease { tag: tag.to_owned(), published, commit, ..Default::default() });
+        source.push(ListedVersion { tag: tag.to_owned(), published, commit, ..Default::default() });
     }
     let latest = source.last().cloned().unwrap();
     for _ in 0..3 {
         let (items, tag) = (vec![latest.clone()], Some(latest.tag.clone()));
-        *case.github() = GithubReleases { items, latest: tag, truncated: false };
+        *case.github() = Versions { items, latest: tag, truncated: false };
         let wants = ask(case).unwrap().wants;
         let is_listed = wants.recent || (wants.backport && is_backport(&latest, source));
-        let is_read = |one: &&GithubRelease| {
+        let is_read = |one: &&ListedVersion| {
             is_listed || wants.tags.contains(&one.tag) || one.tag == latest.tag
         };
-        let read = |one: &GithubRelease| GithubRelease {
+        let read = |one: &ListedVersion| ListedVersion {
             commit: one.commit.clone().filter(|_| wants.commits),
             ..one.clone()
         };
