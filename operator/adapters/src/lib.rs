@@ -21,6 +21,7 @@ pub mod cluster;
 pub mod credential_file;
 pub mod egress;
 pub mod forge;
+pub mod notify;
 pub mod registry;
 
 pub use self::clock::Clock;

@@ -6,6 +6,7 @@ use belay_adapters::{
     argocd::ArgoCd,
     cluster::{Events, Lead, LeaseObserver, PauseKeys, Scalers, ServerClock, Writer},
     forge::Poller,
+    notify::Notifier,
 };
 use belay_engine::settings::Settings;
 use tokio::{sync::Semaphore, task::JoinSet};
@@ -39,6 +40,7 @@ pub(crate) struct Operator {
     pub(crate) allow: Allow,
     pub(crate) analysis: Option<AnalysisConfig>,
     pub(crate) argocd: Option<ArgoCd>,
+    pub(crate) notifier: Option<Notifier>,
     pub(crate) namespaces: Namespaces,
     pub(crate) lead: Lead,
     pub(crate) leases: LeaseObserver,

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::anyhow;
+use anyhow::{Context as _, anyhow};
 use belay_adapters::{
     argocd::ArgoCd,
     cluster::{
@@ -14,6 +14,7 @@ use belay_adapters::{
         ScaledObject, Scalers, ServerClock, Writer, WriterSettings, check_crds,
     },
     forge::{Forge, Poller, PollerSettings},
+    notify::{self, Notifier},
     registry::Registry,
 };
 use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback};
@@ -72,6 +73,8 @@ pub struct Options {
     pub analysis: Option<AnalysisConfig>,
     /// The server of the driver `argocd`.
     pub argocd: Option<ArgoCd>,
+    /// `None` without webhooks.
+    pub notify: Option<notify::Settings>,
     /// The Lease's holder identity: the name of the pod.
     pub holder: String,
     /// The Lease duration.
@@ -238,6 +241,13 @@ async fn follow(
         allow: options.allow.clone(),
     };
     let background = Arc::default();
+    let notifier = options.notify.map(|settings| {
+        let metrics = options.metrics.clone();
+        Notifier::start(&settings, move |webhook, outcome, events| {
+            metrics.notified(webhook, outcome, events)
+        })
+    });
+    let notifier = notifier.transpose().context("set up the client for notifications")?;
     let operator = Arc::new(Operator {
         events: Events::new(client.clone(), &settings.field_manager, &settings.instance),
         leases: LeaseObserver::new(client.clone()).at_least(options.absence),
@@ -256,6 +266,7 @@ async fn follow(
         namespaces: Namespaces::default(),
         analysis: options.analysis,
         argocd: options.argocd,
+        notifier,
         lists: Semaphore::new(MAX_LISTS),
         deciding: Mutex::default(),
         background: Arc::downgrade(&background),

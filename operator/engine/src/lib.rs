@@ -16,6 +16,7 @@ pub mod image;
 pub mod judge;
 pub mod migration;
 pub mod neighbours;
+pub mod notification;
 pub mod observed;
 pub mod pause;
 pub mod placement;

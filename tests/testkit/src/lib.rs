@@ -23,6 +23,7 @@ pub mod objects;
 pub mod operator;
 pub mod process;
 pub mod proxy;
+pub mod receiver;
 pub mod registry;
 pub mod relay;
 pub mod standing;

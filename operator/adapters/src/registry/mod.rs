@@ -28,6 +28,7 @@ mod resolver;
 mod tags;
 mod token;
 
+pub(crate) use self::resolver::CheckedResolver;
 pub use self::{
     credential::PullCredential,
     error::{RegistryError, Stage},

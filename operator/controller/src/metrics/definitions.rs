@@ -100,6 +100,11 @@ pub(super) const TUGS_OF_WAR: Definition = counter(
     &[],
     "Targets that Belay gave up on because another manager put its own image back each time",
 );
+pub(super) const NOTIFICATIONS: Definition = counter(
+    "belay_notifications_total",
+    &["webhook", "outcome"],
+    "Events for a webhook, by outcome: delivered or dropped",
+);
 pub(super) const PAUSES: Definition =
     gauge("belay_pauses", &[], "Pauses of ScaledObjects that this operator claims");
 pub(super) const PAUSES_OVERDUE: Definition = gauge(
@@ -161,7 +166,7 @@ pub(super) const FORGE_SUCCESS: Definition = gauge(
 );
 
 /// All metrics, in the order of the reference.
-pub const ALL: [&Definition; 25] = [
+pub const ALL: [&Definition; 26] = [
     &RELEASES,
     &ROLLBACKS,
     &ROLLBACK_DURATION,
@@ -185,6 +190,7 @@ pub const ALL: [&Definition; 25] = [
     &FORGE_RESET,
     &FORGE_SUCCESS,
     &REGISTRY_REQUESTS,
+    &NOTIFICATIONS,
     &LEADER,
     &BUILD,
 ];

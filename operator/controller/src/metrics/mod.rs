@@ -14,6 +14,7 @@ use std::{
     time::Duration,
 };
 
+use belay_adapters::notify;
 use belay_api::{
     NamedValue as _,
     gates::Verdict,
@@ -59,6 +60,8 @@ pub struct Metrics {
     rollback_durations: Family<RollbackLabels, Histogram, Buckets>,
     rollback_retries: Family<RollbackLabels, Histogram, Buckets>,
     registry_requests: Family<Words<1>, Counter>,
+    /// The configuration bounds the names of webhooks.
+    notifications: Family<[(&'static str, String); 2], Counter>,
     tugs_of_war: Counter,
     pause_proofs: Family<Words<1>, Counter>,
     pause_proof_duration: Histogram,
@@ -92,6 +95,7 @@ impl Metrics {
             rollback_durations: Family::new_with_constructor(Buckets(&COMPLETION_SECONDS)),
             rollback_retries: Family::new_with_constructor(Buckets(&RETRIES)),
             registry_requests: Family::default(),
+            notifications: Family::default(),
             tugs_of_war: Counter::default(),
             pause_proofs: Family::default(),
             pause_proof_duration: Buckets(&PROOF_SECONDS).new_metric(),
@@ -112,6 +116,7 @@ impl Metrics {
         add(registry, &definitions::ROLLBACK_DURATION, self.rollback_durations.clone());
         add(registry, &definitions::ROLLBACK_RETRIES, self.rollback_retries.clone());
         add(registry, &definitions::REGISTRY_REQUESTS, self.registry_requests.clone());
+        add(registry, &definitions::NOTIFICATIONS, self.notifications.clone());
         add(registry, &definitions::TUGS_OF_WAR, self.tugs_of_war.clone());
         add(registry, &definitions::PAUSE_PROOFS, self.pause_proofs.clone());
         add(registry, &definitions::PAUSE_PROOF_SECONDS, self.pause_proof_duration.clone());
@@ -164,6 +169,11 @@ impl Metrics {
     /// Records that a target stalled with `TugOfWar`.
     pub fn tug_of_war(&self) {
         self.tugs_of_war.inc();
+    }
+
+    pub fn notified(&self, webhook: &str, outcome: notify::Outcome, events: usize) {
+        let labels = [("webhook", webhook.to_owned()), ("outcome", outcome.as_str().to_owned())];
+        self.notifications.get_or_create(&labels).inc_by(events as u64);
     }
 
     /// Records whether a pause or a resume was confirmed in time.

@@ -23,6 +23,7 @@ fn full() -> Metrics {
     });
     metrics.registry_asked("throttled");
     metrics.tug_of_war();
+    metrics.notified("chat", notify::Outcome::Dropped, 2);
     metrics.pause_proof(PauseProof::Resumed);
     metrics.pause_proven_after(Duration::from_millis(200));
     metrics.sample_with(|| Sample {

@@ -101,6 +101,7 @@ impl Operator {
             return Outcome::Refused;
         }
         self.before_write(key, step);
+        let old_policy = self.policy_before(key, step);
         let done = self.writer.act(place, step).await;
         if pause_of(step).is_some() {
             // Reads that started before this write are out of date.
@@ -140,7 +141,14 @@ impl Operator {
                 self.count_rollback(key, &rollback);
                 self.stores.put(*rollback);
             }
-            Done::Policy(policy) => self.stores.put(*policy),
+            Done::Policy(policy) => {
+                if let Some(before) = &old_policy {
+                    self.notify(key, place.target, |subject| {
+                        subject.policy_written(before, &policy)
+                    });
+                }
+                self.stores.put(*policy);
+            }
             Done::AnalysisRun(run) => self.stores.put(*run),
             Done::Applied { workload, surprise } => {
                 self.memory.of(key, |state| state.refused = None);

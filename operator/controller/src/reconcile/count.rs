@@ -90,6 +90,10 @@ impl Operator {
     /// Counts a Release that a write judged.
     pub(crate) fn count_release(&self, key: &Key, written: &Release) {
         let before = self.uncounted(key, |all| all.releases.remove(&written.name_any()));
+        if let Some(before) = &before {
+            let target = &written.config().target_name;
+            self.notify(key, target, |subject| subject.release_written(before, written));
+        }
         let judged = |release: &Release| -> Option<(i64, Verdict)> {
             let last = release.status.as_ref()?.activations.last()?;
             Some((last.ordinal, last.verdict.as_ref()?.known()?))
@@ -112,6 +116,8 @@ impl Operator {
         let Some(before) = before.filter(|before| is_ended(written) && !is_ended(before)) else {
             return;
         };
+        let target = &written.spec.to_release_ref.target;
+        self.notify(key, target, |subject| subject.rollback_written(&before, written));
         let Some(status) = &written.status else { return };
         let reason = belay_api::conditions::find(&status.conditions, "Succeeded")
             .and_then(|condition| condition.reason.parse::<SucceededReason>().ok());

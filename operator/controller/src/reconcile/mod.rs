@@ -4,6 +4,7 @@ mod act;
 mod automation;
 mod cleanup;
 mod count;
+mod notify;
 pub(crate) mod observe;
 mod pipeline;
 mod report;

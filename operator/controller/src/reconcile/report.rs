@@ -123,6 +123,7 @@ impl Operator {
                 self.stores.put(*written);
                 let changes = transitions(old, status);
                 self.count_pause(old, status);
+                self.notify(key, place.target, |subject| subject.target_written(old, status));
                 if changes.iter().any(|one| one.reason == StalledReason::TugOfWar.as_str()) {
                     self.metrics.tug_of_war();
                 }

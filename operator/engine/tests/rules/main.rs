@@ -22,6 +22,7 @@ mod forward;
 mod hold;
 mod hostile;
 mod keda;
+mod news;
 mod notes;
 mod outcome;
 mod patience;

@@ -43,6 +43,7 @@ pub struct Wiring {
     pub analysis: Option<AnalysisConfig>,
     /// The server of the driver `argocd`.
     pub argocd: Option<ArgoCd>,
+    pub notify: Option<belay_adapters::notify::Settings>,
     /// The one namespace; by default the bed's, `Some(None)` for all.
     pub only: Option<Option<String>>,
     /// How long GitHub has for one answer.
@@ -79,6 +80,7 @@ impl Default for Wiring {
             allow: Allow::default(),
             analysis: None,
             argocd: None,
+            notify: None,
             only: None,
             github_patience: Duration::from_secs(30),
             registry_patience: Duration::from_secs(30),
@@ -165,6 +167,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
         allow,
         analysis,
         argocd,
+        notify,
         only,
         github_patience,
         registry_patience,
@@ -215,6 +218,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
             allow,
             analysis,
             argocd,
+            notify,
             holder: "belay-operator-test".to_owned(),
             lease,
             absence: Duration::ZERO,

@@ -16,6 +16,7 @@ mod images;
 mod instances;
 mod lifetime;
 mod limitations;
+mod notifications;
 mod ownership;
 mod persons;
 mod pipelines;

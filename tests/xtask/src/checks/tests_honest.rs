@@ -13,7 +13,8 @@ const CHECK: &str = "tests";
 const SLEEPS: [&str; 5] = ["park_timeout", "sleep", "sleep_for", "sleep_ms", "sleep_until"];
 
 /// Files that may sleep, with the reason.
-const MAY_SLEEP: [(&str, &str); 10] = [
+const MAY_SLEEP: [(&str, &str); 11] = [
+    ("operator/adapters/src/notify/mod.rs", "the pace of notifications and their retries"),
     ("operator/adapters/src/cluster/lists.rs", "the wait that a refused list asks for"),
     ("operator/adapters/src/cluster/watch.rs", "the back-off after a failed list"),
     ("operator/adapters/src/cluster/pace.rs", "the wait before a watch is opened again"),

@@ -1,0 +1,217 @@
+//! Sends notifications to webhooks, best effort.
+//!
+//! Each webhook has a bounded queue and a task of its own, so a slow receiver delays neither a reconcile nor
+//! another webhook.
+
+mod signature;
+mod webhook;
+
+use std::{
+    path::PathBuf,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use belay_engine::notification::{Backlog, Event, Message};
+use rustls::pki_types::CertificateDer;
+use tokio::{sync::Notify, task::JoinSet};
+
+use self::webhook::Webhook;
+use crate::{
+    egress::{self, Proxy, SetupError},
+    registry::{CheckedResolver, HostPolicy, Lookup},
+};
+
+const ATTEMPTS: u32 = 5;
+
+#[derive(Debug, Clone)]
+pub struct Settings {
+    /// One folder for each webhook, with the files `url` and `key`. Logs and metrics use its name.
+    pub folders: Vec<PathBuf>,
+    /// Tells apart the clusters that post to one channel.
+    pub cluster: Option<String>,
+    pub hosts: HostPolicy,
+    pub ca: Vec<CertificateDer<'static>>,
+    pub proxy: Option<Proxy>,
+    pub lookup: Lookup,
+    pub timing: Timing,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct Timing {
+    /// The wait after a first event, so that a failure and its block arrive in one message.
+    pub gather: Duration,
+    /// The least time between two messages to one webhook.
+    pub interval: Duration,
+    /// The wait before the first retry. Each further one waits four times as long.
+    pub retry: Duration,
+    pub timeout: Duration,
+}
+
+impl Default for Timing {
+    fn default() -> Self {
+        let [gather, interval, retry, timeout] = [1, 30, 5, 15].map(Duration::from_secs);
+        Self { gather, interval, retry, timeout }
+    }
+}
+
+impl Settings {
+    pub fn new(folders: Vec<PathBuf>, hosts: HostPolicy) -> Self {
+        Self {
+            folders,
+            cluster: None,
+            hosts,
+            ca: Vec::new(),
+            proxy: None,
+            lookup: Lookup::system(),
+            timing: Timing::default(),
+        }
+    }
+
+    /// Like the registry client, it ignores `HTTPS_PROXY` and connects only to addresses that were checked.
+    fn client(&self, hosts: &Arc<HostPolicy>) -> Result<reqwest::Client, SetupError> {
+        let http = egress::builder(&self.ca, self.proxy.as_ref())?;
+        let http = if self.proxy.is_some() { http } else { http.no_proxy() };
+        let resolver = CheckedResolver {
+            hosts: hosts.clone(),
+            proxy: self.proxy.as_ref().map(|proxy| proxy.host.clone()),
+            lookup: self.lookup.clone(),
+        };
+        let http = http.user_agent(egress::USER_AGENT).timeout(self.timing.timeout);
+        // Messages are rare, and an idle connection may have been closed by the next one.
+        Ok(http.pool_max_idle_per_host(0).dns_resolver(Arc::new(resolver)).build()?)
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    Delivered,
+    /// The queue was full, or the receiver did not accept the message.
+    Dropped,
+}
+
+impl Outcome {
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::Delivered => "delivered",
+            Self::Dropped => "dropped",
+        }
+    }
+}
+
+type Count = dyn Fn(&str, Outcome, usize) + Send + Sync;
+
+/// Dropping it stops all deliveries.
+pub struct Notifier {
+    outboxes: Vec<Arc<Outbox>>,
+    _tasks: JoinSet<()>,
+}
+
+impl Notifier {
+    /// `count` receives the name of a webhook, an outcome and a number of events.
+    pub fn start(
+        settings: &Settings,
+        count: impl Fn(&str, Outcome, usize) + Send + Sync + 'static,
+    ) -> Result<Self, SetupError> {
+        let hosts = Arc::new(settings.hosts.clone());
+        let (http, count) = (settings.client(&hosts)?, Arc::new(count));
+        let (mut outboxes, mut tasks) = (Vec::new(), JoinSet::new());
+        for folder in &settings.folders {
+            let outbox = Arc::new(Outbox {
+                webhook: Webhook::new(folder.clone(), hosts.clone(), http.clone()),
+                cluster: settings.cluster.clone(),
+                timing: settings.timing,
+                backlog: Mutex::default(),
+                added: Notify::new(),
+                count: count.clone(),
+            });
+            tasks.spawn(outbox.clone().run());
+            outboxes.push(outbox);
+        }
+        Ok(Self { outboxes, _tasks: tasks })
+    }
+
+    /// Queues an event for every webhook, and returns at once.
+    pub fn send(&self, event: &Event) {
+        for outbox in &self.outboxes {
+            outbox.push(event.clone());
+        }
+    }
+}
+
+struct Outbox {
+    webhook: Webhook,
+    cluster: Option<String>,
+    timing: Timing,
+    backlog: Mutex<Backlog>,
+    added: Notify,
+    count: Arc<Count>,
+}
+
+impl Outbox {
+    fn backlog(&self) -> MutexGuard<'_, Backlog> {
+        self.backlog.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn push(&self, event: Event) {
+        let (dropped, webhook) = (self.backlog().push(event), &self.webhook.name);
+        if let Some(Event { namespace, target, .. }) = dropped {
+            tracing::warn!(webhook, namespace, target, "notification dropped: the queue is full");
+            (self.count)(webhook, Outcome::Dropped, 1);
+        }
+        self.added.notify_one();
+    }
+
+    async fn run(self: Arc<Self>) {
+        let webhook = &self.webhook.name;
+        // An alert on the increase of a counter misses its first value.
+        for outcome in [Outcome::Delivered, Outcome::Dropped] {
+            (self.count)(webhook, outcome, 0);
+        }
+        if let Err(error) = self.webhook.read_secret().await {
+            tracing::warn!(webhook, error, "notifications cannot be sent until this is corrected");
+        }
+        loop {
+            while self.backlog().is_empty() {
+                self.added.notified().await;
+            }
+            wait(self.timing.gather).await;
+            let events = self.backlog().take();
+            let (outcome, retry_after) = self.deliver(&events).await;
+            (self.count)(webhook, outcome, events.len());
+            wait(self.timing.interval.max(retry_after)).await;
+        }
+    }
+
+    /// Also returns how long the receiver last asked to be left alone.
+    async fn deliver(&self, events: &[Event]) -> (Outcome, Duration) {
+        // A struct of strings always has a JSON form.
+        let body = serde_json::to_string(&Message::new(self.cluster.as_deref(), events));
+        let (body, webhook) = (body.unwrap_or_default(), &self.webhook.name);
+        let (mut attempt, mut backoff) = (1, self.timing.retry);
+        loop {
+            let Err(failure) = self.webhook.post(&body).await else {
+                return (Outcome::Delivered, Duration::ZERO);
+            };
+            let error = failure.cause;
+            if failure.is_final || attempt == ATTEMPTS {
+                tracing::error!(
+                    webhook,
+                    error,
+                    attempt,
+                    events = events.len(),
+                    "notification dropped"
+                );
+                return (Outcome::Dropped, failure.retry_after);
+            }
+            tracing::warn!(webhook, error, attempt, "notification failed; it will be retried");
+            wait(backoff.max(failure.retry_after)).await;
+            (attempt, backoff) = (attempt + 1, backoff * 4);
+        }
+    }
+}
+
+#[expect(clippy::disallowed_methods, reason = "the pace of messages and retries")]
+async fn wait(duration: Duration) {
+    tokio::time::sleep(duration).await;
+}

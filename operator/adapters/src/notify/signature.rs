@@ -1,0 +1,59 @@
+//! Symmetric signatures of Standard Webhooks 1.0.
+
+use aws_lc_rs::hmac;
+use data_encoding::BASE64;
+
+/// One key, or several while a key is being replaced.
+pub(super) struct Keys(Vec<hmac::Key>);
+
+impl Keys {
+    /// Reads one key from each line. `None` if any is invalid, or there is none.
+    pub(super) fn parse(text: &str) -> Option<Self> {
+        let key = |line: &str| {
+            let bytes =
+                BASE64.decode(line.strip_prefix("whsec_").unwrap_or(line).as_bytes()).ok()?;
+            (24..=64).contains(&bytes.len()).then(|| hmac::Key::new(hmac::HMAC_SHA256, &bytes))
+        };
+        let keys: Vec<_> = text.split_whitespace().map(key).collect::<Option<_>>()?;
+        (!keys.is_empty()).then_some(Self(keys))
+    }
+
+    /// The value of the header `webhook-signature`.
+    pub(super) fn sign(&self, id: &str, timestamp: i64, body: &str) -> String {
+        let content = format!("{id}.{timestamp}.{body}");
+        let signature =
+            |key| format!("v1,{}", BASE64.encode(hmac::sign(key, content.as_bytes()).as_ref()));
+        self.0.iter().map(signature).collect::<Vec<_>>().join(" ")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The example that Standard Webhooks publishes with its libraries.
+    const KEY: &str = "MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+    const SIGNATURE: &str = "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=";
+
+    fn sign(keys: &str) -> Option<String> {
+        let (id, body) = ("msg_p5jXN8AQM9LWM0D4loKWxJek", r#"{"test": 2432232314}"#);
+        Some(Keys::parse(keys)?.sign(id, 1_614_265_330, body))
+    }
+
+    #[test]
+    fn the_published_example_is_reproduced_for_each_key() {
+        assert_eq!(sign(&format!("whsec_{KEY}")).as_deref(), Some(SIGNATURE));
+        assert_eq!(
+            sign(&format!("whsec_{KEY}\r\n{KEY}")),
+            Some(format!("{SIGNATURE} {SIGNATURE}"))
+        );
+    }
+
+    #[test]
+    fn a_partial_key_signs_nothing() {
+        for end in 0..KEY.len() {
+            assert_eq!(sign(&KEY[..end]), None);
+            assert_eq!(sign(&format!("{KEY}\nwhsec_{}", &KEY[..end])), None);
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! One request to one webhook.
+//!
+//! Whoever knows the address of a chat webhook can post to it, so no error contains any part of it.
+
+use std::{error::Error, iter, path::PathBuf, sync::Arc, time::Duration};
+
+use belay_connect::error_chain;
+use data_encoding::HEXLOWER;
+use http::header::CONTENT_TYPE;
+use jiff::Timestamp;
+use reqwest::Url;
+use sha2::{Digest as _, Sha256};
+
+use super::signature::Keys;
+use crate::{
+    credential_file,
+    registry::{HostPolicy, Refusal},
+    retry_after,
+};
+
+pub(super) struct Webhook {
+    pub(super) name: String,
+    folder: PathBuf,
+    hosts: Arc<HostPolicy>,
+    http: reqwest::Client,
+}
+
+pub(super) struct Failure {
+    pub(super) cause: String,
+    /// The receiver refused the message, and would do so again.
+    pub(super) is_final: bool,
+    pub(super) retry_after: Duration,
+}
+
+impl From<String> for Failure {
+    fn from(cause: String) -> Self {
+        Self { cause, is_final: false, retry_after: Duration::ZERO }
+    }
+}
+
+impl Webhook {
+    pub(super) fn new(folder: PathBuf, hosts: Arc<HostPolicy>, http: reqwest::Client) -> Self {
+        let name = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        Self { name, folder, hosts, http }
+    }
+
+    /// Runs before each attempt, so a Secret can be corrected or replaced without a restart.
+    pub(super) async fn read_secret(&self) -> Result<(Url, Keys), String> {
+        let url = self.read("url").await?;
+        let url: Url =
+            url.parse().map_err(|error| format!("the Secret's url is invalid: {error}"))?;
+        self.hosts.check(&url).map_err(|why| refused(&why))?;
+        let keys = Keys::parse(&self.read("key").await?).ok_or(
+            "the Secret's key is invalid: expected 24 to 64 bytes in base64, as from `openssl rand -base64 32`",
+        )?;
+        Ok((url, keys))
+    }
+
+    async fn read(&self, file: &str) -> Result<String, String> {
+        let path = self.folder.join(file);
+        credential_file::read(&path).await.map_err(|error| {
+            format!("read {}: {error}; the Secret must exist and have url and key", path.display())
+        })
+    }
+
+    pub(super) async fn post(&self, body: &str) -> Result<(), Failure> {
+        let (url, keys) = self.read_secret().await?;
+        // Retries keep the id. Two messages differ at least in the times of their events.
+        let id = format!("msg_{}", HEXLOWER.encode(&Sha256::digest(body)[..16]));
+        let timestamp = Timestamp::now().as_second();
+        let request = self
+            .http
+            .post(url.clone())
+            .header(CONTENT_TYPE, "application/json")
+            .header("webhook-signature", keys.sign(&id, timestamp, body))
+            .header("webhook-id", id)
+            .header("webhook-timestamp", timestamp)
+            .body(body.to_owned());
+        // The response's body is never read: it may be endless, or repeat the address.
+        let response = request.send().await.map_err(|error| transport(error, &url))?;
+        let status = response.status();
+        if status.is_success() {
+            return Ok(());
+        }
+        let is_final = !status.is_server_error() && !matches!(status.as_u16(), 408 | 429);
+        let hint = if is_final { "; check the Secret's url and key" } else { "" };
+        Err(Failure {
+            cause: format!("the receiver answered {status}{hint}"),
+            is_final,
+            retry_after: retry_after::of(response.headers(), Timestamp::now()).unwrap_or_default(),
+        })
+    }
+}
+
+fn refused(why: &Refusal) -> String {
+    let why = match why {
+        Refusal::Plain { .. } => {
+            "has no TLS: use https, or name it in --allow-host as http://HOST:PORT"
+        }
+        Refusal::Form => "must begin with https:// and have no user or password",
+        _ => "has a private address or another port than is allowed: name it in --allow-host",
+    };
+    format!("the Secret's url {why}")
+}
+
+fn transport(error: reqwest::Error, url: &Url) -> String {
+    let mut causes = iter::successors(error.source(), |&cause| cause.source());
+    if let Some(why) = causes.find_map(|cause| cause.downcast_ref::<Refusal>()) {
+        return refused(why);
+    }
+    // TLS errors name the host.
+    error_chain(&error.without_url()).replace(url.host_str().unwrap_or("HOST"), "HOST")
+}

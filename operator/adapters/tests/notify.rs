@@ -1,0 +1,239 @@
+//! Notifications against receivers on loopback.
+
+#![expect(clippy::unwrap_used, reason = "helpers of tests")]
+
+use std::{
+    fs,
+    net::{Ipv4Addr, TcpListener},
+    sync::{Arc, LazyLock, Mutex},
+    time::Duration,
+};
+
+use belay_adapters::{
+    egress::Proxy,
+    notify::{Notifier, Outcome, Settings, Timing},
+    registry::{HostPolicy, Lookup},
+};
+use belay_engine::notification::{Event, Kind};
+use belay_testkit::{
+    cluster::pki::Authority,
+    proxy::{EgressProxy, LOGIN},
+    receiver::{self, PATH, Receiver, write_secret},
+    wait,
+};
+use rstest::rstest;
+use rustls::pki_types::{CertificateDer, pem::PemObject as _};
+use tempfile::{NamedTempFile, TempDir};
+
+const SHORT: Duration = Duration::from_millis(2);
+
+/// Everything that any test logs, libraries included, at the most verbose level.
+static LOG: LazyLock<NamedTempFile> = LazyLock::new(|| {
+    let file = NamedTempFile::new().unwrap();
+    let lines = tracing_subscriber::fmt().with_max_level(tracing::Level::TRACE).with_ansi(false);
+    lines.with_writer(Mutex::new(file.reopen().unwrap())).init();
+    file
+});
+
+struct Scene {
+    folders: Vec<TempDir>,
+    /// The host of the first webhook.
+    host: String,
+    settings: Settings,
+    counts: Arc<Mutex<Vec<(String, Outcome, usize)>>>,
+}
+
+impl Scene {
+    /// One webhook for each origin. All of them are allowed, and every name resolves to loopback.
+    fn new(origins: &[&str]) -> Self {
+        LazyLock::force(&LOG);
+        let folders: Vec<_> = origins.iter().map(|_| TempDir::new().unwrap()).collect();
+        for (folder, origin) in folders.iter().zip(origins) {
+            write_secret(folder.path(), origin).unwrap();
+        }
+        let hosts = HostPolicy::new(origins.iter().map(|origin| origin.parse().unwrap()));
+        let settings = Settings {
+            lookup: Lookup::of(|_| async { Ok(vec![Ipv4Addr::LOCALHOST.into()]) }),
+            timing: Timing {
+                gather: SHORT,
+                interval: SHORT,
+                retry: SHORT,
+                timeout: wait::SOON * 2,
+            },
+            ..Settings::new(folders.iter().map(|folder| folder.path().to_owned()).collect(), hosts)
+        };
+        let host = origins[0].split(['/', ':']).nth(3).unwrap().to_owned();
+        Self { folders, host, settings, counts: Arc::default() }
+    }
+
+    fn send(&self, events: usize) -> Notifier {
+        let counts = self.counts.clone();
+        let notifier = Notifier::start(&self.settings, move |name, outcome, events| {
+            counts.lock().unwrap().push((name.to_owned(), outcome, events));
+        });
+        let notifier = notifier.unwrap();
+        for number in 0..events {
+            notifier.send(&Event {
+                kind: Kind::Succeeded,
+                timestamp: jiff::Timestamp::now(),
+                namespace: "shop".to_owned(),
+                target: format!("web-{number}"),
+                from: None,
+                to: None,
+                reason: "Baked".to_owned(),
+                cause: None,
+                next: "kubectl release status".to_owned(),
+            });
+        }
+        notifier
+    }
+
+    fn name(&self, webhook: usize) -> &str {
+        self.folders[webhook].path().file_name().unwrap().to_str().unwrap()
+    }
+
+    async fn counted(&self, webhook: usize, outcome: Outcome, expected: usize) {
+        let sum = || {
+            let counts = self.counts.lock().unwrap();
+            let own = counts.iter().filter(|one| one.0 == self.name(webhook) && one.1 == outcome);
+            own.map(|one| one.2).sum::<usize>()
+        };
+        let look = || async { if sum() == expected { Ok(()) } else { Err(sum()) } };
+        wait::until(outcome.as_str(), wait::SOON, look).await.unwrap();
+    }
+
+    /// Waits until a failed attempt of the first webhook is logged with these words.
+    async fn logged(&self, words: &str) {
+        let look = || async {
+            let log = String::from_utf8_lossy(&fs::read(LOG.path()).unwrap()).into_owned();
+            assert!(!log.contains(PATH) && !log.contains(receiver::key().trim()), "{log}");
+            let own = log.lines().filter(|line| line.contains(self.name(0)));
+            let own = own.filter(|line| line.contains("attempt=")).collect::<String>();
+            assert!(!own.contains(&self.host), "{own}");
+            if own.contains(words) { Ok(()) } else { Err(own) }
+        };
+        wait::until(words, wait::SOON, look).await.unwrap();
+    }
+}
+
+#[rstest]
+#[case::throttled(&[429], 2, Outcome::Delivered)]
+#[case::recovers(&[500, 503, 408], 4, Outcome::Delivered)]
+#[case::stays_broken(&[500; 9], 5, Outcome::Dropped)]
+#[case::revoked(&[404], 1, Outcome::Dropped)]
+#[case::redirects(&[307], 1, Outcome::Dropped)]
+#[tokio::test]
+async fn retries_are_bounded_and_keep_the_id(
+    #[case] statuses: &[u16],
+    #[case] attempts: usize,
+    #[case] outcome: Outcome,
+) {
+    let receiver = Receiver::start(None, statuses).unwrap();
+    let scene = Scene::new(&[&receiver.origin()]);
+    let _notifier = scene.send(2);
+    scene.counted(0, outcome, 2).await;
+    scene.logged(&format!("the receiver answered {}", statuses[0])).await;
+    let requests = receiver.requests();
+    assert_eq!(requests.len(), attempts);
+    for pair in requests.windows(2) {
+        assert_eq!(pair[0].id, pair[1].id);
+        assert!(pair[0].status != 429 || pair[1].at - pair[0].at >= Duration::from_secs(1));
+    }
+}
+
+#[tokio::test]
+async fn a_release_to_300_targets_is_three_spaced_messages() {
+    let receiver = Receiver::start(None, &[]).unwrap();
+    let mut scene = Scene::new(&[&receiver.origin()]);
+    scene.settings.timing.interval = Duration::from_millis(200);
+    let _notifier = scene.send(300);
+    scene.counted(0, Outcome::Delivered, 300).await;
+    let requests = receiver.requests();
+    assert_eq!((requests.len(), receiver.events().len()), (3, 300));
+    for pair in requests.windows(2) {
+        assert_ne!(pair[0].id, pair[1].id);
+        assert!(pair[1].at - pair[0].at >= scene.settings.timing.interval);
+    }
+}
+
+#[tokio::test]
+async fn a_receiver_that_never_answers_delays_no_other_and_times_out() {
+    let silent = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).unwrap();
+    let silent_origin = format!("http://{}", silent.local_addr().unwrap());
+    let receiver = Receiver::start(None, &[]).unwrap();
+    let scene = Scene::new(&[&silent_origin, &receiver.origin()]);
+    let _notifier = scene.send(1_200);
+    scene.counted(1, Outcome::Delivered, 1_000).await;
+    scene.counted(0, Outcome::Dropped, 200).await;
+
+    let mut scene = Scene::new(&[&silent_origin]);
+    scene.settings.timing.timeout = Duration::from_millis(50);
+    let _notifier = scene.send(1);
+    scene.counted(0, Outcome::Dropped, 1).await;
+    scene.logged("timed out").await;
+}
+
+#[rstest]
+#[case::no_url("url", None, "must exist and have url and key")]
+#[case::no_key("key", None, "must exist and have url and key")]
+#[case::empty_url("url", Some(""), "url is invalid")]
+#[case::empty_key("key", Some(""), "key is invalid")]
+#[case::half_a_key("key", Some("whsec_dGhpcnR5LXR3"), "key is invalid")]
+#[tokio::test]
+async fn a_half_written_secret_sends_nothing_until_it_is_whole(
+    #[case] file: &str,
+    #[case] content: Option<&str>,
+    #[case] words: &str,
+) {
+    let receiver = Receiver::start(None, &[]).unwrap();
+    let mut scene = Scene::new(&[&receiver.origin()]);
+    scene.settings.timing.retry = Duration::from_millis(300);
+    let path = scene.folders[0].path().join(file);
+    content.map_or_else(|| fs::remove_file(&path), |content| fs::write(&path, content)).unwrap();
+    let _notifier = scene.send(1);
+    scene.logged(words).await;
+    write_secret(scene.folders[0].path(), &receiver.origin()).unwrap();
+    scene.counted(0, Outcome::Delivered, 1).await;
+    assert_eq!(receiver.requests().len(), 1);
+}
+
+#[rstest]
+#[case::plain("http://127.0.0.1", false, "has no TLS")]
+#[case::private_address("https://127.0.0.1", false, "private address")]
+#[case::private_name("https://chat.example", false, "private address")]
+#[case::certificate_of_another("https://chat.example", true, "certificate")]
+#[tokio::test]
+async fn the_egress_rules_apply(#[case] host: &str, #[case] is_allowed: bool, #[case] words: &str) {
+    let authority = Authority::new().unwrap();
+    let receiver = Receiver::start(Some(&authority.server("other", &[]).unwrap()), &[]).unwrap();
+    let mut scene = Scene::new(&[&format!("{host}:{}", receiver.server.port)]);
+    scene.settings.ca = trusting(&authority);
+    if !is_allowed {
+        scene.settings.hosts = HostPolicy::default();
+    }
+    let _notifier = scene.send(1);
+    scene.counted(0, Outcome::Dropped, 1).await;
+    scene.logged(words).await;
+    assert_eq!(receiver.requests().len(), 0);
+}
+
+#[tokio::test]
+async fn the_proxy_carries_a_message_over_tls() {
+    let authority = Authority::new().unwrap();
+    let certificate = authority.server("chat", &["chat.example"]).unwrap();
+    let receiver = Receiver::start(Some(&certificate), &[]).unwrap();
+    let proxy = EgressProxy::start(receiver.server.port).await.unwrap();
+    let mut scene = Scene::new(&["https://chat.example"]);
+    scene.settings.hosts = HostPolicy::default();
+    scene.settings.ca = trusting(&authority);
+    scene.settings.proxy =
+        Some(Proxy::new(&proxy.url.parse().unwrap(), &[], LOGIN.split_once(':')));
+    let _notifier = scene.send(1);
+    scene.counted(0, Outcome::Delivered, 1).await;
+    assert_eq!(proxy.asked(), ["chat.example:443"]);
+    assert_eq!(receiver.events().len(), 1);
+}
+
+fn trusting(authority: &Authority) -> Vec<CertificateDer<'static>> {
+    vec![CertificateDer::from_pem_slice(authority.certificate().as_bytes()).unwrap()]
+}

@@ -1,0 +1,189 @@
+//! Which notifications the planner's writes give rise to.
+
+use belay_api::{
+    annotations::TargetAnnotation,
+    rollback::{Driver, InitiatorType::User},
+};
+use belay_engine::{
+    Timestamp,
+    driver::State,
+    judge::Availability,
+    notification::{Event, Kind, news::Subject},
+};
+use rstest::rstest;
+use serde_json::{from_value, json};
+
+use crate::case::{Case, DAY, Fate, HOUR, at};
+
+/// One reconcile, and the events in what it wrote.
+fn pass(case: &mut Case, events: &mut Vec<Event>) -> bool {
+    let before = case.observed.clone();
+    let (_, moved) = case.pass();
+    let after = &case.observed;
+    let subject = Subject {
+        namespace: "shop",
+        target: "web",
+        releases: &after.releases.value().unwrap().iter().collect::<Vec<_>>(),
+        rollbacks: &after.rollbacks.value().unwrap().iter().collect::<Vec<_>>(),
+        prefix: &case.settings.prefix,
+        now: at(case.now),
+    };
+    for new in subject.releases {
+        let old = before
+            .releases
+            .value()
+            .unwrap()
+            .iter()
+            .find(|old| old.metadata.name == new.metadata.name);
+        events.extend(old.into_iter().flat_map(|old| subject.release_written(old, new)));
+    }
+    for new in subject.rollbacks {
+        let old = before
+            .rollbacks
+            .value()
+            .unwrap()
+            .iter()
+            .find(|old| old.metadata.name == new.metadata.name);
+        events.extend(old.and_then(|old| subject.rollback_written(old, new)));
+    }
+    for (old, new) in before.automation.policies.iter().zip(&after.automation.policies) {
+        events.extend(subject.policy_written(old, new));
+    }
+    let [old, new] =
+        [&before, after].map(|observed| Some(&observed.target.value()?.as_ref()?.status));
+    events.extend(new.and_then(|new| subject.target_written(old, new)));
+    moved
+}
+
+fn news(case: &mut Case, seconds: i64) -> Vec<Event> {
+    let (end, mut events) = (case.now + seconds, Vec::new());
+    loop {
+        assert!((0..60).any(|_| !pass(case, &mut events)), "the plan never comes to rest");
+        let wake = case.plan().wake.map(Timestamp::as_second).filter(|wake| *wake <= end);
+        case.now = wake.map_or(end, |wake| wake.max(case.now + 1));
+        if wake.is_none() {
+            return events;
+        }
+    }
+}
+
+fn brief(events: &[Event]) -> Vec<String> {
+    let line = |event: &Event| {
+        let [from, to] = [&event.from, &event.to].map(|tag| tag.as_deref().unwrap_or("-"));
+        format!("{:?} {from} {to}", event.kind)
+    };
+    events.iter().map(line).collect()
+}
+
+fn fail(case: &mut Case, tag: &str) -> Vec<Event> {
+    case.fate = Fate::Hangs;
+    case.publish(tag);
+    assert_eq!(news(case, 599), []);
+    case.fate = Fate::Succeeds;
+    news(case, DAY)
+}
+
+#[test]
+fn adopting_is_no_news_and_an_update_is_told_once() {
+    let mut case = Case::bare("1.0.0");
+    assert_eq!(news(&mut case, HOUR), []);
+    case.publish("v1.1.0");
+    assert_eq!(brief(&news(&mut case, DAY)), ["Succeeded v1.0.0 v1.1.0"]);
+}
+
+#[test]
+fn a_failure_is_told_with_its_block_and_its_rollback() {
+    let mut case = Case::new();
+    let events = fail(&mut case, "v1.1.0");
+    assert_eq!(
+        brief(&events),
+        ["Failed v1.0.0 v1.1.0", "Blocked v1.0.0 v1.1.0", "RolledBack v1.1.0 v1.0.0"]
+    );
+    assert_eq!(events[0].reason, "DeadlineExceeded");
+    assert!(events.iter().all(|event| event.cause.is_some()), "{events:?}");
+    assert!(events[2].cause.as_ref().unwrap().starts_with("v1.1.0 failed: "));
+    assert_eq!(events[1].next, "kubectl release resume web -n shop --allow v1.1.0");
+    case.annotate(TargetAnnotation::Allow, "v1.1.0");
+    assert_eq!(brief(&news(&mut case, DAY)), ["Succeeded v1.0.0 v1.1.0"]);
+}
+
+#[test]
+fn a_failure_that_stays_in_place_stalls() {
+    let mut case = Case::new();
+    case.annotate(TargetAnnotation::OnFailure, "stop");
+    let events = fail(&mut case, "v1.1.0");
+    let kinds: Vec<_> = events.iter().map(|event| event.kind).collect();
+    assert_eq!(kinds, [Kind::Failed, Kind::Blocked, Kind::Stalled]);
+    assert_eq!(
+        (&*events[2].reason, &*events[2].next),
+        ("Broken", "kubectl release why web -n shop")
+    );
+}
+
+#[test]
+fn each_loss_of_availability_is_told() {
+    let mut case = Case::moved(DAY, Some(DAY));
+    for available in [false, true, false] {
+        let since = Some(at(case.now));
+        case.workload().rollout.availability = Some(Availability { available, since });
+        let expected = if available { vec![] } else { vec!["Unavailable v1.0.0 v1.1.0"] };
+        assert_eq!(brief(&news(&mut case, HOUR)), expected);
+    }
+}
+
+#[test]
+fn a_restore_from_a_backup_repeats_nothing() {
+    let mut case = Case::new();
+    fail(&mut case, "v1.1.0");
+    while let Some(step) = case.plan().idle_step {
+        case.act(&step);
+    }
+    case.releases().iter_mut().for_each(|one| one.status = None);
+    case.rollbacks().iter_mut().for_each(|one| one.status = None);
+    assert_eq!(news(&mut case, DAY), []);
+    assert!(case.rollbacks()[0].status.is_some());
+}
+
+#[test]
+fn a_pipelines_deployment_succeeds_when_it_ends() {
+    let mut case = Case::pipeline(&["a"]);
+    case.record("b", "deployment-start-time", &at(case.now).to_string());
+    case.record("b", "active", "true");
+    assert_eq!(news(&mut case, HOUR), []);
+    case.record("b", "deployment-end-time", &at(case.now).to_string());
+    assert_eq!(brief(&news(&mut case, HOUR)), ["Succeeded a b"]);
+    case.record("a", "active", "true");
+    assert_eq!(brief(&news(&mut case, HOUR)), ["Succeeded b a"]);
+}
+
+#[rstest]
+#[case::succeeds(Driver::Github, State::Succeeded, &["RolledBack b a"])]
+#[case::fails(Driver::Github, State::Failed, &["RollbackFailed b a"])]
+#[case::deploys_nothing(Driver::Noop, State::Succeeded, &[])]
+fn a_pipelines_rollback_is_told(
+    #[case] driver: Driver,
+    #[case] state: State,
+    #[case] expected: &[&str],
+) {
+    let mut case = Case::pipeline(&["a", "b"]);
+    case.outside.state = Some(state);
+    case.ask_back("back", "", User).driver = driver;
+    assert_eq!(brief(&news(&mut case, HOUR)), expected);
+}
+
+#[test]
+fn a_policy_without_a_way_back_stalls_a_pipelines_target() {
+    let mut case = Case::pipeline(&["a"]);
+    let policy = json!({
+        "metadata": { "name": "web", "creationTimestamp": at(case.now) },
+        "spec": {
+            "targetName": "web", "enabled": true,
+            "trigger": { "conditionType": "Healthy", "conditionStatus": "False" },
+            "rollbackTemplate": { "spec": { "driver": "noop" } },
+        },
+    });
+    case.observed.automation.policies.push(from_value(policy).unwrap());
+    case.wait(1);
+    case.judge("a", "Healthy", "False");
+    assert_eq!(brief(&news(&mut case, DAY)), ["Stalled a -"]);
+}

@@ -1,0 +1,81 @@
+//! What a webhook hears from the operator.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use belay_adapters::{
+    notify::{Settings, Timing},
+    registry::HostPolicy,
+};
+use belay_suite::operator::{Bed, Running, Wiring};
+use belay_testkit::receiver::{Receiver, write_secret};
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+struct Webhook {
+    receiver: Receiver,
+    secret: TempDir,
+}
+
+impl Webhook {
+    fn start() -> Result<Self> {
+        let (receiver, secret) = (Receiver::start(None, &[])?, TempDir::new()?);
+        write_secret(secret.path(), &receiver.origin())?;
+        Ok(Self { receiver, secret })
+    }
+
+    fn wiring(&self) -> Result<Wiring> {
+        let hosts = HostPolicy::new([self.receiver.origin().parse()?]);
+        let short = Duration::from_millis(100);
+        let timing = Timing { gather: short, interval: short, ..Timing::default() };
+        let settings = Settings { timing, ..Settings::new(vec![self.secret.path().into()], hosts) };
+        Ok(Wiring { notify: Some(settings), ..Wiring::default() })
+    }
+
+    /// Waits for an event in a message whose signature the receiver has verified.
+    async fn heard(&self, bed: &Bed, kind: &str) -> Result<Value> {
+        bed.wait(kind, || async {
+            let events = self.receiver.events();
+            let event = events.iter().find(|event| event["type"] == kind);
+            event.cloned().with_context(|| format!("{events:?}"))
+        })
+        .await
+    }
+}
+
+#[tokio::test]
+async fn a_bad_release_is_rolled_back_and_announced_once() -> Result<()> {
+    let (bed, webhook) = (Bed::new("notify").await?, Webhook::start()?);
+    let operator = bed.following(webhook.wiring()?).await?;
+    bed.release("v1.1.0+no-pull").await?;
+    let event = webhook.heard(&bed, "rollback.succeeded").await?;
+    assert_eq!([&event["from"], &event["to"]], ["v1.1.0+no-pull", "v1.0.0"]);
+    assert_eq!(event["next"], format!("kubectl release history web -n {}", bed.namespace));
+    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+    operator.stop().await?;
+
+    let wiring = webhook.wiring()?;
+    let metrics = wiring.metrics.clone();
+    let operator = Running::start(&bed, wiring)?;
+    bed.release("v1.2.0").await?;
+    webhook.heard(&bed, "release.succeeded").await?;
+    bed.annotate("web", "bake", json!("<!channel>")).await?;
+    let event = webhook.heard(&bed, "target.stalled").await?;
+    assert!(event["cause"].to_string().contains("<!channel>"), "{event}");
+    let kinds: Vec<_> = webhook.receiver.events().iter().map(|one| one["type"].clone()).collect();
+    assert_eq!(
+        kinds,
+        [
+            "release.failed",
+            "release.blocked",
+            "rollback.succeeded",
+            "release.succeeded",
+            "target.stalled"
+        ]
+    );
+    for request in webhook.receiver.requests() {
+        assert!(!request.body["text"].to_string().contains('<'), "{}", request.body);
+    }
+    assert!(metrics.text().contains(r#"outcome="dropped"} 0"#), "{}", metrics.text());
+    operator.stop().await
+}
