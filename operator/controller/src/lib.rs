@@ -31,4 +31,5 @@ mod scaler;
 mod slots;
 pub mod start;
 mod stores;
+mod turns;
 mod watch;

@@ -20,6 +20,7 @@ use crate::{
     queue::Queue,
     slots::Slots,
     stores::Stores,
+    turns::Turns,
 };
 
 pub(crate) struct Operator {
@@ -29,6 +30,7 @@ pub(crate) struct Operator {
     pub(crate) stores: Arc<Stores>,
     pub(crate) memory: Memory,
     pub(crate) slots: Slots,
+    pub(crate) backups: Turns,
     pub(crate) queue: Queue,
     pub(crate) poller: Arc<Poller>,
     pub(crate) images: Images,

@@ -1,7 +1,7 @@
 //! The work queue. Each key has at most one reconcile at a time.
 
 use std::{
-    collections::{HashSet, VecDeque},
+    collections::{BTreeMap, HashMap, HashSet},
     panic::AssertUnwindSafe,
     time::Duration,
 };
@@ -14,6 +14,41 @@ use crate::key::Key;
 
 /// Longer delays are cut to this, because timers stop while a machine sleeps.
 const MAX_REQUEUE: Duration = Duration::from_mins(15);
+
+/// Of the keys that are due, those with an earlier priority go first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Priority {
+    Rollback,
+    /// The target may need a rollback soon.
+    Rollout,
+    Routine,
+}
+
+/// The keys that are due, by priority and then by age. The scheduler could hold them back itself,
+/// but it releases them in no order, so that busy keys could starve another.
+#[derive(Default)]
+struct Line {
+    order: BTreeMap<(Priority, u64), Key>,
+    places: HashMap<Key, (Priority, u64)>,
+    joined: u64,
+}
+
+impl Line {
+    /// A key that is already in the line can only move up.
+    fn join(&mut self, key: Key, priority: Priority) {
+        self.joined += 1;
+        let new = (priority, self.joined);
+        let place = self.places.entry(key.clone()).or_insert(new);
+        self.order.remove(place);
+        *place = new.min(*place);
+        self.order.insert(*place, key);
+    }
+
+    fn take_first(&mut self, busy: &HashSet<Key>) -> Option<Key> {
+        let key = self.order.values().find(|key| !busy.contains(key))?;
+        self.order.remove(&self.places.remove(key)?)
+    }
+}
 
 #[derive(Debug, Clone)]
 pub(crate) struct Queue(mpsc::UnboundedSender<ScheduleRequest<Key>>);
@@ -44,6 +79,7 @@ pub(crate) async fn run<F, P>(
     requests: Requests,
     at_once: usize,
     stop: impl Future<Output = ()>,
+    priority: impl Fn(&Key) -> Priority,
     reconcile: F,
 ) where
     F: Fn(Key) -> P,
@@ -56,16 +92,11 @@ pub(crate) async fn run<F, P>(
     let mut stop = std::pin::pin!(stop);
     let mut running: JoinSet<Key> = JoinSet::new();
     let mut busy: HashSet<Key> = HashSet::new();
-    // Keys that are due, oldest first. The scheduler could hold them back itself, but it releases
-    // them in no order, so that busy keys could starve another.
-    let mut line: VecDeque<Key> = VecDeque::new();
-    let mut in_line: HashSet<Key> = HashSet::new();
+    let mut line = Line::default();
     loop {
         while busy.len() < at_once.max(1)
-            && let Some(first) = line.iter().position(|key| !busy.contains(key))
-            && let Some(key) = line.remove(first)
+            && let Some(key) = line.take_first(&busy)
         {
-            in_line.remove(&key);
             busy.insert(key.clone());
             let work = reconcile(key.clone());
             running.spawn(async move {
@@ -86,9 +117,8 @@ pub(crate) async fn run<F, P>(
             }
             key = due.next() => {
                 let Some(key) = key else { break };
-                if in_line.insert(key.clone()) {
-                    line.push_back(key);
-                }
+                let priority = priority(&key);
+                line.join(key, priority);
             }
         }
     }
@@ -128,16 +158,22 @@ mod tests {
         let (gate, count) = (go.clone(), running.clone());
         let run = tokio::spawn(async move {
             let stop = async { drop(stopped.await) };
-            run(requests, at_once, stop, |key: Key| {
-                let (begin, gate, count) = (begin.clone(), gate.clone(), count.clone());
-                async move {
-                    count.fetch_add(1, Ordering::SeqCst);
-                    begin.send(key.clone()).unwrap();
-                    gate.acquire().await.unwrap().forget();
-                    count.fetch_sub(1, Ordering::SeqCst);
-                    assert_ne!(key.to_string(), "target shop/bad", "a bug");
-                }
-            })
+            run(
+                requests,
+                at_once,
+                stop,
+                |_| Priority::Routine,
+                |key: Key| {
+                    let (begin, gate, count) = (begin.clone(), gate.clone(), count.clone());
+                    async move {
+                        count.fetch_add(1, Ordering::SeqCst);
+                        begin.send(key.clone()).unwrap();
+                        gate.acquire().await.unwrap().forget();
+                        count.fetch_sub(1, Ordering::SeqCst);
+                        assert_ne!(key.to_string(), "target shop/bad", "a bug");
+                    }
+                },
+            )
             .await;
         });
         Watched { begun, go, at_once: running, stop, run, queue }
@@ -192,6 +228,24 @@ mod tests {
             watched.queue.enqueue(&begun);
             assert!(seen.insert(begun.clone()), "{begun} had a pass before others");
         }
+    }
+
+    #[test]
+    fn an_urgent_key_overtakes_those_that_wait() {
+        let mut line = Line::default();
+        for (name, priority) in [
+            ("a", Priority::Routine),
+            ("b", Priority::Routine),
+            ("c", Priority::Rollout),
+            ("d", Priority::Routine),
+            ("d", Priority::Rollback),
+            ("c", Priority::Routine),
+            ("a", Priority::Routine),
+        ] {
+            line.join(key(name), priority);
+        }
+        let order: Vec<_> = std::iter::from_fn(|| line.take_first(&HashSet::new())).collect();
+        assert_eq!(order, ["d", "c", "a", "b"].map(key));
     }
 
     #[tokio::test]

@@ -41,6 +41,7 @@ use crate::{
     replay::DebugFile,
     slots::Slots,
     stores::{Stores, WatchedRelease},
+    turns::Turns,
     watch::Watches,
 };
 
@@ -258,6 +259,7 @@ async fn follow(
         clock,
         memory: Memory::default(),
         slots: Slots::default(),
+        backups: Turns::default(),
         poller: poller.clone(),
         images,
         writer,
@@ -281,29 +283,37 @@ async fn follow(
         }
     });
     *handle.0.operator.lock().unwrap_or_else(PoisonError::into_inner) = Some(operator.clone());
-    let (mut tasks, (starting, mut listed)) = (JoinSet::new(), mpsc::channel(1));
+    let mut tasks = JoinSet::new();
+    let ((starting, mut started), (listing, mut listed)) = (mpsc::channel(1), mpsc::channel(1));
     tasks.spawn(sweep(stores.clone(), queue));
-    let watches = Watches { client, only: options.only, stores, tasks: &mut tasks, starting };
+    let watches =
+        Watches { client, only: options.only, stores, tasks: &mut tasks, starting, listing };
     start_watches(watches, &operator);
     tasks.spawn(async move { poller.run(std::future::pending()).await });
     handle.unready(Some("reading the cluster".to_owned()));
-    tokio::select! {
-        () = &mut stop => {}
-        _ = listed.recv() => {
-            handle.unready(None);
-            tracing::info!(targets = operator.stores.workload_count(), "following");
-            let reconciles = queue::run(requests, options.at_once, &mut stop, |key| {
-                operator.clone().reconcile(key)
-            });
-            tokio::select! {
-                () = reconciles => {}
-                Some(ended) = tasks.join_next() => {
-                    anyhow::bail!("a watch ended, which it never should: {ended:?}");
-                }
-            }
+    let ready = async {
+        listed.recv().await;
+        handle.unready(None);
+        tracing::info!(targets = operator.stores.workload_count(), "following");
+        std::future::pending::<()>().await;
+    };
+    let reconciles = async {
+        tokio::select! {
+            () = &mut stop => return,
+            _ = started.recv() => {}
         }
+        let priority = |key: &Key| operator.stores.priority(key);
+        queue::run(requests, options.at_once, stop, priority, |key| {
+            operator.clone().reconcile(key)
+        })
+        .await;
+    };
+    tokio::select! {
+        biased;
+        () = ready => Ok(()),
+        () = reconciles => Ok(()),
+        Some(ended) = tasks.join_next() => Err(anyhow!("a watch ended, which it never should: {ended:?}")),
     }
-    Ok(())
 }
 
 fn stores(settings: &Settings, queue: &queue::Queue) -> Arc<Stores> {

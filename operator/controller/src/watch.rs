@@ -28,8 +28,10 @@ pub(crate) struct Watches<'a> {
     pub(crate) only: Option<String>,
     pub(crate) stores: Arc<Stores>,
     pub(crate) tasks: &'a mut JoinSet<()>,
-    /// Each watch holds a copy until it has its first list, so the channel closes when all have.
+    /// Each watch holds a copy until reconciles can start, so the channel closes when all agree.
     pub(crate) starting: mpsc::Sender<()>,
+    /// The same, until the watch has its first list.
+    pub(crate) listing: mpsc::Sender<()>,
 }
 
 impl Watches<'_> {
@@ -46,8 +48,15 @@ impl Watches<'_> {
         api: Api<K>,
         labels: Option<String>,
     ) {
-        let starting = Some(self.starting.clone());
-        let feed = Feed { stores: self.stores.clone(), starting, failures: 0, refused: None };
+        let feed = Feed {
+            stores: self.stores.clone(),
+            starting: Some(self.starting.clone()),
+            listing: Some(self.listing.clone()),
+            before_list: Vec::new(),
+            received: 0,
+            failures: 0,
+            refused: None,
+        };
         let config = watcher::Config {
             label_selector: labels,
             ..watcher::Config::default().page_size(K::PAGE_SIZE)
@@ -60,6 +69,10 @@ impl Watches<'_> {
 struct Feed {
     stores: Arc<Stores>,
     starting: Option<mpsc::Sender<()>>,
+    listing: Option<mpsc::Sender<()>>,
+    /// What was stored when the running list started. Later objects may be newer than the list.
+    before_list: Vec<NamespacedName>,
+    received: u32,
     failures: u32,
     /// The status that was logged last.
     refused: Option<u16>,
@@ -68,6 +81,13 @@ struct Feed {
 impl<K: Kept> Cache<K> for Feed {
     fn put(&mut self, object: K) {
         object.put(&self.stores);
+        self.received = self.received.saturating_add(1);
+        // A list of less than one page ends at once, and needs no warm-up.
+        self.starting.take_if(|_| K::WARMS_UP && self.received >= K::PAGE_SIZE);
+    }
+
+    fn list_started(&mut self) {
+        self.before_list = K::names(&self.stores);
     }
 
     fn remove(&mut self, object: &K) {
@@ -75,19 +95,22 @@ impl<K: Kept> Cache<K> for Feed {
     }
 
     fn retain(&mut self, listed: &Names) {
-        for id in K::names(&self.stores) {
+        for id in std::mem::take(&mut self.before_list) {
             if !listed.contains(&(id.namespace.to_string(), id.name.to_string())) {
                 K::remove(&self.stores, &id);
             }
         }
-        (self.starting, self.refused) = (None, None);
+        K::listed(&self.stores);
+        (self.starting, self.listing, self.refused) = (None, None, None);
     }
 
     async fn failed(&mut self, error: Error) -> Recovery {
         let (Some(effect), Some(code @ (403 | 404))) = (K::IF_MISSING, status(&error)) else {
             tracing::warn!(kind = %K::kind(&()), error = error_chain(&error), "watch; it is tried again");
             self.failures = self.failures.saturating_add(1);
-            self.starting.take_if(|_| K::IF_MISSING.is_some() && self.failures >= MAX_FAILURES);
+            if K::IF_MISSING.is_some() && self.failures >= MAX_FAILURES {
+                (self.starting, self.listing) = (None, None);
+            }
             return Recovery::Resume;
         };
         let resource = format!("{}.{}", K::plural(&()), K::group(&()));
@@ -97,9 +120,10 @@ impl<K: Kept> Cache<K> for Feed {
             _ => tracing::warn!("{effect}: grant list and watch of {resource}, as the chart does"),
         }
         if code == 404 {
+            Cache::<K>::list_started(self);
             Cache::<K>::retain(self, &Names::new());
         }
-        (self.starting, self.refused) = (None, Some(code));
+        (self.starting, self.listing, self.refused) = (None, None, Some(code));
         tokio::time::sleep_until(Instant::now() + RETRY_DELAY).await;
         Recovery::Relist
     }

@@ -21,6 +21,8 @@ pub trait Cache<K> {
     /// Stores an object that was listed, added or modified.
     fn put(&mut self, object: K);
     fn remove(&mut self, object: &K);
+    /// The first page of a list has arrived. The watch will report every later change.
+    fn list_started(&mut self) {}
     /// Called when a list is complete. Objects that are not in `listed` were deleted while no watch
     /// was running.
     fn retain(&mut self, listed: &Names);
@@ -50,6 +52,9 @@ where
         while let Some(event) = events.next().await {
             if matches!(event, Ok(Event::Apply(_) | Event::Delete(_))) {
                 backoff.reset();
+            }
+            if listed.is_empty() && matches!(event, Ok(Event::InitApply(_) | Event::InitDone)) {
+                cache.list_started();
             }
             match event {
                 Ok(Event::Init) => listed.clear(),

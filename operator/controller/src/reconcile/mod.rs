@@ -10,6 +10,7 @@ mod pipeline;
 mod report;
 mod schedule;
 mod span;
+mod warmup;
 
 use std::{
     sync::{Arc, PoisonError},
@@ -17,7 +18,7 @@ use std::{
 };
 
 use belay_adapters::cluster::LEASE_RETRY;
-use belay_engine::plan::{Demand, Plan, plan, plan_pipeline};
+use belay_engine::plan::{Demand, Plan, Step, plan, plan_pipeline};
 use tracing::Instrument as _;
 
 pub(crate) use self::count::Uncounted;
@@ -38,14 +39,24 @@ impl Operator {
             return self.queue.enqueue_after(&key, LEASE_RETRY);
         }
         let started = Instant::now();
-        let outcome = self.run_stages(&key).instrument(span::open(&key)).await;
+        let is_warming_up = self.stores.requeue_when_listed(&key);
+        if is_warming_up && !self.warm_up(&key).await {
+            return;
+        }
+        let outcome = self.run_stages(&key, is_warming_up).instrument(span::open(&key)).await;
+        // After a write the key is queued again, so it can keep its turn.
+        if outcome != Outcome::Written
+            && let Some(next) = self.backups.finish(&key)
+        {
+            self.queue.enqueue(&next);
+        }
         self.memory.prune(&key);
         self.metrics.reconciled(outcome.as_str(), started.elapsed());
     }
 
-    async fn run_stages(self: &Arc<Self>, key: &Key) -> Outcome {
+    async fn run_stages(self: &Arc<Self>, key: &Key, is_warming_up: bool) -> Outcome {
         self.count_unanswered(key);
-        let prefetched = self.prefetch(key).await;
+        let prefetched = self.prefetch(key, is_warming_up).await;
         let Some((snapshot, observation, mut plan)) = self.decide(key, &prefetched) else {
             self.queue.enqueue_after(key, ADOPTION_RETRY_DELAY);
             return Outcome::Nothing;
@@ -58,6 +69,9 @@ impl Operator {
         };
         let idle_step = plan.idle_step.take();
         match (self.report(key, &snapshot, &observation, plan, acted).await, idle_step) {
+            (Outcome::Nothing, Some(Step::SaveStatus { .. })) if !self.backups.ask(key) => {
+                Outcome::Nothing
+            }
             (Outcome::Nothing, Some(step)) => self.act(key, &snapshot, &prefetched, &step).await,
             (Outcome::Nothing, None) if snapshot.workload.is_none() => Outcome::NotFollowed,
             (outcome, _) => outcome,
@@ -76,6 +90,9 @@ impl Operator {
             Observation::Pipeline(name, facts) => plan_pipeline(name, facts, &self.settings, now),
             Observation::Nothing => Plan::default(),
         };
+        if prefetched.is_warming_up {
+            warmup::limit_plan(&mut plan);
+        }
         if let Some(step) = self.cleanup_step(&snapshot, prefetched) {
             plan.idle_step = Some(step);
         }

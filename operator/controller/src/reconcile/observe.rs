@@ -11,6 +11,7 @@ use belay_engine::{
     selection::ReleaseQuery,
 };
 
+use super::warmup;
 use crate::{
     forge::{self, RepoAccess},
     key::Key,
@@ -29,6 +30,8 @@ pub(crate) enum Observation {
 /// What a reconcile reads beyond the stores before it plans.
 #[derive(Default)]
 pub(crate) struct Prefetched {
+    /// Whether only this target's Releases are known.
+    pub(super) is_warming_up: bool,
     /// The workload that has left a ReleaseTarget, as the API server has it now.
     pub(super) live_workload: Option<Workload>,
     pub(super) release_limit: ReleaseLimit,
@@ -45,17 +48,22 @@ pub(super) fn record_of(target: &ReleaseTarget) -> TargetRecord {
 }
 
 impl Operator {
-    pub(super) async fn prefetch(&self, key: &Key) -> Prefetched {
+    pub(super) async fn prefetch(&self, key: &Key, is_warming_up: bool) -> Prefetched {
         let snapshot = self.stores.snapshot(key);
-        let mut prefetched =
-            Prefetched { templates: self.take_templates(key), ..Prefetched::default() };
+        let mut prefetched = Prefetched {
+            is_warming_up,
+            templates: self.take_templates(key),
+            ..Prefetched::default()
+        };
         if let Key::Workload(id) = key
             && !snapshot.former.is_empty()
         {
             prefetched.live_workload = self.read_workload(id).await;
         }
-        // The only Release is never deleted, whatever the limit is.
-        if snapshot.releases.len() > 1 {
+        if is_warming_up {
+            prefetched.release_limit = warmup::release_limit();
+        } else if snapshot.releases.len() > 1 {
+            // A single Release is never deleted, whatever the limit is.
             prefetched.release_limit = self
                 .namespaces
                 .release_limit(&self.client, &self.settings.prefix, key.namespace())
@@ -102,7 +110,10 @@ impl Operator {
         let now = self.clock.now();
         let forge = self.forge_fact(key, snapshot);
         let scaler = self.scaler(key, workload);
-        let neighbours = self.neighbours(snapshot, prefetched);
+        let mut neighbours = self.neighbours(snapshot, prefetched);
+        if prefetched.is_warming_up {
+            warmup::limit_neighbours(&mut neighbours);
+        }
         let automation = self.automation(key, snapshot, prefetched);
         let releases = snapshot.releases.iter().map(|one| (**one).clone()).collect();
         let rollbacks = snapshot.rollbacks.iter().map(|one| (**one).clone()).collect();

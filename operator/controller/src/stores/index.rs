@@ -5,7 +5,10 @@ use std::{
     sync::Arc,
 };
 
-use belay_api::{AnnotationPrefix, Release, ReleaseTarget, Rollback};
+use belay_api::{
+    AnnotationPrefix, Release, ReleaseTarget, Rollback, annotations::OwnAnnotation,
+    conditions::find, reasons::TargetReadyReason, rollback::RollbackStatus,
+};
 use belay_engine::observed::ClaimFacts;
 
 use super::{
@@ -14,7 +17,10 @@ use super::{
     records::Record as _,
     workloads::Workload,
 };
-use crate::key::{Key, NamespacedName, TargetId, WorkloadId};
+use crate::{
+    key::{Key, NamespacedName, TargetId, WorkloadId},
+    queue::Priority,
+};
 
 /// Everything that the stores hold for one key, at one moment.
 #[derive(Default)]
@@ -112,6 +118,29 @@ impl Inner {
         if let Some(repo) = &workload.repo {
             snapshot.failed_elsewhere = self.releases.failed_elsewhere(id, repo);
         }
+    }
+
+    /// Uses no Releases, because they are packed and may not be listed yet.
+    pub(super) fn priority(&self, target: &TargetId, prefix: &AnnotationPrefix) -> Priority {
+        let has_ended =
+            |one: &Rollback| one.status.as_ref().is_some_and(RollbackStatus::is_terminal);
+        if self.rollbacks.of(target).any(|one| !has_ended(one)) {
+            return Priority::Rollback;
+        }
+        let is_unsettled = || {
+            let (workload, record) = (self.workloads.owner(target)?, self.targets.get(target)?);
+            let (facts, status) = (&workload.facts, record.status.as_ref()?);
+            let applied = facts.annotations.get(&prefix.key(OwnAnnotation::Release));
+            let condition = |kind| find(&status.conditions, kind);
+            Some(
+                condition("Progressing").is_some_and(|one| one.status == "True")
+                    || condition("Ready").is_some_and(|one| one.reason.parse().ok() == Some(TargetReadyReason::Failed))
+                    // The status is written only after the first steps of a rollout.
+                    || applied.is_some() && applied != status.active.as_ref()
+                    || facts.rollout.available < facts.rollout.wanted,
+            )
+        };
+        if is_unsettled() == Some(true) { Priority::Rollout } else { Priority::Routine }
     }
 
     /// The ReleaseTarget in which a workload reports.

@@ -36,7 +36,10 @@ use self::{
     workloads::Workloads,
 };
 pub(crate) use self::{index::Snapshot, watched_release::WatchedRelease, workloads::Workload};
-use crate::key::{Key, NamespacedName, TargetId, WorkloadId};
+use crate::{
+    key::{Key, NamespacedName, TargetId, WorkloadId},
+    queue::Priority,
+};
 
 /// Queues a key that a change affects.
 pub(crate) type Enqueue = Box<dyn Fn(&Key) + Send + Sync>;
@@ -47,12 +50,16 @@ pub(crate) trait Kept: kube::Resource<DynamicType = ()> + Sized {
     const IF_MISSING: Option<&str> = None;
     /// Small, because a page is in memory as a whole and most of it is dropped at once.
     const PAGE_SIZE: u32 = 25;
+    /// Whether reconciles may start before the first list of this kind has ended.
+    const WARMS_UP: bool = false;
 
     /// Stores an object from the watch or from the response to a write, unless a newer one is known.
     fn put(self, stores: &Stores);
     fn remove(stores: &Stores, id: &NamespacedName);
     /// All stored objects of this kind.
     fn names(stores: &Stores) -> Vec<NamespacedName>;
+    /// Called when a list has ended.
+    fn listed(_stores: &Stores) {}
 }
 
 pub(crate) struct Stores {
@@ -60,6 +67,8 @@ pub(crate) struct Stores {
     pause: PauseKeys,
     inner: Mutex<Inner>,
     enqueue: Enqueue,
+    /// The keys to queue when the first list of Releases ends. `None` afterwards.
+    until_listed: Mutex<Option<BTreeSet<Key>>>,
     /// Called when a rollout ends or a Release becomes healthy, which other targets may wait for.
     freed: OnceLock<Box<dyn Fn() + Send + Sync>>,
 }
@@ -78,7 +87,15 @@ struct Inner {
 
 impl Stores {
     pub(crate) fn new(prefix: AnnotationPrefix, pause: PauseKeys, enqueue: Enqueue) -> Self {
-        Self { prefix, pause, inner: Mutex::default(), enqueue, freed: OnceLock::new() }
+        let until_listed = Mutex::new(Some(BTreeSet::new()));
+        Self {
+            prefix,
+            pause,
+            inner: Mutex::default(),
+            enqueue,
+            until_listed,
+            freed: OnceLock::new(),
+        }
     }
 
     /// Sets, once, the callback that wakes targets which wait for others.
@@ -113,6 +130,21 @@ impl Stores {
         if is_removed && !keys.is_empty() {
             self.wake_waiting();
         }
+    }
+
+    /// Returns whether the first list of Releases is still running. If so, its end queues the key.
+    pub(crate) fn requeue_when_listed(&self, key: &Key) -> bool {
+        let mut keys = self.until_listed.lock().unwrap_or_else(PoisonError::into_inner);
+        keys.as_mut().map(|keys| keys.insert(key.clone())).is_some()
+    }
+
+    fn releases_listed(&self) {
+        let keys = self.until_listed.lock().unwrap_or_else(PoisonError::into_inner).take();
+        self.changed(&keys.unwrap_or_default());
+    }
+
+    pub(crate) fn priority(&self, key: &Key) -> Priority {
+        key.target().map_or(Priority::Routine, |id| self.inner().priority(id, &self.prefix))
     }
 
     pub(crate) fn snapshot(&self, key: &Key) -> Snapshot {
@@ -226,6 +258,7 @@ macro_rules! record {
     ($kind:ty, $records:ident $(, $if_missing:literal)?) => {
         impl Kept for $kind {
             $(const IF_MISSING: Option<&str> = Some($if_missing);)?
+            const PAGE_SIZE: u32 = 250;
 
             fn put(mut self, stores: &Stores) {
                 // No decision needs them, and they are as large as the rest.

@@ -22,7 +22,10 @@ use super::{
 use crate::key::{NamespacedName, TargetId};
 
 /// How many targets keep their Releases unpacked, because reconciles come in bursts.
-const RECENT: usize = 16;
+const RECENT: usize = 24;
+
+/// By name.
+type Unpacked = BTreeMap<Arc<str>, Arc<Release>>;
 
 /// By tag, each with the name of its Release.
 type Trials = BTreeMap<String, Vec<(Arc<str>, Trial)>>;
@@ -31,7 +34,8 @@ type Trials = BTreeMap<String, Vec<(Arc<str>, Trial)>>;
 pub(super) struct Releases {
     by_target: HashMap<TargetId, BTreeMap<Arc<str>, Packed>>,
     packer: Packer,
-    recent: RefCell<VecDeque<(TargetId, Vec<Arc<Release>>)>>,
+    /// Most recently used first.
+    recent: RefCell<VecDeque<(TargetId, Unpacked)>>,
     rolling: BTreeSet<(TargetId, Arc<str>)>,
     /// By namespace and repository.
     trials: HashMap<(Arc<str>, RepoSlug), Trials>,
@@ -48,20 +52,31 @@ fn target_id(release: &NamespacedName) -> TargetId {
 
 impl Releases {
     pub(super) fn get(&self, id: &NamespacedName) -> Option<Arc<Release>> {
-        self.by_target.get(&target_id(id))?.get(&id.name)?.unpack()
+        let target = target_id(id);
+        match self.recent.borrow().iter().find(|(of, _)| *of == target) {
+            Some((_, unpacked)) => unpacked.get(&id.name).cloned(),
+            None => self.by_target.get(&target)?.get(&id.name)?.unpack(),
+        }
     }
 
     /// Sorted by name.
     pub(super) fn of(&self, id: &TargetId) -> Vec<Arc<Release>> {
         let Some(packed) = self.by_target.get(id) else { return Vec::new() };
         let mut recent = self.recent.borrow_mut();
-        if let Some((_, releases)) = recent.iter().find(|(of, _)| of == id) {
-            return releases.clone();
-        }
-        let releases: Vec<_> = packed.values().filter_map(Packed::unpack).collect();
-        recent.push_front((id.clone(), releases.clone()));
+        let cached = recent.iter().position(|(of, _)| of == id).and_then(|at| recent.remove(at));
+        let entry = cached.unwrap_or_else(|| {
+            let unpacked =
+                packed.iter().filter_map(|(name, one)| Some((name.clone(), one.unpack()?)));
+            (id.clone(), unpacked.collect())
+        });
+        let releases = entry.1.values().cloned().collect();
+        recent.push_front(entry);
         recent.truncate(RECENT);
         releases
+    }
+
+    fn unpacked(&mut self, id: &TargetId) -> Option<&mut Unpacked> {
+        self.recent.get_mut().iter_mut().find(|(of, _)| of == id).map(|(_, unpacked)| unpacked)
     }
 
     /// The targets whose rollouts are under way.
@@ -93,7 +108,9 @@ impl Releases {
         release: &Arc<Release>,
         prefix: &AnnotationPrefix,
     ) {
-        self.recent.get_mut().retain(|(of, _)| of != id);
+        if let Some(unpacked) = self.unpacked(id) {
+            unpacked.insert(name.clone(), release.clone());
+        }
         if is_rolling(release) {
             self.rolling.insert((id.clone(), name.clone()));
         }
@@ -121,7 +138,9 @@ impl Releases {
         if of_target.is_empty() {
             self.by_target.remove(id);
         }
-        self.recent.get_mut().retain(|(of, _)| of != id);
+        if let Some(unpacked) = self.unpacked(id) {
+            unpacked.remove(name);
+        }
         self.rolling.remove(&(id.clone(), name.into()));
         if let Some((repo, tag, _)) = Trial::of(release, prefix) {
             let key = (id.namespace.clone(), repo);
@@ -136,28 +155,38 @@ impl Releases {
     }
 }
 
-impl Kept for Release {
-    fn put(mut self, stores: &Stores) {
-        self.metadata.managed_fields = None;
-        drop_saved_status(&mut self.metadata, &self.status, &stores.prefix);
-        let (id, new) = (NamespacedName::of(&self.metadata), Arc::new(self));
-        let (target, mut inner) = (target_id(&id), stores.inner());
+impl Stores {
+    /// Returns the Release's target, unless the store already has this version or a newer one.
+    pub(super) fn put_release(&self, mut release: Release) -> Option<TargetId> {
+        let id = NamespacedName::of(&release.metadata);
+        let (target, mut inner) = (target_id(&id), self.inner());
         let old = inner.releases.get(&id);
         if let Some(old) = &old {
-            let [before, after] = [old, &new].map(|one| one.metadata.resource_version.as_deref());
-            if old.metadata.uid == new.metadata.uid && !replaces(before, after) {
-                return;
+            let [before, after] = [&old.metadata, &release.metadata];
+            if before.uid == after.uid
+                && !replaces(before.resource_version.as_deref(), after.resource_version.as_deref())
+            {
+                return None;
             }
-            inner.releases.remove(&target, &id.name, old, &stores.prefix);
+            inner.releases.remove(&target, &id.name, old, &self.prefix);
         }
-        inner.releases.insert(&target, id.name, &new, &stores.prefix);
+        release.metadata.managed_fields = None;
+        drop_saved_status(&mut release.metadata, &release.status, &self.prefix);
+        let new = Arc::new(release);
+        inner.releases.insert(&target, id.name, &new, &self.prefix);
         drop(inner);
-        stores.target_changed(Some(target));
         if old.is_some_and(|old| {
             is_rolling(&old) && !is_rolling(&new) || is_healthy(&new) && !is_healthy(&old)
         }) {
-            stores.wake_waiting();
+            self.wake_waiting();
         }
+        Some(target)
+    }
+}
+
+impl Kept for Release {
+    fn put(self, stores: &Stores) {
+        stores.target_changed(stores.put_release(self));
     }
 
     fn remove(stores: &Stores, id: &NamespacedName) {

@@ -8,7 +8,7 @@ use kube::api::ObjectMeta;
 use serde::{Deserialize, Deserializer, de::IgnoredAny};
 
 use super::{Kept, Stores};
-use crate::key::NamespacedName;
+use crate::key::{Key, NamespacedName, TargetId};
 
 #[derive(Debug, Clone, Deserialize, kube::Resource)]
 #[resource(inherit = Release)]
@@ -33,10 +33,13 @@ fn without_managed_fields<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMe
 impl Kept for WatchedRelease {
     /// Releases are small and many, and for each page etcd counts all that remain.
     const PAGE_SIZE: u32 = 250;
+    const WARMS_UP: bool = true;
 
     fn put(self, stores: &Stores) {
-        let Self { metadata, config, status } = self;
-        Release { metadata, spec: ReleaseFields { config }, status }.put(stores);
+        let target = stores.put_release(self.into());
+        stores.target_changed(
+            target.filter(|target| !stores.requeue_when_listed(&Key::Target(target.clone()))),
+        );
     }
 
     fn remove(stores: &Stores, id: &NamespacedName) {
@@ -45,5 +48,30 @@ impl Kept for WatchedRelease {
 
     fn names(stores: &Stores) -> Vec<NamespacedName> {
         Release::names(stores)
+    }
+
+    fn listed(stores: &Stores) {
+        stores.releases_listed();
+    }
+}
+
+impl From<WatchedRelease> for Release {
+    fn from(WatchedRelease { metadata, config, status }: WatchedRelease) -> Self {
+        Self { metadata, spec: ReleaseFields { config }, status }
+    }
+}
+
+impl Stores {
+    /// Stores a complete list of one target's Releases.
+    pub(crate) fn replace_releases(&self, target: &TargetId, listed: Vec<WatchedRelease>) {
+        let known = self.inner().releases.of(target);
+        for release in known.iter().map(|one| &one.metadata) {
+            if listed.iter().all(|one| one.metadata.name != release.name) {
+                Release::remove(self, &NamespacedName::of(release));
+            }
+        }
+        for release in listed {
+            self.put_release(release.into());
+        }
     }
 }

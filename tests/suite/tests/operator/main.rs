@@ -28,5 +28,6 @@ mod rolls;
 mod scripted_registry;
 mod selection;
 mod verdict;
+mod warmup;
 
 use belay_suite::operator::support;

@@ -1,0 +1,61 @@
+//! Limits how many targets save backups of their status at a time.
+//!
+//! After an upgrade that can be tens of thousands of writes. Without a limit they would fill the
+//! work queue and the API server, and a rollback would have to compete with them.
+
+use std::{
+    collections::VecDeque,
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use crate::key::Key;
+
+const TURNS: usize = 2;
+
+/// Keys in the order in which they asked. The first [`TURNS`] may write.
+#[derive(Default)]
+pub(crate) struct Turns(Mutex<VecDeque<Key>>);
+
+impl Turns {
+    fn line(&self) -> MutexGuard<'_, VecDeque<Key>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Joins the line, and returns whether it is this key's turn.
+    pub(crate) fn ask(&self, key: &Key) -> bool {
+        let mut line = self.line();
+        let position = line.iter().position(|one| one == key).unwrap_or_else(|| {
+            line.push_back(key.clone());
+            line.len() - 1
+        });
+        position < TURNS
+    }
+
+    /// Ends the key's turn, if it has one, and returns the key whose turn begins.
+    pub(crate) fn finish(&self, key: &Key) -> Option<Key> {
+        let mut line = self.line();
+        let position = line.iter().take(TURNS).position(|one| one == key)?;
+        line.remove(position);
+        line.get(TURNS - 1).cloned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::key::TargetId;
+
+    #[test]
+    fn a_turn_passes_to_the_key_that_has_waited_longest() {
+        let turns = Turns::default();
+        let [a, b, c, d] =
+            ["a", "b", "c", "d"].map(|name| Key::Target(TargetId::new("shop", name)));
+        assert_eq!(
+            [&a, &b, &c, &d, &a].map(|key| turns.ask(key)),
+            [true, true, false, false, true]
+        );
+        assert_eq!(turns.finish(&d), None, "it keeps its place in the line");
+        assert_eq!((turns.finish(&b), turns.ask(&b)), (Some(c.clone()), false));
+        assert_eq!([&a, &c, &d].map(|key| turns.finish(key)), [Some(d), Some(b), None]);
+    }
+}

@@ -1,0 +1,66 @@
+//! What the operator does while the first list of Releases is still running.
+
+use std::sync::Arc;
+
+use anyhow::{Result, ensure};
+use belay_operator::admin::Inspect as _;
+use belay_suite::operator::{Bed, Running, Wiring};
+use belay_testkit::fault::FaultPlan;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use kube::{api::PostParams, client::Body};
+use serde_json::json;
+use tokio::sync::Semaphore;
+
+use crate::support::{ask_for, ended, following_to, polls, release, rollback, target, traced};
+
+/// More than one page, with names that sort before those of the workloads.
+async fn fill_first_page(bed: &Bed) -> Result<()> {
+    let create = async |number: usize| {
+        let release = serde_json::from_value(json!({
+            "metadata": { "name": format!("a{number}-0000000") },
+            "config": {
+                "targetName": format!("a{number}"),
+                "revisions": [{ "name": "application", "id": "v1" }],
+            },
+        }))?;
+        bed.releases().create(&PostParams::default(), &release).await?;
+        anyhow::Ok(())
+    };
+    stream::iter(0..250).map(create).buffer_unordered(8).try_collect().await
+}
+
+#[tokio::test]
+async fn a_rollback_does_not_wait_for_the_list_but_a_new_release_does() -> Result<()> {
+    let bed = Bed::new("warmup").await?;
+    following_to(&bed, Wiring::default(), &["v1.1.0"]).await?.stop().await?;
+    fill_first_page(&bed).await?;
+    ask_for(&bed, rollback("back", ""), |_| {}).await?;
+
+    let (inner, gate) = (traced(&bed, &FaultPlan::new())?, Arc::new(Semaphore::new(0)));
+    let closed = gate.clone();
+    let holds_later_pages = tower::service_fn(move |request: http::Request<Body>| {
+        let (inner, gate) = (inner.clone(), closed.clone());
+        async move {
+            if request.uri().query().is_some_and(|query| query.contains("continue=")) {
+                drop(gate.acquire().await);
+            }
+            inner.send(request).await
+        }
+    });
+    let client = Some(kube::Client::new(holds_later_pages, &bed.namespace));
+    let wiring = Wiring { client, ..Wiring::default() };
+    let operator = Running::start(&bed, wiring)?;
+    bed.wait_for_image("web", &bed.image("1.0.0")).await?;
+    bed.release("v1.2.0").await?;
+    ended(&bed, "back", "DeploymentSucceeded").await?;
+    polls(&bed, 4).await?;
+    ensure!(operator.handle.ready().is_err(), "the list has ended");
+    ensure!(release(&bed, "web", "v1.2.0").await.is_err(), "a rollout has started");
+    let status = target(&bed, "web").await?;
+    ensure!(!format!("{status:?}").contains(&u32::MAX.to_string()), "{status:?}");
+
+    gate.add_permits(1);
+    operator.ready().await?;
+    bed.wait_for_healthy("web", "v1.2.0").await?;
+    operator.stop().await
+}
