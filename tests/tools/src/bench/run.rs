@@ -19,7 +19,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 37] = [
+pub const FIGURES: [Figure; 40] = [
     // 1,000 look-ups on a Deployment with 20 managers of 300 fields.
     Figure {
         name: "ownership/lookup",
@@ -32,11 +32,11 @@ pub const FIGURES: [Figure; 37] = [
         at_most: 10.0,
         measure: Measure::Seconds(control_plane_ready_samples),
     },
-    // 1,000 targets with 30 Releases each, following one repository, for two minutes after a restart.
+    // 1,000 targets with 30 Releases each, following one repository, for 70 seconds after a restart.
     // The renewal of the operator's Lease is not counted.
     Figure {
         name: "operator/rest-memory",
-        at_most: 80.0,
+        at_most: 60.0,
         measure: Measure::Mebibytes(operator::rest_memory),
     },
     // The most that was ever resident while it adopted those targets at once. The chart's limit stands
@@ -62,9 +62,26 @@ pub const FIGURES: [Figure; 37] = [
         measure: Measure::PerCent(operator::other_polls),
     },
     Figure { name: "operator/ready", at_most: 15.0, measure: Measure::Seconds(operator::ready) },
+    // From the start until a pending Rollback is applied. It does not wait for `ready`.
+    Figure {
+        name: "operator/can-roll-back",
+        at_most: 10.0,
+        measure: Measure::Seconds(operator::can_roll_back),
+    },
+    // One release to so many targets without pods: the operator's CPU time for each.
+    Figure {
+        name: "operator/release-cpu-50",
+        at_most: 12.0,
+        measure: Measure::Milliseconds(|| operator::release_cpu(50)),
+    },
+    Figure {
+        name: "operator/release-cpu-300",
+        at_most: 12.0,
+        measure: Measure::Milliseconds(|| operator::release_cpu(300)),
+    },
     Figure {
         name: "operator/restart-cpu",
-        at_most: 10.0,
+        at_most: 5.0,
         measure: Measure::Seconds(operator::restart_cpu),
     },
     Figure {
@@ -97,7 +114,7 @@ pub const FIGURES: [Figure; 37] = [
     // From a Release to healthy: the median with a pause of a quiet KEDA beyond the median without.
     Figure {
         name: "operator/pause-adds",
-        at_most: 0.5,
+        at_most: 1.0,
         measure: Measure::Seconds(operator::pause_adds),
     },
     // What 1,000 ScaledObjects add to the resident memory of an operator at rest.

@@ -25,7 +25,7 @@ pub fn automation_memory() -> Result<Vec<f64>> {
     wait::block_on(async {
         let mut scene = Scene::start(Size { repositories: 100, ..size(TARGETS, &[]) }).await?;
         let (first, _) = scene.operator().await?;
-        scene.settled().await?;
+        scene.settled_at("1.0.0").await?;
         drop(first);
         let without = at_rest(&scene).await?;
         switch_on(&mut scene).await?;
@@ -41,7 +41,7 @@ pub fn automation_memory() -> Result<Vec<f64>> {
             Ok(())
         })
         .await?;
-        scene.settled().await?;
+        scene.settled_at("1.0.0").await?;
         drop(second);
         Ok(vec![at_rest(&scene).await? - without])
     })?

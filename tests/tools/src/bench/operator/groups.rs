@@ -1,9 +1,6 @@
 //! What groups cost at rest: 1,000 targets in groups of five.
 
-use std::sync::OnceLock;
-
-use anyhow::{Result, anyhow};
-use belay_testkit::wait;
+use anyhow::Result;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{
@@ -14,53 +11,32 @@ use serde_json::json;
 
 use super::{
     counts::writes,
-    moves::size,
     pauses::at_rest,
-    scene::{AT_ONCE, Scene, Size},
+    scene::{AT_ONCE, Scene},
 };
 
-const TARGETS: usize = 1_000;
 const MEMBERS: usize = 5;
 
-/// The resident memory that groups add, in bytes.
-pub fn groups_memory() -> Result<Vec<f64>> {
-    Ok(vec![run()?.0])
-}
-
-/// Writes of a restarted operator, other than those to its Lease.
-pub fn groups_writes() -> Result<Vec<f64>> {
-    Ok(vec![run()?.1])
-}
-
-/// Both figures come from one run.
-fn run() -> Result<(f64, f64)> {
-    static RUN: OnceLock<Result<(f64, f64), String>> = OnceLock::new();
-    let run = RUN.get_or_init(|| {
-        let run = wait::block_on(measure());
-        run.map_err(anyhow::Error::from).and_then(|run| run).map_err(|error| format!("{error:#}"))
-    });
-    run.clone().map_err(|error| anyhow!(error))
-}
-
-async fn measure() -> Result<(f64, f64)> {
-    let scene = Scene::start(Size { repositories: 1, ..size(TARGETS, &["--migrations"]) }).await?;
-    settle(&scene).await?;
-    let without = at_rest(&scene).await?;
+/// Puts the scene's targets into groups. Returns the resident memory and the writes of a restarted
+/// operator, other than those to its Lease.
+pub(super) async fn measure(scene: &mut Scene) -> Result<(f64, f64)> {
+    scene.size.options.push("--migrations".to_owned());
+    let scene = &*scene;
     // The list is sorted by namespace, and each namespace has a multiple of five.
     stream::iter(scene.all().await?.into_iter().enumerate())
-        .map(|(number, deployment)| join(&scene, deployment, number / MEMBERS))
+        .map(|(number, deployment)| join(scene, deployment, number / MEMBERS))
         .buffer_unordered(AT_ONCE)
         .try_collect::<()>()
         .await?;
-    settle(&scene).await?;
+    settle(scene).await?;
     let before = writes(&scene.client).await?;
-    let with = at_rest(&scene).await?;
-    Ok((with - without, writes(&scene.client).await? - before))
+    let with = at_rest(scene).await?;
+    Ok((with, writes(&scene.client).await? - before))
 }
 
 async fn settle(scene: &Scene) -> Result<()> {
     let _operator = scene.operator().await?;
-    scene.settled().await
+    scene.settled_at("1.0.0").await
 }
 
 async fn join(scene: &Scene, deployment: Deployment, group: usize) -> Result<()> {

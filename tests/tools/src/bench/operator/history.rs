@@ -1,5 +1,7 @@
 //! Full histories, made of copies of a Release that the operator itself has rolled out and replaced.
 
+use std::sync::OnceLock;
+
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{AnnotationPrefix, Release, crd};
 use belay_testkit::wait;
@@ -16,12 +18,22 @@ use super::{
     scene::{AT_ONCE, PATIENCE, Scene, WEB},
 };
 
+/// The image tag of the newest earlier Release.
+pub(super) const PREVIOUS: &str = "0.28.0";
 /// With the one that runs, the default limit.
 const EARLIER: usize = 29;
 const DRY_RUN: PostParams = PostParams { dry_run: true, field_manager: None };
 
+/// Stands for the registry in the model, because each scene has its own.
+const REGISTRY: &str = "registry.invalid";
+
 /// The Release v1.1.0 of the first target, as JSON.
-pub(super) async fn model() -> Result<String> {
+pub(super) fn model() -> Result<&'static str> {
+    static MODEL: OnceLock<Result<String, String>> = OnceLock::new();
+    super::once(&MODEL, record_model()).map(String::as_str)
+}
+
+async fn record_model() -> Result<String> {
     let scene = Scene::start(size(1, &["--poll-interval", "1s"])).await?;
     let _operator = scene.operator().await?;
     scene.healthy("v1.0.0").await?;
@@ -34,11 +46,13 @@ pub(super) async fn model() -> Result<String> {
         .into_iter()
         .find(|one| one.config().revisions[0].id == "v1.1.0")
         .context("no v1.1.0")?;
-    Ok(serde_json::to_string(&Release { metadata: ObjectMeta::default(), ..model })?)
+    let model = serde_json::to_string(&Release { metadata: ObjectMeta::default(), ..model })?;
+    Ok(model.replace(scene.registry.host(), REGISTRY))
 }
 
 /// Gives each target of a scene with one repository its earlier Releases.
 pub(super) async fn fill(scene: &Scene, model: &str) -> Result<()> {
+    let model = &model.replace(REGISTRY, scene.registry.host());
     let repository = scene.github.repository_id("acme/web-0")?.try_into()?;
     let create = async |number: usize, dry_run| {
         let (target, age) = (number / EARLIER, number % EARLIER);

@@ -2,6 +2,7 @@
 
 mod automation;
 mod counts;
+mod fleet;
 mod groups;
 mod history;
 mod moves;
@@ -9,13 +10,30 @@ mod pauses;
 mod rest;
 mod scene;
 
+use std::sync::OnceLock;
+
+use anyhow::{Result, anyhow};
+use belay_testkit::wait;
+
 pub use self::{
     automation::automation_memory,
-    groups::{groups_memory, groups_writes},
+    fleet::release_cpu,
     moves::{fifty_at_once, publish_to_patched, pull_error_to_reverted, webhook_to_patched},
     pauses::{pause_adds, scaled_objects_memory},
     rest::{
-        adoption_memory, other_polls, ready, rest_cpu, rest_memory, rest_writes, restart_cpu,
-        restart_growth,
+        adoption_memory, can_roll_back, groups_memory, groups_writes, other_polls, ready, rest_cpu,
+        rest_memory, rest_writes, restart_cpu, restart_growth,
     },
 };
+
+/// Runs a measurement that several figures share, the first time that one of them needs it.
+fn once<T: Send>(
+    cell: &'static OnceLock<Result<T, String>>,
+    measure: impl Future<Output = Result<T>> + Send,
+) -> Result<&'static T> {
+    let result = cell.get_or_init(|| {
+        let result = wait::block_on(measure).map_err(anyhow::Error::from).and_then(|one| one);
+        result.map_err(|error| format!("{error:#}"))
+    });
+    result.as_ref().map_err(|error| anyhow!("{error}"))
+}

@@ -5,25 +5,28 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, ensure};
+use belay_api::Rollback;
+use belay_suite::operator::support::rollback;
 use belay_testkit::{process::Process, wait};
+use kube::{
+    Api,
+    api::{DeleteParams, PostParams},
+};
 
 use super::{
     counts::{most_resident, resident, ticks, writes},
-    history,
-    scene::{Scene, Size},
+    groups, history, once,
+    scene::{Scene, Size, has_tag},
 };
 
 const TARGETS: usize = 1000;
-/// What the operator uses within so long after it is ready counts as the cost of its start.
+/// What the operator uses for this long after it is ready counts as the cost of its start.
 const QUIET: Duration = Duration::from_secs(30);
-/// What is measured.
-const REST: Duration = Duration::from_mins(2);
-/// From one look at the memory to the next.
-const LOOK: Duration = Duration::from_secs(5);
+const REST: Duration = Duration::from_secs(70);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What one run showed.
-#[derive(Debug, Clone, Copy)]
 struct Rest {
     /// The most memory that was ever resident while all targets were adopted at once, in bytes.
     adoption: f64,
@@ -33,21 +36,20 @@ struct Rest {
     /// Per cent of one core.
     cpu: f64,
     /// Per cent of the requests to GitHub that were not answered with 304.
-    other_polls: f64,
+    other_polls: Option<f64>,
     ready: Duration,
-    /// CPU time of a restart, and how many times that of a tenth of the targets it is.
+    /// CPU time of a restart.
     restart: Duration,
-    growth: f64,
+    /// These two run last, and their failure does not spoil the other figures.
+    can_roll_back: Result<Duration, String>,
+    /// Memory and writes.
+    groups: Result<(f64, f64), String>,
 }
 
-/// All figures of this file come from one run, which takes ten minutes.
-fn rest() -> Result<Rest> {
+/// Nearly all figures of this file come from one run, which takes ten minutes.
+fn rest() -> Result<&'static Rest> {
     static RUN: OnceLock<Result<Rest, String>> = OnceLock::new();
-    let run = RUN.get_or_init(|| {
-        let run = wait::block_on(measure());
-        run.map_err(anyhow::Error::from).and_then(|run| run).map_err(|error| format!("{error:#}"))
-    });
-    run.clone().map_err(|error| anyhow!(error))
+    once(&RUN, measure(history::model()?))
 }
 
 /// A scene whose operator was started again, the peak memory of the first, and the second's time to ready.
@@ -56,28 +58,26 @@ async fn restarted(targets: usize, model: &str) -> Result<(Scene, Process, f64, 
         Scene::start(Size { targets, repositories: 1, options: Vec::new(), bake: 10 }).await?;
     history::fill(&scene, model).await?;
     let (first, _) = scene.operator().await?;
-    scene.settled().await?;
+    scene.settled_at("1.0.0").await?;
     let adoption = most_resident(first.id())?;
     drop(first);
     let (operator, ready) = scene.operator().await?;
-    let (mut looks, quiet) = (tokio::time::interval(LOOK), Instant::now());
+    let (mut samples, quiet) = (tokio::time::interval(SAMPLE_INTERVAL), Instant::now());
     while quiet.elapsed() < QUIET {
-        looks.tick().await;
+        samples.tick().await;
     }
     Ok((scene, operator, adoption, ready))
 }
 
-async fn measure() -> Result<Rest> {
-    let model = history::model().await?;
-    let few = ticks(restarted(TARGETS / 10, &model).await?.1.id())?;
-    let (scene, operator, adoption, ready) = restarted(TARGETS, &model).await?;
-    let mut looks = tokio::time::interval(LOOK);
+async fn measure(model: &str) -> Result<Rest> {
+    let (mut scene, operator, adoption, ready) = restarted(TARGETS, model).await?;
+    let mut samples = tokio::time::interval(SAMPLE_INTERVAL);
     let mark = scene.github.mark();
     let (before, begun) = (ticks(operator.id())?, Instant::now());
     let written = writes(&scene.client).await?;
     let mut memory = 0.0_f64;
     while begun.elapsed() < REST {
-        looks.tick().await;
+        samples.tick().await;
         memory = memory.max(resident(operator.id())?);
     }
     let took = begun.elapsed();
@@ -85,64 +85,92 @@ async fn measure() -> Result<Rest> {
     let written = writes(&scene.client).await? - written;
     let log = scene.github.log().since(mark);
     let (all, unchanged) = (log.len(), log.count(|request| request.status == Some(304)));
-    anyhow::ensure!(all > 0, "only {all} requests came to GitHub in {took:?}");
     let share = |part: usize| f64::from(u32::try_from(part).unwrap_or(u32::MAX));
+    let adoption = adoption.max(most_resident(operator.id())?);
+    drop(operator);
+    let text = |error: anyhow::Error| format!("{error:#}");
+    let can_roll_back = roll_back_after_start(&mut scene).await.map_err(text);
+    let groups = groups::measure(&mut scene).await.map_err(text);
     Ok(Rest {
-        adoption: adoption.max(most_resident(operator.id())?),
+        adoption,
         memory,
         writes: written,
         cpu: cpu / took.as_secs_f64(),
-        other_polls: 100.0 * share(all - unchanged) / share(all),
+        other_polls: (all > 0).then(|| 100.0 * share(all - unchanged) / share(all)),
         ready,
         restart: Duration::from_secs_f64(before / 100.0),
-        growth: before / few,
+        can_roll_back,
+        groups,
     })
 }
 
+/// From the start of the program until it has applied a Rollback of the target that it lists last.
+async fn roll_back_after_start(scene: &mut Scene) -> Result<Duration> {
+    let last = scene.all().await?.pop().context("no Deployments")?.metadata;
+    let (namespace, name) = (last.namespace.unwrap_or_default(), last.name.unwrap_or_default());
+    scene.push(history::PREVIOUS).await?;
+    let mut request = rollback("back", "");
+    request.spec.to_release_ref.target.clone_from(&name);
+    let rollbacks: Api<Rollback> = Api::namespaced(scene.client.clone(), &namespace);
+    rollbacks.create(&PostParams::default(), &request).await?;
+    let (deployments, started) =
+        (Api::namespaced(scene.client.clone(), &namespace), Instant::now());
+    let _operator = scene.spawn_operator()?;
+    wait::until("the rollback to be applied", Duration::from_mins(2), || async {
+        let status = rollbacks.get("back").await?.status;
+        ensure!(has_tag(&deployments.get(&name).await?, history::PREVIOUS), "{status:?}");
+        Ok(())
+    })
+    .await?;
+    let took = started.elapsed();
+    // The next measurement expects all targets on one version.
+    deployments.delete(&name, &DeleteParams::default()).await?;
+    scene.size.targets -= 1;
+    Ok(took)
+}
+
+/// From the start of the program until it has applied a pending Rollback.
+pub fn can_roll_back() -> Result<Vec<Duration>> {
+    Ok(vec![rest()?.can_roll_back.clone().map_err(|error| anyhow!(error))?])
+}
+
+/// The resident memory that groups of five add, in bytes.
+pub fn groups_memory() -> Result<Vec<f64>> {
+    let rest = rest()?;
+    Ok(vec![rest.groups.clone().map_err(|error| anyhow!(error))?.0 - rest.memory])
+}
+
+/// Writes of a restarted operator whose targets are in groups, other than those to its Lease.
+pub fn groups_writes() -> Result<Vec<f64>> {
+    Ok(vec![rest()?.groups.clone().map_err(|error| anyhow!(error))?.1])
+}
+
 /// The most that the operator ever needed while it adopted all targets at once.
-///
-/// # Errors
-/// Why it could not be measured.
 pub fn adoption_memory() -> Result<Vec<f64>> {
     Ok(vec![rest()?.adoption])
 }
 
 /// Resident memory of the operator.
-///
-/// # Errors
-/// Why it could not be measured.
 pub fn rest_memory() -> Result<Vec<f64>> {
     Ok(vec![rest()?.memory])
 }
 
 /// Writes to the API server but for the renewal of the Lease.
-///
-/// # Errors
-/// Why they could not be counted.
 pub fn rest_writes() -> Result<Vec<f64>> {
     Ok(vec![rest()?.writes])
 }
 
 /// Per cent of one core.
-///
-/// # Errors
-/// Why it could not be measured.
 pub fn rest_cpu() -> Result<Vec<f64>> {
     Ok(vec![rest()?.cpu])
 }
 
 /// Per cent of the requests to GitHub that are answered with anything but 304.
-///
-/// # Errors
-/// Why they could not be counted.
 pub fn other_polls() -> Result<Vec<f64>> {
-    Ok(vec![rest()?.other_polls])
+    Ok(vec![rest()?.other_polls.context("GitHub was not polled")?])
 }
 
 /// From the start of the program to ready.
-///
-/// # Errors
-/// Why it is not.
 pub fn ready() -> Result<Vec<Duration>> {
     Ok(vec![rest()?.ready])
 }
@@ -154,5 +182,7 @@ pub fn restart_cpu() -> Result<Vec<Duration>> {
 
 /// The same against that with 100 targets.
 pub fn restart_growth() -> Result<Vec<f64>> {
-    Ok(vec![rest()?.growth])
+    let model = history::model()?;
+    let few = wait::block_on(async { ticks(restarted(TARGETS / 10, model).await?.1.id()) })??;
+    Ok(vec![rest()?.restart.as_secs_f64() * 100.0 / few])
 }

@@ -54,7 +54,7 @@ pub(super) struct Scene {
     pub(super) cluster: Cluster,
     pub(super) client: Client,
     pub(super) github: GitHub,
-    registry: Registry,
+    pub(super) registry: Registry,
     pub(super) size: Size,
     pub(super) token: tempfile::NamedTempFile,
     pub(super) namespaces: Vec<String>,
@@ -63,6 +63,10 @@ pub(super) struct Scene {
 impl Scene {
     /// Targets that run `v1.0.0` and are complete; no operator yet.
     pub(super) async fn start(size: Size) -> Result<Self> {
+        Self::with_replicas(size, 1).await
+    }
+
+    pub(super) async fn with_replicas(size: Size, replicas: u32) -> Result<Self> {
         let cluster = Cluster::start(Options::default()).await?;
         cluster.apply_crds(&crd::all(&AnnotationPrefix::default())).await?;
         let registry = Registry::start(&cluster).await?;
@@ -83,11 +87,13 @@ impl Scene {
         let scene = Self { cluster, client, github, registry, size, token, namespaces };
         scene.release("v1.0.0").await?;
         stream::iter(0..scene.size.targets)
-            .map(|number| scene.create(number))
+            .map(|number| scene.create(number, replicas))
             .buffer_unordered(AT_ONCE)
             .try_collect::<()>()
             .await?;
-        scene.complete("1.0.0").await?;
+        if replicas > 0 {
+            scene.complete("1.0.0").await?;
+        }
         Ok(scene)
     }
 
@@ -113,11 +119,11 @@ impl Scene {
         Ok(())
     }
 
-    async fn create(&self, number: usize) -> Result<()> {
+    async fn create(&self, number: usize, replicas: u32) -> Result<()> {
         let repo = repo(number % self.size.repositories);
         let image = format!("{}/{repo}:1.0.0", self.registry.host());
         let workload = Workload::deployment(&format!("web-{number}"))
-            .replicas(1)
+            .replicas(replicas)
             .image("app", &image)
             .annotation("belay.dev/repo", &repo)
             .annotation("belay.dev/fail-fast", "true")
@@ -185,12 +191,12 @@ impl Scene {
         .map_err(Into::into)
     }
 
-    /// Waits until every target is ready and nothing was written for a while. It lists no Releases, of which
+    /// Waits until every target is ready on this tag and nothing was written for a while. It lists no Releases, of which
     /// there may be many.
-    pub(super) async fn settled(&self) -> Result<()> {
+    pub(super) async fn settled_at(&self, image_tag: &str) -> Result<()> {
         let api: Api<belay_api::ReleaseTarget> = Api::all(self.client.clone());
         let (mut looks, mut written, begun) =
-            (tokio::time::interval(Duration::from_secs(10)), 0.0, Instant::now());
+            (tokio::time::interval(Duration::from_secs(4)), 0.0, Instant::now());
         looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             looks.tick().await;
@@ -198,6 +204,9 @@ impl Scene {
             let conditions = all
                 .iter()
                 .filter_map(|one| one.status.as_ref())
+                .filter(|status| {
+                    status.current.as_ref().is_some_and(|one| one.tag.as_deref() == Some(image_tag))
+                })
                 .flat_map(|status| &status.conditions);
             let ready =
                 conditions.filter(|one| one.type_ == "Ready" && one.status == "True").count();
@@ -268,8 +277,8 @@ impl Scene {
         .map_err(Into::into)
     }
 
-    /// Starts the program; returns it once it is ready, with the time that took.
-    pub(super) async fn operator(&self) -> Result<(Process, Duration)> {
+    /// Starts the program, and returns it with the URL of its readiness probe.
+    pub(super) fn spawn_operator(&self) -> Result<(Process, String)> {
         let (health, admin) = (free_port()?, free_port()?);
         let kubeconfig = self.cluster.write_kubeconfig("operator", self.cluster.admin_access())?;
         let mut command = Command::new(Programs::find()?.path("belay-operator")?);
@@ -283,10 +292,14 @@ impl Scene {
             .args(["--health-bind", &format!("127.0.0.1:{health}")])
             .args(["--admin-bind", &format!("127.0.0.1:{admin}")])
             .args(&self.size.options);
-        let http = reqwest::Client::new();
-        let url = format!("http://127.0.0.1:{health}/readyz");
-        let begun = Instant::now();
         let process = self.cluster.run().spawn("belay-operator", command)?;
+        Ok((process, format!("http://127.0.0.1:{health}/readyz")))
+    }
+
+    /// Starts the program; returns it once it is ready, with the time that took.
+    pub(super) async fn operator(&self) -> Result<(Process, Duration)> {
+        let (http, begun) = (reqwest::Client::new(), Instant::now());
+        let (process, url) = self.spawn_operator()?;
         process
             .ready(PATIENCE, || async {
                 let answer = http.get(&url).send().await.map_err(|error| error.to_string())?;
