@@ -97,6 +97,9 @@ impl PauseKind {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HpaFacts {
+    /// `spec.minReplicas`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub min_replicas: Option<i64>,
     /// `spec.behavior.scaleDown.selectPolicy`.
     #[serde(default)]
     pub scale_down: Option<String>,

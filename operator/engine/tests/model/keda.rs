@@ -132,6 +132,7 @@ impl ScaledObject {
 
     fn facts(&self, is_old: bool) -> ScalerFacts {
         let hpa = |hpa: Hpa| HpaFacts {
+            min_replicas: None,
             scale_down: hpa.is_disabled.then(|| "Disabled".to_owned()),
             generation: (!is_old).then_some(hpa.generation),
             observed_generation: (!is_old).then_some(hpa.observed),

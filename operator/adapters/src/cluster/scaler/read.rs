@@ -73,6 +73,7 @@ impl Scalers {
         let request = path::<HorizontalPodAutoscaler>(namespace).get(name, &GetParams::default());
         let attempt = format!("read HorizontalPodAutoscaler {namespace}/{name}");
         Ok(self.sender.send_opt::<Loose>(&attempt, request).await?.map(|hpa| HpaFacts {
+            min_replicas: hpa.spec.get("minReplicas").and_then(Value::as_i64),
             scale_down: word(&hpa.spec, "/behavior/scaleDown/selectPolicy"),
             generation: hpa.metadata.generation,
             observed_generation: hpa.status.get("observedGeneration").and_then(Value::as_i64),

@@ -178,7 +178,7 @@ fn found(scaler: Scaler) -> ScalerFacts {
 async fn the_scaled_object_is_read_and_then_the_hpa_that_it_names() {
     let hpa = json!({
         "metadata": { "name": "keda-hpa-web", "generation": 3 },
-        "spec": { "behavior": { "scaleDown": { "selectPolicy": "Disabled" } } },
+        "spec": { "minReplicas": 2, "behavior": { "scaleDown": { "selectPolicy": "Disabled" } } },
         "status": { "observedGeneration": 2 },
     });
     let (scaler, lines) = read(vec![Answer::ok(&scaled_object()), Answer::ok(&hpa)]).await;
@@ -195,6 +195,7 @@ async fn the_scaled_object_is_read_and_then_the_hpa_that_it_names() {
     assert!(facts.is_paused && !facts.deleting);
     assert_eq!(facts.scale_down.as_deref(), Some("Min"));
     let hpa = HpaFacts {
+        min_replicas: Some(2),
         scale_down: Some("Disabled".to_owned()),
         generation: Some(3),
         observed_generation: Some(2),

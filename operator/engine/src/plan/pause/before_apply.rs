@@ -144,7 +144,7 @@ fn state(
     if let Some(from) = current.and_then(|current| claim::renewal(target, current, findings)) {
         return State::MustClaim { from, since: claim.since, event: None };
     }
-    match facts.is_frozen(request.mode, claim.since, read.read()) {
+    match facts.is_frozen(request.mode, target.workload.rollout.wanted, claim.since, read.read()) {
         Ok(()) => State::Confirmed,
         Err(_) if now < until => State::Pending { until, message: being_paused(request) },
         Err(missing) => State::Impossible(format!(

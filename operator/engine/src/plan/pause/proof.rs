@@ -56,6 +56,7 @@ impl ScalerFacts {
     pub(super) fn is_frozen(
         &self,
         mode: PauseMode,
+        replicas: i32,
         since: Timestamp,
         read: Timestamp,
     ) -> Result<(), &'static str> {
@@ -69,6 +70,8 @@ impl ScalerFacts {
             }
             (PauseMode::ScaleIn, Some(hpa)) => match hpa.is_observed() {
                 Some(true) => Ok(()),
+                // A sync that is still running cannot scale in below the minimum.
+                None if hpa.min_replicas.is_some_and(|min| i64::from(replicas) <= min) => Ok(()),
                 None if read >= time::plus(since, GRACE) => Ok(()),
                 Some(false) | None => {
                     Err("the HPA controller has not seen that scale-in is disabled")
@@ -81,11 +84,11 @@ impl ScalerFacts {
     }
 
     /// Whether the HPA follows the ScaledObject's own spec again.
-    pub(super) fn is_resumed(&self, since: Timestamp, read: Timestamp) -> bool {
+    pub(super) fn is_resumed(&self) -> bool {
         let Some(hpa) = &self.hpa else { return false };
         let asked = self.scale_down.as_deref().unwrap_or(DEFAULT_POLICY);
-        let is_observed = hpa.is_observed().unwrap_or_else(|| read >= time::plus(since, GRACE));
-        !self.has_our_pause() && hpa.policy() == asked && is_observed
+        // No grace is needed here: a sync that is still running can at worst leave replicas in place.
+        !self.has_our_pause() && hpa.policy() == asked && hpa.is_observed() != Some(false)
     }
 }
 

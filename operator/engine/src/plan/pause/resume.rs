@@ -68,7 +68,7 @@ fn has_resumed(target: &Target<'_>, since: Timestamp) -> bool {
             facts.deleting
                 || !scales(facts, target)
                 || facts.foreign_pause().is_some()
-                || facts.is_resumed(since, read.read())
+                || facts.is_resumed()
         }
     }
 }

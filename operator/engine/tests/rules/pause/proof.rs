@@ -11,7 +11,7 @@ use crate::{
 
 fn hpa(policy: Option<&str>, generation: Option<i64>, observed: Option<i64>) -> HpaFacts {
     let scale_down = policy.map(ToOwned::to_owned);
-    HpaFacts { scale_down, generation, observed_generation: observed }
+    HpaFacts { min_replicas: Some(1), scale_down, generation, observed_generation: observed }
 }
 
 const OFF: Option<&str> = Some("Disabled");
@@ -27,6 +27,7 @@ const OFF: Option<&str> = Some("Disabled");
 #[case::no_hpa(None, true, 0, false)]
 #[case::nobody_says_what_was_seen(Some(hpa(OFF, None, None)), true, 1, false)]
 #[case::but_it_must_have_been_by_now(Some(hpa(OFF, None, None)), true, 2, true)]
+#[case::it_cannot_scale_in(Some(HpaFacts { min_replicas: Some(50), ..hpa(OFF, None, None) }), true, 0, true)]
 #[case::not_disabled_on_an_old_server(Some(hpa(None, None, None)), true, 2, false)]
 fn scale_in(
     #[case] hpa: Option<HpaFacts>,

@@ -108,11 +108,12 @@ fn what_proves_it(
     let mut case = dropped();
     case.object().scale_down = spec.map(ToOwned::to_owned);
     case.object().hpa = hpa.map(|(policy, generation, observed_generation)| HpaFacts {
+        min_replicas: None,
         scale_down: policy.map(ToOwned::to_owned),
         generation,
         observed_generation,
     });
-    case.wait(3);
+    case.wait(1);
     case.passes();
     assert_eq!(is_baking(&mut case), is_proven);
 }
