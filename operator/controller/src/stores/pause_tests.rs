@@ -159,10 +159,7 @@ fn what_names_no_target_is_the_business_of_whoever_has_the_object(#[case] annota
     assert_eq!(bench.unfollowed_claims("web-scaler"), [""; 0]);
     bench.enqueued();
     bench.follow("web", 2, 1, &[]);
-    assert_eq!(
-        bench.enqueued(),
-        ["target shop/web", "Deployment shop/web", "ScaledObject shop/web-scaler"]
-    );
+    assert_eq!(bench.enqueued(), ["target shop/web", "ScaledObject shop/web-scaler"]);
     assert_eq!(bench.unfollowed_claims("web-scaler"), ["web-scaler"]);
 }
 

@@ -44,7 +44,7 @@ pub(crate) fn scaled_object(name: &str) -> ScalerFacts {
         is_paused: false,
         scale_down: None,
         hpa: Some(HpaFacts {
-            min_replicas: None,
+            min_replicas: Some(1),
             scale_down: None,
             generation: Some(1),
             observed_generation: Some(1),
@@ -275,7 +275,7 @@ fn keda_acts(object: &mut ScalerFacts, is_old: bool) {
     let policy = if holds { Some("Disabled".to_owned()) } else { object.scale_down.clone() };
     let numbers = (!is_old).then_some(2);
     object.hpa = (!is_full).then_some(HpaFacts {
-        min_replicas: None,
+        min_replicas: Some(1),
         scale_down: policy,
         generation: numbers,
         observed_generation: numbers,
