@@ -1,5 +1,5 @@
-//! Errors in kubectl's shape: `Error from server (Reason): …` or `error: …`, then `cause:` and
-//! `hint:` lines. The class alone gives the exit code.
+//! Errors in kubectl's format: `Error from server (Reason): …` or `error: …`, followed by `cause:`
+//! and `hint:` lines. The class determines the exit code.
 
 use std::{
     fmt, io,
@@ -12,29 +12,26 @@ use belay_connect::{ProxyError, error_chain};
 
 use crate::exit::Exit;
 
-/// What kind of failure it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Class {
-    /// The command line cannot be followed, or a confirmation was needed and not given.
+    /// The arguments are invalid, or a required confirmation was not given.
     Usage,
-    /// The object, or its kind, is not there.
+    /// The object or its kind does not exist.
     NotFound,
-    /// The API server does not permit it.
+    /// The API server responded with 401 or 403.
     Forbidden,
-    /// A write met another owner or a newer object.
+    /// A write conflicted with another field manager or a newer version of the object.
     Conflict,
-    /// There was no answer in time from the API server.
+    /// The API server could not be reached, or did not respond in time.
     Unreachable,
-    /// `--timeout` passed.
+    /// `--timeout` expired.
     Timeout,
-    /// Nobody reads the output any more; nothing is printed.
+    /// The output pipe was closed. Nothing is printed.
     ClosedPipe,
-    /// Everything else.
     Other,
 }
 
 impl Class {
-    /// How the run ends.
     pub const fn exit(self) -> Exit {
         match self {
             Self::Usage => Exit::Usage,
@@ -46,32 +43,28 @@ impl Class {
     }
 }
 
-/// Why a verb could not do what it was asked. Its [`Details`] stand on the heap: errors are rare, and
-/// results are many.
+/// The error of a verb. Its [`Details`] are boxed to keep every `Result` small.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Error(Box<Details>);
 
-/// What an [`Error`] says.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Details {
-    /// What kind of failure it is.
     pub class: Class,
-    /// The API server's reason, such as `NotFound`; `None` if it was not the server that refused.
+    /// The API server's reason, such as `NotFound`. It is `None` for errors from elsewhere.
     pub reason: Option<String>,
     /// Whether the API server named the object that its answer is about.
     pub names_object: bool,
-    /// What was attempted, on what, and why it failed: one sentence without a prefix.
+    /// What was attempted, on which object, and why it failed: one sentence without a prefix.
     pub message: String,
-    /// Why, line by line.
+    /// Printed as `cause:` lines.
     pub causes: Vec<String>,
-    /// What to do next, line by line.
+    /// Printed as `hint:` lines.
     pub hints: Vec<String>,
-    /// The original words of others, for `-v`.
+    /// The underlying error, shown with `-v`.
     pub detail: Option<String>,
 }
 
 impl Error {
-    /// An error of that class.
     pub fn new(class: Class, message: impl Into<String>) -> Self {
         Self(Box::new(Details {
             class,
@@ -84,17 +77,16 @@ impl Error {
         }))
     }
 
-    /// The command line, or a missing confirmation, is at fault.
     pub fn usage(message: impl Into<String>) -> Self {
         Self::new(Class::Usage, message)
     }
 
-    /// Any other failure.
     pub fn other(message: impl Into<String>) -> Self {
         Self::new(Class::Other, message)
     }
 
-    /// What the API server said about `attempt`, such as `get deployments.apps "web"`.
+    /// Converts an error response of the API server. `attempt` names the request, such as
+    /// `get deployments.apps "web"`.
     pub fn of_status(attempt: &str, status: &Status) -> Self {
         let class = match (status.code, status.reason.as_str()) {
             (404, _) => Class::NotFound,
@@ -115,7 +107,7 @@ impl Error {
         error
     }
 
-    /// What kube said about `attempt`.
+    /// Converts a kube error. `attempt` names the request.
     pub fn of_kube(attempt: &str, error: &kube::Error) -> Self {
         if let Some(proxy) = ProxyError::within(error) {
             return Self::new(Class::Unreachable, format!("{attempt}: {proxy}")).hint(&proxy.hint);
@@ -128,7 +120,7 @@ impl Error {
             }
             kube::Error::HyperError(_) | kube::Error::Service(_) => {
                 let words = error_chain(error);
-                // The layers of the client are no news for people.
+                // Strip the prefixes of the client's layers, which mean nothing to users.
                 let words = words.trim_start_matches("ServiceError: ");
                 let why = match words.strip_prefix("client error (Connect): ") {
                     Some(why) => format!("cannot connect: {why}"),
@@ -140,33 +132,31 @@ impl Error {
         }
     }
 
-    /// With the API server's reason, such as `NotFound`.
     #[must_use]
     pub fn reason(mut self, reason: impl Into<String>) -> Self {
         self.reason = Some(reason.into());
         self
     }
 
-    /// With a line that says why.
+    /// Adds a line that explains the error.
     #[must_use]
     pub fn cause(mut self, line: impl Into<String>) -> Self {
         self.causes.push(line.into());
         self
     }
 
-    /// With a line that says what to do next.
+    /// Adds a line that says what to do next.
     #[must_use]
     pub fn hint(mut self, line: impl Into<String>) -> Self {
         self.hints.push(line.into());
         self
     }
 
-    /// How the run ends.
     pub fn exit(&self) -> Exit {
         self.class.exit()
     }
 
-    /// The lines that are printed on standard error.
+    /// Returns the lines to print on standard error.
     pub fn lines(&self, verbose: bool) -> Vec<String> {
         if self.class == Class::ClosedPipe {
             return Vec::new();
@@ -208,7 +198,7 @@ impl fmt::Display for Error {
 impl std::error::Error for Error {}
 
 impl From<io::Error> for Error {
-    /// An error of writing the output.
+    /// Treats any I/O error as a failure to write the output.
     fn from(error: io::Error) -> Self {
         if error.kind() == io::ErrorKind::BrokenPipe {
             return Self::new(Class::ClosedPipe, "nobody reads the output");

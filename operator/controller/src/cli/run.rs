@@ -13,7 +13,6 @@ use clap::{ArgAction, Args, ValueEnum};
 use super::{GithubArguments, values};
 use crate::config::{CredentialRule, RegistryRule, RepoRule};
 
-/// `run`
 #[derive(Debug, Args)]
 pub struct Run {
     /// Which workloads are followed
@@ -93,7 +92,6 @@ pub struct Run {
     )]
     pub migrate_pause_mark: Vec<String>,
 
-    /// How GitHub is reached.
     #[command(flatten)]
     pub github: GithubArguments,
 
@@ -306,12 +304,10 @@ pub struct Run {
     #[arg(long, value_name = "IP:PORT", default_value_t = SocketAddr::from((Ipv6Addr::UNSPECIFIED, 8082)), env = "BELAY_WEBHOOK_BIND")]
     pub webhook_bind: SocketAddr,
 
-    /// How it logs.
     #[command(flatten)]
     pub log: LogArguments,
 }
 
-/// How it logs.
 #[derive(Debug, Clone, Args)]
 pub struct LogArguments {
     /// How log lines are written, to standard error
@@ -329,7 +325,7 @@ pub struct LogArguments {
     pub log_filter: String,
 }
 
-/// `--scope`
+/// The value of `--scope`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum ScopeKind {
     /// Workloads in all namespaces.
@@ -338,7 +334,7 @@ pub enum ScopeKind {
     Namespace,
 }
 
-/// `--registry-identity`
+/// The value of `--registry-identity`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum IdentityKind {
     /// No cloud is contacted.
@@ -351,7 +347,7 @@ pub enum IdentityKind {
     Azure,
 }
 
-/// `--log-format`
+/// The value of `--log-format`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
     /// Plain text.

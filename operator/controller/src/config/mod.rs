@@ -1,4 +1,4 @@
-//! What the options of `run` mean together: checked, with every default filled in.
+//! The validated configuration of `run`, with all defaults filled in.
 
 mod allow;
 mod argo;
@@ -24,48 +24,41 @@ use crate::{
     cli::{Run, ScopeKind},
 };
 
-/// The operator's configuration.
 #[derive(Debug, Clone)]
 pub struct Config {
-    /// Whose workloads are followed.
     pub scope: Scope,
     /// The operator's own namespace.
     pub namespace: String,
-    /// Its Lease there.
+    /// The name of its Lease, in that namespace.
     pub lease_name: String,
-    /// What decisions depend on.
+    /// The settings that decisions depend on.
     pub engine: Settings,
-    /// GitHub.
     pub forge: ForgeConfig,
-    /// Registries.
     pub registry: RegistryConfig,
-    /// What tenants may have asked.
+    /// The limits on what tenants can request.
     pub allow: Allow,
-    /// Absent while analysis is switched off.
+    /// `None` if analysis is off.
     pub analysis: Option<AnalysisConfig>,
-    /// The server of the driver `argocd`.
+    /// The server for the driver `argocd`.
     pub argocd: Option<ArgoCd>,
     /// Where health and metrics are served.
     pub health_bind: SocketAddr,
     /// Where the debug pages are served.
     pub admin_bind: SocketAddr,
-    /// The file of the token that the debug pages demand.
+    /// The file with the token for the debug pages.
     pub admin_token_file: Option<PathBuf>,
-    /// Where GitHub's webhook is received, and the file of its secrets.
+    /// The webhook's listen address, and the file with its secrets.
     pub webhook: Option<(SocketAddr, PathBuf)>,
 }
 
-/// Whose workloads are followed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Scope {
-    /// Those of every namespace.
     Cluster,
-    /// Those of this namespace.
     Namespace(String),
 }
 
 impl Scope {
-    /// The one namespace, if it is one.
+    /// Returns the namespace, if the scope is a single one.
     pub fn namespace(&self) -> Option<&str> {
         match self {
             Self::Cluster => None,
@@ -75,10 +68,7 @@ impl Scope {
 }
 
 impl Config {
-    /// Checks what options can only be wrong about together.
-    ///
-    /// # Errors
-    /// [`ConfigError`], which names the options.
+    /// Builds the configuration, and checks that the options are consistent.
     pub fn of(run: &Run) -> Result<Self, ConfigError> {
         let scope = match run.scope {
             ScopeKind::Cluster => Scope::Cluster,
@@ -143,7 +133,7 @@ impl Config {
         })
     }
 
-    /// What the debug pages demand of those who ask.
+    /// Returns the access rule for the debug pages.
     pub fn admin_access(&self) -> Access {
         match &self.admin_token_file {
             Some(file) => Access::Token(file.clone()),

@@ -1,4 +1,4 @@
-//! A workload as it is: images and their owners, replicas, annotations.
+//! The live state of a workload: images and their owners, replicas and annotations.
 
 use std::collections::BTreeMap;
 
@@ -20,57 +20,50 @@ use kube::{
 
 use crate::print::object;
 
-/// A workload.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Live {
-    /// `deployment.apps/web`.
+    /// As kubectl prints it: `deployment.apps/web`.
     pub resource: String,
     /// Such as `Deployment`.
     pub kind: String,
-    /// Its name.
     pub name: String,
-    /// Its annotations.
     pub annotations: BTreeMap<String, String>,
     /// The containers of its pod template, init containers first.
     pub containers: Vec<LiveContainer>,
-    /// Whether it says who wrote its fields.
+    /// Whether it has `managedFields`.
     pub has_owners: bool,
-    /// The operator's field manager: who applied the `release` annotation, else [`IMAGE_FIELD_MANAGER`].
+    /// The operator's field manager: the one that applied the `release` annotation, or else
+    /// [`IMAGE_FIELD_MANAGER`].
     pub operator: String,
-    /// Its replicas.
     pub replicas: Replicas,
-    /// The revision that its controller gave to the template.
+    /// The revision that its controller gave the template.
     pub revision: Option<String>,
     /// `progressDeadlineSeconds`.
     pub progress_deadline: Option<i64>,
 }
 
-/// A container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LiveContainer {
-    /// Which one.
     pub name: ContainerName,
-    /// Its image.
     pub image: String,
-    /// Who owns the image.
+    /// The field managers that own the image.
     pub owners: Vec<Identity>,
 }
 
-/// How many replicas there are. Absent numbers are 0.
+/// Replica counts. Missing ones are 0.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Replicas {
-    /// How many should be.
+    /// The desired count.
     pub wanted: i64,
-    /// How many are of the current template.
+    /// Replicas with the current template.
     pub updated: i64,
-    /// How many are available.
     pub available: i64,
-    /// Whether the controller has seen the current template: otherwise the numbers are about another.
+    /// Whether the controller has observed the current generation. If not, the counts are stale.
     pub is_observed: bool,
 }
 
 impl Live {
-    /// What an object with a pod template says.
+    /// Parses any object with a pod template.
     pub fn of(object: &DynamicObject, prefix: &AnnotationPrefix) -> Self {
         let TypeMeta { api_version, kind } = object.types.clone().unwrap_or_default();
         let name = object.name_any();
@@ -102,7 +95,6 @@ impl Live {
         }
     }
 
-    /// The value of one of Belay's annotations.
     pub fn annotation(
         &self,
         prefix: &AnnotationPrefix,
@@ -117,8 +109,8 @@ impl Live {
         mode.is_some_and(|mode| mode.trim().parse() == Ok(Mode::Observe))
     }
 
-    /// The followed containers, by the names of the ReleaseTarget; where that says nothing, by the
-    /// annotation, or the only one.
+    /// Returns the containers in `names`, which come from the ReleaseTarget. If it is empty, the
+    /// annotation decides, and without that the only container is followed.
     pub fn followed(&self, names: &[String], prefix: &AnnotationPrefix) -> Vec<&LiveContainer> {
         let plain = |one: &LiveContainer| annotations::LiveContainer {
             name: one.name.clone(),
@@ -151,12 +143,12 @@ pub fn workload(object: &DynamicObject) -> WorkloadObject {
 }
 
 impl LiveContainer {
-    /// The tag of the image, or the image where it has none.
+    /// Returns the image's tag, or the whole image if it has none.
     pub fn tag(&self) -> String {
         tag(&self.image)
     }
 
-    /// Whether the operator is among the owners.
+    /// Whether `manager` owns the image through server-side apply.
     pub fn is_owned_by(&self, manager: &str) -> bool {
         self.owners
             .iter()
@@ -164,7 +156,7 @@ impl LiveContainer {
     }
 }
 
-/// The tag of an image, or the image where it has none.
+/// Returns an image's tag, or the whole image if it has none.
 pub fn tag(image: &str) -> String {
     let parsed = image.parse::<ImageRef>().ok();
     parsed
@@ -172,13 +164,13 @@ pub fn tag(image: &str) -> String {
         .unwrap_or_else(|| image.to_owned())
 }
 
-/// The last part of an image's name, with its tag: `web:1.9.2`.
+/// Returns the last path segment of an image, with its tag: `web:1.9.2`.
 pub fn short(image: &str) -> &str {
     let image = image.split_once('@').map_or(image, |(name, _)| name);
     image.rsplit_once('/').map_or(image, |(_, last)| last)
 }
 
-/// A digest, shortened: `sha256:4f1c…a9`.
+/// Shortens a digest: `sha256:4f1c…a9`.
 pub fn short_digest(digest: &str) -> String {
     match digest.split_once(':') {
         Some((algorithm, hex)) if hex.is_ascii() && hex.len() > 8 => {
@@ -188,7 +180,7 @@ pub fn short_digest(digest: &str) -> String {
     }
 }
 
-/// An owner as people write it: `helm (Update)`.
+/// Formats an owner: `helm (Update)`.
 pub fn owner(identity: &Identity) -> String {
     let subresource = match identity.subresource() {
         "" => String::new(),
@@ -197,7 +189,7 @@ pub fn owner(identity: &Identity) -> String {
     format!("{} ({}{subresource})", identity.manager(), identity.operation())
 }
 
-/// Who applied the `release` annotation: nobody else does.
+/// Returns the manager that applied the `release` annotation, which only the operator does.
 fn operator(ownership: &Ownership, prefix: &AnnotationPrefix) -> String {
     let key = prefix.key(OwnAnnotation::Release);
     let answer = ownership.at(&FieldPath::of_fields(["metadata", "annotations", key.as_str()]));

@@ -1,4 +1,4 @@
-//! What keeps a newer release from running, although the target's status does not look bad.
+//! Finds problems that keep a newer release from running although the target's status looks fine.
 
 use belay_api::{
     NamedValue as _,
@@ -19,17 +19,18 @@ use super::{
 };
 use crate::read::Snapshot;
 
-/// A newer release that needs somebody's attention.
+/// A newer release that needs attention.
 #[derive(Debug, Clone)]
 pub struct Stuck {
     /// The release, its gate and the reason, in one line.
     pub line: String,
-    /// The gate and the release's tag; `None` if Belay is unsure which release is next.
+    /// The gate and the release's tag, or `None` if Belay is unsure which release is next.
     gated: Option<(Gate, String)>,
 }
 
 impl Stuck {
-    /// The best candidate, if it is stuck. One that only waits for its turn or its age is not.
+    /// Returns the best candidate if it is stuck. Waiting for a rollout slot or for `min-age` does
+    /// not count.
     pub fn of(status: &TargetStatus) -> Option<Self> {
         Self::at_gate(status).or_else(|| {
             let line = selection_note(status, SelectionNote::NextReleaseUnclear)?.to_owned();
@@ -67,12 +68,12 @@ impl Stuck {
         None
     }
 
-    /// Whether Belay refuses it on purpose.
+    /// Whether Belay rejects the release on purpose.
     pub fn is_blocked(&self) -> bool {
         matches!(self.gated, Some((Gate::Blocked | Gate::FailedElsewhere, _)))
     }
 
-    /// What to do about it, unless its line says so.
+    /// Returns a suggested command, unless the line already says what to do.
     pub fn command(&self, name: &str, namespace: Option<&str>) -> Option<String> {
         let (gate, tag) = self.gated.as_ref()?;
         let commands = Explanation::of(*gate).commands(name, namespace);
@@ -80,17 +81,16 @@ impl Stuck {
     }
 }
 
-/// The message of a note about the next image.
+/// Returns the message of a note about the next image.
 pub fn selection_note(status: &TargetStatus, note: SelectionNote) -> Option<&str> {
     Some(&find(&status.conditions, note.as_str())?.message)
 }
 
-/// Helm or a person has put an older image back, which still runs, and the newer release is blocked.
+/// Helm or a person restored an older image. It still runs, and the newer release is blocked.
 #[derive(Debug, Clone)]
 pub struct Reverted {
-    /// Whether it was Helm.
     pub by_helm: bool,
-    /// Who put what back, and what is blocked.
+    /// Says who restored which image, and what is blocked.
     pub line: String,
 }
 
@@ -109,7 +109,6 @@ impl Reverted {
 /// A pod of the newest revision that has a problem.
 #[derive(Debug, Clone)]
 pub struct TroubledPod {
-    /// What it says.
     pub line: PodLine,
     /// The container that has the problem.
     pub container: Option<String>,
@@ -135,7 +134,7 @@ impl TroubledPod {
         ["ErrImagePull", "ImagePullBackOff", "InvalidImageName"].contains(&self.line.word.as_str())
     }
 
-    /// What the kubelet's word means, if Belay knows it.
+    /// Explains the kubelet's reason, if Belay knows it.
     pub fn explanation(&self) -> Option<Explanation> {
         if self.cannot_pull() {
             return Some(Explanation::of(HealthyReason::ImagePullFailed));
@@ -149,7 +148,7 @@ impl TroubledPod {
         }
     }
 
-    /// Puts this pod in the place of `POD`.
+    /// Replaces `POD` in a command with this pod and its container.
     pub fn fill(&self, command: &str, namespace: Option<&str>) -> String {
         let container = self.container.as_ref().map(|name| format!(" -c {name}"));
         let namespace = namespace.map(|name| format!(" -n {name}"));
@@ -164,7 +163,7 @@ pub fn is_of(pod: &Pod, set: &ReplicaSet) -> bool {
     pod.owner_references().iter().any(|owner| Some(&owner.uid) == uid.as_ref())
 }
 
-/// What hinders the move that is under way.
+/// Returns the problem that holds up the current rollout.
 pub fn trouble<'s>(
     summary: &'s Summary,
     pod: Option<&TroubledPod>,

@@ -1,4 +1,4 @@
-//! What a rollback would do, before anybody is asked whether to do it.
+//! Previews a rollback, so that the user can confirm it.
 
 use std::collections::BTreeMap;
 
@@ -23,22 +23,19 @@ use super::{
 };
 use crate::read::{Fact, Snapshot, Why};
 
-/// Where a person wants to go.
+/// The value of `--to`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum To {
-    /// To the latest that was healthy.
+    /// The last healthy Release.
     Latest,
-    /// To a Release or a tag.
+    /// A Release name or a tag.
     Named(String),
-    /// The N-th that can be gone to, nearest first, from 1.
+    /// The N-th eligible Release, counting back from 1.
     Back(usize),
 }
 
 impl To {
-    /// Reads `--to`.
-    ///
-    /// # Errors
-    /// `-0`, or `-` with something that is not a number.
+    /// Parses `--to`. It fails on `-0`, and on `-` followed by anything but a number.
     pub fn read(text: Option<&str>) -> Result<Self, String> {
         let Some(text) = text else { return Ok(Self::Latest) };
         let Some(number) = text.strip_prefix('-') else { return Ok(Self::Named(text.to_owned())) };
@@ -51,77 +48,66 @@ impl To {
     }
 }
 
-/// One container's change.
+/// The image change of one container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Change {
-    /// The container.
     pub container: String,
-    /// The image that runs.
     pub from: String,
-    /// The image that will.
     pub to: String,
 }
 
 /// What a rollback would do.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Plan {
-    /// The Release that is left.
+    /// The name of the active Release.
     pub from: String,
-    /// Its tag.
     pub from_tag: String,
-    /// The Release that is gone to.
+    /// The name of the Release to roll back to.
     pub to: String,
-    /// Its tag.
     pub to_tag: String,
-    /// What is known of that Release: `last healthy, ran 3d`.
+    /// A summary of that Release: `last healthy, ran 3d`.
     pub about: String,
-    /// Each container's change.
     pub changes: Vec<Change>,
-    /// Digests before and after, where they are known.
+    /// The old and new digests, if both are known.
     pub digest: Option<(String, String)>,
-    /// What moves afterwards.
+    /// Which updates follow the rollback.
     pub next: String,
-    /// Who owns the image, and what follows from it.
+    /// Who owns the image, and whether that causes a conflict.
     pub ownership: String,
-    /// What Helm will do afterwards.
+    /// What the next `helm upgrade` will do.
     pub helm: Vec<String>,
-    /// The names that the Rollback may have, in the order in which they are tried.
+    /// Names to try for the Rollback, in order.
     pub names: Vec<String>,
-    /// A Rollback to the same Release that is under way.
+    /// A Rollback to the same Release that is already in progress.
     pub joins: Option<String>,
-    /// Another Rollback that is under way, and who began it.
+    /// Another Rollback in progress, and who started it.
     pub waits_for: Option<(String, String)>,
 }
 
-/// Why there is no plan.
+/// Why a rollback cannot be planned.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum NoPlan {
-    /// It runs already: tag or image.
+    /// The requested version already runs. Holds its tag or image.
     Unchanged(String),
     /// The operator would reject it.
     Rejected(Rejection, String),
-    /// What it depends on is not known, or is not as it must be.
+    /// An input is unknown or invalid.
     Unknown(String),
 }
 
-/// What the person asks for.
+/// The rollback that the user asks for.
 #[derive(Debug, Clone)]
 pub struct Wish<'a> {
-    /// Where to.
     pub to: &'a To,
-    /// Even to an unhealthy or blocked Release.
+    /// Allow an unhealthy or blocked Release.
     pub force: bool,
-    /// Stay there.
+    /// Hold the target afterwards.
     pub hold: bool,
 }
 
-/// The most names that are tried.
+/// The maximum number of names to try.
 const MAX_NAMES: u16 = 100;
 
-/// Plans a rollback.
-///
-/// # Errors
-/// Why there is none.
 pub fn plan(
     snapshot: &Snapshot,
     live: &Live,
@@ -132,7 +118,8 @@ pub fn plan(
     let settings = Settings {
         prefix: prefix.clone(),
         field_manager: live.operator.clone(),
-        // Whether the operator supports these is its own affair: here they are no problem.
+        // Enable these, so that annotations that need them count as valid. The operator checks its
+        // own configuration.
         scaled_objects: true,
         image_check_skip: true,
         ..Settings::default()
@@ -155,14 +142,15 @@ pub fn plan(
     })
 }
 
-/// The part of a plan that needs no workload, with the Releases from and to which it goes.
+/// Builds the part of a plan that needs no workload. Also returns the Releases to roll back from
+/// and to.
 pub(super) fn route<'s>(
     snapshot: &'s Snapshot,
     wish: &Wish<'_>,
     ask: impl Fn(Option<&str>) -> Result<Foreseen, NoPlan>,
 ) -> Result<(Plan, &'s Release, &'s Release), NoPlan> {
     let releases: Vec<&Release> = snapshot.releases.values().collect();
-    // Who may not list them meets them by name.
+    // A user who may not list Rollbacks still finds an existing one, through the name conflict.
     let rollbacks: Vec<&Rollback> = snapshot.rollbacks.values().collect();
     let foreseen = match wish.to {
         To::Latest => ask(None)?,
@@ -215,7 +203,7 @@ pub(super) fn route<'s>(
     Ok((plan, from, to))
 }
 
-/// The facts of the operator's own rules, from what was read.
+/// Converts the snapshot into the input of the operator's rules.
 fn observe(
     snapshot: &Snapshot,
     prefix: &AnnotationPrefix,
@@ -255,12 +243,11 @@ fn observe(
     })
 }
 
-/// The name of a Release.
 pub fn name(release: &Release) -> &str {
     release.metadata.name.as_deref().unwrap_or_default()
 }
 
-/// The tag of a Release's image; that of the release where it has none.
+/// Returns the tag of a Release's image, or the release tag if it has no image.
 pub fn image_tag(release: &Release) -> String {
     let images = release.status.as_ref().map(|status| status.images.as_slice());
     match images.unwrap_or_default().first() {
@@ -277,7 +264,7 @@ fn digest(release: &Release) -> Option<String> {
     release.status.as_ref()?.images.first()?.digest.clone()
 }
 
-/// Whether a Rollback has not ended.
+/// Whether a Rollback has not finished.
 pub fn is_pending(rollback: &Rollback) -> bool {
     !rollback.status.as_ref().is_some_and(belay_api::rollback::RollbackStatus::is_terminal)
 }
@@ -288,7 +275,7 @@ fn goes_to(rollback: &Rollback, release: &str) -> bool {
     to == release
 }
 
-/// The names from the first that no ended Rollback has.
+/// Returns the possible names of the Rollback, from the first that no finished Rollback has.
 fn names(
     target: &str,
     from: &Release,
@@ -334,7 +321,7 @@ fn changes(
     followed(snapshot, live, prefix).iter().filter_map(change).collect()
 }
 
-/// The containers that Belay moves.
+/// Returns the containers whose images Belay updates.
 pub fn followed<'l>(
     snapshot: &Snapshot,
     live: &'l Live,

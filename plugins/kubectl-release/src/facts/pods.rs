@@ -1,4 +1,4 @@
-//! What a pod does, in one word, and what troubles it: at once, not only when a deadline has passed.
+//! Summarizes a pod's status and problems. A problem shows at once, not only after a deadline.
 
 use belay_engine::judge::PodFacts;
 use jiff::Timestamp;
@@ -6,28 +6,24 @@ use k8s_openapi::api::core::v1::Pod;
 
 use crate::print::Icon;
 
-/// A pod in one line.
+/// A one-line summary of a pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodLine {
-    /// Its name.
     pub name: String,
-    /// The sign before the word.
     pub icon: Icon,
-    /// The word, as kubectl has it.
+    /// The status, as `kubectl get pods` shows it.
     pub word: String,
-    /// When it was created.
     pub created: Option<Timestamp>,
-    /// How far it is, or what is wrong.
+    /// The ready count, or the problem.
     pub info: String,
     /// The container that `info` starts with.
     container: Option<String>,
 }
 
-/// Waiting for these is no trouble.
+/// Waiting reasons that are normal.
 const HARMLESS: [&str; 3] = ["ContainerCreating", "PodInitializing", ""];
 
 impl PodLine {
-    /// What a pod says.
     pub fn of(pod: &Pod) -> Self {
         let facts = PodFacts::of(pod, true);
         let (icon, word, info) = describe(pod, &facts);
@@ -36,12 +32,12 @@ impl PodLine {
         Self { name: facts.name, icon, word, created, info, container }
     }
 
-    /// Whether something is wrong with it that does not pass by itself.
+    /// Whether the pod has a problem that will not go away by itself.
     pub fn is_trouble(&self) -> bool {
         self.icon == Icon::Bad
     }
 
-    /// For a log: `pod web-1 app ImagePullBackOff: manifest unknown`.
+    /// Formats it for a log: `pod web-1 app ImagePullBackOff: manifest unknown`.
     pub fn brief(&self) -> String {
         let details = |name| self.info.strip_prefix(name)?.strip_prefix(": ");
         match self.container.as_deref().and_then(|name| Some((name, details(name)?))) {
@@ -52,7 +48,7 @@ impl PodLine {
         }
     }
 
-    /// In words: `pod web-1 ImagePullBackOff: app: manifest unknown`.
+    /// Formats it for a sentence: `pod web-1 ImagePullBackOff: app: manifest unknown`.
     pub fn sentence(&self) -> String {
         format!("pod {} {}: {}", self.name, self.word, self.info)
     }
@@ -88,7 +84,7 @@ fn describe(pod: &Pod, facts: &PodFacts) -> (Icon, String, String) {
     match phase {
         "Failed" => {
             let message = status.and_then(|status| status.message.clone()).unwrap_or_default();
-            // What was evicted is replaced; nobody need act.
+            // An evicted pod is replaced, so no one needs to act.
             let icon = if facts.disrupted { Icon::Warn } else { Icon::Bad };
             (icon, word, message)
         }

@@ -1,4 +1,4 @@
-//! Single reads with a deadline.
+//! Single requests to the API server, with a timeout.
 
 use std::time::Duration;
 
@@ -17,11 +17,8 @@ use crate::{
 };
 
 impl Cluster {
-    /// Runs one read under the deadline of `--request-timeout`; `attempt` says what it is, such as
-    /// `get deployments.apps "web"`.
-    ///
-    /// # Errors
-    /// What the API server, the connection or the deadline said.
+    /// Runs one request with the timeout from `--request-timeout`. `attempt` names it in errors,
+    /// such as `get deployments.apps "web"`.
     pub async fn within<T>(
         &self,
         attempt: &str,
@@ -54,10 +51,8 @@ impl Cluster {
         .hint("give it longer with --request-timeout")
     }
 
-    /// Reads one object as it is; `None` if it is not there.
-    ///
-    /// # Errors
-    /// It could not be read. A kind that is not served has the reason `NotServed`.
+    /// Gets an untyped object, or `None` if it does not exist. If the kind is not served, the error
+    /// has the reason `NotServed`.
     pub async fn get(
         &self,
         kind: &ApiResource,
@@ -73,10 +68,7 @@ impl Cluster {
         }
     }
 
-    /// Lists objects as they are.
-    ///
-    /// # Errors
-    /// As [`Cluster::get`].
+    /// Lists untyped objects. Errors are as for [`Cluster::get`].
     pub async fn list(
         &self,
         kind: &ApiResource,
@@ -86,10 +78,7 @@ impl Cluster {
         Ok(self.page(kind, namespace, params).await?.0)
     }
 
-    /// One page of a list, and the token of the next one.
-    ///
-    /// # Errors
-    /// As [`Cluster::get`].
+    /// Returns one page of a list and its continue token. Errors are as for [`Cluster::get`].
     pub async fn page(
         &self,
         kind: &ApiResource,
@@ -105,7 +94,6 @@ impl Cluster {
         }
     }
 
-    /// Access to a type in a namespace.
     pub fn namespaced<K: Resource<DynamicType = (), Scope = NamespaceResourceScope>>(
         &self,
         namespace: &str,
@@ -113,7 +101,7 @@ impl Cluster {
         Api::namespaced(self.client.clone(), namespace)
     }
 
-    /// Access to a kind, in a namespace or in all.
+    /// Returns the API of a kind, in one namespace or in all.
     pub fn api(&self, kind: &ApiResource, namespace: Option<&str>) -> Api<DynamicObject> {
         let client = self.client.clone();
         match namespace {
@@ -123,7 +111,7 @@ impl Cluster {
     }
 }
 
-/// The resource of one of our or Kubernetes' own types.
+/// Returns the API resource of a statically known type.
 pub fn kind_of<K: Resource<DynamicType = ()>>() -> ApiResource {
     ApiResource::erase::<K>(&())
 }
@@ -133,7 +121,7 @@ pub fn workload_resource(kind: WorkloadKind) -> ApiResource {
     ApiResource::from_gvk_with_plural(&gvk, kind.plural())
 }
 
-/// `deployments.apps`, as kubectl writes it.
+/// Formats a resource as kubectl does: `deployments.apps`.
 pub fn resource(kind: &ApiResource) -> String {
     match kind.group.as_str() {
         "" => kind.plural.clone(),
@@ -154,15 +142,12 @@ fn unserved(kind: &ApiResource) -> Error {
     .reason("NotServed")
 }
 
-/// An object under a type of this version.
-///
-/// # Errors
-/// It cannot be read as one.
+/// Deserializes an object into this version's type.
 pub fn typed<T: DeserializeOwned>(raw: &Value) -> Result<T, Error> {
     T::deserialize(raw).map_err(|error| Error::other(format!("read the object: {error}")))
 }
 
-/// Items of a list come without apiVersion and kind.
+/// Fills in `apiVersion` and `kind`, which the items of a list lack.
 fn with_types(mut items: Vec<DynamicObject>, kind: &ApiResource) -> Vec<DynamicObject> {
     for item in &mut items {
         item.types.get_or_insert_with(|| TypeMeta {

@@ -1,4 +1,4 @@
-//! How a [`Snapshot`] is read: the ReleaseTarget first, then everything else side by side.
+//! Reads a [`Snapshot`]: the ReleaseTarget first, then everything else concurrently.
 
 use std::cmp::Reverse;
 
@@ -31,12 +31,12 @@ use crate::{
     print::object::without_managed_fields,
 };
 
-/// The labels of the chart's Deployment.
+/// Selects the operator's Deployment.
 const OPERATOR: &str = "app.kubernetes.io/name=belay";
 
 impl Cluster {
-    /// Everything that `parts` names about the Target `name` of `namespace`. What cannot be read is
-    /// unknown in the snapshot, with the reason.
+    /// Reads the requested `parts` of a target. A part that cannot be read is unknown in the
+    /// snapshot, with the reason.
     pub async fn snapshot(&self, namespace: &str, name: &str, parts: Parts) -> Snapshot {
         Box::pin(self.read(namespace, name, parts)).await
     }
@@ -47,7 +47,7 @@ impl Cluster {
         if let Err(error) = &target
             && error.class == Class::Unreachable
         {
-            // Whoever does not answer the first question does not answer the others.
+            // The other requests would fail in the same way.
             return Snapshot {
                 namespace: namespace.to_owned(),
                 name: name.to_owned(),
@@ -60,7 +60,7 @@ impl Cluster {
         let status = status.and_then(|object: &Object<ReleaseTarget>| object.value.status.as_ref());
         let told = status.and_then(|status| status.workload.clone());
         let instance = status.and_then(|status| status.instance.clone());
-        // The records are all that there is of a pipeline's target.
+        // A pipeline's target has only these objects.
         let parts = match target {
             Ok(None) => Parts { releases: true, rollbacks: true, policies: true, ..parts },
             _ => parts,
@@ -87,7 +87,7 @@ impl Cluster {
         }
     }
 
-    /// The part of a snapshot that is the workload and what hangs below it.
+    /// Reads the workload and the parts that depend on it.
     async fn workload_and_below(
         &self,
         namespace: &str,
@@ -95,7 +95,7 @@ impl Cluster {
         told: Option<Workload>,
         parts: Parts,
     ) -> Snapshot {
-        // Where nobody has said anything yet, a target has the name of its Deployment.
+        // Without a status, assume that the target is a Deployment of the same name.
         let told = told.unwrap_or_else(|| Workload {
             api_version: "apps/v1".to_owned(),
             kind: "Deployment".to_owned(),
@@ -126,7 +126,7 @@ impl Cluster {
         behind
     }
 
-    /// The resource of a kind; those of Kubernetes itself without asking.
+    /// Returns the API resource of a kind. Built-in workload kinds need no discovery request.
     pub(super) async fn resource_of(
         &self,
         api_version: &str,
@@ -159,7 +159,7 @@ impl Cluster {
         let kind = kind_of::<K>();
         let params = ListParams::default().fields(&format!("{field}={target}"));
         let listed = match self.list(&kind, Some(namespace), &params).await {
-            // Fields can be selected since Kubernetes 1.30.
+            // Field selectors on custom resources need Kubernetes 1.30.
             Err(error) if error.reason.as_deref() == Some("BadRequest") => {
                 self.list(&kind, Some(namespace), &ListParams::default()).await
             }
@@ -204,19 +204,19 @@ impl Cluster {
         Ok(self.within("list pods", self.namespaced(namespace).list(&params)).await?.items)
     }
 
-    /// The newest of Helm's records and, if that is another one, the newest that is deployed.
+    /// Reads Helm's newest record, and the newest deployed one if that is different.
     async fn helm(&self, namespace: &str, workload: &DynamicObject) -> Result<Vec<Secret>, Why> {
         let told = |key| workload.annotations().get(key).map(String::as_str);
         let Some(release) = told(RELEASE_NAME) else { return Ok(Vec::new()) };
         Ok(self.records_of_helm(told(RELEASE_NAMESPACE).unwrap_or(namespace), release).await?)
     }
 
-    /// The operator's Deployments of all namespaces.
+    /// Lists the operator's Deployments in all namespaces.
     pub async fn operators(&self) -> Fact<Vec<Deployment>> {
         self.operator(None, true).await
     }
 
-    /// The version of Kubernetes.
+    /// Reads the Kubernetes version.
     pub async fn server_version(&self) -> Fact<String> {
         let read = self.client.apiserver_version();
         let version = self.within("get the version of the API server", read).await;
@@ -241,7 +241,7 @@ impl Cluster {
     }
 }
 
-/// Makes a read only if it is wanted.
+/// Runs `read` only if it is wanted.
 async fn read_if<T>(wanted: bool, read: impl Future<Output = Result<T, Why>>) -> Fact<T> {
     if wanted { read.await.map_or_else(Fact::Unknown, Fact::Known) } else { Fact::default() }
 }
@@ -255,15 +255,12 @@ fn newest_first<K: Resource>(mut all: Vec<Object<K>>) -> Vec<Object<K>> {
     all
 }
 
-/// The revision that the Deployment controller gave to a ReplicaSet.
+/// Returns the revision that the Deployment controller gave a ReplicaSet.
 pub fn revision(replica_set: &ReplicaSet) -> Option<u64> {
     replica_set.annotations().get("deployment.kubernetes.io/revision")?.parse().ok()
 }
 
-/// The selector of a workload's pods.
-///
-/// # Errors
-/// It has none, or one that selects everything.
+/// Returns a workload's pod selector. It fails if the selector is missing or matches every pod.
 pub fn selector_of(workload: &DynamicObject) -> Result<Selector, Why> {
     let failed = |why: String| Why::Failed(format!("read the workload's selector: {why}"));
     let told = workload.data.get("spec").and_then(|spec| spec.get("selector"));
@@ -277,10 +274,7 @@ pub fn selector_of(workload: &DynamicObject) -> Result<Selector, Why> {
 }
 
 impl<T: DeserializeOwned> Object<T> {
-    /// An object under a type of this version.
-    ///
-    /// # Errors
-    /// It cannot be read as one.
+    /// Deserializes an object into this version's type, and keeps the raw form too.
     pub fn read(object: DynamicObject) -> Result<Self, Error> {
         let raw = serde_json::to_value(object)
             .map_err(|error| Error::other(format!("read the object: {error}")))?;

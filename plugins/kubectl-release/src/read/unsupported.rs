@@ -1,4 +1,4 @@
-//! Workloads that have Belay's annotation, but are of a kind that the operator does not follow.
+//! Finds workloads that have Belay's annotation but whose kind the operator does not follow.
 
 use std::collections::HashMap;
 
@@ -19,16 +19,11 @@ use crate::{
     error::{Class, Error},
 };
 
-/// One such workload.
 #[derive(Debug, Clone)]
 pub struct Unsupported {
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
-    /// What is wrong.
     pub message: String,
-    /// What to do.
     pub fix: String,
 }
 
@@ -102,7 +97,8 @@ impl Cluster {
                         .filter(|one| one.annotations().contains_key(&key))
                         .map(|one| (kind, one)),
                 ),
-                // Authorization comes first, so "forbidden" does not say that a CRD is installed.
+                // Authorization runs before routing, so a 403 does not show that the CRD is
+                // installed.
                 Err(error) if error.class == Class::NotFound || kind.kind == "Rollout" => {}
                 Err(error) => errors.push(error),
             }

@@ -1,4 +1,4 @@
-//! `why`: the chain of decisions about a target, and its first broken link.
+//! `why`: shows each step of a target's update, and the first one at which it stops.
 
 use belay_api::annotations::TargetAnnotation;
 use serde_json::{Value, json};
@@ -20,10 +20,6 @@ use crate::{
     read::{Parts, Snapshot},
 };
 
-/// Runs it.
-///
-/// # Errors
-/// The target cannot be read.
 pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let parts = Parts {
@@ -48,7 +44,7 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
     chain.cause = chain
         .cause
         .or_else(|| rows.iter().find(|row| row.icon == Icon::Bad).map(|row| row.text.clone()));
-    // `policy` is the link about selection.
+    // The name `policy` is taken by the selection step.
     let name = |row: &Row| {
         if row.label == "Policy" { "trigger".to_owned() } else { row.label.to_lowercase() }
     };
@@ -100,12 +96,12 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
     };
     let namespace = session.global.cluster.namespace.as_deref().filter(|name| !name.is_empty());
     let mut chain = chain(&ground, namespace);
-    // Whoever reads this has run it.
+    // Do not suggest the command that the user has just run.
     chain.next.retain(|command| !command.starts_with("kubectl release why "));
     chain
 }
 
-/// `GitHub acme/web, range ^1.9`.
+/// Describes the release source: `GitHub acme/web, range ^1.9`.
 fn source(live: Option<&Live>, prefix: &belay_api::AnnotationPrefix) -> String {
     let Some(live) = live else { return "the workload could not be read".to_owned() };
     let told = |annotation| live.annotation(prefix, annotation);

@@ -1,4 +1,5 @@
-//! The chain from the policy to health, and its first link that is broken: why a target does not move.
+//! The chain that `why` prints: each step of an update from policy to health, and the first step at
+//! which it stops.
 
 mod links;
 
@@ -23,29 +24,27 @@ use super::{
 };
 use crate::print::Icon;
 
-/// A link of the chain, in its order.
+/// A step of an update, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
-    /// Whether the target can be followed, and which release is selected.
+    /// Whether the target's settings are valid, and which release they select.
     Policy,
     /// Whether that release may become the next Release now.
     Release,
-    /// Whether its image is there.
+    /// Whether its image exists.
     Image,
-    /// Whether the image may be written.
+    /// Whether the image may be applied.
     Apply,
-    /// Whether its pods come up.
+    /// Whether its pods start.
     Rollout,
-    /// Whether it stays well.
+    /// Whether its pods stay healthy.
     Health,
 }
 
 impl Step {
-    /// All, in order.
     pub const ALL: [Self; 6] =
         [Self::Policy, Self::Release, Self::Image, Self::Apply, Self::Rollout, Self::Health];
 
-    /// Its name.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Policy => "policy",
@@ -58,58 +57,50 @@ impl Step {
     }
 }
 
-/// How a link is.
+/// The state of one step.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Link {
-    /// Which one.
     pub step: Step,
-    /// Good, bad, busy, or none where it was not reached.
+    /// `Icon::None` if the step was not reached.
     pub icon: Icon,
-    /// What is the case.
     pub text: String,
 }
 
-/// The chain.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Chain {
-    /// What it explains.
+    /// A one-line summary of the target's state.
     pub title: String,
-    /// Its links.
     pub links: Vec<Link>,
-    /// What is behind the first broken one.
+    /// Why the update stops where it does.
     pub cause: Option<String>,
-    /// What to do.
+    /// Suggested next steps.
     pub next: Vec<String>,
 }
 
-/// What the chain is made of.
+/// The inputs of the chain.
 #[derive(Debug, Clone, Copy)]
 pub struct Ground<'a> {
-    /// The namespace.
     pub namespace: &'a str,
-    /// The target's name.
     pub name: &'a str,
-    /// What the operator says.
+    /// The ReleaseTarget's status.
     pub status: &'a TargetStatus,
-    /// What is live; `None` where it could not be read.
+    /// The workload, or `None` if it could not be read.
     pub live: Option<&'a Live>,
-    /// Its followed containers.
     pub followed: &'a [&'a LiveContainer],
     /// The active Release, if it could be read.
     pub active: Option<&'a Release>,
-    /// The policy in words: `GitHub acme/web, range ^1.9`.
+    /// A description of the release source: `GitHub acme/web, range ^1.9`.
     pub source: &'a str,
     /// The first pod that has a problem.
     pub trouble: Option<&'a TroubledPod>,
-    /// What failed before the active Release took its place again.
+    /// The failure that led back to the active Release.
     pub fallen: Option<&'a str>,
     /// The command that ends `observe` mode, if the target is in it.
     pub end_observing: Option<&'a str>,
-    /// The time.
     pub now: Timestamp,
 }
 
-/// Where the chain breaks, and what that means.
+/// The step at which the update stops, and why.
 struct Break {
     step: Step,
     icon: Icon,
@@ -118,7 +109,7 @@ struct Break {
     explanation: Option<Explanation>,
 }
 
-/// The best candidate that the policy itself does not rule out.
+/// Returns the best candidate that the policy does not exclude.
 fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
     status.candidates.iter().find(|one| {
         let gate = one.gate.as_ref().and_then(Open::known);
@@ -126,14 +117,14 @@ fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
     })
 }
 
-/// Makes the chain; `target` is how commands name it.
+/// Builds the chain. `namespace` is set if suggested commands need `-n`.
 pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
     let (status, now) = (ground.status, ground.now);
     let standing = Summary::of(Some(status));
     let selected = selected(status).map(|one| one.tag.as_str());
     let wanted = selected.or_else(|| status.wanted.as_ref()?.tag.as_deref());
     let broken = first_break(ground, &standing);
-    // The pod is the one source that does not change from one phase of a crash loop to the next.
+    // Prefer the pod's problem: unlike the status, it stays the same throughout a crash loop.
     let is_pods = ground.trouble.is_some() && yields_to_pod(broken.as_ref(), &standing);
     let broken = ground.trouble.filter(|_| is_pods).map(of_pod).or(broken);
     let pod = ground.trouble;
@@ -200,8 +191,8 @@ fn observing() -> Break {
     }
 }
 
-/// Whether a pod's problem says more than the operator does, which does not watch the pods of
-/// rollouts that others began.
+/// Whether a pod's problem explains more than the status does. The operator does not watch the pods
+/// of rollouts that it did not start.
 fn yields_to_pod(broken: Option<&Break>, standing: &Summary) -> bool {
     let is_rolling = standing.progressing.as_ref().is_some_and(|cause| {
         use ProgressingReason::{Baking, FirstSight, Restoring, Rolling, RollingBack};
@@ -220,7 +211,7 @@ fn of_pod(pod: &TroubledPod) -> Break {
     }
 }
 
-/// The pod's problem, unless `said` names that pod already.
+/// Describes the pod's problem, unless the message already names that pod.
 fn pod_suffix(ground: &Ground<'_>, said: &str) -> String {
     let pod = ground.trouble.filter(|pod| !said.contains(&pod.line.name));
     pod.map(|pod| format!("; {}", pod.line.sentence())).unwrap_or_default()
@@ -305,7 +296,7 @@ fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
     })
 }
 
-/// The word, what it means, and what the operator says.
+/// Formats a reason with its message, or with its standard explanation if there is no message.
 fn said(word: &str, message: &str, explanation: Option<Explanation>) -> String {
     match (message, explanation) {
         ("", Some(explanation)) => format!("{word}: {}", explanation.why()),
@@ -351,12 +342,12 @@ fn title(
     }
 }
 
-/// Whether two tags are equal but for a leading `v`.
+/// Whether two tags are equal, ignoring a leading `v`.
 pub fn is_same(one: &str, other: &str) -> bool {
     one.trim_start_matches('v') == other.trim_start_matches('v')
 }
 
-/// What a link that holds says.
+/// Describes a step that passed.
 fn good(step: Step, ground: &Ground<'_>, selected: Option<&str>) -> String {
     let status = ground.status;
     match step {
@@ -403,12 +394,12 @@ fn good(step: Step, ground: &Ground<'_>, selected: Option<&str>) -> String {
     }
 }
 
-/// What a link says that was not reached.
+/// Describes a step that was not reached.
 fn not_yet(step: Step, ground: &Ground<'_>) -> String {
     match step {
         Step::Apply => owners(ground),
         Step::Rollout => replicas(ground),
-        // What keeps it from being judged stands in the link before.
+        // An earlier step already says why health cannot be judged.
         Step::Health => health(ground, false),
         Step::Policy | Step::Release | Step::Image => "not reached".to_owned(),
     }

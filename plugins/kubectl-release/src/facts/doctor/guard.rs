@@ -13,23 +13,23 @@ use crate::{
     read::{Fact, Why},
 };
 
-/// What the cluster does when Helm changes an image.
+/// What the admission policy does when Helm changes an image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Guard {
-    /// It refuses.
+    /// It rejects the change.
     Deny,
-    /// It lets Helm print a warning.
+    /// It makes Helm print a warning.
     Warn,
-    /// Nothing.
+    /// No policy applies.
     Off,
-    /// Nothing yet: the image is Helm's until Belay first updates it.
+    /// The policy applies only after Belay's first update. Until then the image belongs to Helm.
     Pending,
     /// The admission policies cannot be read.
     Unknown,
 }
 
 impl Guard {
-    /// The word for programs.
+    /// The value in JSON and YAML output.
     pub const fn word(&self) -> &'static str {
         match self {
             Self::Deny => "deny",
@@ -40,7 +40,7 @@ impl Guard {
         }
     }
 
-    /// The same for people.
+    /// The description for users.
     pub const fn words(&self) -> &'static str {
         match self {
             Self::Deny => "guarded: the cluster refuses a `helm upgrade` that would change it",
@@ -55,14 +55,12 @@ impl Guard {
 /// The chart's ValidatingAdmissionPolicies and their bindings.
 #[derive(Debug, Default)]
 pub struct Guards {
-    /// The policies.
     pub policies: Fact<Vec<DynamicObject>>,
-    /// The bindings.
     pub bindings: Fact<Vec<DynamicObject>>,
 }
 
 impl Guards {
-    /// The guard of one container of a workload in `namespace`.
+    /// Returns the guard that applies to one container of a workload in `namespace`.
     pub fn of(
         &self,
         namespace: &str,
@@ -105,7 +103,7 @@ impl Guards {
         }
     }
 
-    /// Adds the guard to the findings about the followed images of `workload`, in a Helm release.
+    /// Adds the guard to a Helm release's findings about the followed images of `workload`.
     pub fn amend(
         &self,
         findings: &mut [Finding],

@@ -25,16 +25,15 @@ use crate::{
     read::{Fact, Snapshot},
 };
 
-/// A target and how it is called.
+/// The inputs of one target's checks.
 #[derive(Debug, Clone, Copy)]
 pub struct Examined<'a> {
-    /// What was read: the ReleaseTarget, the workload and Helm's records.
+    /// Includes the ReleaseTarget, the workload and Helm's records.
     pub snapshot: &'a Snapshot,
-    /// The prefix of annotations.
     pub prefix: &'a AnnotationPrefix,
-    /// The namespace, where commands must say it.
+    /// Set if suggested commands need `-n`.
     pub namespace: Option<&'a str>,
-    /// The cluster's guards against Helm.
+    /// The cluster's `helmGuard` policies.
     pub guards: &'a Guards,
 }
 
@@ -43,7 +42,7 @@ impl Examined<'_> {
         format!("{}/{}", self.snapshot.namespace, self.snapshot.name)
     }
 
-    /// A command about the target.
+    /// Formats a suggested command for this target.
     fn command(&self, verb: &str, rest: &str) -> String {
         let place = self.namespace.map(|space| format!(" -n {space}")).unwrap_or_default();
         format!("kubectl release {verb} {}{place}{rest}", self.snapshot.name)
@@ -58,7 +57,7 @@ impl Examined<'_> {
     }
 }
 
-/// All findings about a target.
+/// Runs all checks of one target.
 pub fn examine(target: &Examined<'_>, now: Timestamp) -> Vec<Finding> {
     let mut findings = Vec::new();
     let status = target.snapshot.status().cloned().unwrap_or_default();
@@ -168,7 +167,7 @@ fn pause(target: &Examined<'_>, status: &TargetStatus, now: Timestamp) -> Option
     })
 }
 
-/// Who owns an image, and what the operator's next roll meets.
+/// Checks whether the image's owners will conflict with the operator's next update.
 fn owners(target: &Examined<'_>, live: &Live, container: &LiveContainer) -> Option<Finding> {
     if !live.has_owners {
         return None;
@@ -228,7 +227,8 @@ fn owners(target: &Examined<'_>, live: &Live, container: &LiveContainer) -> Opti
     })
 }
 
-/// The operator's entry holds the container and not its image: somebody took that away.
+/// Detects that another manager took the image: the operator's entry owns the container, but not
+/// its image.
 fn overwritten(
     target: &Examined<'_>,
     live: &Live,
@@ -257,7 +257,7 @@ fn overwritten(
     })
 }
 
-/// What the next `helm upgrade` does.
+/// Checks what the next `helm upgrade` does to the image.
 fn helm(
     target: &Examined<'_>,
     source: &Source,

@@ -1,4 +1,5 @@
-//! The next `helm upgrade` of a release: what it conflicts on or resets, and one command that resolves all.
+//! Forecasts which fields the next `helm upgrade` of a release conflicts on or resets, and suggests
+//! one command that fixes them all.
 
 use std::collections::BTreeSet;
 
@@ -27,21 +28,21 @@ use crate::{
     read::helm_release::Installed,
 };
 
-/// An upgrade with the manifests of the newest revision, applied as that one was.
+/// A simulated upgrade that applies the newest revision's manifests again, by the same method.
 #[derive(Debug)]
 pub struct Upgrade<'a> {
-    /// How Helm applies, and `belay`'s defaults.
+    /// Helm's apply method, and `belay`'s defaults.
     pub settings: Settings,
     /// The objects of the newest revision.
     pub newest: History,
-    /// Those of the deployed revision, if the newest one failed.
+    /// The objects of the deployed revision, if the newest one failed.
     deployed: History,
     record: &'a Record,
     prefix: &'a AnnotationPrefix,
     told: &'a BTreeSet<String>,
 }
 
-/// What the command does about a field.
+/// How the suggested command handles a field.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Remedy {
     /// `belay` keeps it with its default options.
@@ -52,12 +53,12 @@ enum Remedy {
     KeptByName(String),
     /// The chart has changed it since the deployed revision.
     Delivered,
-    /// No controller wants the live value.
+    /// No controller owns the live value, so the chart's value wins.
     Overwritten,
 }
 
 impl<'a> Upgrade<'a> {
-    /// `told` are the UIDs of workloads whose followed images another check tells about.
+    /// Skips the followed images of the workloads with these UIDs, which another check reports.
     pub fn of(
         record: &'a Record,
         deployed: Option<&Record>,
@@ -75,7 +76,7 @@ impl<'a> Upgrade<'a> {
         Self { settings, newest, deployed, record, prefix, told }
     }
 
-    /// All findings, from the manifest's objects and what was read of each.
+    /// Returns the findings for the manifest's `objects`. `installed` has the live state of each.
     pub fn findings(
         &self,
         objects: &[Value],
@@ -120,7 +121,7 @@ impl<'a> Upgrade<'a> {
         }
         let is_whole = unreadable.is_empty() && installed.iter().all(Result::is_ok);
         let command = self.command(&remedies, image_owners, is_whole);
-        // The fields come last and together, so that the command is printed once.
+        // Sort the field findings last, so that their shared command is printed once.
         findings.sort_by_key(|finding| finding.field.is_some());
         for finding in findings.iter_mut().filter(|finding| finding.field.is_some()) {
             finding.fix = Some(command.clone());
@@ -217,8 +218,8 @@ impl<'a> Upgrade<'a> {
         }
     }
 
-    /// `--force-conflicts` is safe only together with options that keep all that controllers wrote, and
-    /// so only if every object could be read.
+    /// Builds the suggested `helm upgrade`. `--force-conflicts` is safe only with options that keep
+    /// everything that controllers wrote, so it is suggested only if every object could be read.
     fn command(
         &self,
         remedies: &[(Remedy, bool)],
@@ -249,7 +250,8 @@ impl<'a> Upgrade<'a> {
         format!("helm upgrade {name} CHART -n {namespace} --post-renderer belay{options}{force}")
     }
 
-    /// The hooks that run another version than this container. Helm 4 shows its hooks to `belay`.
+    /// Finds hooks that run a different version than this container. Only Helm 3 is affected,
+    /// because Helm 4 passes hooks to `belay`.
     fn hooks(&self, live: &Live, container: &LiveContainer) -> Vec<Finding> {
         if self.record.method != ApplyMethod::Unsaid {
             return Vec::new();

@@ -1,8 +1,8 @@
-//! What image a chart sets on a container, as far as the newest record of its release tells.
+//! Infers from a Helm release record which image the chart sets on a container.
 //!
-//! The manifest in a record is what was applied: with a post-renderer that is not what the chart said.
-//! So the stored image counts as the chart's own only where the chart's templates, values or version
-//! mention its tag.
+//! A record's manifest is what Helm applied, which a post-renderer may have changed. The stored
+//! image therefore counts as the chart's only if the chart's templates, values or version mention
+//! its tag.
 
 use belay_connect::file::{self, FileError};
 use belay_engine::image::ImageRef;
@@ -15,40 +15,35 @@ use crate::facts::live::{Live, LiveContainer};
 /// The image that a chart sets on a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ChartImage {
-    /// This one.
     Sets(String),
-    /// Another one than the record's: the post-renderer preserved the live image then.
+    /// Unknown, but not the record's: the post-renderer replaced it with the live image.
     Hidden,
-    /// Some image: the post-renderer took it out of the manifest, so the record does not say which.
+    /// Unknown: the post-renderer removed it from the manifest.
     Stripped,
-    /// Whatever is live: its template looks the image up.
+    /// The template looks up the live image.
     FollowsLive,
-    /// None: the object, or its container, is not in the chart.
+    /// The chart does not contain the object or its container.
     Absent,
 }
 
-/// Which container of which object.
+/// Identifies a container in a manifest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Container<'a> {
-    /// The object's kind.
     pub kind: &'a str,
-    /// The object's name.
     pub object: &'a str,
     /// `containers` or `initContainers`.
     pub list: &'a str,
-    /// The container's name.
     pub name: &'a str,
 }
 
 impl<'a> Container<'a> {
-    /// A container of a live workload.
     pub fn of(live: &'a Live, LiveContainer { name, .. }: &'a LiveContainer) -> Self {
         Self { kind: &live.kind, object: &live.name, list: name.list(), name: &name.name }
     }
 }
 
 impl ChartImage {
-    /// What a record says about a container.
+    /// Infers the chart's image for one container.
     pub fn of(record: &Record, wanted: Container<'_>) -> Self {
         let Some(container) =
             find(&record.manifest, wanted).and_then(|object| container(&object, wanted))
@@ -66,7 +61,7 @@ impl ChartImage {
     }
 }
 
-/// Whether the tag or digest of an image can come of the chart.
+/// Whether the chart could have produced the image's tag or digest.
 pub fn is_the_charts(record: &Record, image: &str) -> bool {
     if record.mentions(image) {
         return true;
@@ -82,12 +77,12 @@ pub fn is_the_charts(record: &Record, image: &str) -> bool {
     }
 }
 
-/// An annotation that the chart sets on the container's workload.
+/// Returns an annotation that the chart sets on the container's workload.
 pub fn annotation(record: &Record, wanted: Container<'_>, key: &str) -> Option<String> {
     find(&record.manifest, wanted)?["metadata"]["annotations"][key].as_str().map(str::to_owned)
 }
 
-/// The container's workload in a manifest. A document that cannot be read is not the one.
+/// Finds the container's workload in a manifest. Malformed documents are skipped.
 fn find(manifest: &str, wanted: Container<'_>) -> Option<Value> {
     objects(manifest).0.into_iter().find(|object| container(object, wanted).is_some())
 }
@@ -103,7 +98,8 @@ fn container(object: &Value, wanted: Container<'_>) -> Option<Value> {
     containers.iter().find(is_it).cloned()
 }
 
-/// The objects of a manifest, and why some documents cannot be read. Such a one hides no other.
+/// Parses a manifest into its objects and the errors of its malformed documents. One malformed
+/// document does not hide the others.
 pub fn objects(text: &str) -> (Vec<Value>, Vec<String>) {
     let mut parts: Vec<String> = vec![String::new()];
     for line in text.lines() {

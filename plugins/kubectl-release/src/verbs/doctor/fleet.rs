@@ -1,4 +1,4 @@
-//! The checks of targets, several at a time, and of workloads that should be targets.
+//! Checks targets concurrently, and finds annotated workloads that have no target.
 
 use std::collections::BTreeSet;
 
@@ -20,20 +20,19 @@ use crate::{
     read::{Parts, api::kind_of, unsupported::Unsupported},
 };
 
-/// How many targets are read at a time.
+/// How many targets are read concurrently.
 const AT_ONCE: usize = 8;
 
-/// What was found, and what was looked at.
+/// The findings, and the objects that they cover.
 #[derive(Default)]
 pub(super) struct Fleet {
     pub(super) findings: Vec<Finding>,
     /// The UIDs of the targets' workloads.
     pub(super) workloads: BTreeSet<String>,
-    /// Their releases of Helm, by namespace and name, as far as these have records.
+    /// The namespace and name of each target's Helm release, if it has records.
     pub(super) releases: BTreeSet<(String, String)>,
 }
 
-/// All findings about targets.
 pub(super) async fn findings(
     cluster: &Cluster,
     args: &DoctorArgs,
@@ -110,7 +109,7 @@ fn unsupported(workload: Unsupported) -> Finding {
     Finding::new(Check::Unfollowed, Level::Error, format!("{namespace}/{name}"), message).fix(fix)
 }
 
-/// Deployments that ask to be followed, and that no ReleaseTarget is about.
+/// Finds Deployments that have the `repo` annotation but no ReleaseTarget.
 async fn unfollowed(
     cluster: &Cluster,
     namespace: Option<&str>,

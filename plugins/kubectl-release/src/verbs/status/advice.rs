@@ -1,4 +1,4 @@
-//! What stands in the way, what to do about it, and what else is worth a look.
+//! The lines of `status` that give a problem's cause, its fix, and notes.
 
 use belay_api::reasons::{Note, TargetReadyReason};
 
@@ -12,7 +12,7 @@ use crate::{
 };
 
 impl Seen<'_> {
-    /// Cause and next commands.
+    /// Returns the cause and the suggested commands.
     pub(super) fn advice(&self, options: &Options) -> Vec<Line> {
         let standing = &self.standing;
         let namespace = options.namespace.as_deref();
@@ -62,7 +62,7 @@ impl Seen<'_> {
         let mut commands = explanation
             .map(|explanation| explanation.commands(name, namespace))
             .unwrap_or_default();
-        // Whoever reads this has run it.
+        // Do not suggest the command that the user has just run.
         let own = format!("kubectl release status {target}");
         commands.retain(|command| *command != own);
         if let Some(pod) = pods.first() {
@@ -76,7 +76,7 @@ impl Seen<'_> {
         if let Some(stuck) = Stuck::of(&self.status).filter(|_| standing.stalled.is_none()) {
             say("Newer", &stuck.line);
             match stuck.command(name, namespace) {
-                // A block is meant, so lifting it is no fix.
+                // A block is deliberate, so lifting it is not presented as a fix.
                 Some(allow) if stuck.is_blocked() => {
                     say("To retry", &allow);
                 }
@@ -123,7 +123,8 @@ impl Seen<'_> {
         notes.into_iter().map(|note| options.line("Note", note, Line::new())).collect()
     }
 
-    /// What the ReleaseTarget does not know yet. Until it does, what it says is about something else.
+    /// Returns a note if the operator has not processed the live image yet. Its status is stale
+    /// until then.
     pub(super) fn behind(&self) -> Option<String> {
         let told = self.status.current.as_ref()?.image.as_deref()?;
         let container = self.followed().into_iter().next()?;

@@ -1,4 +1,4 @@
-//! The workload, its revisions and their pods, while something is under way or wrong.
+//! The tree of a workload, its revisions and their pods, shown during a rollout or a problem.
 
 use jiff::Timestamp;
 use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
@@ -24,12 +24,12 @@ struct Row {
     info: String,
 }
 
-/// Pods that are in trouble, of those that count for the target's state.
+/// Returns the pods of the newest revision that have a problem.
 pub(super) fn trouble(seen: &Seen<'_>) -> Vec<PodLine> {
     TroubledPod::all(seen.snapshot).into_iter().map(|pod| pod.line).collect()
 }
 
-/// The table; empty where all is well and nothing moves, unless older revisions were asked for.
+/// Returns the table. It is empty for a healthy, idle target unless older revisions were requested.
 pub(super) fn lines(seen: &Seen<'_>, options: &Options) -> Vec<Line> {
     let moves = seen.standing.progressing.is_some();
     if seen.live.is_none() || !(moves || options.all_revisions || !trouble(seen).is_empty()) {
@@ -79,7 +79,7 @@ fn rows(seen: &Seen<'_>, options: &Options) -> Vec<Row> {
     rows
 }
 
-/// The newest revision and those with pods left; with `--all-revisions` all of them.
+/// Returns the newest revision and those that still have pods, or all with `--all-revisions`.
 fn shown<'s>(seen: &Seen<'s>, options: &Options) -> Vec<&'s ReplicaSet> {
     let all = seen.snapshot.replica_sets.items();
     let is_shown = |(index, set): &(usize, &ReplicaSet)| {
@@ -88,7 +88,7 @@ fn shown<'s>(seen: &Seen<'s>, options: &Options) -> Vec<&'s ReplicaSet> {
     all.iter().enumerate().filter(is_shown).map(|(_, set)| set).collect()
 }
 
-/// How many there are, are wanted, and are ready.
+/// Returns the current, desired and ready replica counts.
 fn replicas(set: &ReplicaSet) -> (i32, i32, i32) {
     let status = set.status.as_ref();
     let wanted = set.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1);
