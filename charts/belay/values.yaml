@@ -152,8 +152,19 @@ argocd:
     name: ""
     key: ca.crt
 
+notifications:
+  # Where Belay reports updates, failures, rollbacks and stalls: [{secretName: deploys}]. Each Secret has the keys "url", the
+  # webhook's address, and "key", 24 to 64 bytes in base64 that sign the messages.
+  webhooks: []
+  # Names this cluster in each message.
+  clusterName: ""
+  # Secret with CA certificates (PEM) for the webhooks.
+  caSecret:
+    name: ""
+    key: ca.crt
+
 proxy:
-  # The HTTP proxy for GitHub, registries, Argo CD and the cloud's APIs. With it, Belay asks only registries that
+  # The HTTP proxy for GitHub, registries, Argo CD, notifications and the cloud's APIs. With it, Belay asks only registries that
   # registry.allow, registry.mirrors, registry.credentials.for or allowHosts names.
   url: ""
   # Hosts, domains and networks that are reached directly.

@@ -2,6 +2,7 @@
 {{- $argocd := mergeOverwrite (dict "tokenSecret" (dict "key" "token") "caSecret" (dict "key" "ca.crt")) (.Values.argocd | default dict) -}}
 {{- $app := mergeOverwrite (dict "keySecret" (dict "key" "key.pem")) (.Values.github.app | default dict) -}}
 {{- $proxy := mergeOverwrite (dict "credentialsSecret" (dict "key" "credentials")) (.Values.proxy | default dict) -}}
+{{- $notifications := mergeOverwrite (dict "caSecret" (dict "key" "ca.crt")) (.Values.notifications | default dict) -}}
 {{- $identity := .Values.registry.identity | default "none" -}}
 apiVersion: apps/v1
 kind: Deployment
@@ -141,6 +142,15 @@ spec:
         {{- if $argocd.caSecret.name }}
         - --argocd-ca-file=/etc/belay/argocd-ca/ca.crt
         {{- end }}
+        {{- range $notifications.webhooks }}
+        - --notify-dir=/etc/belay/notify/{{ .secretName }}
+        {{- end }}
+        {{- with $notifications.clusterName }}
+        - {{ printf "--notify-cluster-name=%s" . | quote }}
+        {{- end }}
+        {{- if $notifications.caSecret.name }}
+        - --notify-ca-file=/etc/belay/notify-ca/ca.crt
+        {{- end }}
         {{- range .Values.allowHosts }}
         - {{ printf "--allow-host=%s" . | quote }}
         {{- end }}
@@ -200,6 +210,7 @@ spec:
           "github" (dict "from" .Values.github.tokenSecret "path" "token")
           "github-app" (dict "from" $app.keySecret "path" "key.pem")
           "github-ca" (dict "from" .Values.github.caSecret "path" "ca.crt")
+          "notify-ca" (dict "from" $notifications.caSecret "path" "ca.crt")
           "proxy" (dict "from" $proxy.credentialsSecret "path" "credentials")
           "registry" (dict "from" (dict "name" (.Values.registry.credentials).secretName "key" ".dockerconfigjson") "path" "config.json")
           "registry-ca" (dict "from" .Values.registry.caSecret "path" "ca.crt")
@@ -210,6 +221,12 @@ spec:
         {{- $items := list (dict "key" $file.from.key "path" $file.path) }}
         {{- $volumes = append $volumes (dict "name" $name "secret" (dict "secretName" $file.from.name "items" $items)) }}
         {{- end }}
+        {{- end }}
+        {{- /* Optional: a missing Secret must not keep the operator from rolling back. */}}
+        {{- range $index, $webhook := $notifications.webhooks }}
+        {{- $name := printf "notify-%d" $index }}
+        {{- $mounts = append $mounts (dict "name" $name "mountPath" (printf "/etc/belay/notify/%s" .secretName) "readOnly" true) }}
+        {{- $volumes = append $volumes (dict "name" $name "secret" (dict "secretName" .secretName "optional" true)) }}
         {{- end }}
         {{- with $mounts }}
         # Folders, not single files: the kubelet renews those when a Secret changes.

@@ -21,10 +21,17 @@ spec:
       protocol: TCP
     {{- end }}
   egress:
-  # The API server, GitHub, Argo CD and registries.
+  # The API server, GitHub, Argo CD, registries and webhooks.
   - ports:
     {{- $ports := .Values.networkPolicy.egressPorts }}
-    {{- range compact (list (.Values.proxy).url (.Values.github).url (.Values.argocd).url) }}
+    {{- $urls := list (.Values.proxy).url (.Values.github).url (.Values.argocd).url }}
+    {{- /* The addresses of webhooks are secret, but allowHosts names those inside the network. */}}
+    {{- if (.Values.notifications).webhooks }}
+    {{- range .Values.allowHosts }}
+    {{- $urls = append $urls (ternary . (print "https://" .) (contains "://" .)) }}
+    {{- end }}
+    {{- end }}
+    {{- range compact $urls }}
     {{- $ports = append $ports (regexFind ":[0-9]+$" (urlParse .).host | trimPrefix ":" | default (ternary 443 80 (hasPrefix "https:" .))) }}
     {{- end }}
     {{- /* A policy sees the port of the pod, to which Argo CD's Service forwards. */}}

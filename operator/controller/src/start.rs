@@ -133,7 +133,7 @@ fn parts(config: &Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
             allow: config.allow.clone(),
             analysis: config.analysis.clone(),
             argocd: config.argocd.clone(),
-            notify: None,
+            notify: config.notify.clone(),
             // In a pod, the host name is the pod's name.
             holder: std::env::var("HOSTNAME").unwrap_or_else(|_| "belay-operator".to_owned()),
             lease: LEASE,

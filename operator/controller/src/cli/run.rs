@@ -117,7 +117,7 @@ pub struct Run {
     )]
     pub registry_credentials_for: Vec<CredentialRule>,
 
-    /// The HTTP proxy for GitHub, registries, Argo CD and the cloud's APIs. With it, only registries that
+    /// The HTTP proxy for GitHub, registries, Argo CD, notifications and the cloud's APIs. With it, only registries that
     /// another option names are asked
     #[arg(long, value_name = "URL", env = "BELAY_PROXY", hide_env_values = true)]
     pub proxy: Option<String>,
@@ -273,6 +273,19 @@ pub struct Run {
     /// CA certificates (PEM) to trust for Argo CD, in addition to the system's
     #[arg(long, value_name = "FILE", env = "BELAY_ARGOCD_CA_FILE")]
     pub argocd_ca_file: Option<PathBuf>,
+
+    /// Send notifications to the webhook whose address and signing key are the files url and key in
+    /// this directory, read again before each use; repeatable
+    #[arg(long, value_name = "DIR", value_delimiter = ',', env = "BELAY_NOTIFY_DIR")]
+    pub notify_dir: Vec<PathBuf>,
+
+    /// The name of this cluster in notifications
+    #[arg(long, value_name = "NAME", env = "BELAY_NOTIFY_CLUSTER_NAME")]
+    pub notify_cluster_name: Option<String>,
+
+    /// CA certificates (PEM) to trust for notifications, in addition to the system's
+    #[arg(long, value_name = "FILE", env = "BELAY_NOTIFY_CA_FILE")]
+    pub notify_ca_file: Option<PathBuf>,
 
     /// Where /healthz, /readyz and /metrics are served. The default is every IPv6 and IPv4 address
     #[arg(

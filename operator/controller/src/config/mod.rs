@@ -9,7 +9,7 @@ mod registry;
 
 use std::{net::SocketAddr, path::PathBuf};
 
-use belay_adapters::{argocd::ArgoCd, registry::HostPolicy};
+use belay_adapters::{argocd::ArgoCd, notify, registry::HostPolicy};
 use belay_engine::settings::Settings;
 
 pub use self::{
@@ -41,6 +41,8 @@ pub struct Config {
     pub analysis: Option<AnalysisConfig>,
     /// The server for the driver `argocd`.
     pub argocd: Option<ArgoCd>,
+    /// `None` without webhooks.
+    pub notify: Option<notify::Settings>,
     /// Where health and metrics are served.
     pub health_bind: SocketAddr,
     /// Where the debug pages are served.
@@ -114,6 +116,12 @@ impl Config {
             max_concurrent_rollouts: run.max_concurrent_rollouts,
             ..Settings::default()
         };
+        let notify = notify::Settings {
+            cluster: run.notify_cluster_name.clone(),
+            ca: forge::certificates("--notify-ca-file", run.notify_ca_file.as_deref())?,
+            proxy: proxy.clone(),
+            ..notify::Settings::new(run.notify_dir.clone(), hosts.clone())
+        };
         Ok(Self {
             scope,
             namespace: run.namespace.clone(),
@@ -124,6 +132,7 @@ impl Config {
                 .analysis
                 .then(|| AnalysisConfig { instance_id: run.analysis_instance_id.clone() }),
             argocd: argo::argocd(run, &hosts, proxy.as_ref())?,
+            notify: (!notify.folders.is_empty()).then_some(notify),
             registry: RegistryConfig::of(run, proxy)?,
             allow,
             webhook: run.webhook_secret_file.clone().map(|file| (run.webhook_bind, file)),

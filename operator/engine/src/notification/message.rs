@@ -76,12 +76,16 @@ fn line(event: &Event) -> String {
     };
     let target = code(&format!("{}/{}", event.namespace, event.target));
     let cause = part(". Cause:", event.cause.as_deref());
-    // A shell reads `a'.'b` as `a.b`, so the command can still be pasted.
-    format!("{target} {what}{cause}. Next: {}", code_span(&event.next, "'.'"))
+    format!("{target} {what}{cause}. Next: {}", command(&event.next))
 }
 
 fn code(value: &str) -> String {
-    code_span(value, "[.]")
+    code_span(value, "[.]", "＠")
+}
+
+/// A shell reads `a'.'b` as `a.b`, inside single quotes or not, so the command can still be pasted.
+fn command(value: &str) -> String {
+    code_span(value, "'.'", "'@'")
 }
 
 /// Shows text that others wrote so that it neither mentions anybody nor forms a link.
@@ -90,7 +94,7 @@ fn code(value: &str) -> String {
 /// Mattermost wants backslashes, which Slack shows. Both also act inside code: Mattermost expands
 /// `<!channel>`, and Slack links addresses and bare domains. So special characters become similar ones,
 /// and a dot that could begin a top-level domain becomes `dot`.
-fn code_span(value: &str, dot: &str) -> String {
+fn code_span(value: &str, dot: &str, at_sign: &str) -> String {
     let value = text::one_line(value, FIELD_CHARS).unwrap_or_else(|| "?".to_owned());
     let mut span = "`".to_owned();
     for (at, character) in value.char_indices() {
@@ -100,7 +104,7 @@ fn code_span(value: &str, dot: &str) -> String {
             '<' => span.push('‹'),
             '>' => span.push('›'),
             '&' => span.push('＆'),
-            '@' => span.push('＠'),
+            '@' => span.push_str(at_sign),
             ':' if rest.starts_with("//") => span.push_str("[:]"),
             '.' if rest.starts_with(char::is_alphabetic) => span.push_str(dot),
             other => span.push(other),
@@ -164,6 +168,11 @@ mod tests {
         assert_eq!(code(value), shown);
     }
 
+    #[test]
+    fn a_command_keeps_its_meaning() {
+        assert_eq!(command("resume a.b --allow app@2.1.0"), "`resume a'.'b --allow app'@'2.1.0`");
+    }
+
     proptest! {
         #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
@@ -181,7 +190,7 @@ mod tests {
             let shown = text(&value);
             prop_assert_eq!(outside(&shown), outside(&text("plain")));
             for special in ["<", ">", "&", "@", "://", ".com"] {
-                prop_assert!(!shown.contains(special), "{}", shown);
+                prop_assert!(!shown.replace("'@'", "").contains(special), "{}", shown);
             }
         }
     }

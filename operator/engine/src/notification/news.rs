@@ -63,12 +63,15 @@ impl Subject<'_> {
             condition(after, type_).filter(|one| one.status == status && !had)
         };
         if let Some(blocked) = turned("Blocked", "True") {
-            // The condition's own message is often empty.
-            let meaning = blocked.reason.parse::<BlockedReason>().ok().map(NamedValue::describe);
-            let cause =
-                meaning.and_then(|text| Some(text.split_once(": ")?.1.trim_end_matches('.')));
-            let cause = cause.and_then(|cause| text::one_line(cause, CAUSE_CHARS));
-            events.push(Event { cause, ..event(Kind::Blocked, blocked) });
+            let mut event = event(Kind::Blocked, blocked);
+            // A Release that never ran has no other event, and its message says what failed.
+            if last_activation(after).is_some() || event.cause.is_none() {
+                let meaning =
+                    blocked.reason.parse::<BlockedReason>().ok().map(NamedValue::describe);
+                let meaning = meaning.and_then(|text| text.split_once(": "));
+                event.cause = meaning.map(|(_, text)| text.trim_end_matches('.').to_owned());
+            }
+            events.push(event);
         }
         events.extend(turned(AVAILABLE, "False").map(|lost| event(Kind::Unavailable, lost)));
         events
@@ -127,8 +130,7 @@ impl Subject<'_> {
     ) -> Option<Event> {
         let before = before.status.as_ref().map_or(&[][..], |status| &status.conditions);
         let blocked = newly_true("RollbackBlocked", before, &after.status.as_ref()?.conditions)?;
-        let active = self.releases.iter().copied().find(|one| open_activation(one).is_some());
-        Some(self.event(Kind::Stalled, active.map(tag), None, blocked))
+        Some(self.event(Kind::Stalled, self.active(), None, blocked))
     }
 
     fn event(&self, kind: Kind, from: Option<&str>, to: Option<&str>, cause: &Condition) -> Event {
@@ -194,13 +196,17 @@ impl Subject<'_> {
             && !condition(release, "Active").is_some_and(|one| is(one, ActiveReason::Baseline))
     }
 
+    fn active(&self) -> Option<&str> {
+        self.releases.iter().copied().find(|one| open_activation(one).is_some()).map(tag)
+    }
+
     /// The tag that ran before the last activation. `previousRelease` only covers the first one.
     fn predecessor(&self, release: &Release) -> Option<&str> {
-        let start = &last_activation(release)?.start_time;
+        let Some(last) = last_activation(release) else { return self.active() };
         let others = self.releases.iter().copied().filter(|other| name(other) != name(release));
         others
             .flat_map(|other| activations(other).iter().map(move |ran| (other, ran)))
-            .filter(|(_, ran)| ran.start_time <= *start && ran.end_time.is_some())
+            .filter(|(_, ran)| ran.start_time <= last.start_time && ran.end_time.is_some())
             .max_by_key(|(_, ran)| (&ran.start_time, &ran.end_time))
             .map(|(other, _)| tag(other))
     }

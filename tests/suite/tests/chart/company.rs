@@ -23,7 +23,7 @@ pub(crate) struct Company {
     pub(crate) shop: Bed,
     pub(crate) cloud: ScriptedCloud,
     pub(crate) proxy: EgressProxy,
-    home: String,
+    pub(crate) home: String,
 }
 
 /// A Deployment that runs 1.0.0 of an image and follows a repository.

@@ -16,6 +16,10 @@ fn argocd(url: &str) -> Value {
 #[case::argo_cd_on_a_port(argocd("https://cd.example:8443/argo"), &[443, 6443, 8443, 8080])]
 #[case::github(json!({ "github": { "url": "https://[fd00::1]:9443/api/v3" } }), &[443, 6443, 9443])]
 #[case::proxy(json!({ "proxy": { "url": "http://proxy" }, "registry": { "allow": ["ghcr.io"] } }), &[443, 6443, 80])]
+#[case::webhooks(json!({
+    "notifications": { "webhooks": [{ "secretName": "chat" }] },
+    "allowHosts": ["chat.corp:8065", "http://receiver.ops.svc", "[fd00::1]"],
+}), &[443, 6443, 8065, 80])]
 #[tokio::test]
 async fn the_network_policy_opens_the_ports_of_named_servers(
     #[case] mut values: Value,

@@ -12,6 +12,7 @@ mod guard;
 mod hosted;
 mod kinds;
 mod migrations;
+mod notifications;
 mod people;
 mod pod;
 mod rbac;

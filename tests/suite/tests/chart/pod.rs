@@ -421,6 +421,10 @@ async fn credentials_proxy_and_webhook_reach_the_pod_and_its_network_policy() ->
         } },
         "registry": { "identity": "azure", "credentials": { "secretName": "own" } },
         "proxy": { "url": "http://proxy:3128", "noProxy": [".corp"] }, "allowHosts": ["a.corp"],
+        "notifications": {
+            "webhooks": [{ "secretName": "chat" }, { "secretName": "audit" }],
+            "clusterName": "prod", "caSecret": { "name": "ca" },
+        },
         "webhook": { "secretName": "hook" }, "networkPolicy": { "install": true },
     });
     for helm in HELMS {
@@ -430,6 +434,11 @@ async fn credentials_proxy_and_webhook_reach_the_pod_and_its_network_policy() ->
             "--github-app-installation-id=87654321",
             "--no-proxy=.corp",
             "--registry-credentials-file=/etc/belay/registry/config.json",
+            "--notify-dir=/etc/belay/notify/audit",
+            r#""mountPath":"/etc/belay/notify/audit","name":"notify-1""#,
+            r#"{"name":"notify-1","secret":{"optional":true,"secretName":"audit"}}"#,
+            "--notify-cluster-name=prod",
+            "--notify-ca-file=/etc/belay/notify-ca/ca.crt",
             "--webhook-bind=[::]:8082",
             r#""azure.workload.identity/use":"true""#,
             r#""secretName":"hook""#,

@@ -239,6 +239,7 @@ fn compare(defaults: &Value, schema: &Value, path: &str, problems: &mut Vec<Stri
             "/allowDeployments",
             "/analysis",
             "/migrations",
+            "/notifications",
             "/kinds",
             "/statefulSets",
             "/argocd",

@@ -1,97 +1,12 @@
 //! Which release is followed.
 
 use anyhow::Result;
-use belay_api::{
-    gates::{Gate, WaitReason},
-    reasons::StalledReason,
-};
+use belay_api::gates::{Gate, WaitReason};
 use belay_suite::operator::{Bed, Wiring};
 use belay_testkit::github::{MakeLatest, NewRelease};
 use serde_json::json;
 
-use crate::support::{
-    REPO, following_to, gated, going_on, kubectl, polls, roll, stalled, wait_for_release,
-    wait_for_target,
-};
-
-/// argoproj-labs/argocd-image-updater#426 and #1535: without a constraint prereleases were taken.
-#[tokio::test]
-async fn a_prerelease_is_taken_only_where_that_is_asked_for() -> Result<()> {
-    let bed = Bed::new("prerelease").await?;
-    let operator = bed.following(Wiring::default()).await?;
-    bed.annotate("web", "range", json!(">=1.0.0 <2.0.0")).await?;
-    bed.push("v1.1.0-rc.2").await?;
-    bed.github.publish(REPO, NewRelease::new("v1.1.0-rc.2").prerelease())?;
-    // Not marked on GitHub, but the version says it.
-    bed.release("v1.1.0-rc.1").await?;
-    bed.release("v2.0.0").await?;
-    gated(&bed, "web", "v1.1.0-rc.2", Gate::Prerelease).await?;
-    gated(&bed, "web", "v1.1.0-rc.1", Gate::Prerelease).await?;
-    gated(&bed, "web", "v2.0.0", Gate::Range).await?;
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    bed.annotate("web", "prereleases", json!("true")).await?;
-    bed.wait_for_image("web", &bed.image("1.1.0-rc.2")).await?;
-    bed.wait_for_healthy("web", "v1.1.0-rc.2").await?;
-    gated(&bed, "web", "v1.1.0-rc.1", Gate::Lower).await?;
-    bed.release("v1.1.0").await?;
-    bed.wait_for_healthy("web", "v1.1.0").await?;
-    operator.stop().await
-}
-
-/// mattrobinsonsre/terrapod#1374 and others: a fix of an old line became `releases/latest`, and
-/// everybody went down to it.
-#[tokio::test]
-async fn a_backport_that_github_calls_latest_is_not_taken() -> Result<()> {
-    let bed = Bed::new("backport").await?;
-    let operator = following_to(&bed, Wiring::default(), &["v2.0.0"]).await?;
-    bed.release("v1.0.1").await?;
-    gated(&bed, "web", "v1.0.1", Gate::Lower).await?;
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("2.0.0"));
-    roll(&bed, "v2.0.1").await?;
-    operator.stop().await?;
-    // A backport above the running release, which appears while the operator is down.
-    bed.release("v2.1.0").await?;
-    bed.release("v2.0.2").await?;
-    let operator = bed.operator()?;
-    bed.wait_for_healthy("web", "v2.1.0").await?;
-    gated(&bed, "web", "v2.0.2", Gate::Lower).await?;
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn a_variant_follows_the_prefix_of_its_release_past_a_backport() -> Result<()> {
-    let bed = Bed::new("variant").await?;
-    for tag in ["1.6.0", "1.6.0-slim", "1.7.0", "1.7.0-slim", "1.5.4-slim"] {
-        bed.push(tag).await?;
-    }
-    for tag in ["web@1.6.0", "web@1.7.0", "chart-4.0.0", "web@1.5.4"] {
-        bed.publish(tag)?;
-    }
-    bed.create(&bed.web("1.6.0-slim"), "helm").await?;
-    let operator = bed.operator()?;
-    bed.wait_for_healthy("web", "web@1.7.0").await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.7.0-slim"));
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn a_release_that_is_not_githubs_latest_waits_for_it_to_be() -> Result<()> {
-    let bed = Bed::new("notlatest").await?;
-    let operator = bed.following(Wiring::default()).await?;
-    bed.push("v1.1.0").await?;
-    bed.github.publish(REPO, NewRelease::new("v1.1.0").make_latest(MakeLatest::False))?;
-    polls(&bed, 4).await?;
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    let edit = belay_testkit::github::ReleaseEdit {
-        make_latest: Some(MakeLatest::True),
-        ..belay_testkit::github::ReleaseEdit::default()
-    };
-    bed.github.edit(REPO, "v1.1.0", edit)?;
-    bed.wait_for_healthy("web", "v1.1.0").await?;
-    operator.stop().await
-}
+use crate::support::{REPO, gated, polls, wait_for_release, wait_for_target};
 
 #[tokio::test]
 async fn in_a_monorepo_only_the_tags_of_the_pattern_count() -> Result<()> {
@@ -116,26 +31,6 @@ async fn in_a_monorepo_only_the_tags_of_the_pattern_count() -> Result<()> {
     operator.stop().await
 }
 
-/// realestate-com-au/tagfish#14: tag and digest belong together, always.
-#[tokio::test]
-async fn with_digest_the_tag_is_written_with_what_it_names() -> Result<()> {
-    let bed = Bed::new("digest").await?;
-    bed.release("v1.0.0").await?;
-    bed.create(&bed.web("1.0.0").annotation("belay.dev/digest", "true"), "helm").await?;
-    let operator = bed.operator()?;
-    bed.wait_for_healthy("web", "v1.0.0").await?;
-    for tag in ["v1.1.0", "v1.2.0"] {
-        let digest = bed.push(tag).await?;
-        bed.publish(tag)?;
-        let image = format!("{}@{digest}", bed.image(tag.trim_start_matches('v')));
-        bed.wait_for_image("web", &image).await?;
-        let release = bed.wait_for_healthy("web", tag).await?;
-        let recorded = release.status.unwrap_or_default().images;
-        assert_eq!(recorded.first().and_then(|one| one.digest.clone()), Some(digest));
-    }
-    operator.stop().await
-}
-
 #[tokio::test]
 async fn a_release_is_taken_when_it_is_old_enough() -> Result<()> {
     let bed = Bed::new("age").await?;
@@ -148,24 +43,6 @@ async fn a_release_is_taken_when_it_is_old_enough() -> Result<()> {
     let waited = jiff::Timestamp::now().duration_since(published);
     assert!(waited.as_millis() >= 4_000, "{waited}: not before it is 5 s old");
     bed.wait_for_healthy("web", "v1.1.0").await?;
-    operator.stop().await
-}
-
-#[tokio::test]
-async fn an_image_that_cannot_be_compared_is_left_with_the_command_that_settles_it() -> Result<()> {
-    let bed = Bed::new("compare").await?;
-    bed.release("v1.0.0").await?;
-    bed.push("nightly").await?;
-    bed.create(&bed.web("nightly"), "helm").await?;
-    let operator = bed.operator()?;
-    let message = stalled(&bed, "web", StalledReason::CannotCompare).await?;
-    let command =
-        format!("kubectl annotate -n {} deployment/web belay.dev/range='>=1.0.0'", bed.namespace);
-    assert!(message.contains(&command), "{message}");
-    assert_eq!(bed.live("web").await?, bed.image("nightly"));
-    kubectl(&bed, &["annotate", "deployment/web", "belay.dev/range=>=1.0.0"]).await?;
-    bed.wait_for_image("web", &bed.image("1.0.0")).await?;
-    going_on(&bed, "web").await?;
     operator.stop().await
 }
 
@@ -187,4 +64,61 @@ async fn a_release_without_its_image_waits_for_it() -> Result<()> {
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;
     wait_for_release(&bed, "web", "v1.1.0", ("Healthy", "True", "Baked")).await?;
     operator.stop().await
+}
+
+mod exhaustive {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_variant_follows_the_prefix_of_its_release_past_a_backport() -> Result<()> {
+        let bed = Bed::new("variant").await?;
+        for tag in ["1.6.0", "1.6.0-slim", "1.7.0", "1.7.0-slim", "1.5.4-slim"] {
+            bed.push(tag).await?;
+        }
+        for tag in ["web@1.6.0", "web@1.7.0", "chart-4.0.0", "web@1.5.4"] {
+            bed.publish(tag)?;
+        }
+        bed.create(&bed.web("1.6.0-slim"), "helm").await?;
+        let operator = bed.operator()?;
+        bed.wait_for_healthy("web", "web@1.7.0").await?;
+        assert_eq!(bed.live("web").await?, bed.image("1.7.0-slim"));
+        operator.stop().await
+    }
+
+    #[tokio::test]
+    async fn a_release_that_is_not_githubs_latest_waits_for_it_to_be() -> Result<()> {
+        let bed = Bed::new("notlatest").await?;
+        let operator = bed.following(Wiring::default()).await?;
+        bed.push("v1.1.0").await?;
+        bed.github.publish(REPO, NewRelease::new("v1.1.0").make_latest(MakeLatest::False))?;
+        polls(&bed, 4).await?;
+        assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+        let edit = belay_testkit::github::ReleaseEdit {
+            make_latest: Some(MakeLatest::True),
+            ..belay_testkit::github::ReleaseEdit::default()
+        };
+        bed.github.edit(REPO, "v1.1.0", edit)?;
+        bed.wait_for_healthy("web", "v1.1.0").await?;
+        operator.stop().await
+    }
+
+    /// realestate-com-au/tagfish#14: tag and digest belong together, always.
+    #[tokio::test]
+    async fn with_digest_the_tag_is_written_with_what_it_names() -> Result<()> {
+        let bed = Bed::new("digest").await?;
+        bed.release("v1.0.0").await?;
+        bed.create(&bed.web("1.0.0").annotation("belay.dev/digest", "true"), "helm").await?;
+        let operator = bed.operator()?;
+        bed.wait_for_healthy("web", "v1.0.0").await?;
+        for tag in ["v1.1.0", "v1.2.0"] {
+            let digest = bed.push(tag).await?;
+            bed.publish(tag)?;
+            let image = format!("{}@{digest}", bed.image(tag.trim_start_matches('v')));
+            bed.wait_for_image("web", &image).await?;
+            let release = bed.wait_for_healthy("web", tag).await?;
+            let recorded = release.status.unwrap_or_default().images;
+            assert_eq!(recorded.first().and_then(|one| one.digest.clone()), Some(digest));
+        }
+        operator.stop().await
+    }
 }

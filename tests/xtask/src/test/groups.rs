@@ -63,7 +63,6 @@ const SAMPLED: &[(&str, &[&str])] = &[
     ("tests/suite:operator ownership::an_image_that_helm_puts_back", &["Patch"]),
     ("tests/suite:operator ownership::what_a_tool_created", &["case_1"]),
     ("tests/suite:operator quiet::at_rest", &["RolledBack", "NoImage", "GithubFails"]),
-    ("tests/suite:operator selection::", &["old_enough", "monorepo", "without_its_image"]),
     ("tests/suite:pause failing::a_rollout_that_ends", &["deleted", "unfollowed"]),
     ("tests/suite:pause foreign::a_pause_from_before", &["case_1"]),
     ("tests/suite:pause sweep::a_claim_of_a_target", &["case_1"]),
