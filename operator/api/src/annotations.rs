@@ -111,8 +111,8 @@ named_values! {
         Repo = "repo",
         /// The image repository that tags are appended to.
         Image = "image",
-        /// The containers to update: a comma-separated list of `NAME` or `init:NAME`. All must use the
-        /// same image repository, and are updated in one write.
+        /// The containers to update: a comma-separated list of `NAME` or `init:NAME`. Each keeps its
+        /// image repository, and all are updated in one write.
         Container = "container",
         /// The `targetName` of the workload's Releases and Rollbacks.
         Target = "target",

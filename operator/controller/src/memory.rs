@@ -14,6 +14,7 @@ use belay_engine::{
     Timestamp,
     analysis::{TemplateQuery, Templates},
     driver::{Answer, Request},
+    migration::{Found, Query, RefusedJob},
     observed::{Fact, ImageAnswer, PauseRefused, Refused},
     placement::Placement,
     plan::Notice,
@@ -55,6 +56,9 @@ pub(crate) struct State {
     pub(crate) running_tag: Lookups<String, Fact<ImageAnswer>>,
     /// By the name of the ScaledObject.
     pub(crate) scaler: Lookups<String, ScalerRead>,
+    pub(crate) migration: Lookups<Query, Fact<Found>>,
+    /// The last write of a migration's Job, if it was refused.
+    pub(crate) job_refused: Option<Box<RefusedJob>>,
     /// The pull secrets, ServiceAccount and placement that `images` were checked with.
     checked_with: Option<(Vec<String>, String, Placement)>,
     /// The last apply, if it was refused.

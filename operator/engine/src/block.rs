@@ -15,6 +15,9 @@ const MAX_LENGTH: usize = 4096;
 /// How many times a failure that is not the release's fault gives only a temporary block.
 pub const MAX_TEMPORARY: i32 = 2;
 
+/// The ordinal in the block of a failed migration, which comes before any activation.
+pub const MIGRATION: i64 = 0;
+
 /// Refuses the versions above `to`, up to and including `from`, that existed when `from` was
 /// abandoned.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

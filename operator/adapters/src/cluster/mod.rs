@@ -23,6 +23,7 @@ mod events;
 mod fake;
 mod lease;
 mod lists;
+mod migration;
 mod pace;
 mod pods;
 mod scaler;
@@ -40,6 +41,7 @@ pub use self::{
     error::{Class, WriteError},
     events::Events,
     lease::{Election, LEASE_RETRY, Lead, LeaseObserver, LeaseState, LeaseTerms, Role},
+    migration::read_migration,
     pods::{NoSelector, PodWatch, PodsOf},
     scaler::{Found, PauseKeys, ScaledObject, Scalers},
     schema::{SchemaProblem, check_crds},

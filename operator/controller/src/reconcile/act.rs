@@ -6,6 +6,7 @@ use belay_adapters::cluster::{Class, Done, Place, ScaledObject, WriteError};
 use belay_api::events::EventReason;
 use belay_connect::error_chain;
 use belay_engine::{
+    migration::RefusedJob,
     observed::{PauseRefused, Refusal, Refused, ReleaseLimit},
     plan::{Intent, Notice, PauseIntent, Precondition, RecordKind, Step, refuse_saved_status},
 };
@@ -107,6 +108,9 @@ impl Operator {
             // Reads that started before this write are out of date.
             self.memory.with(key, |state| state.scaler.clear());
         }
+        if matches!(step, Step::WriteJob(_)) {
+            self.memory.with(key, |state| state.migration.clear());
+        }
         let done = match done {
             Ok(done) => done,
             Err(error) => {
@@ -150,6 +154,7 @@ impl Operator {
                 self.stores.put(*policy);
             }
             Done::AnalysisRun(run) => self.stores.put(*run),
+            Done::Job => self.memory.of(key, |state| state.job_refused = None),
             Done::Applied { workload, surprise } => {
                 self.memory.of(key, |state| state.refused = None);
                 if let Some(surprise) = surprise {
@@ -275,6 +280,15 @@ impl Operator {
             self.queue.enqueue(key);
             return true;
         }
+        if let (Step::WriteJob(write), Refusal::Denied { message } | Refusal::Failed { message }) =
+            (step, &cause)
+        {
+            let (job, message) = (write.job().to_owned(), message.clone());
+            let refused = Box::new(RefusedJob { job, message, at: self.clock.now() });
+            self.memory.of(key, |state| state.job_refused = Some(refused));
+            self.queue.enqueue(key);
+            return true;
+        }
         let pause = pause_of(step).filter(|_| place.workload.is_some());
         let Some((scaled_object, _, is_drop)) = pause else { return false };
         let scaled_object = scaled_object.to_owned();
@@ -387,6 +401,8 @@ pub(super) fn step_name(step: &Step) -> &'static str {
         Step::MarkActive { .. } => "mark-active",
         Step::PolicyStatus { .. } => "policy-status",
         Step::CreateAnalysisRun(_) => "create-analysis-run",
+        Step::WriteJob(_) => "write-job",
+        Step::RecordMigration { .. } => "record-migration",
         Step::Apply(_) => "apply",
         Step::ClaimPause(_) => "claim-pause",
         Step::DropPause { .. } => "drop-pause",
@@ -407,12 +423,14 @@ fn object_name(step: &Step) -> &str {
         | Step::SaveStatus { name, .. }
         | Step::Annotate { name, .. }
         | Step::MarkActive { name, .. }
+        | Step::RecordMigration { name, .. }
         | Step::PolicyStatus { name, .. }
         | Step::BlockRelease { name, .. }
         | Step::RollbackStatus { name, .. }
         | Step::DeleteRelease { name, .. }
         | Step::DeleteRollback { name, .. } => name,
         Step::CreateAnalysisRun(run) => run["metadata"]["name"].as_str().unwrap_or_default(),
+        Step::WriteJob(write) => write.job(),
         Step::Apply(intent) => &intent.release,
         Step::ClaimPause(PauseIntent { scaled_object, .. })
         | Step::DropPause { scaled_object, .. }

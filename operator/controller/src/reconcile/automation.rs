@@ -1,11 +1,12 @@
-//! The facts about a target's policies and analysis.
+//! The facts about a target's policies, analysis and migration.
 
 use std::sync::Arc;
 
-use belay_adapters::cluster::{TemplatesUnknown, analysis_templates};
+use belay_adapters::cluster::{TemplatesUnknown, analysis_templates, read_migration};
 use belay_engine::{
     analysis::{AnalysisFacts, TemplateQuery, Templates},
-    observed::Automation,
+    migration::{MigrationFacts, Query},
+    observed::{Automation, Fact},
 };
 use jiff::SignedDuration;
 
@@ -38,7 +39,23 @@ impl Operator {
                 templates: prefetched.templates.clone(),
             }
         });
-        Automation { policies, analysis }
+        let migration = self.memory.with(key, |state| MigrationFacts {
+            answer: state.migration.answers().last().cloned(),
+            refused: state.job_refused.as_deref().cloned(),
+        });
+        Automation { policies, analysis, migration: migration.unwrap_or_default() }
+    }
+
+    pub(super) fn look_up_migration(self: &Arc<Self>, key: &Key, query: &Query) {
+        self.memory.of(key, |state| state.migration.cancel_others(query));
+        let (namespace, own_query) = (key.namespace().to_owned(), query.clone());
+        let read = move |this: Arc<Self>, _| async move {
+            let _permit = this.lists.acquire().await;
+            let found = read_migration(&this.client, &namespace, &own_query).await;
+            let read = this.clock.now();
+            found.map_or_else(|why| Fact::Unknown { why, read }, |found| Fact::known(found, read))
+        };
+        self.look_up(key, |state| &mut state.migration, query.clone(), read);
     }
 
     pub(super) fn look_up_templates(self: &Arc<Self>, key: &Key, queries: &[TemplateQuery]) {

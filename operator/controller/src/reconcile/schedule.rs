@@ -43,6 +43,7 @@ impl Operator {
                         self.look_up_scaler(key, workload);
                     }
                 }
+                Look::Migration(query) => self.look_up_migration(key, query),
                 Look::Templates(queries) => self.look_up_templates(key, queries),
                 Look::Deployment(request) => self.call_driver(key, (**request).clone()),
             }

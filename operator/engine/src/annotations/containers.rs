@@ -85,26 +85,16 @@ pub(super) struct Followed {
 /// Finds the containers that the annotation names, or the only one there is.
 pub(super) fn follow(value: Option<&str>, live: &[LiveContainer]) -> Result<Followed, String> {
     let containers = followed_containers(value, live)?;
-    let images = |name: &ContainerName| live.iter().find(|one| one.name == *name);
     let parsed = |one: &LiveContainer| one.image.parse::<ImageRef>().ok();
-    let mut followed = containers.iter().filter_map(images);
-    // An image that cannot be read is of no repository; the flow says so where it matters.
-    let first = followed.clone().find_map(parsed);
-    let is_same = |one: &LiveContainer| match (parsed(one), &first) {
-        (Some(image), Some(first)) => image.repository().is_mirror_of(first.repository()),
-        _ => true,
-    };
-    if let Some(other) = followed.find(|one| !is_same(one)) {
-        let image = limits::clip(&other.image, 100);
-        return Err(format!(
-            "the containers must be of one image repository; {} has {image:?}",
-            other.name
-        ));
-    }
+    let (followed, others): (Vec<_>, Vec<_>) =
+        live.iter().partition(|one| containers.contains(&one.name));
+    let followed: Vec<_> = followed.into_iter().filter_map(parsed).collect();
     let is_left_out = |one: &&LiveContainer| {
-        !containers.contains(&one.name) && parsed(one).is_some() && first.is_some() && is_same(one)
+        parsed(one).is_some_and(|image| {
+            followed.iter().any(|other| image.repository().is_mirror_of(other.repository()))
+        })
     };
-    let left_out = live.iter().filter(is_left_out).map(|one| one.name.clone()).collect();
+    let left_out = others.into_iter().filter(is_left_out).map(|one| one.name.clone()).collect();
     Ok(Followed { containers, left_out })
 }
 
@@ -134,6 +124,7 @@ mod tests {
     #[case("app", &["app"], &["init:migrate", "worker"])]
     #[case("app, worker ,init:migrate", &["app", "worker", "init:migrate"], &[])]
     #[case("proxy", &["proxy"], &[])]
+    #[case("proxy,app", &["proxy", "app"], &["init:migrate", "worker"])]
     #[case("odd", &["odd"], &[])]
     fn containers_are_followed_by_name(
         #[case] value: &str,
@@ -154,7 +145,6 @@ mod tests {
     #[case("app,app", "twice")]
     #[case("migrate", "no container migrate")]
     #[case("init:app", "no container init:app")]
-    #[case("app,proxy", "one image repository; proxy has")]
     fn what_cannot_be_followed_is_refused(#[case] value: &str, #[case] expected: &str) {
         let problem = follow(Some(value), &live(POD)).unwrap_err();
         assert!(problem.contains(expected), "{problem}");

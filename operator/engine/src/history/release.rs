@@ -11,7 +11,7 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use crate::{annotations::ContainerName, stored::github_initiator};
+use crate::stored::github_initiator;
 
 /// The name of the revision in the Releases that Belay creates.
 pub const APPLICATION: &str = "application";
@@ -38,16 +38,6 @@ pub fn images(release: &Release) -> &[ContainerImage] {
 /// The image that Belay asked for in the first followed container.
 pub fn first_image(release: &Release) -> Option<&str> {
     images(release).first().map(|image| image.asked.as_str())
-}
-
-/// A container's image. A Release from before the container was followed gives its first image.
-pub fn image_for<'r>(
-    release: &'r Release,
-    container: &ContainerName,
-) -> Option<&'r ContainerImage> {
-    let text = container.to_string();
-    let images = images(release);
-    images.iter().find(|one| one.container == text).or(images.first())
 }
 
 pub fn activations(release: &Release) -> &[Activation] {

@@ -105,18 +105,6 @@ impl Migration<'_> {
     /// Before there is a record of this attempt. `images` are those that the workload will get.
     pub fn begin(&self, template: &str, attempt: u32, images: &[&str]) -> Decision {
         let query = Query { job: self.job_name(attempt), template: Some(template.to_owned()) };
-        if !self.settings.migrations {
-            let key = self.settings.prefix.key(GroupAnnotation::Before);
-            let message = format!(
-                "{key} is set, but this operator may not create Jobs; ask the cluster admin to set \
-                 the chart's migrations.enabled"
-            );
-            return Decision {
-                next: Next::CannotStart(message),
-                query,
-                read_at: Some(Timestamp::MAX),
-            };
-        }
         self.decide(query, |job, found| match (&found.job, &found.template) {
             (Some(found), _) if !found.is_owned_by_release => Next::CannotStart(format!(
                 "a Job {job} exists that Belay did not create; delete it"
@@ -173,6 +161,14 @@ impl Migration<'_> {
     }
 
     fn decide(&self, query: Query, next: impl FnOnce(&str, &Found) -> Next) -> Decision {
+        if !self.settings.migrations {
+            let key = self.settings.prefix.key(GroupAnnotation::Before);
+            let message = format!(
+                "{key} needs a Job, which this operator may not run; ask the cluster admin to set \
+                 the chart's migrations.enabled"
+            );
+            return Decision { next: Next::CannotStart(message), query, read_at: None };
+        }
         let Some((_, answer)) = self.facts.answer.as_ref().filter(|(asked, _)| *asked == query)
         else {
             return Decision { next: Next::Read, query, read_at: None };
@@ -239,7 +235,8 @@ impl Migration<'_> {
 /// path, so whoever edits only the workload cannot put another image into somebody else's template.
 fn with_release(container: &LiveContainer, images: &[ImageRef]) -> Option<LiveContainer> {
     let own: ImageRef = container.image.parse().ok()?;
-    let new = images.iter().find(|new| new.repository().is_mirror_of(own.repository()))?;
+    let mirrors = images.iter().filter(|new| new.repository().is_mirror_of(own.repository()));
+    let new = mirrors.min_by_key(|new| new.repository() != own.repository())?;
     let image = own.repository().with_tag(new.tag()?);
     let image = match new.digest() {
         Some(digest) => format!("{image}@{digest}"),

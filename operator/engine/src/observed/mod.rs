@@ -22,6 +22,7 @@ use crate::{
     analysis::AnalysisFacts,
     driver::{Answer, Drivers, Request},
     judge::PodFacts,
+    migration::MigrationFacts,
     selection::Versions,
 };
 
@@ -73,13 +74,15 @@ pub struct Observed {
     pub automation: Automation,
 }
 
-/// The policies and analysis that can roll a target back.
+/// What runs around a target's rollouts: policies, analysis and the migration.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Automation {
     /// The policies for this target.
     pub policies: Vec<AutomatedRollbackPolicy>,
     /// Absent if analysis is disabled.
     pub analysis: Option<AnalysisFacts>,
+    #[serde(default)]
+    pub migration: MigrationFacts,
 }
 
 /// All facts about a target that a pipeline deploys.

@@ -9,6 +9,7 @@ use super::{
         cull::{DEFAULT_RELEASES, parse_limit},
     },
     decide::policy_steps,
+    migration,
     record::Rollout,
     report::Findings,
     target::Target,
@@ -16,6 +17,7 @@ use super::{
 use crate::{
     history::{is_same, name},
     judge::RolloutState,
+    migration::Outcome as JobOutcome,
     observed::ReleaseLimit,
 };
 
@@ -28,6 +30,7 @@ pub(super) fn maintain(
 ) -> Outcome {
     policy_steps(target)
         .status
+        .or_else(|| migration::follow(target, findings))
         .or_else(|| start_analysis(target, rollout, findings))
         .or_else(|| cull(target, wanted, findings))
         .map_or(Outcome::Idle, Outcome::Write)
@@ -49,14 +52,16 @@ fn cull(target: &Target<'_>, wanted: Option<&str>, findings: &mut Findings) -> O
         let message = format!("{text:?} is not a valid release limit; {DEFAULT_RELEASES} is used");
         findings.note(Note::ReleaseLimitInvalid, message);
     }
-    // A block matters until the active Release is above it.
+    // A block, and the record that a migration has run, matter until the active Release is above them.
     let is_blocking = |release: &Release| {
-        target.block(release).is_some_and(|block| block.counts_at(target.now))
+        (target.block(release).is_some_and(|block| block.counts_at(target.now))
+            || target.migration(release).is_some())
             && target.active.is_none_or(|one| !target.rank(release).is_below(&target.rank(one)))
     };
     let is_needed = |release: &Release| {
         wanted == Some(name(release))
             || is_blocking(release)
+            || target.migration(release).is_some_and(|one| one.outcome == JobOutcome::Running)
             || target.replaced().is_some_and(|replaced| is_same(replaced.release, release))
     };
     target.history.cull(limit, is_needed, |one, other| target.by_age(one, other))

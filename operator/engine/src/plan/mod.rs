@@ -10,6 +10,7 @@ mod common;
 mod decide;
 mod foresee;
 mod maintain;
+mod migration;
 mod output;
 mod pause;
 mod pipeline;

@@ -1,13 +1,14 @@
 //! The plan that the engine hands to the controller.
 
 use belay_api::{
-    NamedValue as _, extra::AnyEventReason, reasons::StalledReason, target::TargetStatus,
+    extra::{AnyEventReason, AnyStalledReason},
+    target::TargetStatus,
 };
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use super::Step;
-use crate::{analysis::TemplateQuery, driver::Request};
+use crate::{analysis::TemplateQuery, driver::Request, migration::Query};
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -72,6 +73,8 @@ pub enum Look {
     Templates(Vec<TemplateQuery>),
     /// Have a driver start this deployment if it has not, and report its state.
     Deployment(Box<Request>),
+    /// Read the Job of a migration, or its template.
+    Migration(Query),
 }
 
 /// An event on the workload. The constructors allow only the reasons that the reference lists.
@@ -80,7 +83,7 @@ pub enum Look {
 #[non_exhaustive]
 pub struct Notice {
     pub is_warning: bool,
-    /// An [`AnyEventReason`] or a [`StalledReason`].
+    /// An [`AnyEventReason`] or an [`AnyStalledReason`].
     pub reason: String,
     /// The same cause gives the same text, so that Kubernetes can merge repeats.
     pub message: String,
@@ -93,7 +96,8 @@ impl Notice {
         Self { is_warning, reason: reason.as_str().to_owned(), message: message.into() }
     }
 
-    pub fn stalled(reason: StalledReason, message: impl Into<String>) -> Self {
+    pub fn stalled(reason: impl Into<AnyStalledReason>, message: impl Into<String>) -> Self {
+        let reason = reason.into();
         Self { is_warning: true, reason: reason.as_str().to_owned(), message: message.into() }
     }
 }

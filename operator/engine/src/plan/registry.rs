@@ -3,9 +3,9 @@
 use belay_api::{Duration, Release, Rollback, annotations::ImageCheck};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Look, report::Findings, target::Target};
+use super::{IntendedImage, Look, report::Findings, target::Target};
 use crate::{
-    history::{created, image_for},
+    history::created,
     image::ImageRef,
     observed::{Fact, ImageAnswer},
     time,
@@ -48,17 +48,16 @@ pub(super) fn lookup<'a>(
     Some(answer)
 }
 
-/// Whether the image of an earlier Release can still be deployed.
+/// Whether the images of an earlier Release can still be deployed.
 pub(super) enum Recheck {
-    Unchanged,
-    /// Its tag has moved. This image, named by digest, is the one that was healthy.
-    ByDigest(String),
+    /// With these images. Where a tag has moved, they name the digest that was healthy.
+    Deployable(Vec<IntendedImage>),
     Gone,
     /// The registry must be asked for this image first.
     Ask(String),
 }
 
-/// Checks a Release's image before an automatic Rollback goes to it. Only answers from after the
+/// Checks a Release's images before an automatic Rollback goes to it. Only answers from after the
 /// Rollback's creation count, and a registry outage never stops the Rollback.
 pub(super) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Release) -> Recheck {
     // The API server's clock may be ahead of ours.
@@ -69,21 +68,24 @@ pub(super) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
             answer.read() >= since && target.now < time::after(answer.read(), lifetime)
         })
     };
-    let image = target.config.containers.first().and_then(|first| image_for(release, first));
-    let Some(image) = image.filter(|_| target.config.image_check != ImageCheck::Skip) else {
-        return Recheck::Unchanged;
-    };
-    let Some(answer) = fresh(&image.asked) else { return Recheck::Ask(image.asked.clone()) };
-    let healthy = match (answer.value(), &image.digest) {
-        (Some(ImageAnswer::Missing), _) => return Recheck::Gone,
-        (Some(ImageAnswer::Present { digest: Some(now), .. }), Some(then)) if now != then => then,
-        _ => return Recheck::Unchanged,
-    };
-    let Ok(parsed) = image.asked.parse::<ImageRef>() else { return Recheck::Unchanged };
-    let pinned = format!("{}@{healthy}", parsed.repository());
-    match fresh(&pinned).map(Fact::value) {
-        None => Recheck::Ask(pinned),
-        Some(Some(ImageAnswer::Missing)) => Recheck::Gone,
-        Some(_) => Recheck::ByDigest(pinned),
+    let mut images = target.images_of(release);
+    for one in images.iter_mut().filter(|_| target.config.image_check != ImageCheck::Skip) {
+        let Some(image) = target.image_in(release, target.leader(&one.container)) else { continue };
+        let Some(answer) = fresh(&image.asked) else { return Recheck::Ask(image.asked.clone()) };
+        let healthy = match (answer.value(), &image.digest) {
+            (Some(ImageAnswer::Missing), _) => return Recheck::Gone,
+            (Some(ImageAnswer::Present { digest: Some(now), .. }), Some(then)) if now != then => {
+                then
+            }
+            _ => continue,
+        };
+        let Ok(parsed) = image.asked.parse::<ImageRef>() else { continue };
+        let pinned = format!("{}@{healthy}", parsed.repository());
+        match fresh(&pinned).map(Fact::value) {
+            None => return Recheck::Ask(pinned),
+            Some(Some(ImageAnswer::Missing)) => return Recheck::Gone,
+            Some(_) => one.image = pinned,
+        }
     }
+    Recheck::Deployable(images)
 }

@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
-use crate::{annotations::ContainerName, pause::Claim};
+use crate::{annotations::ContainerName, migration::JobWrite, pause::Claim};
 
 /// One write. A status is written whole, and creating an object that exists is no error.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -73,6 +73,14 @@ pub enum Step {
         marks: Vec<String>,
     },
     CreateRollback(Box<Rollback>),
+    /// Create or start the Job of a migration.
+    WriteJob(Box<JobWrite>),
+    /// Write a Release's annotation `migration`.
+    RecordMigration {
+        name: String,
+        from: Precondition,
+        value: String,
+    },
     RollbackStatus {
         name: String,
         from: Precondition,

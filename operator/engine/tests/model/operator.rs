@@ -200,6 +200,8 @@ impl World {
             Step::DeleteTarget { .. } => *value_mut(&mut self.seen.target) = None,
             Step::SaveStatus { .. }
             | Step::Annotate { .. }
+            | Step::WriteJob(_)
+            | Step::RecordMigration { .. }
             | Step::MarkActive { .. }
             | Step::PolicyStatus { .. }
             | Step::CreateAnalysisRun(_) => {
@@ -317,6 +319,8 @@ pub(crate) fn kind(step: &Step) -> &'static str {
         Step::DeleteTarget { .. } => "step DeleteTarget",
         Step::SaveStatus { .. }
         | Step::Annotate { .. }
+        | Step::WriteJob(_)
+        | Step::RecordMigration { .. }
         | Step::MarkActive { .. }
         | Step::PolicyStatus { .. }
         | Step::CreateAnalysisRun(_) => "another step",

@@ -158,6 +158,12 @@ impl Case {
                     Some(*status.clone());
             }
             Step::CreateAnalysisRun(run) => self.create_run(run),
+            Step::WriteJob(write) => self.write_job(write),
+            Step::RecordMigration { name, value, .. } => {
+                let metadata = &mut Self::named(self.releases(), name).metadata;
+                let annotations = metadata.annotations.get_or_insert_default();
+                annotations.insert("belay.dev/migration".to_owned(), value.clone());
+            }
             Step::Apply(intent) => self.apply(intent),
             Step::ClaimPause(intent) => self.claim_pause(intent),
             Step::DropPause { scaled_object, from } => self.drop_pause(scaled_object, from),

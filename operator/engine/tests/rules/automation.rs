@@ -115,6 +115,7 @@ impl Case {
 
     pub(crate) fn ask_outside(&mut self, look: &Look) -> bool {
         match look {
+            Look::Migration(query) => self.read_migration(query),
             Look::Templates(queries) => {
                 let found = self.outside.templates.clone();
                 self.analysis().templates =

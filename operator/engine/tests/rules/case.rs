@@ -28,7 +28,7 @@ use belay_engine::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 
-use crate::{automation::Outside, keda::Keda};
+use crate::{automation::Outside, keda::Keda, migration::Jobs};
 
 pub(crate) const REPOSITORY: &str = "ghcr.io/acme/web";
 pub(crate) const US: &str = "belay-operator";
@@ -84,6 +84,7 @@ pub(crate) struct Case {
     /// ScaledObjects, and what becomes of them.
     pub(crate) keda: Keda,
     pub(crate) outside: Outside,
+    pub(crate) jobs: Jobs,
 }
 
 impl Case {
@@ -180,6 +181,7 @@ impl Case {
             told: BTreeSet::new(),
             keda: Keda::default(),
             outside: Outside::default(),
+            jobs: Jobs::default(),
         };
         case.publish("v1.0.0");
         case

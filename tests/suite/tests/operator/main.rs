@@ -16,6 +16,7 @@ mod images;
 mod instances;
 mod lifetime;
 mod limitations;
+mod migrations;
 mod notifications;
 mod ownership;
 mod persons;

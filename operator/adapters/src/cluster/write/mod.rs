@@ -1,6 +1,7 @@
 //! Carries out each step of a plan as one write with a precondition.
 
 mod apply;
+mod job;
 mod pause;
 #[cfg(test)]
 mod pause_tests;
@@ -13,7 +14,9 @@ use std::time::Duration;
 
 use belay_api::{
     AnnotationPrefix, AutomatedRollbackPolicy, Release, Rollback,
-    annotations::{BackupAnnotation::SavedStatus, OwnAnnotation, ReleaseAnnotation},
+    annotations::{
+        BackupAnnotation::SavedStatus, MigrationAnnotation, OwnAnnotation, ReleaseAnnotation,
+    },
     names,
 };
 use belay_engine::{
@@ -70,6 +73,8 @@ pub enum Done {
     Policy(Box<AutomatedRollbackPolicy>),
     /// An AnalysisRun was created.
     AnalysisRun(Box<AnalysisRun>),
+    /// The Job of a migration exists, or was started.
+    Job,
     /// The object already exists. The next reconcile checks whether it is the expected one.
     Exists,
     /// The images and the annotation were applied.
@@ -146,6 +151,11 @@ impl Writer {
                 let name = run["metadata"]["name"].as_str().unwrap_or_default();
                 Ok(self.post(place, name, run).await?.map_or(Done::Exists, Done::AnalysisRun))
             }
+            Step::WriteJob(write) => self.write_job(place, write).await,
+            Step::RecordMigration { name, from, value } => self
+                .annotate(place, name, from, MigrationAnnotation::Migration, Some(value))
+                .await
+                .map(Done::Release),
             Step::Apply(intent) => self.apply(place, intent).await,
             Step::ClaimPause(intent) => self.claim_pause(place, intent).await,
             Step::DropPause { scaled_object, from } => {

@@ -10,9 +10,9 @@ use belay_api::{
 
 use crate::{
     history::last_activation,
-    observed::{ImageAnswer, SourceAnswer},
+    observed::{Fact, ImageAnswer, SourceAnswer},
     plan::{
-        registry,
+        IntendedImage, migration, registry,
         report::{Findings, Stall},
         target::Target,
     },
@@ -62,7 +62,9 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
                 missing: &missing_images(target),
                 now: target.now,
             };
-            return Some(select(&target.config, &context));
+            let mut selection = select(&target.config, &context);
+            migration::explain_blocks(target, &mut selection);
+            return Some(selection);
         }
         Ok(SourceAnswer::NotFound) => {
             findings.stall(Stall::RepositoryNotFound, format!("GitHub shows no repository {repo}"));
@@ -94,9 +96,12 @@ fn replaced_repository(target: &Target<'_>) -> Option<String> {
 fn missing_images(target: &Target<'_>) -> BTreeMap<String, Missing> {
     let has_arrived = |tag: &str| {
         let image_tag = target.image_tag(&target.tag_form(), tag);
-        let image = image_tag.and_then(|tag| Some(target.repository().ok()?.with_tag(&tag)));
-        let answer = image.and_then(|image| target.observed.images.get(&image)?.value());
-        matches!(answer, Some(ImageAnswer::Present { .. }))
+        let images = image_tag.and_then(|image_tag| target.next_images(tag, &image_tag).ok());
+        let is_present = |one: &IntendedImage| {
+            let answer = target.observed.images.get(&one.image).and_then(Fact::value);
+            matches!(answer, Some(ImageAnswer::Present { .. }))
+        };
+        images.is_some_and(|images| images.iter().all(is_present))
     };
     let candidates = target.stored.into_iter().flat_map(|stored| &stored.candidates);
     candidates
@@ -128,8 +133,10 @@ pub(super) fn poll_overdue_images(
     findings: &mut Findings,
 ) {
     for image_tag in &selection.overdue {
-        if let Ok(repository) = target.repository() {
-            registry::lookup(target, &repository.with_tag(image_tag), None, findings);
+        let candidate = selection.candidates.iter().find(|one| one.image_tag == *image_tag);
+        let tag = candidate.map_or(image_tag, |one| &one.tag);
+        for one in target.next_images(tag, image_tag).unwrap_or_default() {
+            registry::lookup(target, &one.image, None, findings);
         }
     }
 }

@@ -11,11 +11,11 @@ use jiff::Timestamp;
 
 use super::Check;
 use crate::{
-    history::first_image,
+    annotations::ContainerName,
     image::ImageRef,
     observed::ImageAnswer,
     plan::{
-        Outcome, registry,
+        IntendedImage, Outcome, registry,
         report::{Findings, Stall},
         target::Target,
     },
@@ -26,6 +26,8 @@ use crate::{
 
 /// An image that may be deployed.
 pub(super) struct Checked {
+    /// The leader of the containers that get it.
+    pub(super) container: ContainerName,
     /// The string to apply, pinned if the target pins digests.
     pub(super) image: String,
     pub(super) digest: Option<String>,
@@ -34,16 +36,18 @@ pub(super) struct Checked {
 pub(super) fn check(
     target: &Target<'_>,
     candidate: &Candidate,
-    image: String,
+    IntendedImage { container, image }: IntendedImage,
     findings: &mut Findings,
 ) -> Check<Checked> {
     let digest = match target.config.image_check {
-        ImageCheck::Required => ask_registry(target, candidate, &image, findings)?,
+        ImageCheck::Required => ask_registry(target, candidate, &container, &image, findings)?,
         ImageCheck::Skip => None,
     };
-    match (&digest, target.pins_digest()) {
-        (_, false) => Continue(Checked { image, digest }),
-        (Some(pin), true) => Continue(Checked { image: format!("{image}@{pin}"), digest }),
+    match (&digest, target.pins_digest(&container)) {
+        (_, false) => Continue(Checked { container, image, digest }),
+        (Some(pin), true) => {
+            Continue(Checked { container, image: format!("{image}@{pin}"), digest })
+        }
         (None, true) => {
             let key = target.settings.prefix.key(TargetAnnotation::Digest);
             let message = format!(
@@ -60,6 +64,7 @@ pub(super) fn check(
 fn ask_registry(
     target: &Target<'_>,
     candidate: &Candidate,
+    container: &ContainerName,
     image: &str,
     findings: &mut Findings,
 ) -> Check<Option<String>> {
@@ -69,7 +74,7 @@ fn ask_registry(
     };
     let (gate, message) = match answer.get() {
         Ok(ImageAnswer::Present { digest, missing_platforms }) => {
-            let lost = lost_platforms(target, missing_platforms, findings)?;
+            let lost = lost_platforms(target, container, missing_platforms, findings)?;
             if lost.is_empty() {
                 return Continue(digest.clone());
             }
@@ -117,12 +122,13 @@ fn gated_since(target: &Target<'_>, tag: &str) -> Option<Timestamp> {
 /// Those of the `missing` platforms that the running image has.
 fn lost_platforms(
     target: &Target<'_>,
+    container: &ContainerName,
     missing: &[String],
     findings: &mut Findings,
 ) -> Check<Vec<String>> {
     let mut lost = missing.to_vec();
     if !lost.is_empty() {
-        let running = target.active.and_then(first_image).unwrap_or(target.live_image());
+        let running = target.asked(container);
         let Some(running) = registry::lookup(target, running, None, findings) else {
             return Break(Outcome::Undecided);
         };

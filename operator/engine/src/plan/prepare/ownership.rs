@@ -38,7 +38,9 @@ pub(super) fn check(target: &Target<'_>, change: &Move<'_>) -> Result<Intent, Ob
     if let Some(manager) = target.gitops() {
         return Err(Obstacle::GitOps(manager.to_owned()));
     }
-    if let Some(other) = change.images.iter().find(|one| !target.is_of_repository(&one.image)) {
+    if let Some(other) =
+        change.images.iter().find(|one| !target.is_of_repository(&one.container, &one.image))
+    {
         let message = format!("{} is not of the target's repository", other.image);
         return Err(Obstacle::Repository(message));
     }

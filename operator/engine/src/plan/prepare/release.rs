@@ -24,7 +24,7 @@ use crate::{
     plan::{
         Notice, Outcome, Step,
         common::objects::{Origin, create_release, put, write_block, write_release},
-        pause,
+        migration, pause,
         report::{Findings, Stall},
         target::Target,
     },
@@ -37,9 +37,9 @@ pub(super) fn for_candidate<'a>(
     force_against: Option<&'a str>,
     findings: &mut Findings,
 ) -> Check<Move<'a>> {
-    let image = match target.repository() {
-        Ok(repository) => repository.with_tag(&candidate.image_tag),
-        Err(message) => return stall(Stall::RepositoryDiffers, message, findings),
+    let images = match target.next_images(&candidate.tag, &candidate.image_tag) {
+        Ok(images) => images,
+        Err((cause, message)) => return stall(cause, message, findings),
     };
     let (name, force_against) =
         (target.release_name(&candidate.tag), Vec::from_iter(force_against));
@@ -47,12 +47,16 @@ pub(super) fn for_candidate<'a>(
     if let Some(refused) = ownership::last_refusal(target, &name, None)
         && let Err(obstacle) = ownership::retry(target, refused, &force_against)
     {
-        findings.want(image, Some(name));
+        findings.want(images.first().map(|one| one.image.clone()).unwrap_or_default(), Some(name));
         return Break(ownership::report(target, obstacle, findings));
     }
-    let checked = image::check(target, candidate, image, findings)?;
+    let mut checked = Vec::new();
+    for image in images {
+        checked.push(image::check(target, candidate, image, findings)?);
+    }
+    let first = checked.first().map(|one| one.image.clone()).unwrap_or_default();
     let Some(release) = target.history.release(&name) else {
-        findings.want(checked.image, Some(name.clone()));
+        findings.want(first, Some(name.clone()));
         if target.is_name_taken(&name) {
             let message = format!("a Release of another target is called {name}");
             return stall(Stall::ReleaseNameTaken, message, findings);
@@ -70,15 +74,18 @@ pub(super) fn for_candidate<'a>(
         let message = format!("{name} is a Release of another repository");
         return stall(Stall::ReleaseNameTaken, message, findings);
     }
-    if let Some(message) = moved_tag(release, candidate, &checked) {
+    if let Some(message) = checked.iter().find_map(|one| moved_tag(target, release, candidate, one))
+    {
         findings.note(Note::TagMoved, &message);
         findings.gate(Gate::TagMoved, message);
         return Break(Outcome::Idle);
     }
-    findings.want(checked.image.clone(), Some(name));
-    if let Some(step) =
-        store_images(target, release, &checked).or_else(|| use_allow(target, release, candidate))
-    {
+    findings.want(first, Some(name));
+    if let Some(step) = store_images(target, release, &checked) {
+        return Break(Outcome::Write(step));
+    }
+    migration::gate(target, release, target.config.before.as_deref(), findings)?;
+    if let Some(step) = use_allow(target, release, candidate) {
         return Break(Outcome::Write(step));
     }
     let event = Some(Notice::of(EventReason::Applying, format!("moving to {}", candidate.tag)));
@@ -90,31 +97,36 @@ fn stall<T>(stall: Stall, message: String, findings: &mut Findings) -> Check<T> 
     Break(Outcome::Idle)
 }
 
-fn moved_tag(release: &Release, candidate: &Candidate, checked: &Checked) -> Option<String> {
+fn moved_tag(
+    target: &Target<'_>,
+    release: &Release,
+    candidate: &Candidate,
+    checked: &Checked,
+) -> Option<String> {
     // The same release may have run as another variant, which has another digest.
-    let is_same_tag = |one: &&ContainerImage| {
-        one.asked.parse::<ImageRef>().is_ok_and(|old| old.tag() == Some(&candidate.image_tag))
-    };
-    let before = images(release).first().filter(is_same_tag)?.digest.as_ref()?;
+    let tag = |image: &str| Some(image.parse::<ImageRef>().ok()?.tag()?.to_owned());
+    let old = target.image_in(release, &checked.container)?;
+    let before = old.digest.as_ref().filter(|_| tag(&old.asked) == tag(&checked.image))?;
     let now = checked.digest.as_ref().filter(|now| *now != before)?;
     Some(format!("{} named {before} before, and names {now} now", candidate.tag))
 }
 
-fn store_images(target: &Target<'_>, release: &Release, checked: &Checked) -> Option<Step> {
+fn store_images(target: &Target<'_>, release: &Release, checked: &[Checked]) -> Option<Step> {
     let image = |container: &ContainerName| {
+        let checked = checked.iter().find(|one| one.container == *target.leader(container))?;
         let container = container.to_string();
         let old = images(release).iter().find(|one| one.container == container);
-        ContainerImage {
+        Some(ContainerImage {
             container,
             asked: checked.image.clone(),
             stored: old.filter(|old| old.asked == checked.image).and_then(|old| old.stored.clone()),
             digest: checked.digest.clone().or_else(|| old?.digest.clone()),
-        }
+        })
     };
     let mut status = release.status.clone().unwrap_or_default();
     status.signature = Some(release.config().signature().as_str().to_owned());
     status.repository_id = target.repository_id().or(status.repository_id);
-    status.images = target.config.containers.iter().map(image).collect();
+    status.images = target.config.containers.iter().filter_map(image).collect();
     if release.status.as_ref() == Some(&status) || target.history.is_active(release) {
         return None;
     }

@@ -35,10 +35,7 @@ pub(super) fn attempt<'a>(
         return Continue(change);
     }
     match recheck(target, rollback, to) {
-        Recheck::Unchanged => {}
-        Recheck::ByDigest(pinned) => {
-            change.images.iter_mut().for_each(|one| one.image.clone_from(&pinned));
-        }
+        Recheck::Deployable(images) => change.images = images,
         Recheck::Ask(image) => {
             findings.look(Look::Image(image));
             return Break(Outcome::Undecided);

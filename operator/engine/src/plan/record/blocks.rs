@@ -7,8 +7,9 @@ use belay_api::{
 };
 
 use crate::{
-    block::{Block, Mark},
+    block::{Block, MIGRATION, Mark},
     history::{is_healthy, must_roll_back, open_activation},
+    migration::Outcome,
     plan::{
         Step,
         common::objects::{put, update_release, write_block},
@@ -40,7 +41,10 @@ fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step
         Block { from: complete(&block.from), to: block.to.as_ref().map(complete), ..block.clone() };
     let has_recovered = is_healthy(release)
         && open_activation(release).is_some_and(|open| open.ordinal > block.ordinal);
-    if has_recovered && block.to.is_none() && block.counts_at(target.now) {
+    if has_recovered
+        && (block.to.is_none() || block.ordinal == MIGRATION)
+        && block.counts_at(target.now)
+    {
         new.until = Some(target.now);
     }
     (new != *block).then(|| write_block(release, &new))
@@ -58,7 +62,11 @@ fn mirror(
         findings.wake(until);
     }
     let state = ReleaseState::from(if counts { block.reason } else { BlockedReason::Expired });
-    let message = block.to.as_ref().map(|to| format!("left for {}", to.tag)).unwrap_or_default();
+    let message = match (target.migration(release).map(|record| record.outcome), &block.to) {
+        (Some(Outcome::Failed(error)), _) => error,
+        (_, Some(to)) if block.ordinal != MIGRATION => format!("left for {}", to.tag),
+        _ => String::new(),
+    };
     update_release(release, |status| {
         put(&mut status.conditions, state, ConditionStatus::from(counts), &message, target.now);
     })

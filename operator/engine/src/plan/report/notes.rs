@@ -78,7 +78,9 @@ pub(super) fn about_selection(target: &Target<'_>, findings: &Findings) -> Vec<C
 fn derived_form(target: &Target<'_>) -> Option<String> {
     let form = target.tag_form();
     let template = form.template()?;
-    if target.config.digest.is_none() && target.pins_digest() {
+    if target.config.digest.is_none()
+        && target.asked_image().is_some_and(|one| one.digest().is_some())
+    {
         return Some(format!("{template}, pinned by digest"));
     }
     let is_derived = target.config.tag_template.is_none() && *template != TagTemplate::default();

@@ -1,6 +1,9 @@
 //! Why a target is stalled, and which cause it shows.
 
-use belay_api::{extra::AnyStalledReason, reasons::StalledReason};
+use belay_api::{
+    extra::{AnyStalledReason, ExtraStalledReason},
+    reasons::StalledReason,
+};
 
 /// The causes of a stall, in order of precedence: the status shows the first one that applies.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -23,6 +26,8 @@ pub(crate) enum Stall {
     RollbackFailed,
     // The next update could not start.
     GitOpsOwnsImage,
+    MigrationCannotStart,
+    MigrationOverdue,
     ForeignRolloutStuck,
     RepositoryReplaced,
     RepositoryNotFound,
@@ -33,7 +38,7 @@ pub(crate) enum Stall {
 
 impl Stall {
     pub(super) fn reason(self) -> AnyStalledReason {
-        use AnyStalledReason::Base;
+        use AnyStalledReason::{Base, Extra};
         match self {
             Self::InvalidConfig => Base(StalledReason::InvalidConfig),
             Self::ScaledObjectShared => Base(StalledReason::DuplicateTarget),
@@ -50,6 +55,8 @@ impl Stall {
                 Base(StalledReason::Broken)
             }
             Self::RollbackFailed => Base(StalledReason::RollbackFailed),
+            Self::MigrationCannotStart => Extra(ExtraStalledReason::MigrationCannotStart),
+            Self::MigrationOverdue => Extra(ExtraStalledReason::MigrationOverdue),
             Self::RepositoryReplaced => Base(StalledReason::RepositoryReplaced),
             Self::RepositoryNotFound => Base(StalledReason::RepositoryNotFound),
             Self::CannotCompare => Base(StalledReason::CannotCompare),

@@ -14,7 +14,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use super::{Findings, conditions, notes};
 use crate::{
     block::Block,
-    history::{first_image, image_for, name, open_activation},
+    history::{first_image, name, open_activation},
     image::ImageRef,
     observed::{SourceAnswer, WorkloadFacts},
     plan::{Outcome, pause, record::Rollout, target::Target},
@@ -72,7 +72,8 @@ pub(super) fn identified(
 fn current(target: &Target<'_>) -> Option<Current> {
     let live = Some(target.live_image()).filter(|live| !live.is_empty())?;
     let parsed = live.parse::<ImageRef>().ok();
-    let recorded = || image_for(target.active?, target.config.containers.first()?)?.digest.clone();
+    let recorded =
+        || target.image_in(target.active?, target.config.containers.first()?)?.digest.clone();
     let open = target.active.filter(|active| open_activation(active).is_some());
     Some(Current {
         image: Some(text::clipped(live.to_owned(), limits::IMAGE)),

@@ -11,8 +11,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::Target;
 use crate::{
     history::{
-        activations, created, image_for, images, is_written_by_other, last_activation, name,
-        open_activation,
+        activations, created, images, is_written_by_other, last_activation, name, open_activation,
     },
     time,
 };
@@ -30,12 +29,14 @@ pub(crate) struct Replaced<'a> {
 impl<'a> Target<'a> {
     pub(super) fn find_active(&self) -> Option<&'a Release> {
         let runs = |release: &Release, or_asked: bool| {
-            self.config.containers.iter().all(|container| {
-                let live = self.live(container);
-                image_for(release, container).is_some_and(|image| {
-                    image.stored.as_deref() == Some(live) || (or_asked && image.asked == live)
+            // A repository that was not followed yet says nothing about the Release.
+            let mut matches = (self.config.containers.iter())
+                .filter_map(|container| {
+                    let (live, image) = (self.live(container), self.image_in(release, container)?);
+                    Some(image.stored.as_deref() == Some(live) || (or_asked && image.asked == live))
                 })
-            })
+                .peekable();
+            matches.peek().is_some() && matches.all(|is_live| is_live)
         };
         // While Belay owns the images, its annotation counts even if admission has rewritten them.
         if let Some(named) = self.annotated_release()

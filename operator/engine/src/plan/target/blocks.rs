@@ -4,8 +4,9 @@ use belay_api::{Release, annotations::OwnAnnotation, reasons::BlockedReason};
 
 use super::Target;
 use crate::{
-    block::{Allowed, Block, MAX_TEMPORARY, Mark},
+    block::{Allowed, Block, MAX_TEMPORARY, MIGRATION, Mark},
     history::{activations, created, is_same, last_activation, tag},
+    migration::Record,
     neighbours::failed_by_environment,
     plan::{Step, common::objects::write_block},
     time,
@@ -30,6 +31,8 @@ impl<'a> Target<'a> {
             });
             let activation = activations(release).iter().find(|one| one.ordinal == block.ordinal);
             let left = activation.and_then(|one| Some(one.end_time.as_ref()?.0));
+            let migrated = || self.migration(release).filter(|_| block.ordinal == MIGRATION);
+            let left = left.or_else(|| Some(migrated()?.since));
             Some((release, Block { left, ..block }))
         };
         self.releases().filter_map(parse).collect()
@@ -75,7 +78,8 @@ impl<'a> Target<'a> {
         let Some(used) = uses.find(|used| used.value == allow) else { return Some(allow) };
         let named = self.releases().find(|release| self.has_tag(release, allow));
         let has_begun = named.is_some_and(|release| {
-            activations(release).iter().any(|one| one.ordinal >= used.ordinal)
+            used.ordinal == MIGRATION
+                || activations(release).iter().any(|one| one.ordinal >= used.ordinal)
         });
         (!has_begun).then_some(allow)
     }
@@ -107,6 +111,32 @@ impl<'a> Target<'a> {
     ) -> Option<Step> {
         let end = self.block_of(from, ordinal).and_then(|block| block.to.as_ref());
         end.is_none_or(|end| end.tag != to).then(|| self.new_block(from, ordinal, Some(to), reason))
+    }
+
+    /// The readable record of a Release's migration.
+    pub(crate) fn migration(&self, release: &Release) -> Option<Record> {
+        Record::of(release, &self.settings.prefix)?.ok()
+    }
+
+    /// Blocks a Release whose migration failed and uses `allow` up, unless that is done. The versions
+    /// below it are blocked too, because their migrations would meet a half-migrated database.
+    pub(crate) fn block_failed_migration(&self, release: &Release, attempt: u32) -> Option<Step> {
+        let allow = self.config.allow.clone().filter(|allow| self.has_tag(release, allow));
+        let running = Some(self.live_version().0).filter(|running| running != tag(release));
+        let block = Block {
+            from: self.mark(tag(release)),
+            to: running.map(|running| self.mark(&running)),
+            reason: BlockedReason::RolloutFailed,
+            until: None,
+            count: attempt.try_into().unwrap_or(i32::MAX),
+            ordinal: MIGRATION,
+            allowed: allow.map(|value| Allowed { value, ordinal: MIGRATION }),
+            left: None,
+        };
+        let is_done = self
+            .block_of(release, MIGRATION)
+            .is_some_and(|old| old.count == block.count && old.allowed == block.allowed);
+        (!is_done).then(|| write_block(release, &block))
     }
 
     fn new_block(

@@ -1,13 +1,13 @@
-//! The live images, and the repository that new images must come from.
+//! The live images, and the repositories that new images must come from.
 
-use belay_api::Release;
+use belay_api::{Release, annotations::TargetAnnotation, release::ContainerImage};
 
 use super::Target;
 use crate::{
     annotations::ContainerName,
-    history::{first_image, image_for, images, name},
+    history::{images, name},
     image::{ImageRef, Repository},
-    plan::IntendedImage,
+    plan::{IntendedImage, report::Stall},
 };
 
 impl<'a> Target<'a> {
@@ -20,35 +20,111 @@ impl<'a> Target<'a> {
         self.config.containers.first().map(|one| self.live(one)).unwrap_or_default()
     }
 
-    /// The running image as Belay asked for it. Admission or a Rollback by digest may have changed
-    /// the live one.
-    pub(crate) fn asked_image(&self) -> Option<ImageRef> {
-        let recorded = self.active.zip(self.config.containers.first());
-        let recorded = recorded.and_then(|(active, container)| image_for(active, container));
-        recorded.map_or(self.live_image(), |image| &image.asked).parse().ok()
+    fn live_repository(&self, container: &ContainerName) -> Option<Repository> {
+        Some(self.live(container).parse::<ImageRef>().ok()?.repository().clone())
     }
 
-    pub(crate) fn pins_digest(&self) -> bool {
-        let is_pinned = || self.asked_image().is_some_and(|image| image.digest().is_some());
-        self.config.digest.unwrap_or_else(is_pinned)
+    /// The first followed container with the same repository. Both get the same image.
+    pub(crate) fn leader<'s>(&'s self, container: &'s ContainerName) -> &'s ContainerName {
+        let mut containers = self.config.containers.iter();
+        let leader = match self.live_repository(container) {
+            Some(own) => containers
+                .find(|one| self.live_repository(one).is_some_and(|one| one.is_mirror_of(&own))),
+            None => containers.next(),
+        };
+        leader.unwrap_or(container)
+    }
+
+    /// A container's image in a Release. A Release from before the container was followed gives
+    /// another container's image of that repository, if it has one.
+    pub(crate) fn image_in<'r>(
+        &self,
+        release: &'r Release,
+        container: &ContainerName,
+    ) -> Option<&'r ContainerImage> {
+        let (all, text) = (images(release), container.to_string());
+        let has_one_repository =
+            || self.config.containers.iter().all(|one| self.leader(one) == self.leader(container));
+        all.iter()
+            .find(|one| one.container == text)
+            .or_else(|| all.iter().find(|one| self.is_of_repository(container, &one.asked)))
+            .or_else(|| all.first().filter(|_| has_one_repository()))
+    }
+
+    /// The running image as Belay asked for it. Admission or a Rollback by digest may have changed
+    /// the live one.
+    pub(crate) fn asked(&self, container: &ContainerName) -> &'a str {
+        let recorded = self.active.and_then(|active| self.image_in(active, container));
+        recorded.map_or(self.live(container), |image| &image.asked)
+    }
+
+    /// The same for the first followed container.
+    pub(crate) fn asked_image(&self) -> Option<ImageRef> {
+        self.asked(self.config.containers.first()?).parse().ok()
+    }
+
+    pub(crate) fn pins_digest(&self, container: &ContainerName) -> bool {
+        let asked = || self.asked(container).parse::<ImageRef>();
+        self.config.digest.unwrap_or_else(|| asked().is_ok_and(|image| image.digest().is_some()))
     }
 
     /// The images that deploy a Release.
     pub(crate) fn images_of(&self, release: &Release) -> Vec<IntendedImage> {
         let image = |container: &ContainerName| {
-            let image = image_for(release, container)?.asked.clone();
+            let image = self.image_in(release, container)?.asked.clone();
             Some(IntendedImage { container: container.clone(), image })
         };
         self.config.containers.iter().filter_map(image).collect()
     }
 
-    /// The repository of the next image.
+    /// The images of a new release, one for each [leader](Self::leader). `image_tag` is that of the
+    /// first container.
+    pub(crate) fn next_images(
+        &self,
+        tag: &str,
+        image_tag: &str,
+    ) -> Result<Vec<IntendedImage>, (Stall, String)> {
+        let first = self.asked_image();
+        let image = |container: &ContainerName| {
+            let repository =
+                self.repository_of(container).map_err(|why| (Stall::RepositoryDiffers, why))?;
+            let running = self.asked(container).parse::<ImageRef>().ok();
+            let running = running.as_ref().and_then(ImageRef::tag);
+            let image_tag = if running == first.as_ref().and_then(ImageRef::tag) {
+                Some(image_tag.to_owned())
+            } else {
+                self.image_tag_like(running, tag)
+            };
+            let image_tag = image_tag.ok_or_else(|| {
+                let key = self.settings.prefix.key(TargetAnnotation::Container);
+                let message = format!(
+                    "{container} runs {}, which is not a known version of {}; set it to the running \
+                     version once, or remove it from {key}",
+                    self.live(container),
+                    self.config.repo
+                );
+                (Stall::CannotCompare, message)
+            })?;
+            Ok(IntendedImage {
+                container: container.clone(),
+                image: repository.with_tag(&image_tag),
+            })
+        };
+        self.config.containers.iter().filter(|one| self.leader(one) == *one).map(image).collect()
+    }
+
+    /// The repository of the first container's next image.
     pub(crate) fn repository(&self) -> Result<Repository, String> {
-        let live = self.live_image();
+        self.repository_of(self.config.containers.first().ok_or("no container is followed")?)
+    }
+
+    fn repository_of(&self, container: &ContainerName) -> Result<Repository, String> {
+        let live = self.live(container);
         let parsed = live.parse::<ImageRef>().map_err(|error| error.to_string())?;
-        let asked =
-            self.active_or_last().and_then(|one| first_image(one)?.parse::<ImageRef>().ok());
-        let wanted = match (&self.config.image, asked.as_ref().map(ImageRef::repository)) {
+        let asked = self.active_or_last().and_then(|one| self.image_in(one, container));
+        let asked = asked.and_then(|one| one.asked.parse::<ImageRef>().ok());
+        let asked = asked.as_ref().map(ImageRef::repository);
+        let wanted = match (self.annotated_repository(container), asked) {
             (Some(image), _) => image,
             (None, Some(asked)) if asked.is_mirror_of(parsed.repository()) => asked,
             (None, _) => parsed.repository(),
@@ -59,10 +135,19 @@ impl<'a> Target<'a> {
         Err(format!("{live} is live, which is not of {wanted}"))
     }
 
-    /// Whether an image is from the target's repository or from a mirror of it.
-    pub(crate) fn is_of_repository(&self, image: &str) -> bool {
-        let live = self.live_image().parse::<ImageRef>().ok();
-        let ours = self.config.image.as_ref().or(live.as_ref().map(ImageRef::repository));
+    /// The annotation `image`, unless it is about another followed container's repository.
+    fn annotated_repository(&self, container: &ContainerName) -> Option<&Repository> {
+        let image = self.config.image.as_ref()?;
+        let names = |one: &ContainerName| {
+            self.live_repository(self.leader(one)).is_some_and(|live| image.is_mirror_of(&live))
+        };
+        (names(container) || !self.config.containers.iter().any(names)).then_some(image)
+    }
+
+    /// Whether an image is from a container's repository or from a mirror of it.
+    pub(crate) fn is_of_repository(&self, container: &ContainerName, image: &str) -> bool {
+        let live = self.live_repository(self.leader(container));
+        let ours = self.annotated_repository(container).or(live.as_ref());
         let image = image.parse::<ImageRef>().ok();
         image.zip(ours).is_some_and(|(image, ours)| image.repository().is_mirror_of(ours))
     }

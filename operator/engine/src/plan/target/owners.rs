@@ -77,11 +77,19 @@ impl<'a> Target<'a> {
         let (others, containers) = (self.other_owners(), &self.config.containers);
         let is_owner = others.iter().any(|one| one.manager == *manager)
             || (others.is_empty() && !self.owns_images() && manager == NOBODY);
-        let mut held = containers.iter().filter(|name| {
-            let owners = self.owners(name);
-            owners.is_empty() || owners.iter().any(|one| one.manager == *manager)
-        });
-        if !is_owner || !held.all(|name| self.live(name) == value) || is_gitops(manager) {
+        // The annotation names one image, so it stands for the manager's other repositories too.
+        let Some(named) = containers.iter().find(|name| self.live(name) == value) else {
+            return Vec::new();
+        };
+        let mut held = (containers.iter())
+            .filter(|name| {
+                let owners = self.owners(name);
+                self.leader(name) == self.leader(named)
+                    && (owners.is_empty() || owners.iter().any(|one| one.manager == *manager))
+            })
+            .peekable();
+        let has_value = held.peek().is_some() && held.all(|name| self.live(name) == value);
+        if !is_owner || !has_value || is_gitops(manager) {
             return Vec::new();
         }
         // Managers that share the adopted image would cause the same conflict.

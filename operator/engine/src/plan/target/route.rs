@@ -48,8 +48,10 @@ impl<'a> Target<'a> {
     }
 
     fn has_our_images(&self, release: &Release) -> bool {
-        let images = images(release);
-        !images.is_empty() && images.iter().all(|image| self.is_of_repository(&image.asked))
+        self.config.containers.iter().all(|container| {
+            let image = self.image_in(release, container);
+            image.is_some_and(|image| self.is_of_repository(container, &image.asked))
+        })
     }
 
     /// Whoever can write a Release can put any host into it, and the same path on another host need

@@ -1,5 +1,7 @@
 //! Relates Releases and image tags to the published versions.
 
+use std::cmp::Ordering;
+
 use belay_api::{Release, Signature, names::release_name};
 use jiff::Timestamp;
 
@@ -83,6 +85,20 @@ impl<'a> Target<'a> {
     pub(crate) fn image_tag(&self, form: &TagForm, tag: &str) -> Option<String> {
         let commit = self.version(tag).and_then(|one| one.commit.as_deref());
         form.image_tag(tag, commit, &self.config.tag_pattern)
+    }
+
+    /// The image tag of a release, in the form of `running`. `None` unless `running` is a version of
+    /// this target, which keeps a sidecar from getting the application's version.
+    pub(super) fn image_tag_like(
+        &self,
+        running: Option<&str>,
+        release_tag: &str,
+    ) -> Option<String> {
+        let version = self.version_of(Running { release_tag: None, image_tag: running });
+        let mut known = self.releases().map(|one| self.rank(one)).chain([self.live_version().1]);
+        let is_known = version.tag.is_some_and(|tag| self.version(&tag).is_some())
+            || known.any(|rank| rank.compare(&version.rank).is_some_and(Ordering::is_eq));
+        is_known.then(|| self.image_tag(&version.form, release_tag))?
     }
 
     /// The tag and rank of what runs: from the active Release, or else from the live image.

@@ -1,0 +1,80 @@
+//! Creates and starts the Job of a migration.
+
+use belay_api::{AnnotationPrefix, Release, annotations::MigrationAnnotation};
+use belay_engine::{annotations::LiveContainer, migration::JobWrite};
+use k8s_openapi::api::batch::v1::{CronJob, Job};
+use kube::{Resource as _, api::GetParams};
+use serde_json::{Value, json};
+
+use super::{Done, Place, Writer, apply::refused};
+use crate::cluster::{
+    WriteError,
+    send::{attempt, path},
+};
+
+impl Writer {
+    /// A refusal by a quota, RBAC or admission is [`Done::Refused`].
+    pub(super) async fn write_job(
+        &self,
+        place: Place<'_>,
+        write: &JobWrite,
+    ) -> Result<Done, WriteError> {
+        let written = match write {
+            JobWrite::Create { job, template, images, release, release_uid } => {
+                // Read as JSON, to keep the fields of a newer Kubernetes.
+                let reading = attempt::<CronJob>("read", place.namespace, &template.name);
+                let request =
+                    path::<CronJob>(place.namespace).get(&template.name, &GetParams::default());
+                let cron_job: Value = self.sender.send(&reading, request).await?;
+                if cron_job["metadata"]["resourceVersion"] != template.resource_version {
+                    return Err(WriteError::unsendable(&reading, "it has changed").into_conflict());
+                }
+                let owner = json!({
+                    "apiVersion": Release::api_version(&()), "kind": Release::kind(&()),
+                    "name": release, "uid": release_uid, "controller": true,
+                });
+                let object = job_from(&cron_job, job, images, &owner, &self.settings.prefix);
+                self.post::<Job>(place, job, &object).await.map(drop)
+            }
+            JobWrite::Start { job, uid } => {
+                let patch = json!({ "metadata": { "uid": uid }, "spec": { "suspend": false } });
+                self.merge::<Job>("start", place, job, &patch).await.map(drop)
+            }
+        };
+        written.map(|()| Done::Job).or_else(refused)
+    }
+}
+
+/// The Job that the CronJob controller would make, but suspended and with the release's images.
+fn job_from(
+    cron_job: &Value,
+    name: &str,
+    images: &[LiveContainer],
+    owner: &Value,
+    prefix: &AnnotationPrefix,
+) -> Value {
+    let template = &cron_job["spec"]["jobTemplate"];
+    let map = |value: &Value| value.as_object().cloned().unwrap_or_default();
+    let mut labels = map(&template["metadata"]["labels"]);
+    labels.insert(prefix.key(MigrationAnnotation::Migration), "true".into());
+    let mut spec = map(&template["spec"]);
+    // A Job that deletes itself before Belay has seen its result would count as failed.
+    spec.remove("ttlSecondsAfterFinished");
+    spec.insert("suspend".to_owned(), true.into());
+    let mut job = json!({
+        "apiVersion": "batch/v1", "kind": "Job",
+        "metadata": {
+            "name": name, "labels": labels, "ownerReferences": [owner],
+            "annotations": map(&template["metadata"]["annotations"]),
+        },
+        "spec": spec,
+    });
+    for LiveContainer { name, image } in images {
+        let list = job.pointer_mut(&format!("/spec/template/spec/{}", name.list()));
+        let containers = list.and_then(Value::as_array_mut).into_iter().flatten();
+        for container in containers.filter(|container| container["name"] == name.name) {
+            container["image"] = image.as_str().into();
+        }
+    }
+    job
+}

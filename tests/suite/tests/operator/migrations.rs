@@ -1,0 +1,150 @@
+//! Migrations with the real Job controller. The scripted kubelet ends a migration's pod at once, and
+//! fails it if one of its images has a bad fate.
+
+use anyhow::{Result, ensure};
+use belay_api::gates::Gate;
+use belay_suite::operator::{Bed, Running};
+use belay_testkit::objects::Workload;
+use k8s_openapi::api::batch::v1::{CronJob, Job};
+use kube::{
+    Api, ResourceExt as _,
+    api::{ListParams, Patch, PatchParams},
+};
+use serde_json::json;
+
+use crate::support::{gated, roll, wired};
+
+/// Applies the CronJob `migrate`, whose second container has the image `tool`.
+async fn template(bed: &Bed, tool: &str, change: impl FnOnce(Workload) -> Workload) -> Result<()> {
+    let job = Workload::job("migrate").image("app", &bed.image("1.0.0")).image("tool", tool);
+    let job = change(job.spec("ttlSecondsAfterFinished", json!(0)));
+    let cron_job = json!({
+        "apiVersion": "batch/v1", "kind": "CronJob",
+        "spec": { "suspend": true, "schedule": "@yearly", "jobTemplate": { "spec": job.json()["spec"] } },
+    });
+    let api: Api<CronJob> = Api::namespaced(bed.client.clone(), &bed.namespace);
+    api.patch("migrate", &PatchParams::apply("helm").force(), &Patch::Apply(cron_job)).await?;
+    Ok(())
+}
+
+async fn following(bed: &Bed) -> Result<Running> {
+    let operator = bed.following(wired(|settings| settings.migrations = true)).await?;
+    bed.annotate("web", "before", json!("migrate")).await?;
+    Ok(operator)
+}
+
+fn job_api(bed: &Bed) -> Api<Job> {
+    Api::namespaced(bed.client.clone(), &bed.namespace)
+}
+
+async fn jobs(bed: &Bed) -> Result<Vec<Job>> {
+    let mut jobs = job_api(bed).list(&ListParams::default()).await?.items;
+    jobs.sort_by_key(Job::name_any);
+    Ok(jobs)
+}
+
+#[tokio::test]
+async fn a_failed_migration_blocks_the_release_until_it_is_allowed() -> Result<()> {
+    let bed = Bed::new("migrate").await?;
+    template(&bed, "tool:crash-loop", |job| job).await?;
+    let operator = following(&bed).await?;
+    bed.release("v1.1.0").await?;
+    bed.wait("the block to name the Job and its error", || async {
+        let message =
+            gated(&bed, "web", "v1.1.0", Gate::Blocked).await?.message.unwrap_or_default();
+        ensure!(
+            message.contains("Job web-migrate-") && message.contains("exit code 1"),
+            "{message}"
+        );
+        Ok(())
+    })
+    .await?;
+    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+
+    template(&bed, "tool:1", |job| job).await?;
+    bed.annotate("web", "allow", json!("v1.1.0")).await?;
+    let release = bed.wait_for_healthy("web", "v1.1.0").await?;
+    let [_, second] = &jobs(&bed).await?[..] else { anyhow::bail!("not two Jobs") };
+    let pod = serde_json::to_value(second)?["spec"]["template"]["spec"].take();
+    let images = [0, 1].map(|index| pod["containers"][index]["image"].clone());
+    assert_eq!(images, [json!(bed.image("1.1.0")), json!("tool:1")]);
+    assert_eq!(Some(&second.owner_references()[0].uid), release.metadata.uid.as_ref());
+    operator.stop().await
+}
+
+mod exhaustive {
+    use belay_api::conditions::find;
+    use kube::api::DeleteParams;
+
+    use super::*;
+    use crate::support::{kubectl, wait_for_target};
+
+    async fn stalled(bed: &Bed, reason: &str, words: &str) -> Result<()> {
+        wait_for_target(bed, "web", &format!("{reason}: {words}"), |status| {
+            let stalled = find(&status.conditions, "Stalled")?;
+            (stalled.reason == reason && stalled.message.contains(words)).then_some(())
+        })
+        .await
+    }
+
+    /// The tenant can edit the Deployment, but no CronJob.
+    #[tokio::test]
+    async fn a_tenant_can_neither_start_an_unrelated_cron_job_nor_change_its_image() -> Result<()> {
+        let bed = Bed::new("tenant").await?;
+        let operator = following(&bed).await?;
+        bed.release("v1.1.0").await?;
+        stalled(&bed, "MigrationCannotStart", "does not exist").await?;
+        let create =
+            ["create", "cronjob", "backup", "--image=admin/backup:1", "--schedule=@yearly"];
+        kubectl(&bed, &create).await?;
+        bed.annotate("web", "before", json!("backup")).await?;
+        stalled(&bed, "MigrationCannotStart", "is not suspended").await?;
+        kubectl(&bed, &["patch", "cronjob/backup", r#"--patch={"spec":{"suspend":true}}"#]).await?;
+        stalled(&bed, "MigrationCannotStart", "no container").await?;
+        bed.annotate("web", "before", json!("kube-system/backup")).await?;
+        stalled(&bed, "InvalidConfig", "same namespace").await?;
+        assert_eq!(jobs(&bed).await?, []);
+        assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+        operator.stop().await
+    }
+
+    #[tokio::test]
+    async fn a_job_that_a_quota_refuses_never_ends_or_is_deleted_moves_nothing() -> Result<()> {
+        let bed = Bed::new("endless").await?;
+        template(&bed, "tool:1", |job| job.pod_annotation("testbed/start", "1h")).await?;
+        kubectl(&bed, &["create", "quota", "none", "--hard=count/jobs.batch=0"]).await?;
+        let operator = following(&bed).await?;
+        bed.release("v1.1.0").await?;
+        stalled(&bed, "MigrationCannotStart", "quota").await?;
+        bed.annotate("web", "deadline", json!("2s")).await?;
+        kubectl(&bed, &["delete", "quota", "none"]).await?;
+        stalled(&bed, "MigrationOverdue", "is running").await?;
+        drop(operator);
+        let name = jobs(&bed).await?[0].name_any();
+        job_api(&bed).delete(&name, &DeleteParams::background()).await?;
+        let operator = Running::start(&bed, wired(|settings| settings.migrations = true))?;
+        gated(&bed, "web", "v1.1.0", Gate::Blocked).await?;
+        assert_eq!(jobs(&bed).await?, []);
+        assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+        operator.stop().await
+    }
+
+    #[tokio::test]
+    async fn a_job_goes_with_its_release() -> Result<()> {
+        let bed = Bed::new("old-jobs").await?;
+        let limit = ["annotate", "namespace", &bed.namespace, "belay.dev/release-limit=2"];
+        kubectl(&bed, &limit).await?;
+        template(&bed, "tool:1", |job| job).await?;
+        let operator = following(&bed).await?;
+        roll(&bed, "v1.1.0").await?;
+        let first = jobs(&bed).await?[0].name_any();
+        roll(&bed, "v1.2.0").await?;
+        roll(&bed, "v1.3.0").await?;
+        bed.wait("the first Job to be deleted", || async {
+            ensure!(job_api(&bed).get_opt(&first).await?.is_none(), "it exists");
+            Ok(())
+        })
+        .await?;
+        operator.stop().await
+    }
+}
