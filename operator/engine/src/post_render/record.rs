@@ -40,6 +40,8 @@ pub struct Record {
     pub manifest: String,
     /// The manifests of the hooks, except those that get their image from `belay-image`.
     pub hooks: Vec<String>,
+    /// The manifests of all hooks that run before or after an upgrade.
+    pub upgrade_hooks: Vec<String>,
     /// All text that the manifests are rendered from: templates, values and versions.
     sources: Vec<String>,
 }
@@ -114,6 +116,7 @@ struct Hook {
     /// `CHART/TEMPLATE`.
     path: String,
     manifest: String,
+    events: Option<Vec<String>>,
 }
 
 #[derive(Deserialize, Default)]
@@ -150,6 +153,11 @@ impl From<Raw> for Record {
         let metadata = raw.chart.metadata.unwrap_or_default();
         let mut sources = vec![metadata.app_version, metadata.version.clone()];
         let mut hooks = raw.hooks.unwrap_or_default();
+        let upgrade_hooks = hooks
+            .iter()
+            .filter(|hook| hook.events.iter().flatten().any(|event| event.ends_with("-upgrade")))
+            .map(|hook| hook.manifest.clone())
+            .collect();
         for template in raw.chart.templates.unwrap_or_default() {
             let bytes = template.data.unwrap_or_default().0;
             let source = String::from_utf8_lossy(&bytes).into_owned();
@@ -179,6 +187,7 @@ impl From<Raw> for Record {
             version: metadata.version,
             manifest: raw.manifest.unwrap_or_default(),
             hooks: hooks.into_iter().map(|hook| hook.manifest).collect(),
+            upgrade_hooks,
             sources,
         }
     }

@@ -1,6 +1,11 @@
 //! Formats a reason's description and next steps, which `belay-api` defines.
 
-use belay_api::{NamedValue, values::parse};
+use belay_api::{
+    NamedValue,
+    extra::{AnyNote, ExtraStalledReason},
+    reasons::StalledReason,
+    values::parse,
+};
 
 /// What a reason means, and what to do about it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -14,7 +19,16 @@ pub fn explain<T: NamedValue>(reason: &str) -> Option<Explanation> {
     parse::<T>(reason).ok().map(Explanation::of)
 }
 
+/// Like [`explain`], for both sets of reasons of `Stalled`.
+pub fn explain_stall(reason: &str) -> Option<Explanation> {
+    explain::<StalledReason>(reason).or_else(|| explain::<ExtraStalledReason>(reason))
+}
+
 impl Explanation {
+    pub fn of_note(note: AnyNote) -> Self {
+        Self { sentence: note.describe(), next_steps: note.next_steps() }
+    }
+
     pub fn of(reason: impl NamedValue) -> Self {
         Self { sentence: reason.describe(), next_steps: reason.next_steps() }
     }
@@ -44,7 +58,7 @@ impl Explanation {
 
 #[cfg(test)]
 mod tests {
-    use belay_api::reasons::{HeldReason, Rejection, StalledReason};
+    use belay_api::reasons::{HeldReason, Rejection};
     use clap::Parser as _;
 
     use super::*;

@@ -3,6 +3,7 @@
 use belay_api::{
     NamedValue as _,
     conditions::find,
+    extra::ExtraGate,
     gates::{Gate, SelectionNote},
     reasons::{BlockedReason, HealthyReason, ProgressingReason},
     shell::quote,
@@ -79,6 +80,15 @@ impl Stuck {
         let commands = Explanation::of(*gate).commands(name, namespace);
         Some(commands.first()?.replace(" TAG", &format!(" {}", quote(tag))))
     }
+}
+
+/// The candidate that waits for its group or its migration, in one line.
+pub fn waiting(status: &TargetStatus) -> Option<String> {
+    status.candidates.iter().find_map(|candidate| {
+        let gate: ExtraGate = candidate.gate.as_ref()?.as_str().parse().ok()?;
+        let message = candidate.message.as_deref().unwrap_or_default();
+        Some(format!("{} {gate}: {message}", candidate.tag))
+    })
 }
 
 /// Returns the message of a note about the next image.

@@ -38,7 +38,11 @@ impl Cluster {
     /// Reads the requested `parts` of a target. A part that cannot be read is unknown in the
     /// snapshot, with the reason.
     pub async fn snapshot(&self, namespace: &str, name: &str, parts: Parts) -> Snapshot {
-        Box::pin(self.read(namespace, name, parts)).await
+        let mut snapshot = Box::pin(self.read(namespace, name, parts)).await;
+        if parts.group {
+            snapshot.group = Box::pin(self.group(&snapshot)).await;
+        }
+        snapshot
     }
 
     async fn read(&self, namespace: &str, name: &str, parts: Parts) -> Snapshot {

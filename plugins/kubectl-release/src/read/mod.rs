@@ -5,6 +5,7 @@ pub mod api;
 pub mod collect;
 pub mod fact;
 pub mod fleet;
+pub mod group;
 pub mod helm_release;
 pub mod snapshot;
 pub mod unsupported;

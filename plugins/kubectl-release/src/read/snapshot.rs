@@ -12,7 +12,10 @@ use k8s_openapi::api::{
 use kube::api::{ApiResource, DynamicObject};
 use serde_json::Value;
 
-use super::fact::{Fact, Why};
+use super::{
+    fact::{Fact, Why},
+    group::Group,
+};
 use crate::error::{Class, Error};
 
 /// An object in both typed and raw form.
@@ -42,6 +45,8 @@ pub struct Parts {
     /// The records of the Helm release that the workload belongs to.
     pub helm: bool,
     pub operator: bool,
+    /// The members of its group.
+    pub group: bool,
 }
 
 /// The objects of one target.
@@ -68,6 +73,8 @@ pub struct Snapshot {
     /// The operator's Deployments in all namespaces, or only in the operator's if the user may not
     /// list them all.
     pub operator: Fact<Vec<Deployment>>,
+    /// Its group, if it has one and that was asked for.
+    pub group: Option<Group>,
     /// An error for each listed object that this version cannot parse.
     pub unread: Vec<String>,
 }

@@ -72,6 +72,11 @@ impl Target {
         Subject { cluster: &self.cluster, snapshot: &self.snapshot }
     }
 
+    /// Names the other members of its group, if there are any.
+    pub(super) fn others(&self) -> Option<String> {
+        self.snapshot.group.as_ref()?.others(&self.snapshot.name)
+    }
+
     pub(super) fn annotation(&self, annotation: impl Annotation) -> Option<&str> {
         self.live.annotations.get(&self.prefix.key(annotation)).map(String::as_str)
     }

@@ -13,7 +13,8 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
     if value.trim().is_empty() || value.chars().any(char::is_control) {
         return Err(Error::usage("the tag to hold is empty, or has control characters"));
     }
-    let target = Target::read(&args.name, None, Parts::default(), session).await?;
+    let target =
+        Target::read(&args.name, None, Parts { group: true, ..Parts::default() }, session).await?;
     let said = target.subject().said();
     if target.annotation(TargetAnnotation::Hold) == Some(value) {
         let words = if value == HERE { "held".to_owned() } else { format!("held at {value}") };
@@ -23,6 +24,9 @@ pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Err
     let object =
         target.annotate(&[(TargetAnnotation::Hold, Some(value))], args.change.dry_run).await?;
     let exit = say(&object, "held", &args.change, session)?;
+    if let Some(others) = target.others() {
+        session.out.note(format!("note: this also stops updates of {others}"))?;
+    }
     if value != HERE && !runs(&target, value) {
         let runs = target.snapshot.status().and_then(|status| status.current.clone());
         let runs = runs.and_then(|current| current.tag.or(current.image)).unwrap_or_default();

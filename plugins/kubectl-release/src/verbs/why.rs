@@ -10,6 +10,7 @@ use crate::{
     facts::{
         automation::{self, Row},
         chain::{Chain, Ground, chain},
+        helm::{SkippedHook, Source},
         history,
         live::Live,
         obstacle::TroubledPod,
@@ -27,23 +28,28 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
         replica_sets: true,
         pods: true,
         policies: true,
+        helm: true,
         ..Parts::default()
     };
     let snapshot = cluster.snapshot(&cluster.namespace, &args.name, parts).await;
-    let (mut chain, rows) = if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref())
-    {
-        (
-            Chain { title: rows::title(&snapshot), ..Chain::default() },
-            pipeline::rows(&snapshot, session.global.annotation_prefix.as_ref()),
-        )
-    } else {
-        cluster.require_target(&snapshot, session.global.annotation_prefix.as_ref()).await?;
-        (of(&snapshot, session), automation::rows(&snapshot))
-    };
+    let (mut chain, mut rows) =
+        if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
+            (
+                Chain { title: rows::title(&snapshot), ..Chain::default() },
+                pipeline::rows(&snapshot, session.global.annotation_prefix.as_ref()),
+            )
+        } else {
+            cluster.require_target(&snapshot, session.global.annotation_prefix.as_ref()).await?;
+            (of(&snapshot, session), automation::rows(&snapshot))
+        };
     chain.next.extend(rows::next(&rows, &snapshot, session));
     chain.cause = chain
         .cause
         .or_else(|| rows.iter().find(|row| row.icon == Icon::Bad).map(|row| row.text.clone()));
+    if let Some(hook) = skipped_hook(&snapshot, session) {
+        rows.push(Row { label: "Hook", icon: Icon::Warn, text: hook.message, explanation: None });
+        chain.next.push(hook.fix);
+    }
     // The name `policy` is taken by the selection step.
     let name = |row: &Row| {
         if row.label == "Policy" { "trigger".to_owned() } else { row.label.to_lowercase() }
@@ -99,6 +105,13 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
     // Do not suggest the command that the user has just run.
     chain.next.retain(|command| !command.starts_with("kubectl release why "));
     chain
+}
+
+fn skipped_hook(snapshot: &Snapshot, session: &Session<'_>) -> Option<SkippedHook> {
+    let prefix = snapshot.prefix(session.global.annotation_prefix.as_ref());
+    let live = Live::of(snapshot.workload()?, &prefix);
+    let source = Source::of(&live, &snapshot.helm);
+    SkippedHook::of(&source, &live, &followed(snapshot, &live, &prefix), &prefix)
 }
 
 /// Describes the release source: `GitHub acme/web, range ^1.9`.

@@ -2,6 +2,7 @@
 //! becomes of it where it may not read or nobody answers.
 
 mod access;
+mod applications;
 mod completion;
 mod doctor;
 mod exits;

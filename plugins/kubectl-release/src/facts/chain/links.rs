@@ -1,6 +1,7 @@
 //! Maps every status reason to the step of the chain that it belongs to.
 
 use belay_api::{
+    extra::{AnyStalledReason, ExtraStalledReason},
     gates::Gate,
     reasons::{ProgressingReason, StalledReason},
 };
@@ -8,7 +9,15 @@ use belay_api::{
 use super::Step;
 
 /// Returns the step at which a target has stalled.
-pub(super) fn of_stalled(reason: StalledReason) -> Step {
+pub(super) fn of_stalled(reason: AnyStalledReason) -> Step {
+    let reason = match reason {
+        AnyStalledReason::Base(reason) => reason,
+        AnyStalledReason::Extra(
+            ExtraStalledReason::MigrationCannotStart | ExtraStalledReason::MigrationOverdue,
+        ) => return Step::Release,
+        AnyStalledReason::Extra(ExtraStalledReason::StuckPod) => return Step::Rollout,
+        AnyStalledReason::Extra(_) => return Step::Policy,
+    };
     match reason {
         StalledReason::InvalidConfig
         | StalledReason::DuplicateTarget

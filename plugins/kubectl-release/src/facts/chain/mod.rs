@@ -7,8 +7,9 @@ use belay_api::{
     Open, Release,
     annotations::Mode,
     conditions::{AVAILABLE, find},
+    extra::ExtraGate,
     gates::{Gate, SelectionNote, WaitReason},
-    reasons::{HealthyReason, HeldReason, ProgressingReason, StalledReason, TargetReadyReason},
+    reasons::{HealthyReason, HeldReason, ProgressingReason, TargetReadyReason},
     shell::quote,
     target::{CandidateStatus, TargetStatus},
 };
@@ -17,7 +18,7 @@ use jiff::Timestamp;
 use self::links::{of_gate, of_progressing, of_stalled};
 use super::{
     automation::condition,
-    explanation::{Explanation, explain},
+    explanation::{Explanation, explain, explain_stall},
     live::{Live, LiveContainer},
     obstacle::{Stuck, TroubledPod, selection_note, trouble},
     summary::Summary,
@@ -220,13 +221,13 @@ fn pod_suffix(ground: &Ground<'_>, said: &str) -> String {
 fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
     let status = ground.status;
     if let Some(cause) = &standing.stalled {
-        let step = cause.reason.map_or(Step::Apply, of_stalled);
+        let step = cause.word.parse().map_or(Step::Apply, of_stalled);
         return Some(Break {
             step,
             icon: Icon::Bad,
             word: cause.word.clone(),
             message: cause.message.clone(),
-            explanation: explain::<StalledReason>(&cause.word),
+            explanation: explain_stall(&cause.word),
         });
     }
     if let Some(cause) = &standing.progressing
@@ -289,10 +290,14 @@ fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
     let step = gate.known().map_or(Some(Step::Release), of_gate)?;
     Some(Break {
         step,
-        icon: Icon::Bad,
+        icon: if gate.as_str().parse() == Ok(ExtraGate::WaitingForMigration) {
+            Icon::Busy
+        } else {
+            Icon::Bad
+        },
         word: gate.as_str().to_owned(),
         message: candidate.message.clone().unwrap_or_default(),
-        explanation: explain::<Gate>(gate.as_str()),
+        explanation: explain::<Gate>(gate.as_str()).or_else(|| explain::<ExtraGate>(gate.as_str())),
     })
 }
 

@@ -106,6 +106,8 @@ checks! {
     Fields = "RL301",
     /// No hook under Helm 3 runs another version than its followed workload.
     Hooks = "RL302",
+    /// No Helm hook that Belay's updates skip, such as a migration, uses a followed image.
+    SkippedHook = "RL303",
 }
 
 /// The result of one check on one object.
@@ -187,7 +189,8 @@ mod tests {
             ids,
             [
                 "RL001", "RL002", "RL003", "RL004", "RL005", "RL101", "RL102", "RL103", "RL104",
-                "RL105", "RL106", "RL110", "RL111", "RL112", "RL113", "RL201", "RL301", "RL302"
+                "RL105", "RL106", "RL110", "RL111", "RL112", "RL113", "RL201", "RL301", "RL302",
+                "RL303"
             ]
         );
         for check in Check::ALL {

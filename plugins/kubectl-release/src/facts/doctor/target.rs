@@ -1,9 +1,10 @@
 //! The checks of one target.
 
 use belay_api::{
-    AnnotationPrefix, NamedValue as _,
+    AnnotationPrefix,
     annotations::TargetAnnotation,
     conditions::find,
+    extra::AnyNote,
     reasons::{Note, TargetReadyReason},
     target::TargetStatus,
 };
@@ -16,7 +17,7 @@ use super::{Check, Finding, Guard, Guards, Level};
 use crate::{
     facts::{
         explanation::Explanation,
-        helm::{Forecast, Outcome, Source},
+        helm::{Forecast, Outcome, SkippedHook, Source},
         live::{Live, LiveContainer, owner},
         obstacle::{Stuck, TroubledPod, trouble},
         plan::followed,
@@ -91,6 +92,10 @@ pub fn examine(target: &Examined<'_>, now: Timestamp) -> Vec<Finding> {
         findings.push(target.finding(Check::Tracking, Level::Warning, message));
     }
     let source = Source::of(&live, &target.snapshot.helm);
+    if let Some(hook) = SkippedHook::of(&source, &live, &containers, target.prefix) {
+        let finding = target.finding(Check::SkippedHook, Level::Warning, hook.message);
+        findings.push(finding.fix(hook.fix));
+    }
     for container in containers {
         findings.extend(owners(target, &live, container));
         findings.extend(overwritten(target, &live, workload, container));
@@ -122,34 +127,23 @@ fn standing(target: &Examined<'_>, status: &TargetStatus) -> Finding {
 }
 
 fn notes(target: &Examined<'_>, status: &TargetStatus) -> Vec<Finding> {
-    let about = |note: &Note| {
+    let about = |note: AnyNote| {
         let condition =
             find(&status.conditions, note.as_str()).filter(|one| one.status == "True")?;
-        let explanation = Explanation::of(*note);
+        let explanation = Explanation::of_note(note);
         let message = match condition.message.as_str() {
             "" => &explanation.why(),
             message => message,
         };
-        let level = match note {
-            Note::ChangedByAdmission | Note::PlatformsNotChecked => Level::Ok,
-            Note::Unauthenticated
-            | Note::ListTruncated
-            | Note::TagMoved
-            | Note::ContainerLeftOut
-            | Note::RolledUnpaused
-            | Note::ResumeUnproven
-            | Note::PauseOverdue
-            | Note::PodsListed
-            | Note::ReleaseLimitInvalid
-            | Note::UnknownAnnotation => Level::Warning,
-        };
+        let is_harmless = note == Note::ChangedByAdmission || note == Note::PlatformsNotChecked;
+        let level = if is_harmless { Level::Ok } else { Level::Warning };
         let finding = target.finding(Check::Notes, level, format!("{note}: {message}"));
         Some(match explanation.commands(&target.snapshot.name, target.namespace).first() {
             Some(next) => finding.fix(next),
             None => finding,
         })
     };
-    Note::ALL.iter().filter_map(about).collect()
+    AnyNote::all().filter_map(about).collect()
 }
 
 fn pause(target: &Examined<'_>, status: &TargetStatus, now: Timestamp) -> Option<Finding> {

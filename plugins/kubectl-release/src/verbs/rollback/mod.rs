@@ -5,7 +5,10 @@ mod follow;
 mod who;
 
 use belay_api::{
-    NamedValue as _, ReleaseTarget, annotations::TargetAnnotation, rollback::Driver, shell::quote,
+    NamedValue as _, ReleaseTarget,
+    annotations::{GroupAnnotation, TargetAnnotation},
+    rollback::Driver,
+    shell::quote,
 };
 use kube::api::ListParams;
 use serde_json::Value;
@@ -96,7 +99,8 @@ async fn one(
     name: &str,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
-    let parts = Parts { releases: true, rollbacks: true, helm: true, ..Parts::default() };
+    let parts =
+        Parts { releases: true, rollbacks: true, helm: true, group: true, ..Parts::default() };
     let cluster = session.cluster()?;
     let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
     let wish = Wish { to, force: args.force, hold: args.hold };
@@ -254,6 +258,13 @@ fn lines(target: &Target, plan: &Plan) -> Vec<Line> {
     }
     if let Some((from, to)) = &plan.digest {
         lines.push(row("digest", format!("  {from}  →  {to}")));
+    }
+    if let Some(others) = target.others() {
+        let tag = &plan.from_tag;
+        lines.push(row("also", format!("  rolls back {others}, if they run {tag}")));
+    }
+    if target.annotation(GroupAnnotation::Before).is_some() {
+        lines.push(row("migration", "  is neither run nor undone"));
     }
     lines.push(row("only image", "  chart values and configuration stay as they are"));
     lines.push(row("next", format!("  {}", plan.next)));

@@ -1,12 +1,12 @@
 //! The lines of `status` that give a problem's cause, its fix, and notes.
 
-use belay_api::reasons::{Note, TargetReadyReason};
+use belay_api::reasons::TargetReadyReason;
 
 use super::view::{Options, Seen, unknown};
 use crate::{
     facts::{
-        explanation::{Explanation, explain},
-        obstacle::{Stuck, TroubledPod, trouble},
+        explanation::{Explanation, explain_stall},
+        obstacle::{Stuck, TroubledPod, trouble, waiting},
     },
     print::{Line, Paint},
 };
@@ -27,7 +27,7 @@ impl Seen<'_> {
         let explanation = match (&standing.stalled, standing.reason) {
             (Some(cause), _) => {
                 say("Cause", &cause.message);
-                let explanation = cause.reason.map(Explanation::of);
+                let explanation = explain_stall(&cause.word);
                 if let Some(explanation) = explanation {
                     say("", &sentence(&explanation.why()));
                 }
@@ -83,6 +83,10 @@ impl Seen<'_> {
                 fix => commands.extend(fix),
             }
         }
+        // A group's table shows this for every member.
+        if standing.stalled.is_none() && self.snapshot.group.is_none() {
+            say("Newer", &waiting(&self.status).unwrap_or_default());
+        }
         let mut label = "Fix";
         for command in commands.iter().take(3) {
             say(label, command);
@@ -105,7 +109,9 @@ impl Seen<'_> {
     pub(super) fn notes(&self, options: &Options) -> Vec<Line> {
         let mut notes = Vec::new();
         for condition in self.status.conditions.iter().filter(|one| one.status == "True") {
-            let Some(explanation) = explain::<Note>(&condition.type_) else { continue };
+            let Ok(explanation) = condition.type_.parse().map(Explanation::of_note) else {
+                continue;
+            };
             let message =
                 if condition.message.is_empty() { &explanation.why() } else { &condition.message };
             notes.push(Line::new().with(Paint::Warn, format!("{}: {message}", condition.type_)));

@@ -155,7 +155,7 @@ fn owner(live: &Live, container: &LiveContainer) -> Line {
     }
 }
 
-fn message(standing: &Summary) -> String {
+pub(super) fn message(standing: &Summary) -> String {
     match (&standing.stalled, &standing.progressing) {
         (Some(cause), _) => cause.sentence(),
         (None, Some(cause)) => cause.sentence(),

@@ -2,6 +2,7 @@
 
 mod advice;
 mod follow;
+mod group;
 mod helm;
 mod line;
 mod list;
@@ -41,6 +42,7 @@ pub const PARTS: Parts = Parts {
     pods: true,
     helm: true,
     operator: false,
+    group: true,
 };
 
 pub async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {

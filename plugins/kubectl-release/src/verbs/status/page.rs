@@ -16,6 +16,7 @@ impl Seen<'_> {
             lines.extend(self.source(options));
         }
         lines.extend(helm::line(self, is_at_rest, options));
+        lines.extend(self.group(options));
         lines.extend(self.advice(options));
         lines.extend(self.notes(options));
         let tree = tree::lines(self, options);

@@ -46,7 +46,7 @@ pub(super) async fn run(
 ) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
     let namespace = cluster.namespace.clone();
-    let parts = Parts { helm: false, ..PARTS };
+    let parts = Parts { helm: false, group: false, ..PARTS };
     let mut snapshot = cluster.snapshot(&namespace, name, parts).await;
     snapshot.required_target()?;
     let mut show = match args.output.for_programs() {

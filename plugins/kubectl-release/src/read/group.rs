@@ -1,0 +1,56 @@
+//! Reads the members of a target's group.
+
+use belay_api::annotations::GroupAnnotation;
+use kube::ResourceExt as _;
+
+use super::{
+    Fact, Snapshot,
+    fleet::{Depth, Member},
+};
+use crate::Cluster;
+
+/// The targets of a namespace whose workloads have the same `group`.
+#[derive(Debug, Clone)]
+pub struct Group {
+    pub name: String,
+    /// Sorted by name.
+    pub members: Fact<Vec<Member>>,
+}
+
+impl Cluster {
+    /// `None` if the snapshot's workload is in no group.
+    pub(super) async fn group(&self, snapshot: &Snapshot) -> Option<Group> {
+        let prefix = snapshot.prefix(None);
+        let key = prefix.key(GroupAnnotation::Group);
+        let name = snapshot.workload()?.annotations().get(&key)?.clone();
+        let fleet = self.fleet(Some(&snapshot.namespace), None, Depth::Workload, None).await;
+        let mut members = Fact::from(fleet).map(|fleet| fleet.members);
+        // A target whose workload cannot be read may be a member.
+        let mut unread = members.items().iter().filter_map(|member| member.live.why());
+        if let Some(why) = unread.find(|why| why.is_worth_telling()).cloned() {
+            members = Fact::Unknown(why);
+        }
+        let is_member = |member: &Member| {
+            let live = member.live.value().and_then(Option::as_ref);
+            live.is_some_and(|live| live.annotations.get(&key) == Some(&name))
+        };
+        let members = members.map(|all| all.into_iter().filter(is_member).collect());
+        Some(Group { name, members })
+    }
+}
+
+impl Group {
+    /// Names the members other than `target`, for a sentence. `None` if there are none.
+    pub fn others(&self, target: &str) -> Option<String> {
+        let group = &self.name;
+        let members = match self.members.get() {
+            Ok(members) => members,
+            Err(why) => {
+                return Some(format!("the rest of the group {group} (unknown: {})", why.words()));
+            }
+        };
+        let names = members.iter().map(|member| member.target.value.name_any());
+        let others: Vec<_> = names.filter(|name| name != target).collect();
+        (!others.is_empty()).then(|| format!("{} (group {group})", others.join(", ")))
+    }
+}

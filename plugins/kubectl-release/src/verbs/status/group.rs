@@ -1,0 +1,61 @@
+//! The members of a target's group, one row each.
+
+use belay_api::target::TargetStatus;
+use kube::ResourceExt as _;
+
+use super::{
+    list,
+    view::{Options, Seen, unknown},
+};
+use crate::{
+    facts::{
+        live::short,
+        obstacle::{Stuck, waiting},
+        summary::Summary,
+    },
+    print::{Line, Paint, Table},
+};
+
+impl Seen<'_> {
+    pub(super) fn group(&self, options: &Options) -> Vec<Line> {
+        let Some(group) = &self.snapshot.group else { return Vec::new() };
+        let heading = |detail| options.line("Group", group.name.as_str().into(), detail);
+        let members = match group.members.get() {
+            Ok(members) => members,
+            Err(why) => return vec![heading(unknown(why.words()))],
+        };
+        let mut table = Table::of(&["NAME", "KIND", "STATUS", "IMAGE", "MESSAGE"]);
+        let mut tags = Vec::new();
+        for member in members {
+            let target = &member.target.value;
+            let status = target.status.clone().unwrap_or_default();
+            let summary = list::standing(target);
+            let current = status.current.clone().unwrap_or_default();
+            table.row([
+                target.name_any().into(),
+                status.workload.as_ref().map(|one| one.kind.clone()).unwrap_or_default().into(),
+                Line::new().with(summary.icon().paint(), summary.word.clone()),
+                short(&current.image.unwrap_or_default()).to_owned().into(),
+                message(&status, &summary).into(),
+            ]);
+            tags.push(current.tag.unwrap_or_default());
+        }
+        tags.sort();
+        tags.dedup();
+        let detail = match tags.as_slice() {
+            [tag] => format!("all members run {tag}").into(),
+            _ => Line::new().with(Paint::Warn, format!("members run {}", tags.join(", "))),
+        };
+        let rows = table.lines(options.style, &table.widths(options.style), true);
+        let rows = rows.into_iter().map(|row| options.line("", row, Line::new()));
+        [heading(detail)].into_iter().chain(rows).collect()
+    }
+}
+
+/// What a member does or waits for.
+fn message(status: &TargetStatus, summary: &Summary) -> String {
+    if summary.stalled.is_some() || summary.progressing.is_some() {
+        return list::message(summary);
+    }
+    waiting(status).or_else(|| Some(Stuck::of(status)?.line)).unwrap_or_default()
+}
