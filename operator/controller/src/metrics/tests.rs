@@ -29,7 +29,7 @@ fn full() -> Metrics {
     metrics.sample_with(|| Sample {
         leads: true,
         targets: 7,
-        stalled: BTreeMap::from([(StalledReason::TugOfWar, 3)]),
+        stalled: BTreeMap::from([(StalledReason::TugOfWar.into(), 3)]),
         reverted: 4,
         pauses: 2,
         pauses_overdue: 1,

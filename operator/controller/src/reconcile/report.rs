@@ -2,8 +2,8 @@
 
 use belay_adapters::cluster::Place;
 use belay_api::{
-    NamedValue as _, ReleaseTarget, conditions::find, events::EventReason, reasons::StalledReason,
-    target::TargetStatus,
+    NamedValue as _, ReleaseTarget, conditions::find, events::EventReason, extra::AnyStalledReason,
+    reasons::StalledReason, target::TargetStatus,
 };
 use belay_engine::{
     observed::WorkloadFacts,
@@ -171,7 +171,7 @@ fn transitions(old: Option<&TargetStatus>, new: &TargetStatus) -> Vec<Notice> {
     match (before, after) {
         (Some((old, _)), Some((new, _))) if old == new => Vec::new(),
         (_, Some((reason, message))) => {
-            let reason = reason.parse::<StalledReason>();
+            let reason = reason.parse::<AnyStalledReason>();
             reason.map(|reason| Notice::stalled(reason, message)).into_iter().collect()
         }
         (Some((old, _)), None) => {
