@@ -70,23 +70,24 @@ impl Bed {
     /// The one in which Belay follows the workloads of all namespaces.
     pub(crate) async fn installed() -> Result<&'static Self> {
         static BED: OnceCell<Bed> = OnceCell::const_new();
-        BED.get_or_try_init(|| async {
-            let bed = Self::empty(Cluster::shared().await?).await?;
-            let kubectl =
-                |words: &[&str]| anyhow::Ok(bed.cluster.tool(Binary::Kubectl)?.args(words));
-            kubectl(&["create", "namespace", HOME])?.ok().await?;
-            let token = format!("--from-literal=token={}", bed.token);
-            let secret = ["-n", HOME, "create", "secret", "generic", "github-token", &token];
-            kubectl(&secret)?.ok().await?;
-            let work = bed.cluster.run().folder().join("installed");
-            bed.furnish(&work, "acme")?;
-            let helm = bed.cluster.tool(Binary::Helm4)?.current_dir(&work);
-            let helm = helm.args(["install", "belay", "charts/belay", "-n", HOME, "--wait"]);
-            let installed = helm.args(["--set", "github.tokenSecret.name=github-token"]).ok().await;
-            installed.with_context(|| bed.node.trouble())?;
-            Ok(bed)
-        })
-        .await
+        BED.get_or_try_init(|| async { Self::installed_in(Cluster::shared().await?).await }).await
+    }
+
+    /// The same in any cluster.
+    pub(crate) async fn installed_in(cluster: &'static Cluster) -> Result<Self> {
+        let bed = Self::empty(cluster).await?;
+        let kubectl = |words: &[&str]| anyhow::Ok(bed.cluster.tool(Binary::Kubectl)?.args(words));
+        kubectl(&["create", "namespace", HOME])?.ok().await?;
+        let token = format!("--from-literal=token={}", bed.token);
+        let secret = ["-n", HOME, "create", "secret", "generic", "github-token", &token];
+        kubectl(&secret)?.ok().await?;
+        let work = bed.cluster.run().folder().join("installed");
+        bed.furnish(&work, "acme")?;
+        let helm = bed.cluster.tool(Binary::Helm4)?.current_dir(&work);
+        let helm = helm.args(["install", "belay", "charts/belay", "-n", HOME, "--wait"]);
+        let installed = helm.args(["--set", "github.tokenSecret.name=github-token"]).ok().await;
+        installed.with_context(|| bed.node.trouble())?;
+        Ok(bed)
     }
 
     /// Runs a page with Helm 4, or with both Helms if one of its blocks names a version.

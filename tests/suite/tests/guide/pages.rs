@@ -59,6 +59,17 @@ async fn from_the_installation_to_its_end() -> Result<()> {
     Ok(())
 }
 
+mod exhaustive {
+    use super::*;
+
+    /// It enables more kinds, so it needs an installation of its own.
+    #[tokio::test]
+    async fn the_page_about_applications_does_what_it_shows() -> Result<()> {
+        let cluster = Box::leak(Box::new(Cluster::start(Options::default()).await?));
+        Bed::installed_in(cluster).await?.play("applications").await
+    }
+}
+
 fn names() -> Result<BTreeSet<String>> {
     let mut names = BTreeSet::new();
     for entry in fs::read_dir(top("docs/guide")).context("read the folder of the guide")? {
@@ -71,7 +82,7 @@ fn names() -> Result<BTreeSet<String>> {
 #[test]
 fn every_page_with_commands_is_run() -> Result<()> {
     // The post-renderer's own tests run its page.
-    let run = [RECONFIGURING, INSTALLED, &["install", "post-renderer"]].concat();
+    let run = [RECONFIGURING, INSTALLED, &["applications", "install", "post-renderer"]].concat();
     let index = read_page("README")?;
     for name in names()? {
         let text = read_page(&name)?;

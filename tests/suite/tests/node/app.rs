@@ -51,6 +51,20 @@ pub(crate) fn probe(variable: &str) -> Value {
     })
 }
 
+/// The exit code and output of `kubectl release VERB web`.
+pub(crate) async fn plugin(
+    node: &RealNode,
+    namespace: &str,
+    verb: &str,
+) -> Result<(Option<i32>, String)> {
+    let output = tokio::process::Command::new(beside_test("kubectl-release")?)
+        .args([verb, "web", "--namespace", namespace])
+        .env("KUBECONFIG", node.cluster.admin_kubeconfig())
+        .output()
+        .await?;
+    Ok((output.status.code(), String::from_utf8([output.stdout, output.stderr].concat())?))
+}
+
 pub(crate) struct App<'n> {
     node: &'n RealNode,
     client: Client,
@@ -152,15 +166,8 @@ impl<'n> App<'n> {
         Ok(wait::until(&format!("the target to be {reason}"), PATIENCE, look).await?)
     }
 
-    /// The exit code and output of `kubectl release VERB web`.
     pub(crate) async fn plugin(&self, verb: &str) -> Result<(Option<i32>, String)> {
-        let output = tokio::process::Command::new(beside_test("kubectl-release")?)
-            .arg(verb)
-            .args(["web", "--namespace", &self.namespace])
-            .env("KUBECONFIG", self.node.cluster.admin_kubeconfig())
-            .output()
-            .await?;
-        Ok((output.status.code(), String::from_utf8([output.stdout, output.stderr].concat())?))
+        plugin(self.node, &self.namespace, verb).await
     }
 
     /// Waits until the target's `Ready` has `reason`, and checks what the plugin makes of it.

@@ -69,6 +69,21 @@ impl<'n> Images<'n> {
         self.push(repository, tag, &config, &self.shell).await
     }
 
+    /// Pushes an application whose argument names its role. The role `failing` exits with 1.
+    pub(crate) async fn with_roles(
+        &self,
+        repository: &str,
+        tag: &str,
+        failing: &str,
+    ) -> Result<()> {
+        let script = format!(
+            "case $0 in {failing}) echo $0 is broken > /dev/termination-log; exit 1;; \
+             migrate|report) sleep 2; exit 0;; esac; {SERVE}"
+        );
+        let config = json!({ "Env": ["PATH=/bin"], "Entrypoint": ["/bin/sh", "-c", script] });
+        self.push(repository, tag, &config, &self.shell).await
+    }
+
     async fn push(&self, repository: &str, tag: &str, config: &Value, layer: &Layer) -> Result<()> {
         let arch = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
         self.node.registry.push_image(repository, tag, arch, config, &[layer]).await?;

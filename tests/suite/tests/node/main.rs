@@ -3,6 +3,7 @@
 //! With `BELAY_RECORD=1` it also writes the recordings that the test executable `rollouts` replays.
 
 mod app;
+mod application;
 mod images;
 
 use std::{fmt::Write as _, fs};
@@ -29,7 +30,8 @@ const AFTER_THE_BAKE: &str = "after-the-bake";
 async fn every_release_gets_the_right_verdict_and_cause() -> Result<()> {
     real_node::isolated("every_release_gets_the_right_verdict_and_cause", async |node| {
         let images = Images::new(node).await?;
-        install(node, &images).await?;
+        let names = SCENARIOS.iter().map(|scenario| scenario.name).chain([AFTER_THE_BAKE]);
+        install(node, &images, &names.map(app::repository).collect::<Vec<_>>(), &[]).await?;
         let (results, after_the_bake) = tokio::join!(
             join_all(SCENARIOS.iter().map(|scenario| play(node, &images, scenario))),
             crash_after_the_bake(node, &images),
@@ -47,13 +49,27 @@ async fn every_release_gets_the_right_verdict_and_cause() -> Result<()> {
     .await
 }
 
-async fn install(node: &RealNode, images: &Images<'_>) -> Result<()> {
-    let names = SCENARIOS.iter().map(|scenario| scenario.name).chain([AFTER_THE_BAKE]);
-    let repositories: Vec<_> = names.map(app::repository).collect();
-    for repository in &repositories {
+#[tokio::test]
+async fn a_whole_application_moves_and_returns_together() -> Result<()> {
+    real_node::isolated("a_whole_application_moves_and_returns_together", async |node| {
+        let images = Images::new(node).await?;
+        let options = ["--set=kinds={Deployment,StatefulSet,CronJob},migrations.enabled=true"];
+        install(node, &images, &[application::REPOSITORY.to_owned()], &options).await?;
+        application::play(node, &images).await
+    })
+    .await
+}
+
+async fn install(
+    node: &RealNode,
+    images: &Images<'_>,
+    repositories: &[String],
+    options: &[&str],
+) -> Result<()> {
+    for repository in repositories {
         node.github.create_repository(repository)?;
     }
-    let token = node.github.create_token("operator", &Rights::read(&repositories))?;
+    let token = node.github.create_token("operator", &Rights::read(repositories))?;
     let namespace = node.cluster.namespace("belay").await?;
     let secret = ["create", "secret", "generic", "github", "--from-file=token=/dev/stdin"];
     let kubectl = node.cluster.tool(Binary::Kubectl)?;
@@ -63,11 +79,11 @@ async fn install(node: &RealNode, images: &Images<'_>) -> Result<()> {
         "github": { "url": format!("http://{GITHUB}"), "tokenSecret": { "name": "github" } },
         "allowHosts": [format!("http://{GITHUB}"), format!("http://{REGISTRY}")],
         "pollInterval": "3s",
-        "maxConcurrentRollouts": repositories.len(),
+        "maxConcurrentRollouts": repositories.len().max(10),
     });
     let helm = node.cluster.tool(Binary::Helm4)?.args(["install", "belay"]).arg(chart());
     let helm = helm.args(["--namespace", &namespace, "--values=-", "--wait", "--timeout=4m"]);
-    helm.input(values.to_string()).ok().await?;
+    helm.args(options).input(values.to_string()).ok().await?;
     Ok(())
 }
 

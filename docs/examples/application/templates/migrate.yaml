@@ -1,0 +1,16 @@
+# Only a template: it is suspended, so its schedule never applies.
+apiVersion: batch/v1
+kind: CronJob
+metadata:
+  name: migrate
+spec:
+  suspend: true
+  schedule: "@yearly"
+  jobTemplate:
+    spec:
+      backoffLimit: 0
+      activeDeadlineSeconds: 1800
+      template:
+        spec:
+          restartPolicy: Never
+          {{- include "application.containers" (list . "migrate") | nindent 10 }}

@@ -1,0 +1,134 @@
+//! The guide's chart of a whole application: web, worker, StatefulSet, CronJob and migration.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use belay_api::{ReleaseTarget, conditions::find};
+use belay_components::Binary;
+use belay_suite::helms::{self, Major};
+use belay_testkit::{
+    cluster::real_node::{REGISTRY, RealNode},
+    github::NewRelease,
+    wait,
+};
+use k8s_openapi::api::{batch::v1::Job, core::v1::Pod};
+use kube::{Api, api::ListParams};
+use serde_json::Value;
+
+use crate::{app, images::Images};
+
+pub(crate) const REPOSITORY: &str = "acme/shop";
+const MEMBERS: [&str; 4] =
+    ["deployment/web", "deployment/worker", "statefulset/queue", "cronjob/report"];
+const PATIENCE: Duration = Duration::from_mins(6);
+
+struct Application<'n> {
+    node: &'n RealNode,
+    namespace: String,
+}
+
+pub(crate) async fn play(node: &RealNode, images: &Images<'_>) -> Result<()> {
+    let shop = Application { node, namespace: node.cluster.namespace("shop").await? };
+    let release = async |version: &str, failing: &str| {
+        images.with_roles(REPOSITORY, version, failing).await?;
+        node.github.publish(REPOSITORY, NewRelease::new(format!("v{version}")))?;
+        anyhow::Ok(())
+    };
+    release("1.0.0", "none").await?;
+    shop.helm(Major::Four, "info").await?;
+    shop.settles_on("1.0.0", None).await?;
+
+    release("1.1.0", "none").await?;
+    shop.settles_on("1.1.0", None).await?;
+    let [migration] = &shop.jobs().await?[..] else { anyhow::bail!("not exactly one Job") };
+    let migrated = migration.status.clone().and_then(|status| status.completion_time);
+    let migrated = migrated.context("the migration has not completed")?;
+    for pod in shop.pods().await? {
+        ensure!(pod.metadata.creation_timestamp.as_ref() >= Some(&migrated), "too early: {pod:?}");
+    }
+
+    for (major, level) in [(Major::Four, "debug"), (Major::Three, "warn")] {
+        shop.helm(major, level).await?;
+        shop.images_are("1.1.0").await?;
+        shop.settles_on("1.1.0", None).await?;
+    }
+
+    release("1.2.0", "worker").await?;
+    shop.settles_on("1.1.0", Some(("worker", "v1.2.0"))).await?;
+    let (_, shown) = app::plugin(node, &shop.namespace, "status").await?;
+    ensure!(shown.contains("all members run 1.1.0") && shown.contains("CronJob"), "{shown}");
+
+    release("1.3.0", "migrate").await?;
+    wait::until("why to name the failed migration", PATIENCE, || async {
+        let (_, shown) = app::plugin(node, &shop.namespace, "why").await?;
+        let parts = ["v1.3.0", "Job shop-migrate-", "exit code 1", "migrate is broken"];
+        ensure!(parts.iter().all(|part| shown.contains(part)), "{shown}");
+        Ok(())
+    })
+    .await?;
+    shop.settles_on("1.1.0", None).await?;
+    ensure!(shop.jobs().await?.len() == 3, "one Job for each release, and none for the rollback");
+    Ok(())
+}
+
+impl Application<'_> {
+    async fn helm(&self, major: Major, log_level: &str) -> Result<()> {
+        let cluster = &self.node.cluster;
+        let helm = helms::helm(cluster, major, cluster.run().folder()).await?;
+        let helm = helm.args(["upgrade", "--install", "shop", "--namespace", &self.namespace]);
+        let values = format!(
+            "repo={REPOSITORY},image={REGISTRY}/{REPOSITORY}:1.0.0,bake=20s,logLevel={log_level}"
+        );
+        let helm = helm.arg(helms::suite("../../docs/examples/application"));
+        helm.args(["--post-renderer", "belay", "--set", &values]).ok().await?;
+        Ok(())
+    }
+
+    async fn images_are(&self, version: &str) -> Result<()> {
+        let kubectl = self.node.cluster.tool(Binary::Kubectl)?.arg("get").args(MEMBERS);
+        let output = ["--namespace", &self.namespace, "--output=jsonpath={.items[*].spec..image}"];
+        let found = kubectl.args(output).ok().await?;
+        let expected = format!("{REGISTRY}/{REPOSITORY}:{version}");
+        ensure!(found.split_whitespace().eq(MEMBERS.map(|_| expected.as_str())), "{found}");
+        Ok(())
+    }
+
+    /// Waits until every member and pod runs `version`, and a target has `blocked` a tag.
+    async fn settles_on(&self, version: &str, blocked: Option<(&str, &str)>) -> Result<()> {
+        let targets = Api::<ReleaseTarget>::namespaced(self.node.cluster.admin()?, &self.namespace);
+        let look = || async {
+            let all = targets.list(&ListParams::default()).await?.items;
+            ensure!(all.len() == MEMBERS.len(), "{} targets", all.len());
+            for target in all {
+                let name = target.metadata.name.unwrap_or_default();
+                let status = target.status.unwrap_or_default();
+                let is_ready =
+                    find(&status.conditions, "Ready").is_some_and(|one| one.status == "True");
+                let has_block = blocked.is_none_or(|(target, tag)| {
+                    target != name || status.blocked.iter().any(|block| block.from == tag)
+                });
+                ensure!(is_ready && has_block, "{name}: {status:?}");
+            }
+            self.images_are(version).await?;
+            for pod in self.pods().await? {
+                let pod: Value = serde_json::to_value(pod)?;
+                let container = &pod["status"]["containerStatuses"][0];
+                let image = pod["spec"]["containers"][0]["image"].as_str().unwrap_or_default();
+                ensure!(image.ends_with(version) && container["ready"] == true, "{container}");
+            }
+            Ok(())
+        };
+        Ok(wait::until(&format!("the application to run {version}"), PATIENCE, look).await?)
+    }
+
+    /// The pods of the Deployments and the StatefulSet.
+    async fn pods(&self) -> Result<Vec<Pod>> {
+        let pods = Api::namespaced(self.node.cluster.admin()?, &self.namespace);
+        Ok(pods.list(&ListParams::default().labels("app")).await?.items)
+    }
+
+    async fn jobs(&self) -> Result<Vec<Job>> {
+        let jobs = Api::namespaced(self.node.cluster.admin()?, &self.namespace);
+        Ok(jobs.list(&ListParams::default().labels("belay.dev/migration")).await?.items)
+    }
+}
