@@ -40,7 +40,7 @@ impl Cluster {
     pub async fn snapshot(&self, namespace: &str, name: &str, parts: Parts) -> Snapshot {
         let mut snapshot = Box::pin(self.read(namespace, name, parts)).await;
         if parts.group {
-            snapshot.group = Box::pin(self.group(&snapshot)).await;
+            snapshot.group = Box::pin(self.group_of(&snapshot)).await;
         }
         snapshot
     }

@@ -19,7 +19,7 @@ pub struct Group {
 
 impl Cluster {
     /// `None` if the snapshot's workload is in no group.
-    pub(super) async fn group(&self, snapshot: &Snapshot) -> Option<Group> {
+    pub(super) async fn group_of(&self, snapshot: &Snapshot) -> Option<Group> {
         let prefix = snapshot.prefix(None);
         let key = prefix.key(GroupAnnotation::Group);
         let name = snapshot.workload()?.annotations().get(&key)?.clone();

@@ -19,7 +19,7 @@ async fn template(bed: &Bed, tool: &str, change: impl FnOnce(Workload) -> Worklo
     let job = Workload::job("migrate").image("app", &bed.image("1.0.0")).image("tool", tool);
     let job = change(job.spec("ttlSecondsAfterFinished", json!(0)));
     let cron_job = json!({
-        "apiVersion": "batch/v1", "kind": "CronJob",
+        "apiVersion": "batch/v1", "kind": "CronJob", "metadata": { "name": "migrate" },
         "spec": { "suspend": true, "schedule": "@yearly", "jobTemplate": { "spec": job.json()["spec"] } },
     });
     let api: Api<CronJob> = Api::namespaced(bed.client.clone(), &bed.namespace);
