@@ -41,10 +41,12 @@ async fn install_as(cluster: &Cluster, namespace: &str, marks: &[&str]) -> Resul
         "migrateFrom": { "pauseMarks": marks },
         "kinds": ["Deployment", "StatefulSet", "CronJob"],
         "statefulSets": { "deleteStuckPods": true },
+        "migrations": { "enabled": true },
     });
     let tool = cluster.tool(Binary::Helm4)?.args(["template", RELEASE]).arg(chart());
     let tool = tool.args(["--namespace", namespace, "--values", "-", "--show-only"]);
     let tool = tool.args(["templates/admission.yaml", "--set", "admissionPolicy.install=true"]);
+    let tool = tool.args(["--show-only", "templates/admission-jobs.yaml"]);
     let rendered = tool.input(values.to_string()).ok().await?;
     let apply = cluster.tool(Binary::Kubectl)?.args(["apply", "--server-side", "--filename", "-"]);
     let _ = apply.input(rendered).ok().await?;
