@@ -19,8 +19,13 @@ use belay_adapters::{
 };
 use belay_api::{AutomatedRollbackPolicy, ReleaseTarget, Rollback};
 use belay_connect::error_chain;
+use belay_engine::workload::WorkloadKind;
 use belay_engine::{analysis::activation_label, plan::plan, settings::Settings};
-use k8s_openapi::api::{apps::v1::Deployment, core::v1::Node};
+use k8s_openapi::api::{
+    apps::v1::{Deployment, StatefulSet},
+    batch::v1::CronJob,
+    core::v1::Node,
+};
 use kube::Api;
 use tokio::{
     sync::{Semaphore, mpsc},
@@ -40,7 +45,7 @@ use crate::{
     reconcile::observe::{Observation, Prefetched},
     replay::DebugFile,
     slots::Slots,
-    stores::{Stores, WatchedRelease},
+    stores::{Stores, WatchedRelease, WatchedWorkload},
     turns::Turns,
     watch::Watches,
 };
@@ -344,7 +349,15 @@ fn start_watches(mut watches: Watches<'_>, operator: &Operator) {
     watches.start(watches.api::<WatchedRelease>(), None);
     watches.start(watches.api::<Rollback>(), None);
     watches.start(watches.api::<ReleaseTarget>(), None);
-    watches.start(watches.api::<Deployment>(), None);
+    for kind in &operator.settings.kinds {
+        match kind {
+            WorkloadKind::Deployment => watch_workloads::<Deployment>(&mut watches),
+            WorkloadKind::StatefulSet => watch_workloads::<StatefulSet>(&mut watches),
+            WorkloadKind::CronJob => watch_workloads::<CronJob>(&mut watches),
+            // `--kinds` refuses it.
+            WorkloadKind::DaemonSet => {}
+        }
+    }
     if operator.analysis.is_some() {
         watches
             .start(watches.api::<AnalysisRun>(), Some(activation_label(&operator.settings.prefix)));
@@ -352,6 +365,13 @@ fn start_watches(mut watches: Watches<'_>, operator: &Operator) {
     if operator.images.config.check_platforms {
         watches.start(Api::<Node>::all(watches.client.clone()), None);
     }
+}
+
+fn watch_workloads<K>(watches: &mut Watches<'_>)
+where
+    K: k8s_openapi::Resource + Clone + std::fmt::Debug + Send + 'static,
+{
+    watches.start(watches.api::<WatchedWorkload<K>>(), None);
 }
 
 /// Queues all pause claims once an hour. Those of an operator that is gone end only by expiring.

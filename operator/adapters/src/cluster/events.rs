@@ -89,7 +89,6 @@ fn clip_bytes(text: &str, limit: usize) -> String {
 #[cfg(test)]
 mod tests {
     use belay_api::events::EventReason;
-    use k8s_openapi::api::apps::v1::Deployment;
     use rstest::rstest;
     use serde_json::json;
 
@@ -102,8 +101,7 @@ mod tests {
 
     fn workload() -> WorkloadFacts {
         let metadata = json!({ "name": "web", "namespace": "shop", "uid": "u-1" });
-        let deployment: Deployment =
-            serde_json::from_value(json!({ "metadata": metadata })).unwrap();
+        let deployment = serde_json::from_value(json!({ "metadata": metadata })).unwrap();
         WorkloadFacts::of(&deployment, "belay.dev/release")
     }
 

@@ -73,7 +73,7 @@ async fn an_image_that_admission_rewrites_is_ours_all_the_same() -> Result<()> {
     let to_mirror = |image: &str| image.replace("r.example/web:2", "mirror.example/web:2");
     let _webhook = Webhook::for_images(bed.cluster, &bed.namespace, to_mirror).await?;
     let done = bed.apply(&NEXT, true).await?;
-    let Done::Applied { workload, surprise } = done else { bail!("{done:?}") };
+    let (workload, surprise) = crate::bed::applied(&bed, done).await?;
     assert_eq!(surprise, None);
     ensure!(images(&workload).contains(&"app=mirror.example/web:2".to_owned()), "{workload:?}");
     Ok(())
@@ -86,7 +86,7 @@ async fn ownership_that_is_not_what_was_applied_is_a_surprise() -> Result<()> {
     let clear = |_: &Value| json!([{ "op": "remove", "path": "/metadata/managedFields" }]);
     let _webhook = Webhook::start(bed.cluster, &bed.namespace, clear).await?;
     let done = bed.apply(&NEXT, true).await?;
-    let Done::Applied { workload, surprise } = done else { bail!("{done:?}") };
+    let (workload, surprise) = crate::bed::applied(&bed, done).await?;
     let expected = "there is no entry of belay-operator in managedFields";
     assert_eq!(surprise.as_deref(), Some(expected));
     assert_eq!(release_of(&workload), Some("web-1234567"), "it is applied all the same");

@@ -12,19 +12,12 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::bed::{
-    Bed, OPERATOR, WEB, client, gone, images, intent, refused, release_of, web, writer,
+    Bed, OPERATOR, WEB, applied, client, gone, images, intent, refused, release_of, web, writer,
 };
 
 /// The images of the same value that `helm` wrote, so that they are co-owned.
 const SAME: [&str; 2] = ["app=r.example/web:1", "init:migrate=r.example/web:1"];
 const NEXT: [&str; 2] = ["app=r.example/web:2", "init:migrate=r.example/web:2"];
-
-fn applied(done: Done) -> Result<(Deployment, Option<String>)> {
-    match done {
-        Done::Applied { workload, surprise } => Ok((*workload, surprise)),
-        other => bail!("not applied: {other:?}"),
-    }
-}
 
 /// The spec without images, and the metadata that is the owner's.
 fn rest(deployment: &Deployment) -> Result<Value> {
@@ -48,7 +41,7 @@ async fn it_moves_all_images_and_the_annotation_in_one_generation_and_touches_no
 -> Result<()> {
     let bed = Bed::new().await?;
     let before = bed.deploy(&web()).await?;
-    let (after, surprise) = applied(bed.apply(&NEXT, true).await?)?;
+    let (after, surprise) = applied(&bed, bed.apply(&NEXT, true).await?).await?;
     assert_eq!(surprise, None);
     let expected = ["init:migrate=r.example/web:2", "app=r.example/web:2", "log=r.example/log:5"];
     assert_eq!(images(&after), expected);
@@ -81,9 +74,9 @@ async fn it_moves_all_images_and_the_annotation_in_one_generation_and_touches_no
 async fn the_same_again_writes_nothing() -> Result<()> {
     let bed = Bed::new().await?;
     bed.deploy(&web()).await?;
-    applied(bed.apply(&NEXT, true).await?)?;
+    applied(&bed, bed.apply(&NEXT, true).await?).await?;
     let before = bed.facts().await?;
-    let (after, surprise) = applied(bed.apply(&NEXT, false).await?)?;
+    let (after, surprise) = applied(&bed, bed.apply(&NEXT, false).await?).await?;
     assert_eq!(surprise, None);
     assert_eq!(after.resource_version(), Some(before.resource_version));
     Ok(())
@@ -111,7 +104,7 @@ async fn unforced_it_names_the_managers_in_the_way_and_changes_nothing() -> Resu
 async fn an_image_of_the_same_value_needs_no_force() -> Result<()> {
     let bed = Bed::new().await?;
     bed.deploy(&web()).await?;
-    let (after, surprise) = applied(bed.apply(&SAME, false).await?)?;
+    let (after, surprise) = applied(&bed, bed.apply(&SAME, false).await?).await?;
     assert_eq!(surprise, None);
     let facts = crate::bed::facts(&after);
     let app = facts.containers.iter().find(|it| it.live.name.name == "app");

@@ -8,6 +8,7 @@ use belay_adapters::{
     cluster::{self, Class, Done, Place, ServerClock, WriteError, Writer, WriterSettings},
 };
 use belay_api::{AnnotationPrefix, crd};
+use belay_engine::workload::{WorkloadKind, WorkloadObject};
 use belay_engine::{
     annotations::ContainerName,
     observed::WorkloadFacts,
@@ -208,9 +209,25 @@ pub(crate) fn writer(client: &Client) -> Writer {
     Writer::new(client.clone(), Clock::machine(), WriterSettings::default())
 }
 
+pub(crate) fn parsed(deployment: &Deployment) -> WorkloadObject {
+    WorkloadObject::from_parts(
+        WorkloadKind::Deployment,
+        deployment.metadata.clone(),
+        &json!(deployment),
+    )
+}
+
+/// The whole Deployment after an apply, with the metadata of the response, and the surprise.
+pub(crate) async fn applied(bed: &Bed, done: Done) -> Result<(Deployment, Option<String>)> {
+    let Done::Applied { workload, surprise } = done else { bail!("not applied: {done:?}") };
+    let live = bed.api::<Deployment>().get(WEB).await?;
+    assert_eq!(workload.containers(), parsed(&live).containers());
+    Ok((Deployment { metadata: workload.metadata, ..live }, surprise))
+}
+
 /// What a Deployment says.
 pub(crate) fn facts(deployment: &Deployment) -> WorkloadFacts {
-    WorkloadFacts::of(deployment, RELEASE)
+    WorkloadFacts::of(&parsed(deployment), RELEASE)
 }
 
 /// A Deployment without pods: an init container and two containers, and fields that nobody but its

@@ -32,7 +32,7 @@ impl Watched {
     fn open(client: &Client, deployment: &Deployment) -> Result<Self> {
         let changed = Arc::new(Notify::new());
         let tell = Arc::clone(&changed);
-        let of = PodsOf::of(deployment)?;
+        let of = PodsOf::of(&crate::bed::parsed(deployment))?;
         let watch = PodWatch::open(client, Clock::machine(), &of, move || tell.notify_one());
         Ok(Self { watch, changed })
     }

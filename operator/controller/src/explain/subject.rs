@@ -2,14 +2,14 @@
 //! options.
 
 use belay_api::annotations::TargetAnnotation;
-use belay_engine::{annotations::Problem, observed::WorkloadFacts, settings::Settings};
-use k8s_openapi::{
-    api::{
-        apps::v1::{Deployment, DeploymentSpec},
-        core::v1::{Container, PodSpec, PodTemplateSpec},
-    },
-    apimachinery::pkg::apis::meta::v1::ObjectMeta,
+use belay_engine::{
+    annotations::Problem,
+    observed::WorkloadFacts,
+    settings::Settings,
+    workload::{WorkloadKind, WorkloadObject},
 };
+use kube::api::ObjectMeta;
+use serde_json::json;
 
 use crate::cli;
 
@@ -31,33 +31,22 @@ pub(super) fn workload(arguments: &cli::Explain, settings: &Settings) -> Workloa
         Some(tag) => format!("{image}:{tag}"),
         None => image.to_owned(),
     };
-    let container = |name: &str| Container {
-        name: name.to_owned(),
-        image: Some(image.clone()),
-        ..Container::default()
-    };
+    let container = |name: &str| json!({ "name": name, "image": image });
     // Create every named container. The annotation parser reports invalid names.
     let named = arguments.annotations.get(TargetAnnotation::Container).unwrap_or("app");
     let (init, ordinary): (Vec<_>, Vec<_>) =
         named.split(',').map(str::trim).partition(|name| name.starts_with("init:"));
     let init = init.iter().filter_map(|name| name.strip_prefix("init:"));
-    let pod = PodSpec {
-        init_containers: Some(init.map(container).collect()),
-        containers: ordinary.into_iter().map(container).collect(),
-        ..PodSpec::default()
+    let init: Vec<_> = init.map(container).collect();
+    let ordinary: Vec<_> = ordinary.into_iter().map(container).collect();
+    let pod = json!({ "initContainers": init, "containers": ordinary });
+    let metadata = ObjectMeta {
+        name: Some("explained".to_owned()),
+        annotations: Some(annotations),
+        ..ObjectMeta::default()
     };
-    let deployment = Deployment {
-        metadata: ObjectMeta {
-            name: Some("explained".to_owned()),
-            annotations: Some(annotations),
-            ..ObjectMeta::default()
-        },
-        spec: Some(DeploymentSpec {
-            template: PodTemplateSpec { spec: Some(pod), ..PodTemplateSpec::default() },
-            ..DeploymentSpec::default()
-        }),
-        status: None,
-    };
+    let data = json!({ "spec": { "template": { "spec": pod } } });
+    let deployment = WorkloadObject::from_parts(WorkloadKind::Deployment, metadata, &data);
     let release = prefix.key(belay_api::annotations::OwnAnnotation::Release);
     WorkloadFacts::of(&deployment, &release)
 }

@@ -165,7 +165,7 @@ impl Operator {
                 }
                 // If the workload is gone by now, the response must not bring it back.
                 if self.stores.snapshot(key).workload.is_some() {
-                    self.stores.put(*workload);
+                    self.stores.put_object(&workload);
                 }
             }
             Done::Paused(object) => {
@@ -185,6 +185,14 @@ impl Operator {
                     self.queue.enqueue_after(key, FIXED_RETRY_DELAY);
                 }
                 return Outcome::Refused;
+            }
+            Done::Deleted if matches!(step, Step::DeletePod { .. }) => {
+                let message = format!("deleted the stuck pod {}", object_name(step));
+                let notice = Notice::of(belay_api::extra::ExtraEventReason::PodDeleted, message);
+                self.record_events(key, place.workload, vec![notice]).await;
+                // The pod watch queues the key. Until then a plan would delete the pod again.
+                self.queue.enqueue_after(key, FIXED_RETRY_DELAY);
+                return Outcome::Written;
             }
             Done::Deleted => self.deleted(key, place, step),
             Done::Exists if matches!(step, Step::CreateAnalysisRun(_)) => {
@@ -366,7 +374,10 @@ pub(super) fn place<'a>(key: &'a Key, snapshot: &'a Snapshot) -> Place<'a> {
 }
 
 fn retry(place: Place<'_>, step: &Step) -> Retry {
-    let is_idle = matches!(step, Step::SaveStatus { .. } | Step::DeleteTarget { .. });
+    let is_idle = matches!(
+        step,
+        Step::SaveStatus { .. } | Step::DeletePod { .. } | Step::DeleteTarget { .. }
+    );
     if is_idle || place.workload.is_none() { Retry::Fixed } else { Retry::Backoff }
 }
 
@@ -411,6 +422,7 @@ pub(super) fn step_name(step: &Step) -> &'static str {
         Step::RollbackStatus { .. } => "rollback-status",
         Step::DeleteRelease { .. } => "delete-release",
         Step::DeleteRollback { .. } => "delete-rollback",
+        Step::DeletePod { .. } => "delete-pod",
         Step::DeleteTarget { .. } => "delete-target",
     }
 }
@@ -427,6 +439,7 @@ fn object_name(step: &Step) -> &str {
         | Step::PolicyStatus { name, .. }
         | Step::BlockRelease { name, .. }
         | Step::RollbackStatus { name, .. }
+        | Step::DeletePod { name, .. }
         | Step::DeleteRelease { name, .. }
         | Step::DeleteRollback { name, .. } => name,
         Step::CreateAnalysisRun(run) => run["metadata"]["name"].as_str().unwrap_or_default(),

@@ -2,11 +2,16 @@
 
 use std::time::Duration;
 
-use belay_api::TargetName;
+use belay_api::{ReleaseTarget, TargetName};
 use belay_connect::error_chain;
-use belay_engine::plan::{Step, delete_target, end_unfollowed_claim};
-use k8s_openapi::api::apps::v1::Deployment;
-use kube::{Api, api::ListParams};
+use belay_engine::{
+    plan::{Step, delete_target, end_unfollowed_claim},
+    workload::{WorkloadKind, WorkloadObject},
+};
+use kube::{
+    Api,
+    api::{ApiResource, DynamicObject, GroupVersionKind, ListParams},
+};
 
 use super::{
     act::Outcome,
@@ -36,16 +41,35 @@ impl Operator {
                 .filter(|record| record.metadata.name.as_deref() != current.map(TargetName::as_str))
                 .find_map(|record| delete_target(&record_of(record), &live.facts));
         }
+        if let Some(record) = snapshot.former.iter().find(|one| self.is_of_dropped_kind(one)) {
+            return Some(Step::DeleteTarget { uid: record_of(record).uid });
+        }
         let mut abandoned = snapshot.claims.iter().filter(|_| snapshot.workload.is_none());
         abandoned.find_map(|claim| end_unfollowed_claim(claim, &self.settings, self.clock.now()))
+    }
+
+    /// Whether this operator kept the ReleaseTarget for a kind that it no longer follows. Its status
+    /// would otherwise stay Ready forever.
+    fn is_of_dropped_kind(&self, record: &ReleaseTarget) -> bool {
+        let Some(status) = &record.status else { return false };
+        let kind = status.workload.as_ref().and_then(|one| one.kind.parse().ok());
+        status.instance.as_ref() == Some(&self.settings.instance)
+            && kind.is_some_and(|kind: WorkloadKind| !self.settings.kinds.contains(&kind))
+    }
+
+    fn workloads(&self, kind: WorkloadKind, namespace: &str) -> Api<DynamicObject> {
+        let gvk = GroupVersionKind::gvk(kind.group(), "v1", kind.as_str());
+        let resource = ApiResource::from_gvk_with_plural(&gvk, kind.plural());
+        Api::namespaced_with(self.client.clone(), namespace, &resource)
     }
 
     /// Reads a workload that has left a ReleaseTarget. Returns `None` if it is gone, in which case
     /// the garbage collector removes what it owned.
     pub(super) async fn read_workload(&self, id: &WorkloadId) -> Option<Workload> {
-        let api: Api<Deployment> = Api::namespaced(self.client.clone(), &id.namespace);
-        match api.get_opt(&id.name).await {
-            Ok(found) => Some(Workload::any(&found?, &self.settings.prefix))
+        // The operator has no permission for other kinds.
+        let kind = *self.settings.kinds.get(&id.kind)?;
+        match self.workloads(kind, &id.namespace).get_opt(&id.name).await {
+            Ok(found) => Some(Workload::any(&parse(kind, found?), &self.settings.prefix))
                 .filter(|workload| !workload.facts.deleting),
             Err(error) => {
                 tracing::warn!(error = error_chain(&error), "read {id}");
@@ -75,18 +99,25 @@ impl Operator {
             Key::ScaledObject(id) => workload.scaled_object.as_deref() == Some(&*id.name),
             Key::Workload(id) => workload.id == *id,
         };
-        let api: Api<Deployment> = Api::namespaced(self.client.clone(), key.namespace());
-        let mut page = ListParams::default().limit(PAGE_SIZE);
-        loop {
-            let list = api.list(&page).await?;
-            let followed = |one| Workload::of(one, &self.settings.prefix);
-            if list.items.iter().filter_map(followed).any(matches) {
-                return Ok(true);
-            }
-            match list.metadata.continue_.filter(|token| !token.is_empty()) {
-                Some(token) => page = page.continue_token(&token),
-                None => return Ok(false),
+        for &kind in &self.settings.kinds {
+            let api = self.workloads(kind, key.namespace());
+            let mut page = ListParams::default().limit(PAGE_SIZE);
+            loop {
+                let list = api.list(&page).await?;
+                let followed = |one| Workload::of(&parse(kind, one), &self.settings.prefix);
+                if list.items.into_iter().filter_map(followed).any(matches) {
+                    return Ok(true);
+                }
+                match list.metadata.continue_.filter(|token| !token.is_empty()) {
+                    Some(token) => page = page.continue_token(&token),
+                    None => break,
+                }
             }
         }
+        Ok(false)
     }
+}
+
+fn parse(kind: WorkloadKind, object: DynamicObject) -> WorkloadObject {
+    WorkloadObject::from_parts(kind, object.metadata, &object.data)
 }

@@ -8,7 +8,6 @@ use belay_engine::{
     },
     selection::Versions,
 };
-use k8s_openapi::api::apps::v1::Deployment;
 use rstest::rstest;
 use serde_json::{Value, json};
 
@@ -18,7 +17,7 @@ const NOW: &str = "2026-03-01T12:00:00Z";
 
 /// A newly followed target, for which the operator records a baseline.
 fn file() -> DebugFile {
-    let deployment: Deployment = serde_json::from_value(json!({
+    let deployment = serde_json::from_value(json!({
         "metadata": {
             "name": "web", "namespace": "shop", "uid": "u", "resourceVersion": "7", "generation": 1,
             "creationTimestamp": "2026-03-01T11:00:00Z",

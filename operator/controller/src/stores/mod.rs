@@ -12,6 +12,7 @@ mod releases;
 mod runs;
 mod version;
 mod watched_release;
+mod watched_workload;
 mod workloads;
 
 use std::{
@@ -25,9 +26,9 @@ use belay_engine::{
     analysis::Run,
     observed::ClaimFacts,
     placement::{NodeFacts, Placement},
-    workload::WorkloadKind,
+    workload::{WorkloadKind, WorkloadObject},
 };
-use k8s_openapi::api::{apps::v1::Deployment, core::v1::Node};
+use k8s_openapi::api::core::v1::Node;
 use tokio::time::Instant;
 
 use self::{
@@ -35,7 +36,10 @@ use self::{
     records::{Record as _, Records},
     workloads::Workloads,
 };
-pub(crate) use self::{index::Snapshot, watched_release::WatchedRelease, workloads::Workload};
+pub(crate) use self::{
+    index::Snapshot, watched_release::WatchedRelease, watched_workload::WatchedWorkload,
+    workloads::Workload,
+};
 use crate::{
     key::{Key, NamespacedName, TargetId, WorkloadId},
     queue::Priority,
@@ -121,6 +125,12 @@ impl Stores {
         if let Some(freed) = self.freed.get() {
             freed();
         }
+    }
+
+    /// Stores a workload from the watch or from the response to an apply.
+    pub(crate) fn put_object(&self, object: &WorkloadObject) {
+        let id = WorkloadId::new(object.kind, NamespacedName::of(&object.metadata));
+        self.put_workload(&id, Workload::of(object, &self.prefix));
     }
 
     fn put_workload(&self, id: &WorkloadId, workload: Option<Workload>) {
@@ -236,21 +246,6 @@ impl Stores {
             .filter(|node| placement.allows(node))
             .filter_map(|node| node.platform.clone())
             .collect()
-    }
-}
-
-impl Kept for Deployment {
-    fn put(self, stores: &Stores) {
-        let id = WorkloadId::new(WorkloadKind::Deployment, NamespacedName::of(&self.metadata));
-        stores.put_workload(&id, Workload::of(&self, &stores.prefix));
-    }
-
-    fn remove(stores: &Stores, id: &NamespacedName) {
-        stores.put_workload(&WorkloadId::new(WorkloadKind::Deployment, id.clone()), None);
-    }
-
-    fn names(stores: &Stores) -> Vec<NamespacedName> {
-        stores.inner().workloads.names(WorkloadKind::Deployment)
     }
 }
 

@@ -4,7 +4,7 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use super::{
-    tests::{Bench, bench, id},
+    tests::{Bench, Deployment, bench, id},
     *,
 };
 

@@ -6,6 +6,8 @@ use serde_json::{Value, json};
 
 use super::*;
 
+pub(super) type Deployment = WatchedWorkload<k8s_openapi::api::apps::v1::Deployment>;
+
 pub(super) struct Bench {
     pub(super) stores: Stores,
     enqueued: Arc<Mutex<Vec<String>>>,
@@ -163,9 +165,9 @@ fn of_two_workloads_with_one_target_the_younger_names_the_older() {
 fn workloads_of_different_kinds_may_share_a_name() {
     let bench = bench();
     let web = deployment("web", 1, "01", FOLLOWED);
-    let mut set = Workload::any(&web, &bench.stores.prefix);
-    (set.id.kind, set.target) = (WorkloadKind::StatefulSet, "statefulset.web".parse().ok());
-    bench.stores.put_workload(&set.id.clone(), Some(set));
+    let metadata = kube::Resource::meta(&web).clone();
+    let set = WorkloadObject::from_parts(WorkloadKind::StatefulSet, metadata, &json!({}));
+    bench.stores.put_object(&set);
     assert_eq!(Deployment::names(&bench.stores), [], "a list of Deployments does not remove it");
     web.put(&bench.stores);
     assert_eq!(bench.enqueued(), ["target shop/statefulset.web", "target shop/web"]);

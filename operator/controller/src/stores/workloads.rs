@@ -11,9 +11,8 @@ use belay_engine::{
     annotations::{RepoSlug, target_name},
     observed::WorkloadFacts,
     placement::Placement,
-    workload::WorkloadKind,
+    workload::{PodSpec, WorkloadKind, WorkloadObject},
 };
-use k8s_openapi::api::apps::v1::Deployment;
 
 use super::{multimap::MultiMap, version::replaces};
 use crate::key::{NamespacedName, TargetId, WorkloadId};
@@ -40,22 +39,21 @@ pub(crate) struct Workload {
 
 impl Workload {
     /// `None` for a workload that is not followed.
-    pub(crate) fn of(deployment: &Deployment, prefix: &AnnotationPrefix) -> Option<Self> {
+    pub(crate) fn of(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Option<Self> {
         let repo = prefix.key(TargetAnnotation::Repo);
-        let annotations = deployment.metadata.annotations.as_ref()?;
-        annotations.contains_key(&repo).then(|| Self::any(deployment, prefix))
+        let annotations = object.metadata.annotations.as_ref()?;
+        annotations.contains_key(&repo).then(|| Self::any(object, prefix))
     }
 
     /// A workload, followed or not.
-    pub(crate) fn any(deployment: &Deployment, prefix: &AnnotationPrefix) -> Self {
-        let mut facts = WorkloadFacts::of(deployment, &prefix.key(OwnAnnotation::Release));
+    pub(crate) fn any(object: &WorkloadObject, prefix: &AnnotationPrefix) -> Self {
+        let mut facts = WorkloadFacts::of(object, &prefix.key(OwnAnnotation::Release));
         // Other annotations may be large or secret: `last-applied-configuration` holds a whole manifest.
         facts.annotations.retain(|key, _| prefix.strip(key).is_some());
-        let spec = deployment.spec.as_ref();
-        let pod = spec.and_then(|spec| spec.template.spec.as_ref());
+        let pod = object.spec.pod();
         let secrets = pod.and_then(|pod| pod.image_pull_secrets.as_deref()).unwrap_or_default();
         Self {
-            id: WorkloadId::new(WorkloadKind::Deployment, NamespacedName::of(&deployment.metadata)),
+            id: WorkloadId::new(object.kind, NamespacedName::of(&object.metadata)),
             is_followed: facts.annotations.contains_key(&prefix.key(TargetAnnotation::Repo)),
             repo: facts
                 .annotations
@@ -67,8 +65,8 @@ impl Workload {
                 .filter(|name| !name.is_empty())
                 .cloned(),
             target: target_name(prefix, &facts.kind, &facts.name, &facts.annotations),
-            pods: PodsOf::of(deployment).ok(),
-            placement: pod.map(Placement::from).unwrap_or_default(),
+            pods: PodsOf::of(object).ok(),
+            placement: pod.map(PodSpec::placement).unwrap_or_default(),
             pull_secrets: secrets.iter().map(|one| one.name.clone()).collect(),
             service_account: pod
                 .and_then(|pod| pod.service_account_name.clone())

@@ -20,6 +20,7 @@ use super::{
 use crate::{
     image::Repository,
     version::{Range, TagPattern, TagTemplate},
+    workload::WorkloadKind,
 };
 
 /// Kubernetes' default for `progressDeadlineSeconds`, also used for kinds without that field.
@@ -233,6 +234,12 @@ impl<'a> Reader<'a> {
             let problem = "expected at most 63 lower-case letters, digits and '-'";
             is_label.then(|| text.to_owned()).ok_or_else(|| problem.to_owned())
         });
+        if subject.kind == WorkloadKind::CronJob.as_str()
+            && self.value(GroupAnnotation::Group).is_none()
+        {
+            let problem = "a CronJob needs it, because only the other members can test a release";
+            self.refuse(GroupAnnotation::Group, problem);
+        }
         let before = self.with(GroupAnnotation::Before, |text| {
             let problem = "expected the name of a CronJob in the same namespace";
             is_dns1123_subdomain(text).then(|| text.to_owned()).ok_or_else(|| problem.to_owned())

@@ -7,7 +7,7 @@ use belay_api::{
     conditions::find,
     gates::Verdict,
     reasons::{ActiveReason, HealthyReason},
-    release::{Activation, ContainerImage},
+    release::{Activation, ContainerImage, Revision},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -24,11 +24,14 @@ pub fn is_same(one: &Release, other: &Release) -> bool {
     name(one) == name(other)
 }
 
-/// The id of the revision `application`, or else of the first revision.
-pub fn tag(release: &Release) -> &str {
+/// The revision `application`, or else the first revision.
+pub fn revision(release: &Release) -> Option<&Revision> {
     let revisions = &release.config().revisions;
-    let revision = revisions.iter().find(|one| one.name == APPLICATION).or(revisions.first());
-    revision.map(|one| one.id.as_str()).unwrap_or_default()
+    revisions.iter().find(|one| one.name == APPLICATION).or(revisions.first())
+}
+
+pub fn tag(release: &Release) -> &str {
+    revision(release).map(|one| one.id.as_str()).unwrap_or_default()
 }
 
 pub fn images(release: &Release) -> &[ContainerImage] {

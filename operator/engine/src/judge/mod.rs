@@ -44,6 +44,8 @@ pub struct Terms {
     pub fail_fast: bool,
     /// The followed containers.
     pub followed: Vec<ContainerName>,
+    /// Whether a Rollback began this rollout.
+    pub is_rollback: bool,
     /// Whether the bake does not start yet, because autoscaling has not been seen to resume.
     pub awaits_resume: bool,
     /// For how long that may be so.

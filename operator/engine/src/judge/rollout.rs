@@ -94,6 +94,12 @@ impl Judge<'_> {
             return self.baking(progress, self.now);
         }
         self.mark(&mut progress);
+        if stuck::is_blocked(self.facts, self.terms) {
+            // The deadline starts over once the pods are gone.
+            progress.last_progress_time = None;
+            let state = RolloutState::Rolling { trouble: None, deadline: None };
+            return Judgement { state, progress, wake: None };
+        }
         let since = progress.last_progress_time.get_or_insert(Time(self.now)).0;
         let deadline = time::after(since, self.terms.deadline);
         let promised = self.needed(&progress).saturating_sub(self.facts.max_unavailable);

@@ -18,6 +18,7 @@ mod prepare;
 mod record;
 mod registry;
 mod report;
+mod stateful_set;
 mod step;
 mod target;
 
@@ -65,7 +66,11 @@ pub fn plan(observed: &Observed, settings: &Settings, now: Timestamp) -> Plan {
         Outcome::Idle => pause::drop_unused(&target, &rollout, &mut findings),
         busy => busy,
     };
-    report::report(&target, &rollout, outcome, findings)
+    let delete_pod = stateful_set::check(&target, &rollout, &mut findings);
+    let plan = report::report(&target, &rollout, outcome, findings);
+    // As an idle step, a deletion that fails holds up neither the status nor a Rollback.
+    let is_idle = plan.step.is_none() && plan.status.is_some();
+    Plan { idle_step: delete_pod.filter(|_| is_idle).or(plan.idle_step), ..plan }
 }
 
 fn stages(target: &Target<'_>, findings: &mut Findings) -> (Rollout, Outcome) {

@@ -94,6 +94,11 @@ pub enum Step {
         name: String,
         from: Precondition,
     },
+    /// Delete a pod that blocks the rollout of a StatefulSet.
+    DeletePod {
+        name: String,
+        uid: String,
+    },
     /// Delete the ReleaseTarget of a workload that is no longer followed.
     DeleteTarget {
         uid: String,

@@ -1,7 +1,7 @@
 //! StatefulSets and CronJobs, from their JSON to a verdict.
 
 use belay_engine::{
-    judge::{Facts, KindFacts, PodFacts, stuck_pods},
+    judge::{Facts, KindFacts, PodFacts, Terms, stuck_pods},
     workload::WorkloadObject,
 };
 use rstest::rstest;
@@ -83,7 +83,7 @@ fn an_unready_old_pod_blocks_an_ordered_rollout(
     #[case] also_forward: bool,
 ) {
     let names = |facts: &Facts, is_rollback| {
-        let stuck = stuck_pods(facts, &terms(), is_rollback);
+        let stuck = stuck_pods(facts, &Terms { is_rollback, ..terms() });
         stuck.iter().map(|pod| pod.name.as_str()).collect::<Vec<_>>().join(" ")
     };
     let ordered = with_pods(stateful_set(&json!({}), [3, 2, 2]), &pods);
@@ -92,6 +92,18 @@ fn an_unready_old_pod_blocks_an_ordered_rollout(
     assert_eq!(names(&unobserved(ordered), true), "");
     let parallel = stateful_set(&json!({ "podManagementPolicy": "Parallel" }), [3, 2, 2]);
     assert_eq!(names(&with_pods(parallel, &pods), true), "");
+}
+
+#[test]
+fn the_deadline_does_not_run_while_a_rollback_waits_for_a_stuck_pod() {
+    let set = |pod| with_pods(stateful_set(&json!({}), [3, 2, 2]), &[pod]);
+    let (stuck, replaced) = (set(broken("db-2")), set(pod("db-2", 5000)));
+    let samples =
+        [(1, &stuck), (4000, &stuck), (5000, &replaced), (5599, &replaced), (5600, &replaced)];
+    let terms = Terms { is_rollback: true, ..terms() };
+    let (words, _) = replay(&terms, &samples.map(|(second, facts)| (second, facts.clone())));
+    assert_eq!(words[..4], ["rolling"; 4]);
+    assert_eq!(words[4], "failed DeadlineExceeded");
 }
 
 #[test]

@@ -419,6 +419,7 @@ fn absurd_numbers_are_survived() {
                         fast: Duration::from_secs(u64::MAX),
                         followed: Vec::new(),
                         fail_fast: true,
+                        is_rollback: false,
                         awaits_resume: false,
                         resume: Duration::from_secs(u64::MAX),
                     };

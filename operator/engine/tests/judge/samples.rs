@@ -26,6 +26,7 @@ pub(crate) fn terms() -> Terms {
         bake: Duration::from_secs(60),
         fast: Duration::from_secs(30),
         fail_fast: false,
+        is_rollback: false,
         followed: vec!["app".parse().unwrap()],
     }
 }

@@ -202,6 +202,7 @@ impl World {
             | Step::Annotate { .. }
             | Step::WriteJob(_)
             | Step::RecordMigration { .. }
+            | Step::DeletePod { .. }
             | Step::MarkActive { .. }
             | Step::PolicyStatus { .. }
             | Step::CreateAnalysisRun(_) => {
@@ -321,6 +322,7 @@ pub(crate) fn kind(step: &Step) -> &'static str {
         | Step::Annotate { .. }
         | Step::WriteJob(_)
         | Step::RecordMigration { .. }
+        | Step::DeletePod { .. }
         | Step::MarkActive { .. }
         | Step::PolicyStatus { .. }
         | Step::CreateAnalysisRun(_) => "another step",

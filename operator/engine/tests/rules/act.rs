@@ -188,6 +188,11 @@ impl Case {
             Step::DeleteRollback { name, .. } => {
                 self.rollbacks().retain(|one| one.metadata.name.as_ref() != Some(name));
             }
+            Step::DeletePod { name, .. } => {
+                let mut pods = self.observed.pods.value().unwrap().clone();
+                pods.retain(|pod| pod.name != *name);
+                self.observed.pods = Fact::known(pods, at(self.now));
+            }
             Step::DeleteTarget { .. } => {
                 let now = at(self.now);
                 self.observed.target = Fact::known(None, now);

@@ -5,6 +5,7 @@ use belay_api::{
     conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, find},
     reasons::{AnalysisStartedReason, AutomatedReason, HealthyReason, RollbackBlockedReason},
 };
+use belay_engine::history::condition;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 
@@ -36,10 +37,6 @@ impl Row {
     pub(super) fn about(self, name: &str) -> Self {
         Self { text: format!("{name} {}", self.text), ..self }
     }
-}
-
-pub(super) fn condition<'r>(release: &'r Release, kind: &str) -> Option<&'r Condition> {
-    find(&release.status.as_ref()?.conditions, kind)
 }
 
 pub fn active(snapshot: &Snapshot) -> Option<&Release> {

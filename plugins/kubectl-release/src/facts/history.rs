@@ -9,7 +9,7 @@ use belay_api::{
     release::Activation,
     values::{NamedValue as _, parse},
 };
-use belay_engine::plan::analysis_failure;
+use belay_engine::history::{self, activations, analysis_failure, last_activation, revision};
 use jiff::{SignedDuration, Timestamp};
 
 use super::live::{short, tag};
@@ -44,7 +44,7 @@ impl Entry {
         let last = told.activations.last();
         let image = told.images.first();
         let spelled = image.map(|image| image.stored.as_deref().unwrap_or(&image.asked));
-        let id = release_tag(release);
+        let id = history::tag(release);
         let is_active =
             status(&told.conditions, ReleaseCondition::Active.as_str()) == ConditionStatus::True;
         let created = release.metadata.creation_timestamp.as_ref().map(|time| time.0);
@@ -83,10 +83,9 @@ pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<Entry> {
 
 /// Returns the Release that ran before the last activation of `release`, judging by end times.
 pub fn before<'r>(releases: &[&'r Release], release: &Release) -> Option<&'r Release> {
-    let start = last(release)?.start_time.0;
+    let start = last_activation(release)?.start_time.0;
     let ended = |other: &&&'r Release| {
-        let ends = other.status.as_ref().map(|status| status.activations.as_slice());
-        ends.unwrap_or_default()
+        activations(other)
             .iter()
             .filter_map(|activation| activation.end_time.as_ref().map(|time| time.0))
             .filter(|end| *end <= start)
@@ -99,7 +98,7 @@ pub fn before<'r>(releases: &[&'r Release], release: &Release) -> Option<&'r Rel
 /// Describes the failure that led back to `active`: `2.0.0 failed: no such image`.
 pub fn fallen(releases: &[&Release], active: &Release) -> Option<String> {
     let before = before(releases, active)?;
-    let verdict = last(before)?.verdict.as_ref()?.known();
+    let verdict = history::verdict(last_activation(before)?);
     let entry = Entry::of(before, [].into_iter());
     let note = entry
         .note
@@ -136,16 +135,6 @@ pub fn removed(releases: &[&Release]) -> Option<String> {
         .cloned()
 }
 
-/// Returns the release tag that a Release stands for.
-pub fn release_tag(release: &Release) -> &str {
-    release.config().revisions.first().map(|one| one.id.as_str()).unwrap_or_default()
-}
-
-/// Returns the last activation.
-pub fn last(release: &Release) -> Option<&Activation> {
-    release.status.as_ref()?.activations.last()
-}
-
 /// Returns how long the last activation's rollout took, or `None` if it was already running. The
 /// operator drops `progress` after the verdict. The time of success is then the transition time of
 /// `RollbackRequired=False`.
@@ -164,7 +153,7 @@ pub fn took(release: &Release, last: &Activation) -> Option<SignedDuration> {
 }
 
 fn author(release: &Release) -> Option<String> {
-    let revision = release.config().revisions.first()?;
+    let revision = revision(release)?;
     match revision.type_.as_deref() {
         Some("github") => Some(format!("GitHub {}", revision.id)),
         _ => revision.metadata.as_ref()?.author.clone(),

@@ -5,14 +5,18 @@ use belay_api::{
     conditions::find,
     reasons::{AnnotationsValidReason, RollbackRequiredReason, SucceededReason},
 };
-use belay_engine::{observed::PipelineFacts, plan::foresee_pipeline_rollback, settings::Settings};
+use belay_engine::{
+    history::{condition, last_activation, name, tag},
+    observed::PipelineFacts,
+    plan::foresee_pipeline_rollback,
+    settings::Settings,
+};
 use kube::ResourceExt as _;
 
 use super::{
-    automation::{self, Row, active, condition},
+    automation::{self, Row, active},
     explanation::{Explanation, explain},
-    history::{last, release_tag},
-    plan::{NoPlan, Plan, Wish, name, route},
+    plan::{NoPlan, Plan, Wish, route},
 };
 use crate::{print::Icon, read::Snapshot};
 
@@ -20,7 +24,7 @@ use crate::{print::Icon, read::Snapshot};
 pub fn rows(snapshot: &Snapshot, prefix: Option<&AnnotationPrefix>) -> Vec<Row> {
     let active = active(snapshot);
     let (icon, text) = match active {
-        Some(active) => (Icon::Good, format!("{} ({})", release_tag(active), name(active))),
+        Some(active) => (Icon::Good, format!("{} ({})", tag(active), name(active))),
         None => (Icon::Warn, "none is active; is the operator running?".to_owned()),
     };
     let mut release = Row { label: "Release", icon, text, explanation: None };
@@ -44,7 +48,7 @@ pub fn rows(snapshot: &Snapshot, prefix: Option<&AnnotationPrefix>) -> Vec<Row> 
         )
     });
     // Omit a Rollback that ended before the active Release started.
-    let since = active.and_then(last).map(|last| &last.start_time);
+    let since = active.and_then(last_activation).map(|last| &last.start_time);
     let is_recent = |one: &&Rollback| {
         let end = one.status.as_ref().and_then(|status| status.completion_time.as_ref());
         end.is_none() || end >= since
@@ -65,7 +69,7 @@ fn unfinished(snapshot: &Snapshot, prefix: Option<&AnnotationPrefix>) -> Option<
     let (release, start) = facts.unfinished_deployment(&target, &settings)?;
     let text = format!(
         "{} ({}) began at {start:.0} and has not ended; if it failed: kubectl release rollback {target} -n {}",
-        release_tag(release),
+        tag(release),
         name(release),
         snapshot.namespace
     );

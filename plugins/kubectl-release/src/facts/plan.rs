@@ -8,7 +8,10 @@ use belay_api::{
 };
 use belay_engine::{
     annotations::is_gitops,
-    observed::{Automation, Fact as Told, Limitations, Neighbours, Observed, TargetRecord},
+    history::{self, has_ended, images, last_activation, name, to_release},
+    observed::{
+        Automation, Fact as Told, Limitations, Neighbours, Observed, TargetRecord, WorkloadFacts,
+    },
     plan::{Foreseen, foresee_rollback},
     settings::Settings,
     version::{Rank, TagPattern},
@@ -18,7 +21,6 @@ use kube::ResourceExt as _;
 
 use super::{
     helm::{Forecast, Source},
-    history::{last, release_tag},
     live::{Live, owner, short_digest, tag},
 };
 use crate::read::{Fact, Snapshot, Why};
@@ -186,7 +188,7 @@ pub(super) fn route<'s>(
     let missing = || NoPlan::Unknown("the Releases changed meanwhile".to_owned());
     let (from, to) = (from.ok_or_else(missing)?, find(&to).ok_or_else(missing)?);
     let names = names(&snapshot.name, from, to, &rollbacks).map_err(NoPlan::Unknown)?;
-    let pending: Vec<&Rollback> = rollbacks.iter().copied().filter(|one| is_pending(one)).collect();
+    let pending: Vec<&Rollback> = rollbacks.iter().copied().filter(|one| !has_ended(one)).collect();
     let joins = pending.iter().find(|one| goes_to(one, name(to)));
     let is_users = |one: &&&Rollback| one.spec.initiated_by.type_ == InitiatorType::User;
     let waits_for = pending.iter().find(is_users).filter(|_| joins.is_none());
@@ -215,7 +217,7 @@ fn observe(
         Fact::Unknown(why) => return Err(why.words().to_owned()),
     };
     let key = prefix.key(belay_api::annotations::OwnAnnotation::Release);
-    let facts = super::live::workload(workload).facts(&key);
+    let facts = WorkloadFacts::of(&super::live::workload(workload), &key);
     let record = snapshot.target().map(|target| TargetRecord {
         uid: target.metadata.uid.clone().unwrap_or_default(),
         status: target.status.clone().unwrap_or_default(),
@@ -243,36 +245,24 @@ fn observe(
     })
 }
 
-pub fn name(release: &Release) -> &str {
-    release.metadata.name.as_deref().unwrap_or_default()
-}
-
 /// Returns the tag of a Release's image, or the release tag if it has no image.
 pub fn image_tag(release: &Release) -> String {
-    let images = release.status.as_ref().map(|status| status.images.as_slice());
-    match images.unwrap_or_default().first() {
+    match images(release).first() {
         Some(image) => tag(image.stored.as_deref().unwrap_or(&image.asked)),
-        None => release_tag(release).to_owned(),
+        None => history::tag(release).to_owned(),
     }
 }
 
 fn is_called(release: &Release, text: &str) -> bool {
-    release_tag(release) == text || image_tag(release) == text
+    history::tag(release) == text || image_tag(release) == text
 }
 
 fn digest(release: &Release) -> Option<String> {
-    release.status.as_ref()?.images.first()?.digest.clone()
-}
-
-/// Whether a Rollback has not finished.
-pub fn is_pending(rollback: &Rollback) -> bool {
-    !rollback.status.as_ref().is_some_and(belay_api::rollback::RollbackStatus::is_terminal)
+    images(release).first()?.digest.clone()
 }
 
 fn goes_to(rollback: &Rollback, release: &str) -> bool {
-    let resolved = rollback.status.as_ref().and_then(|status| status.to_release_ref.as_ref());
-    let to = resolved.map_or(rollback.spec.to_release_ref.name.as_str(), |to| to.name.as_str());
-    to == release
+    to_release(rollback).unwrap_or(&rollback.spec.to_release_ref.name) == release
 }
 
 /// Returns the possible names of the Rollback, from the first that no finished Rollback has.
@@ -288,7 +278,7 @@ fn names(
     };
     let (from, to) = (hash(from)?, hash(to)?);
     let is_taken = |wanted: &String| {
-        rollbacks.iter().any(|one| one.metadata.name.as_ref() == Some(wanted) && !is_pending(one))
+        rollbacks.iter().any(|one| one.metadata.name.as_ref() == Some(wanted) && has_ended(one))
     };
     let again = std::iter::once(None).chain((2..MAX_NAMES).map(Some));
     let all = again.map(|again| rollback_name(&target, &from, &to, again));
@@ -296,7 +286,7 @@ fn names(
 }
 
 fn about(to: &Release, now: Timestamp) -> String {
-    let Some(last) = last(to) else { return "it never ran".to_owned() };
+    let Some(last) = last_activation(to) else { return "it never ran".to_owned() };
     let verdict = match last.verdict.as_ref().map(|verdict| (verdict.known(), verdict.as_str())) {
         Some((Some(belay_api::gates::Verdict::Healthy), _)) => "last healthy".to_owned(),
         Some((_, word)) => format!("last {}", word.to_ascii_lowercase()),
@@ -339,7 +329,7 @@ fn next(
     to: &Release,
     hold: bool,
 ) -> String {
-    let (from_tag, to_tag) = (release_tag(from), release_tag(to));
+    let (from_tag, to_tag) = (history::tag(from), history::tag(to));
     if hold {
         let held = image_tag(to);
         return format!("held at {held}: nothing moves until `kubectl release resume`");

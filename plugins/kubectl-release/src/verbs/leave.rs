@@ -9,7 +9,7 @@ use belay_api::{
     AnnotationPrefix, ReleaseTarget,
     annotations::{OwnAnnotation, TargetAnnotation},
 };
-use belay_engine::{annotations::user_annotations, post_render::is_helm};
+use belay_engine::{annotations::user_annotations, history::has_ended, post_render::is_helm};
 use belay_ownership::{FieldPath, Ownership};
 use json_patch::{PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf};
 use kube::{
@@ -29,7 +29,7 @@ use crate::{
     facts::{
         helm::{Forecast, Source},
         live::Live,
-        plan::{followed, is_pending},
+        plan::followed,
     },
     print::Line,
     read::{Parts, api::kind_of},
@@ -119,7 +119,7 @@ fn plan(target: &Target) -> Vec<Line> {
         );
         lines.push(row("warning", words));
     }
-    if target.snapshot.rollbacks.values().any(is_pending) {
+    if !target.snapshot.rollbacks.values().all(has_ended) {
         lines.push(row("warning", "a Rollback is under way and will not be finished"));
     }
     let forecasts = forecasts(target);

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context as _, Result, ensure};
 use belay_engine::{
     judge::{Facts, PodFacts},
-    observed::WorkloadFacts,
+    workload::{WorkloadKind, WorkloadObject},
 };
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::{
@@ -227,7 +227,12 @@ impl Picture {
         let facts = Facts {
             images_are_stored: image_of(deployment).as_ref() == Some(&applied.image),
             pods: Some(self.pods.all().map(|pod| PodFacts::of(pod, is_new(pod))).collect()),
-            ..WorkloadFacts::of(deployment, "belay.dev/release").rollout
+            ..WorkloadObject::from_parts(
+                WorkloadKind::Deployment,
+                deployment.metadata.clone(),
+                &serde_json::json!(deployment),
+            )
+            .rollout()
         };
         let is_write = matches!(moment.what, What::Deployment(_));
         let deployment = deployment.clone();

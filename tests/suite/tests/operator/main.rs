@@ -14,6 +14,7 @@ mod github;
 mod hold;
 mod images;
 mod instances;
+mod kinds;
 mod lifetime;
 mod limitations;
 mod migrations;

@@ -34,6 +34,7 @@ impl Patience {
     pub(crate) fn terms(self, rollout: &Rollout) -> Terms {
         let (deadline, fast) = self.seconds();
         Terms {
+            is_rollback: false,
             applied: rollout.applied.time,
             deadline: Duration::from_secs(deadline),
             bake: Duration::from_secs(60),

@@ -11,11 +11,9 @@ use std::sync::Arc;
 use belay_engine::{
     judge::PodFacts,
     observed::{Fact, WorkloadFacts},
+    workload::{WorkloadKind, WorkloadObject},
 };
-use k8s_openapi::api::{
-    apps::v1::{Deployment, ReplicaSet},
-    core::v1::Pod,
-};
+use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
 use kube::{Api, Client, core::Selector};
 use tokio::task::JoinHandle;
 
@@ -25,6 +23,7 @@ use crate::clock::Clock;
 /// Identifies the pods of one workload.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PodsOf {
+    kind: WorkloadKind,
     namespace: String,
     uid: String,
     selector: String,
@@ -32,27 +31,29 @@ pub struct PodsOf {
 
 /// The workload's label selector is empty or invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("watch the pods of Deployment {namespace}/{name}: {problem}")]
+#[error("watch the pods of {kind} {namespace}/{name}: {problem}")]
 pub struct NoSelector {
+    kind: WorkloadKind,
     namespace: String,
     name: String,
     problem: String,
 }
 
 impl PodsOf {
-    /// Selects the pods of a Deployment.
+    /// Selects the pods of a workload.
     ///
     /// # Errors
     /// [`NoSelector`], only for an object that the API server would reject too.
-    pub fn of(deployment: &Deployment) -> Result<Self, NoSelector> {
-        let metadata = &deployment.metadata;
+    pub fn of(workload: &WorkloadObject) -> Result<Self, NoSelector> {
+        let (kind, metadata) = (workload.kind, &workload.metadata);
         let namespace = metadata.namespace.clone().unwrap_or_default();
         let problem = |problem: String| NoSelector {
+            kind,
             namespace: namespace.clone(),
             name: metadata.name.clone().unwrap_or_default(),
             problem,
         };
-        let selector = deployment.spec.as_ref().map(|spec| spec.selector.clone());
+        let selector = workload.spec.selector.clone();
         let selector = Selector::try_from(selector.unwrap_or_default())
             .map_err(|error| problem(error.to_string()))?
             .to_string();
@@ -61,11 +62,11 @@ impl PodsOf {
             return Err(problem("its selector is empty".to_owned()));
         }
         let uid = metadata.uid.clone().unwrap_or_default();
-        Ok(Self { namespace, uid, selector })
+        Ok(Self { kind, namespace, uid, selector })
     }
 }
 
-/// Watches the pods and ReplicaSets of one Deployment until it is dropped.
+/// Watches the pods and ReplicaSets of one workload until it is dropped.
 #[derive(Debug)]
 pub struct PodWatch {
     view: Arc<View>,
@@ -94,8 +95,16 @@ impl PodWatch {
         let pods: Api<Pod> = Api::namespaced(client.clone(), &of.namespace);
         let sets: Api<ReplicaSet> = Api::namespaced(client.clone(), &of.namespace);
         let (selector, shared) = (of.selector.clone(), Arc::clone(&view));
+        let has_sets = of.kind == WorkloadKind::Deployment;
         let task = tokio::spawn(async move {
-            futures::join!(follow(pods, &selector, &shared), follow(sets, &selector, &shared));
+            let sets = async {
+                if has_sets {
+                    follow(sets, &selector, &shared).await;
+                } else {
+                    shared.listed::<ReplicaSet>(&[]);
+                }
+            };
+            futures::join!(follow(pods, &selector, &shared), sets);
         });
         Self { view, task }
     }

@@ -12,10 +12,7 @@ use belay_engine::{
     judge::PodFacts,
     observed::{Fact, WorkloadFacts},
 };
-use k8s_openapi::api::{
-    apps::v1::{Deployment, ReplicaSet},
-    core::v1::Pod,
-};
+use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
 use kube::Api;
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -27,7 +24,7 @@ use crate::{
 };
 
 fn deployment(image: &str, seen: bool) -> WorkloadFacts {
-    let deployment: Deployment = serde_json::from_value(json!({
+    let deployment = serde_json::from_value(json!({
         "metadata": { "name": "web", "uid": "d-1", "generation": 5 },
         "spec": { "selector": {}, "template": { "spec": {
             "initContainers": [{ "name": "migrate", "image": image }],
@@ -178,7 +175,7 @@ fn only_what_differs_is_told() {
     json!({ "matchExpressions": [{ "key": "app", "operator": "Near", "values": ["a"] }] }), None
 )]
 fn a_selector_becomes_a_query_or_an_error(#[case] selector: Value, #[case] expected: Option<&str>) {
-    let deployment: Deployment = serde_json::from_value(json!({
+    let deployment = serde_json::from_value(json!({
         "metadata": { "name": "web", "namespace": "shop", "uid": "d-1" },
         "spec": { "selector": selector, "template": {} },
     }))

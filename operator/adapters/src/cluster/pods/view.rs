@@ -7,8 +7,9 @@ use std::{
 };
 
 use belay_engine::{
-    judge::PodFacts,
+    judge::{KindFacts, PodFacts},
     observed::{Fact, WorkloadFacts},
+    workload::REVISION_LABEL,
 };
 use jiff::Timestamp;
 use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
@@ -19,7 +20,7 @@ use crate::clock::Clock;
 /// The cache, shared between the watches and their readers.
 pub(super) struct View {
     clock: Clock,
-    deployment_uid: String,
+    workload_uid: String,
     changed: Box<dyn Fn() + Send + Sync>,
     known: Mutex<Known>,
 }
@@ -35,6 +36,8 @@ pub(super) struct Known {
 pub(super) struct PodSeen {
     /// The uid of its controller.
     owner: String,
+    /// Only pods of StatefulSets have one.
+    revision: Option<String>,
     facts: PodFacts,
 }
 
@@ -69,7 +72,7 @@ pub(super) trait Watched: kube::Resource<DynamicType = ()> {
     const PLURAL: &str;
 
     /// Extracts the part to cache, or returns `None` to ignore the object.
-    fn seen(&self, deployment_uid: &str) -> Option<Self::Seen>;
+    fn seen(&self, workload_uid: &str) -> Option<Self::Seen>;
 
     /// Carries information over from the previous version of the same object.
     fn complete(_seen: &mut Self::Seen, _earlier: &Self::Seen) {}
@@ -86,7 +89,9 @@ impl Watched for Pod {
     fn seen(&self, _: &str) -> Option<PodSeen> {
         let owners = self.metadata.owner_references.as_deref().unwrap_or_default();
         let owner = owners.iter().find(|owner| owner.controller == Some(true))?;
-        Some(PodSeen { owner: owner.uid.clone(), facts: PodFacts::of(self, false) })
+        let revision =
+            self.metadata.labels.as_ref().and_then(|all| all.get(REVISION_LABEL)).cloned();
+        Some(PodSeen { owner: owner.uid.clone(), revision, facts: PodFacts::of(self, false) })
     }
 
     fn complete(seen: &mut PodSeen, earlier: &PodSeen) {
@@ -103,8 +108,8 @@ impl Watched for ReplicaSet {
 
     const PLURAL: &str = "ReplicaSets";
 
-    fn seen(&self, deployment_uid: &str) -> Option<SetFacts> {
-        SetFacts::of(self, deployment_uid)
+    fn seen(&self, workload_uid: &str) -> Option<SetFacts> {
+        SetFacts::of(self, workload_uid)
     }
 
     fn kept(known: &mut Known) -> &mut Kept<SetFacts> {
@@ -115,7 +120,7 @@ impl Watched for ReplicaSet {
 impl View {
     pub(super) fn new(
         clock: Clock,
-        deployment_uid: &str,
+        workload_uid: &str,
         changed: impl Fn() + Send + Sync + 'static,
     ) -> Self {
         let now = clock.now();
@@ -123,7 +128,7 @@ impl View {
             Known { pods: Kept::none(now, Pod::PLURAL), sets: Kept::none(now, ReplicaSet::PLURAL) };
         Self {
             clock,
-            deployment_uid: deployment_uid.to_owned(),
+            workload_uid: workload_uid.to_owned(),
             changed: Box::new(changed),
             known: Mutex::new(known),
         }
@@ -136,7 +141,7 @@ impl View {
     /// Replaces the cached objects of a kind with the result of a list.
     pub(super) fn listed<K: Watched>(&self, objects: &[K]) {
         let seen =
-            |object: &K| Some((object.meta().name.clone()?, object.seen(&self.deployment_uid)?));
+            |object: &K| Some((object.meta().name.clone()?, object.seen(&self.workload_uid)?));
         let mut objects: BTreeMap<_, _> = objects.iter().filter_map(seen).collect();
         self.change::<K>(|known| {
             for (name, earlier) in known.iter().flatten() {
@@ -153,7 +158,7 @@ impl View {
     /// Handles an object that was created or updated.
     pub(super) fn applied<K: Watched>(&self, object: &K) {
         let Some(name) = object.meta().name.clone() else { return };
-        let mut seen = object.seen(&self.deployment_uid);
+        let mut seen = object.seen(&self.workload_uid);
         self.change::<K>(|known| {
             let Ok(objects) = known else { return false };
             if let Some((seen, earlier)) = seen.as_mut().zip(objects.get(&name)) {
@@ -226,11 +231,21 @@ impl View {
             (Err(why), _) | (_, Err(why)) => return Fact::Unknown { why: why.clone(), read },
         };
         let current = sets::current(sets.values(), workload);
-        let is_own = |pod: &&PodSeen| sets.values().any(|set| set.uid == pod.owner);
-        let facts = pods.values().filter(is_own).map(|pod| {
-            let is_new = current == Some(pod.owner.as_str());
-            PodFacts { is_new, ..pod.facts.clone() }
-        });
+        let rollout = &workload.rollout;
+        // `None` for a pod that only matches the selector.
+        let is_new = |pod: &PodSeen| match &rollout.kind {
+            KindFacts::StatefulSet(set) => (pod.owner == self.workload_uid).then(|| {
+                rollout.observed_generation >= rollout.generation
+                    && pod.revision.as_ref() == Some(&set.update_revision)
+            }),
+            KindFacts::Deployment | KindFacts::CronJob => {
+                let is_own = sets.values().any(|set| set.uid == pod.owner);
+                is_own.then(|| current == Some(pod.owner.as_str()))
+            }
+        };
+        let facts = pods
+            .values()
+            .filter_map(|pod| Some(PodFacts { is_new: is_new(pod)?, ..pod.facts.clone() }));
         Fact::known(facts.collect(), read)
     }
 }

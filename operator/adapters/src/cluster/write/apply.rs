@@ -6,15 +6,13 @@ use belay_api::{annotations::OwnAnnotation, limits};
 use belay_engine::{
     observed::{Refusal, WorkloadFacts},
     plan::{IntendedImage, Intent},
+    workload::{WorkloadKind, WorkloadObject},
 };
 use belay_ownership::{
-    Difference, FieldPath, Identity, Ownership, Schema,
-    claim::fields_of,
+    Difference, Element, FieldPath, Identity, Ownership,
     conflict::{FIELD_MANAGER_CONFLICT, ReportedConflict},
 };
-use k8s_openapi::api::apps::v1::Deployment;
 use kube::{
-    Resource as _,
     api::{Patch, PatchParams, Request},
     core::Status,
 };
@@ -38,21 +36,22 @@ impl Writer {
         };
         let attempt =
             format!("apply images to {} {}/{}", workload.kind, place.namespace, workload.name);
-        if workload.kind != Deployment::kind(&()) {
-            return Err(WriteError::unsendable(
-                &attempt,
-                "workloads of this kind are not supported",
-            ));
-        }
+        let kind: WorkloadKind =
+            workload.kind.parse().map_err(|error| WriteError::unsendable(&attempt, error))?;
         let key = self.settings.prefix.key(OwnAnnotation::Release);
-        let body = body_of(place.namespace, workload, intent, &key);
+        let body = body_of(place.namespace, kind, workload, intent, &key);
         let params = PatchParams::apply(&self.settings.field_manager).validation_strict();
         let params = if intent.force { params.force() } else { params };
-        let path = Request::new(Deployment::url_path(&(), Some(place.namespace)));
+        let path = Request::new(format!(
+            "/apis/{}/namespaces/{}/{}",
+            kind.api_version(),
+            place.namespace,
+            kind.plural()
+        ));
         let request = path.patch(&workload.name, &params, &Patch::Apply(&body));
-        match self.sender.send::<Deployment>(&attempt, request).await {
+        match self.sender.send::<WorkloadObject>(&attempt, request).await {
             Ok(workload) => {
-                let surprise = surprise(&workload, &body, &self.settings.field_manager);
+                let surprise = surprise(&workload, intent, &key, &self.settings.field_manager);
                 Ok(Done::Applied { workload: Box::new(workload), surprise })
             }
             Err(error) if error.status().is_some_and(would_create) => Err(error.into_conflict()),
@@ -63,7 +62,13 @@ impl Writer {
 
 /// Builds the apply body, with only the fields that Belay owns. The uid guards against a recreated
 /// workload of the same name, and the resourceVersion against changes since the plan was made.
-fn body_of(namespace: &str, workload: &WorkloadFacts, intent: &Intent, key: &str) -> Value {
+fn body_of(
+    namespace: &str,
+    kind: WorkloadKind,
+    workload: &WorkloadFacts,
+    intent: &Intent,
+    key: &str,
+) -> Value {
     let containers = |is_init: bool| -> Vec<Value> {
         let of_list = |image: &&IntendedImage| image.container.is_init == is_init;
         let images = intent.images.iter().filter(of_list);
@@ -76,7 +81,7 @@ fn body_of(namespace: &str, workload: &WorkloadFacts, intent: &Intent, key: &str
             pod.insert(list.to_owned(), Value::Array(items));
         }
     }
-    json!({
+    let mut body = json!({
         "apiVersion": workload.api_version,
         "kind": workload.kind,
         "metadata": {
@@ -86,8 +91,9 @@ fn body_of(namespace: &str, workload: &WorkloadFacts, intent: &Intent, key: &str
             "resourceVersion": intent.from.resource_version,
             "annotations": { key: intent.release },
         },
-        "spec": { "template": { "spec": pod } },
-    })
+    });
+    *kind.pod_spec_path().iter().fold(&mut body, |at, field| &mut at[*field]) = pod.into();
+    body
 }
 
 /// Turns a field conflict or a denial into a result that the next plan can use. Other errors stay
@@ -125,13 +131,21 @@ fn conflicting_managers(status: &Status) -> Vec<String> {
 
 /// Describes how our manager's `managedFields` entry differs from the applied fields. Extra fields
 /// would be removed by the next apply, and missing ones are not owned by Belay.
-fn surprise(workload: &Deployment, body: &Value, manager: &str) -> Option<String> {
+fn surprise(
+    workload: &WorkloadObject,
+    intent: &Intent,
+    key: &str,
+    manager: &str,
+) -> Option<String> {
     let entries = workload.metadata.managed_fields.as_deref().unwrap_or_default();
     let ownership = Ownership::decode(entries);
-    let wanted = match fields_of(body, Schema::Deployment) {
-        Ok(wanted) => wanted,
-        Err(error) => return Some(error.to_string()),
-    };
+    let containers = intent.images.iter().flat_map(|image| {
+        let container = workload.kind.container_path(&image.container);
+        let field = |name| container.clone().join(Element::field(name));
+        [field("name"), field("image"), container]
+    });
+    let annotation = FieldPath::of_fields(["metadata", "annotations", key]);
+    let wanted: Vec<_> = containers.chain([annotation]).collect();
     let Some(entry) = ownership.entry(&Identity::applier(manager)) else {
         let undecodable = ownership.undecodable().iter().find(|it| it.manager == manager);
         return Some(match undecodable {
@@ -139,7 +153,7 @@ fn surprise(workload: &Deployment, body: &Value, manager: &str) -> Option<String
             None => format!("there is no entry of {manager} in managedFields"),
         });
     };
-    let Difference { missing, extra } = entry.compare(wanted.iter().map(|field| &field.path));
+    let Difference { missing, extra } = entry.compare(&wanted);
     let mut words = Vec::new();
     for (verb, paths) in [("also holds", extra), ("does not hold", missing)] {
         if !paths.is_empty() {

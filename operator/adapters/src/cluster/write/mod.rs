@@ -23,8 +23,9 @@ use belay_engine::{
     observed::{Refusal, WorkloadFacts},
     plan::{RecordKind, Step},
     settings::Settings,
+    workload::WorkloadObject,
 };
-use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::core::v1::Pod;
 use kube::Client;
 
 use super::{AnalysisRun, PauseKeys, ScaledObject, WriteError, send::Sender};
@@ -79,7 +80,7 @@ pub enum Done {
     Exists,
     /// The images and the annotation were applied.
     Applied {
-        workload: Box<Deployment>,
+        workload: Box<WorkloadObject>,
         /// Describes how the fields that our manager now owns differ from the applied ones, if they
         /// do.
         surprise: Option<String>,
@@ -170,6 +171,7 @@ impl Writer {
             Step::DeleteRollback { name, from } => {
                 self.delete::<Rollback>(place, name, &from.uid, Some(&from.resource_version)).await
             }
+            Step::DeletePod { name, uid } => self.delete::<Pod>(place, name, uid, None).await,
             Step::DeleteTarget { uid } => {
                 self.delete::<belay_api::ReleaseTarget>(place, place.target, uid, None).await
             }

@@ -15,7 +15,6 @@ use belay_engine::{
     observed::{Refusal, WorkloadFacts},
     plan::{IntendedImage, Intent, Precondition, Step},
 };
-use k8s_openapi::api::apps::v1::Deployment;
 use kube::api::ObjectMeta;
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -43,7 +42,7 @@ fn writer(server: &Server) -> Writer {
 }
 
 fn workload() -> WorkloadFacts {
-    let deployment: Deployment = serde_json::from_value(json!({
+    let deployment = serde_json::from_value(json!({
         "metadata": { "name": "web", "namespace": "shop", "uid": "u-1", "resourceVersion": "7" },
     }))
     .unwrap();

@@ -27,7 +27,7 @@ pub(super) fn check(
     if facts.observed_generation < facts.generation {
         return Some("the workload's last change has not been observed by its controller");
     }
-    if facts.paused || !target.has_unfinished_rollout() {
+    if facts.paused || !facts.is_unfinished() {
         return None;
     }
     // The condition stays after the deadline, which counts from its transition time.

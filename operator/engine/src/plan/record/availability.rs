@@ -54,7 +54,7 @@ pub(super) fn record(
     }
     let (reason, message) = if was_lost {
         (AvailableReason::MinimumReplicasAvailable, "")
-    } else if target.has_unfinished_rollout() {
+    } else if target.workload.rollout.is_unfinished() {
         // Another tool is rolling out its own change. A policy must not blame the image for it.
         return (true, None);
     } else {

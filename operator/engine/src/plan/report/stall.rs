@@ -11,6 +11,9 @@ pub(crate) enum Stall {
     // Nothing was planned.
     InvalidConfig,
     ScaledObjectShared,
+    // The workload cannot roll.
+    UnsupportedStrategy,
+    StuckPod,
     // A move is due and cannot be made.
     GitOpsPreventsMove,
     ApplyRefused,
@@ -42,6 +45,8 @@ impl Stall {
         match self {
             Self::InvalidConfig => Base(StalledReason::InvalidConfig),
             Self::ScaledObjectShared => Base(StalledReason::DuplicateTarget),
+            Self::UnsupportedStrategy => ExtraStalledReason::UnsupportedStrategy.into(),
+            Self::StuckPod => ExtraStalledReason::StuckPod.into(),
             Self::GitOpsPreventsMove | Self::GitOpsOwnsImage => {
                 Base(StalledReason::ManagedByGitOps)
             }

@@ -160,16 +160,7 @@ impl<'a> Target<'a> {
             fast: self.settings.windows.fast_failure,
             fail_fast: self.config.fail_fast,
             followed: self.config.containers.clone(),
+            is_rollback: self.active.is_some_and(|one| self.history.rollback_to(one).is_some()),
         }
-    }
-
-    /// Whether pods of an earlier template are left, or no new pod has come up. Scaling a finished
-    /// rollout does not count.
-    pub(super) fn has_unfinished_rollout(&self) -> bool {
-        let facts = &self.workload.rollout;
-        let is_complete =
-            facts.progressing.as_ref().is_some_and(|one| one.reason == "NewReplicaSetAvailable");
-        facts.replicas != facts.updated
-            || (facts.updated > 0 && facts.available == 0 && !is_complete)
     }
 }

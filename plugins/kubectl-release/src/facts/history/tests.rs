@@ -47,6 +47,14 @@ fn what_became_of_it_is_one_word(#[case] conditions: Value, #[case] word: &str) 
 }
 
 #[test]
+fn the_tag_is_that_of_the_application_wherever_it_is_listed() {
+    let mut release = release("web-1", &json!({}));
+    let chart = json!({"name": "chart", "id": "7.0.0"});
+    release.spec.config.revisions.insert(0, serde_json::from_value(chart).unwrap());
+    assert_eq!(Entry::of(&release, [].into_iter()).tag, "v1.9.2");
+}
+
+#[test]
 fn a_release_tells_image_time_and_who() {
     let release = release(
         "web-1",

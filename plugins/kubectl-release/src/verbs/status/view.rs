@@ -367,7 +367,7 @@ impl<'s> Seen<'s> {
 
     pub(super) fn last_change(&self, options: &Options) -> Vec<Line> {
         let Some(active) = self.active() else { return Vec::new() };
-        let Some(last) = history::last(active) else { return Vec::new() };
+        let Some(last) = belay_engine::history::last_activation(active) else { return Vec::new() };
         let name = active.metadata.name.clone().unwrap_or_default();
         let entry = history::Entry::of(active, [].into_iter());
         let before = history::before(&self.releases(), active)

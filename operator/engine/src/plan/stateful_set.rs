@@ -1,0 +1,72 @@
+//! What only a StatefulSet needs: a supported update strategy, and help past a stuck pod.
+
+use belay_api::{conditions::find, extra::ExtraStalledReason};
+
+use super::{
+    Step,
+    record::Rollout,
+    report::{Findings, Stall},
+    target::Target,
+};
+use crate::{
+    history::{is_same, is_written_by_other, open_activation},
+    judge::{KindFacts, RolloutState, stuck_pods},
+    time,
+};
+
+/// Keeps the command short. The next stall names the rest.
+const MAX_NAMED_PODS: usize = 20;
+
+/// Reports a stall, and returns the deletion of a stuck pod if Belay may make it.
+pub(super) fn check(
+    target: &Target<'_>,
+    rollout: &Rollout,
+    findings: &mut Findings,
+) -> Option<Step> {
+    let KindFacts::StatefulSet(set) = &target.workload.rollout.kind else { return None };
+    if let Some(field) = &set.unsupported {
+        let message = format!("{field}, so a new image would not reach every pod");
+        findings.stall(Stall::UnsupportedStrategy, message);
+    }
+    if !matches!(rollout.state, Some(RolloutState::Rolling { .. })) {
+        return None;
+    }
+    if target.observed.pods.value().is_none() {
+        keep_stall(target, findings);
+        return None;
+    }
+    let active = target.active?;
+    let terms = target.terms(open_activation(active)?.start_time.0);
+    let facts = target.rollout_facts();
+    let stuck = stuck_pods(&facts, &terms);
+    let first = stuck.first()?;
+    let is_own_move = !is_written_by_other(active)
+        && target.annotated_release().is_some_and(|annotated| is_same(annotated, active));
+    // A later pod came back from the old template, and deleting it again could repeat forever.
+    let deletes =
+        target.settings.delete_stuck_pods && is_own_move && first.created <= terms.applied;
+    // A deletion that keeps failing must not go unnoticed.
+    let overdue = time::after(terms.applied, terms.fast);
+    if deletes && target.now < overdue {
+        findings.wake(overdue);
+    } else {
+        let names: Vec<_> = stuck.iter().take(MAX_NAMED_PODS).map(|pod| &*pod.name).collect();
+        let message = format!(
+            "the StatefulSet does not replace an unready pod of its previous template; run: \
+             kubectl delete pod {} -n {}",
+            names.join(" "),
+            target.observed.namespace
+        );
+        findings.stall(Stall::StuckPod, message);
+    }
+    deletes.then(|| Step::DeletePod { name: first.name.clone(), uid: first.uid.clone() })
+}
+
+/// The pods are unknown for a moment after each restart.
+fn keep_stall(target: &Target<'_>, findings: &mut Findings) {
+    let stored = target.stored.and_then(|stored| find(&stored.conditions, "Stalled"));
+    let is_stuck = |reason: &str| reason.parse() == Ok(ExtraStalledReason::StuckPod);
+    if let Some(stalled) = stored.filter(|one| is_stuck(&one.reason)) {
+        findings.stall(Stall::StuckPod, &stalled.message);
+    }
+}
