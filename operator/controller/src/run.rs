@@ -369,7 +369,7 @@ fn start_watches(mut watches: Watches<'_>, operator: &Operator) {
 
 fn watch_workloads<K>(watches: &mut Watches<'_>)
 where
-    K: k8s_openapi::Resource + Clone + std::fmt::Debug + Send + 'static,
+    K: k8s_openapi::Resource + Clone + Debug + Send + 'static,
 {
     watches.start(watches.api::<WatchedWorkload<K>>(), None);
 }

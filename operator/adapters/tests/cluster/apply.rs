@@ -185,7 +185,7 @@ async fn the_right_to_patch_is_enough_and_needed() -> Result<()> {
 
     let operator = bed.with_rights(&[("get,list,watch,patch", "apps/deployments")]).await?;
     let done = writer(&client(&operator)?).act(bed.place(&facts), &step).await?;
-    let (after, surprise) = applied(done)?;
+    let (after, surprise) = applied(&bed, done).await?;
     assert_eq!((release_of(&after), surprise), (Some("web-1234567"), None));
     Ok(())
 }
