@@ -107,7 +107,8 @@ named_values! {
     "annotation of a workload";
     /// Annotations that users set on a workload to have Belay follow it.
     pub enum TargetAnnotation {
-        /// The GitHub repository whose releases are followed, `owner/name`; one for each workload.
+        /// What to follow: `owner/name` for a GitHub repository's releases, or `oci://HOST/PATH` for
+        /// an image repository's tags, which needs `range` or `tag-pattern`.
         Repo = "repo",
         /// The image repository that tags are appended to.
         Image = "image",
@@ -131,7 +132,7 @@ named_values! {
         Range = "range",
         /// `true`: also consider prereleases in `range`.
         Prereleases = "prereleases",
-        /// Minimum time since the release was published.
+        /// Minimum time since the release was published. Not for a registry's tags.
         MinAge = "min-age",
         /// `true`: write `tag@sha256:…`. `false`: write the tag alone.
         Digest = "digest",

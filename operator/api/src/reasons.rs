@@ -411,9 +411,9 @@ named_values! {
         /// Another GitHub repository has taken the name of the one that was followed.
         RepositoryReplaced = "RepositoryReplaced"
             => ["check the `repo` annotation", "kubectl release leave {t}"],
-        /// GitHub has no such repository, or the operator has no access to it.
+        /// GitHub or the registry has no such repository, or the operator has no access to it.
         RepositoryNotFound = "RepositoryNotFound"
-            => ["check the `repo` annotation and the operator's GitHub credential"],
+            => ["check the `repo` annotation, and the GitHub credential or pull secret"],
         /// The running image's tag does not tell which release or image follows it.
         CannotCompare = "CannotCompare"
             => ["set the annotation that the message names, or roll out a release by hand once"],

@@ -7,7 +7,7 @@ use std::{
 
 use belay_adapters::{
     cluster::{ServerClock, keyring},
-    registry::{Access, Head, Image, Platform, Registry, RegistryError},
+    registry::{Access, Credentials, Head, Image, Platform, Refusal, Registry, RegistryError},
 };
 use belay_connect::error_chain;
 use belay_engine::observed::{Fact, ImageAnswer};
@@ -30,13 +30,35 @@ pub(crate) struct Images {
 
 /// The inputs of one image check.
 pub(crate) struct Question {
-    pub(crate) namespace: String,
     pub(crate) workload: Arc<Workload>,
     pub(crate) image: String,
     /// The images that Belay applied, where an admission webhook rewrote them to the live ones.
     pub(crate) asked_before: Vec<String>,
     /// The platforms of the nodes that the workload's pods can run on.
     pub(crate) platforms: BTreeSet<(String, String)>,
+}
+
+/// What decides which credentials a workload has.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub(crate) struct PullIdentity {
+    namespace: String,
+    pull_secrets: Vec<String>,
+    service_account: String,
+}
+
+impl PullIdentity {
+    pub(crate) fn of(workload: &Workload) -> Self {
+        Self {
+            namespace: workload.id.namespace.to_string(),
+            pull_secrets: workload.pull_secrets.clone(),
+            service_account: workload.service_account.clone(),
+        }
+    }
+}
+
+/// Only the administrator learns the reason, because it would reveal the network to a tenant.
+pub(crate) fn refused_host(host: &str, why: &Refusal) {
+    tracing::warn!("{why}; to permit that, add {host} to allowHosts");
 }
 
 impl Images {
@@ -62,13 +84,39 @@ impl Images {
         }
     }
 
-    async fn answer(&self, question: &Question) -> Result<ImageAnswer, String> {
-        let image = Image::parse(&question.image).map_err(|error| error_chain(&error))?;
+    /// Whether the allow-list permits the question, for the image or for its repository.
+    pub(crate) fn permits(&self, question: &Question) -> bool {
         let containers = &question.workload.facts.containers;
         let live = containers.iter().map(|one| &one.live.image).chain(&question.asked_before);
         let live: Vec<Image> = live.filter_map(|one| Image::parse(one).ok()).collect();
-        let hosts = live.iter().map(Image::registry);
-        if !self.allow.may_ask(image.registry(), image.repository(), hosts) {
+        Image::parse(&question.image).is_ok_and(|image| {
+            self.allow.may_ask(
+                image.registry(),
+                image.repository(),
+                live.iter().map(Image::registry),
+            )
+        })
+    }
+
+    /// `asked` is the image on the host that is contacted, because a mirror needs its own credentials.
+    pub(crate) async fn credentials(
+        &self,
+        identity: &PullIdentity,
+        asked: &Image,
+    ) -> Result<Credentials, String> {
+        let PullIdentity { namespace, pull_secrets, service_account } = identity;
+        let pod = if self.config.read_pull_secrets {
+            let keyring = keyring(&self.client, namespace, pull_secrets, service_account).await;
+            keyring.map_err(|error| error_chain(&error))?.lookup(asked)
+        } else {
+            Vec::new()
+        };
+        Ok(Credentials { pod, as_operator: self.allow.shares_credentials(namespace, asked) })
+    }
+
+    async fn answer(&self, question: &Question) -> Result<ImageAnswer, String> {
+        let image = Image::parse(&question.image).map_err(|error| error_chain(&error))?;
+        if !self.permits(question) {
             tracing::warn!(
                 image = question.image,
                 "the registry is not asked: registry.allow does not list it"
@@ -76,20 +124,8 @@ impl Images {
             return Ok(ImageAnswer::NotAllowed);
         }
         let asked = self.config.asked(&image);
-        // Look credentials up by the host that is contacted: a mirror needs its own.
-        let credentials = if self.config.read_pull_secrets {
-            let Question { namespace, workload, .. } = question;
-            let (secrets, account) = (&workload.pull_secrets, &workload.service_account);
-            let keyring = keyring(&self.client, namespace, secrets, account).await;
-            keyring.map_err(|error| error_chain(&error))?.lookup(&asked)
-        } else {
-            Vec::new()
-        };
-        let checked = if self.allow.shares_credentials(&question.namespace, &asked) {
-            self.registry.check_as_operator(&asked, credentials).await?
-        } else {
-            self.registry.check(&asked, &credentials).await
-        };
+        let credentials = self.credentials(&PullIdentity::of(&question.workload), &asked).await?;
+        let checked = self.registry.check_with(&asked, credentials).await?;
         let answer = match checked.head {
             Ok(Head::Found { digest, access, .. }) => {
                 let missing = self.missing(question, &asked, &digest, &access).await;
@@ -105,12 +141,7 @@ impl Images {
         match answer {
             Ok(answer) => Ok(answer),
             Err(RegistryError::NotAllowed { host, why, .. }) => {
-                // Log the reason only for the administrator, because it would reveal the network to
-                // a tenant.
-                tracing::warn!(
-                    image = question.image,
-                    "{why}; to permit that, add {host} to allowHosts"
-                );
+                refused_host(&host, &why);
                 Ok(ImageAnswer::NotAllowed)
             }
             Err(RegistryError::Throttled { until, .. }) => Ok(ImageAnswer::Throttled { until }),

@@ -31,5 +31,6 @@ mod scaler;
 mod slots;
 pub mod start;
 mod stores;
+mod tags;
 mod turns;
 mod watch;

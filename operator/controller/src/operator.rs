@@ -20,6 +20,7 @@ use crate::{
     queue::Queue,
     slots::Slots,
     stores::Stores,
+    tags::TagLists,
     turns::Turns,
 };
 
@@ -33,6 +34,7 @@ pub(crate) struct Operator {
     pub(crate) backups: Turns,
     pub(crate) queue: Queue,
     pub(crate) poller: Arc<Poller>,
+    pub(crate) tags: TagLists,
     pub(crate) images: Images,
     pub(crate) writer: Writer,
     pub(crate) scalers: Scalers,

@@ -46,6 +46,7 @@ use crate::{
     replay::DebugFile,
     slots::Slots,
     stores::{Stores, WatchedRelease, WatchedWorkload},
+    tags::TagLists,
     turns::Turns,
     watch::Watches,
 };
@@ -266,6 +267,7 @@ async fn follow(
         slots: Slots::default(),
         backups: Turns::default(),
         poller: poller.clone(),
+        tags: TagLists::new(poll.interval),
         images,
         writer,
         metrics: options.metrics,

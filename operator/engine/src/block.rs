@@ -7,7 +7,10 @@ use belay_api::reasons::BlockedReason;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::version::{Rank, TagPattern};
+use crate::{
+    selection::Versions,
+    version::{Rank, TagPattern, Version},
+};
 
 /// Size limit of the annotation.
 const MAX_LENGTH: usize = 4096;
@@ -43,6 +46,10 @@ pub struct Block {
     /// annotations that older versions wrote.
     #[serde(skip)]
     pub left: Option<Timestamp>,
+    /// For versions without dates: the highest patch of T's minor version when F was left. Higher
+    /// patches came later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_patch: Option<String>,
 }
 
 /// One end of a blocked range.
@@ -76,6 +83,18 @@ impl Mark {
 }
 
 impl Block {
+    /// The value of `last_patch` for a return to `to`; `None` if the versions have dates, or none of
+    /// that minor version is listed.
+    pub fn last_patch(to: &str, versions: &Versions, pattern: &TagPattern) -> Option<String> {
+        let to = Rank::of(to, pattern, None).version?;
+        let undated = versions.items.iter().filter(|one| one.published.is_none() && !one.draft);
+        let patches = undated.filter_map(|one| {
+            let version = Rank::of(&one.tag, pattern, None).version?;
+            (version.is_in_line_of(&to) && !version.is_prerelease()).then_some((version, &one.tag))
+        });
+        patches.max().map(|(_, tag)| tag.clone())
+    }
+
     /// Parses the annotation.
     ///
     /// # Errors
@@ -106,6 +125,16 @@ impl Block {
             return true;
         }
         if self.left.zip(rank.published).is_some_and(|(left, published)| published > left) {
+            return false;
+        }
+        let last_patch = self.last_patch.as_ref().map(|tag| Rank::of(tag, pattern, None));
+        let is_later = |(own, last): (&Version, &Version)| {
+            own.is_in_line_of(last)
+                && own > last
+                && !own.is_sibling_of(last)
+                && !own.is_prerelease()
+        };
+        if last_patch.is_some_and(|last| rank.versions(&last).is_some_and(is_later)) {
             return false;
         }
         match &self.to {
@@ -144,6 +173,7 @@ mod tests {
             ordinal: 1,
             allowed: None,
             left: None,
+            last_patch: None,
         }
     }
 

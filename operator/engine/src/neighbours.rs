@@ -11,7 +11,7 @@ use belay_api::{
 pub use crate::history::is_healthy;
 use crate::{
     Timestamp,
-    annotations::RepoSlug,
+    annotations::Source,
     block::{Block, MAX_TEMPORARY},
     history::{activations, has_failed, last_activation, reason, verdict},
     judge::is_environmental,
@@ -32,7 +32,7 @@ pub fn is_rolling(release: &Release) -> bool {
             .any(|rolling| reason == Some(rolling.as_str()))
 }
 
-/// What one target has found out about a GitHub release.
+/// What one target has found out about a version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trial {
     /// It failed by its own fault, and ended then.
@@ -46,7 +46,7 @@ impl Trial {
     pub fn of<'r>(
         release: &'r Release,
         prefix: &AnnotationPrefix,
-    ) -> Option<(RepoSlug, &'r str, Self)> {
+    ) -> Option<(Source, &'r str, Self)> {
         let revision = release.config().revisions.first()?;
         let trial = if failed_by_itself(release, prefix) {
             Self::Failed(last_activation(release)?.end_time.as_ref().map(|time| time.0))

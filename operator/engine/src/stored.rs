@@ -20,6 +20,11 @@ pub fn github_initiator(tag: &str) -> String {
     format!("GitHub {tag}")
 }
 
+/// Initiator of an activation that Belay began for a registry's tag.
+pub fn registry_initiator(tag: &str) -> String {
+    format!("registry {tag}")
+}
+
 /// Message of a pipeline's activation that ended in favour of the Release `name`. It orders
 /// activations that ended in the same second.
 pub fn replaced_by(name: &str) -> String {
@@ -49,6 +54,7 @@ mod tests {
         assert_eq!(FOREIGN_ROLLOUT, "a rollout that Belay did not begin is under way");
         assert_eq!(WORKLOAD_PAUSED, "the workload is paused (spec.paused)");
         assert_eq!(github_initiator("v2.0.1"), "GitHub v2.0.1");
+        assert_eq!(registry_initiator("2.0.1"), "registry 2.0.1");
         assert_eq!(replaced_by("api-0a1b2c3"), "replaced by api-0a1b2c3");
         assert_eq!(annotations_read(&prefix), "belay.dev/* was read");
         assert_eq!(Activation::changed_by_message("helm"), "ChangedBy:helm");

@@ -65,7 +65,7 @@ fn problems(annotations: &[(&str, &str)]) -> Vec<Problem> {
 #[test]
 fn defaults_are_the_documented_ones() {
     let settings = settings(&[]);
-    assert_eq!(settings.repo.as_str(), "acme/web");
+    assert_eq!(settings.repo.to_string(), "acme/web");
     assert_eq!(settings.image, None);
     assert_eq!(settings.containers, ["app".parse().unwrap()]);
     assert_eq!(settings.target.as_str(), "web");

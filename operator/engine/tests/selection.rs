@@ -309,6 +309,7 @@ fn block(from: &str, to: Option<&str>, until: Option<i64>) -> Block {
         ordinal: 1,
         allowed: None,
         left: None,
+        last_patch: None,
     }
 }
 

@@ -132,7 +132,12 @@ impl Fate {
     }
 
     /// The fate of a container with this image; where several words match, the worst.
+    ///
+    /// Version 1.666 crash-loops, for tests of registry tags, where a word would make a variant.
     pub fn of_image(image: &str) -> Self {
+        if image.contains(":1.666.") {
+            return Self::CrashLoop;
+        }
         Self::ALL
             .into_iter()
             .rev()

@@ -23,6 +23,7 @@ mod repository;
 mod schedule;
 mod session;
 mod settings;
+mod versions;
 mod wire;
 
 pub use belay_engine::{

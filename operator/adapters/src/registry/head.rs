@@ -58,16 +58,15 @@ impl Registry {
         try_each(stream::iter(credentials.to_vec()), find).await.into()
     }
 
-    /// [`Registry::check`] with the pod's credentials, and then with the operator's.
+    /// [`Registry::check`] with the pod's credentials, and then with the operator's if they may be used.
     ///
     /// # Errors
     /// Which of the operator's credentials cannot be had, unless the image was found without it.
-    pub async fn check_as_operator(
+    pub async fn check_with(
         &self,
         image: &Image,
-        pod: Vec<PullCredential>,
+        credentials: Credentials,
     ) -> Result<Checked, String> {
-        let credentials = Credentials { pod, as_operator: true };
         let find = |credential| self.find(image, credential);
         self.with_credentials(image, credentials, find).await.map(Checked::from)
     }

@@ -6,7 +6,8 @@ use belay_adapters::{
     Clock,
     egress::Proxy,
     registry::{
-        Cloud, Head, HostPolicy, Identity, Image, Lookup, PullCredential, Registry, Settings,
+        Cloud, Credentials, Head, HostPolicy, Identity, Image, Lookup, PullCredential, Registry,
+        Settings,
     },
 };
 use belay_connect::error_chain;
@@ -78,7 +79,10 @@ impl Pod {
         let image = Image::parse(&format!("{}/acme/web:1", self.host)).unwrap();
         let text = match self
             .registry
-            .check_as_operator(&image, vec![PullCredential::new("weak", "a", "b")])
+            .check_with(
+                &image,
+                Credentials { pod: vec![PullCredential::new("weak", "a", "b")], as_operator: true },
+            )
             .await
         {
             Ok(checked) => match checked.head {

@@ -1,15 +1,18 @@
 //! `belay-operator explain`
 
-use belay_engine::{annotations::RepoSlug, image::is_tag};
+use std::path::PathBuf;
+
+use belay_adapters::registry::AllowedHost;
+use belay_engine::{annotations::Source, image::is_tag};
 use clap::{Args, ValueEnum};
 
 use super::{AnnotationFlags, GithubArguments, InvalidValue};
 
 #[derive(Debug, Args)]
 pub struct Explain {
-    /// The GitHub repository, as the annotation repo names it
+    /// The GitHub repository, or oci://HOST/PATH for an image repository, as in the annotation repo
     #[arg(value_name = "OWNER/NAME", value_parser = repository)]
-    pub repository: RepoSlug,
+    pub repository: Source,
 
     /// The tag of the running image; without it, every release counts as newer
     #[arg(long, value_name = "TAG", value_parser = tag)]
@@ -21,6 +24,19 @@ pub struct Explain {
 
     #[command(flatten)]
     pub github: GithubArguments,
+
+    /// A dockerconfigjson file with credentials for the registry
+    #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CREDENTIALS_FILE")]
+    pub registry_credentials_file: Option<PathBuf>,
+
+    /// CA certificates (PEM) to trust for the registry, in addition to the system's
+    #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CA_FILE")]
+    pub registry_ca_file: Option<PathBuf>,
+
+    /// Allow the registry's token server to have a private address; http:// allows plain HTTP, also
+    /// for the registry; repeatable
+    #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', env = "BELAY_ALLOW_HOST")]
+    pub allow_host: Vec<AllowedHost>,
 
     #[command(flatten)]
     pub annotations: AnnotationFlags,
@@ -35,8 +51,9 @@ pub enum Output {
     Json,
 }
 
-fn repository(text: &str) -> Result<RepoSlug, InvalidValue> {
-    text.parse().map_err(|_| InvalidValue::new("expected OWNER/NAME"))
+fn repository(text: &str) -> Result<Source, InvalidValue> {
+    text.parse()
+        .map_err(|_| InvalidValue::new("expected OWNER/NAME, or oci://HOST/PATH without a tag"))
 }
 
 fn tag(text: &str) -> Result<String, InvalidValue> {

@@ -1,33 +1,24 @@
 //! `explain`: runs the release selection once, without a cluster.
 //!
-//! It parses the annotations, reads GitHub and selects a release with the same code as the
-//! operator. It contacts no registry, and knows of no blocks.
+//! It parses the annotations, reads the source and selects a version with the same code as the
+//! operator. It checks no image, and knows of no blocks.
 
 mod print;
+mod read;
 mod subject;
 
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, bail};
-use belay_adapters::{
-    Clock,
-    forge::{self, Reading as Answered, View},
-};
+use belay_adapters::{Clock, forge::Reading as Answered};
 use belay_engine::{
     Timestamp,
     annotations::{Reading, TargetSettings},
-    observed::{Fact, SourceAnswer},
-    selection::{
-        Candidate, Context, ListedVersion, ReleaseQuery, Running, Selection, Versions, select,
-    },
+    selection::{Candidate, Context, ListedVersion, Query, Running, Selection, Versions, select},
 };
 
 pub use self::print::Explanation;
-use crate::{
-    cli,
-    config::ForgeConfig,
-    forge::{RepoAccess, fact, latest},
-};
+use crate::cli;
 
 /// Reads the repository and runs the selection.
 pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanation> {
@@ -40,48 +31,18 @@ pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanati
         }
         Reading::NotFollowed => bail!("read the annotations: the repository is missing"),
     };
-    let ask_after = |answered: Option<&Answered>| {
-        ReleaseQuery::of(&workload, [], &settings, |_| answered.and_then(latest), clock.now())
-            .context("read the annotations: they name no repository")
-    };
-    let first = ask_after(None)?;
-    let hosts = belay_adapters::registry::HostPolicy::default();
-    let client = ForgeConfig::of(&arguments.github, belay_api::Duration::default(), &hosts)
-        .and_then(|config| config.client(clock.clone()))
-        .context("prepare to ask GitHub")?;
-    let is_anonymous = client.is_anonymous();
-    let github = forge::Forge::new(client);
-    let mut answered = github.read(&first.repo, &first.wants).await;
-    let ask = ask_after(Some(&answered))?;
-    if ask != first {
-        answered = github.read(&ask.repo, &ask.wants).await;
-    }
-    let releases = releases(&answered, &ask, is_anonymous)?;
-    let now = clock.now();
-    let judged = judge(&wanted, releases, arguments.running.as_deref(), now);
-    Ok(Explanation::of(&answered, &wanted, arguments.running.as_deref(), is_anonymous, judged))
-}
-
-/// Extracts the releases with the same conversion that a reconcile uses.
-fn releases(answered: &Answered, ask: &ReleaseQuery, is_anonymous: bool) -> Result<Versions> {
-    let repo = &ask.repo;
-    let access = RepoAccess { public: true, private: true, is_anonymous };
-    let view = View { reading: answered.clone(), next: answered.at, is_low: false };
-    match fact(Some(&view), ask, access, answered.at) {
-        Fact::Known { value: SourceAnswer::Found { releases, .. }, .. } => Ok(releases),
-        Fact::Known { value: SourceAnswer::NotFound | SourceAnswer::NotAllowed, .. } => {
-            let whom = if is_anonymous {
-                "to those without a token; a private one needs --github-token-file"
-            } else {
-                "to this token"
-            };
-            bail!("read {repo}: GitHub shows no repository of this name {whom}")
-        }
-        Fact::Known { value: SourceAnswer::Throttled { until }, .. } => {
-            bail!("read {repo}: GitHub asks not to be called before {until}")
-        }
-        Fact::Unknown { why, .. } => bail!("read {repo}: {why}"),
-    }
+    let query = |latest| Query::of(&workload, [], &settings, |_| latest, clock.now());
+    let (repository, versions) =
+        match query(None).context("read the annotations: they name no repository")? {
+            Query::Releases(first) => {
+                let second = |answered: &Answered| query(answered.latest_version());
+                read::releases(arguments, first, second, clock.clone()).await?
+            }
+            Query::Tags(query) => read::tags(arguments, query, clock.clone()).await?,
+        };
+    let running = arguments.running.as_deref();
+    let judged = judge(&wanted, versions, running, clock.now());
+    Ok(Explanation::of(repository, &wanted, running, judged))
 }
 
 /// The result of the selection.
@@ -95,6 +56,7 @@ struct Judged {
     read: usize,
     /// Whether GitHub has more releases.
     truncated: bool,
+    unclear: Option<String>,
 }
 
 fn judge(
@@ -104,6 +66,11 @@ fn judge(
     now: Timestamp,
 ) -> Judged {
     let read = releases.items.len();
+    // Tags have no dates to be newer by, but with a range every version follows an unknown one.
+    let mut settings = settings.clone();
+    if settings.repo.is_registry() && running.is_none() && settings.range.is_none() {
+        (settings.range, settings.prereleases) = ("*".parse().ok(), false);
+    }
     let running = match running {
         Some(tag) => Running { release_tag: None, image_tag: Some(tag) },
         None => older_than_all(&mut releases),
@@ -117,12 +84,12 @@ fn judge(
         missing: &BTreeMap::new(),
         now,
     };
-    let Selection { mut candidates, choice, free, .. } = select(settings, &context);
+    let Selection { mut candidates, choice, free, unclear, .. } = select(&settings, &context);
     let wake = free.map(|(_, time)| time);
     let chosen = choice.and_then(|index| candidates.get(index)).map(|one| one.tag.clone());
     candidates.retain(|one| one.tag != NOTHING);
     let choice = candidates.iter().position(|one| Some(&one.tag) == chosen.as_ref());
-    Judged { candidates, choice, wake, read, truncated: releases.truncated }
+    Judged { candidates, choice, wake, read, truncated: releases.truncated, unclear }
 }
 
 /// The tag of the placeholder release. No real tag is empty.

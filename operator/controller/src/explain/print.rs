@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 
-use belay_adapters::forge::{Identity, Reading};
 use belay_api::gates::Gate;
 use belay_engine::{Timestamp, annotations::TargetSettings};
 use serde::Serialize;
@@ -27,9 +26,12 @@ pub struct Explanation {
     pub chosen: Option<String>,
     /// When a waiting candidate becomes eligible.
     pub again: Option<Timestamp>,
+    /// Why nothing is chosen although a version may be newer.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unclear: Option<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Repository {
     /// The current `owner/name`.
@@ -38,8 +40,11 @@ pub struct Repository {
     pub private: bool,
     /// Whether the requested name is an old one.
     pub renamed: bool,
-    /// Whether GitHub was read without a credential.
+    /// Whether it was read without a credential.
     pub anonymous: bool,
+    /// Whether it is an image repository, for which only `name` and `anonymous` are known.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub registry: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -61,13 +66,12 @@ const HEAD: [&str; 6] = ["", "TAG", "PUBLISHED", "IMAGE TAG", "GATE", "WHY"];
 
 impl Explanation {
     pub(super) fn of(
-        reading: &Reading,
+        repository: Repository,
         settings: &TargetSettings,
         running: Option<&str>,
-        anonymous: bool,
         judged: Judged,
     ) -> Self {
-        let Judged { candidates, choice, wake, read, truncated } = judged;
+        let Judged { candidates, choice, wake, read, truncated, unclear } = judged;
         let candidates: Vec<_> = candidates
             .into_iter()
             .enumerate()
@@ -81,7 +85,7 @@ impl Explanation {
             })
             .collect();
         Self {
-            repository: repository(reading.identity.as_ref().ok(), settings, anonymous),
+            repository,
             running: running.map(str::to_owned),
             follows: follows(settings),
             read,
@@ -89,19 +93,26 @@ impl Explanation {
             chosen: candidates.iter().find(|one| one.chosen).map(|one| one.tag.clone()),
             candidates,
             again: wake,
+            unclear,
         }
     }
 
     /// Formats the inputs, a table of candidates, and the outcome.
     pub fn table(&self) -> String {
         let mut text = String::new();
-        let Repository { name, id, private, renamed, anonymous } = &self.repository;
+        let Repository { name, id, private, renamed, anonymous, registry } = &self.repository;
         let kind = if *private { "private" } else { "public" };
         let renamed = if *renamed { ", asked for under an old name" } else { "" };
         let asked = if *anonymous { ", read without a token" } else { "" };
         let running = self.running.as_deref().unwrap_or("not said: older than every release");
         // Writing to a String cannot fail.
-        let _ = writeln!(text, "repository  {name} ({kind}, id {id}{renamed}{asked})");
+        let _ = match (registry, anonymous) {
+            (true, true) => {
+                writeln!(text, "repository  {name} (tags, listed without a credential)")
+            }
+            (true, false) => writeln!(text, "repository  {name} (tags)"),
+            (false, _) => writeln!(text, "repository  {name} ({kind}, id {id}{renamed}{asked})"),
+        };
         let _ = writeln!(text, "follows     {}", self.follows);
         let _ = writeln!(text, "running     {running}");
         if !self.candidates.is_empty() {
@@ -145,6 +156,9 @@ impl Explanation {
     fn outcome(&self) -> String {
         let mut text = match (&self.chosen, self.candidates.is_empty()) {
             (Some(tag), _) => format!("{tag} would be rolled out, once its image is there."),
+            (None, true) if self.repository.registry => {
+                format!("There is no candidate: {}.", self.unclear.as_deref().unwrap_or("no tags"))
+            }
             (None, true) => "There is no candidate: the repository has no such release.".to_owned(),
             (None, false) => "Nothing would be rolled out.".to_owned(),
         };
@@ -152,7 +166,9 @@ impl Explanation {
             let _ = write!(text, " That changes by itself at {time}.");
         }
         let shown = self.candidates.len();
-        if shown < self.read {
+        if self.repository.registry {
+            text.push_str(" Only the highest tags of the running form are shown.");
+        } else if shown < self.read {
             let _ = write!(text, " Of {} releases that were read {shown} are shown.", self.read);
         }
         if self.truncated {
@@ -162,32 +178,18 @@ impl Explanation {
     }
 }
 
-fn repository(
-    identity: Option<&Identity>,
-    settings: &TargetSettings,
-    anonymous: bool,
-) -> Repository {
-    let asked = settings.repo.to_string();
-    Repository {
-        name: identity.map_or(asked, |identity| identity.full_name.clone()),
-        id: identity.map(|identity| identity.id).unwrap_or_default(),
-        private: identity.is_some_and(|identity| identity.private),
-        renamed: identity.is_some_and(|identity| identity.moved),
-        anonymous,
-    }
-}
-
 fn follows(settings: &TargetSettings) -> String {
+    let noun = if settings.repo.is_registry() { "tag" } else { "release" };
     let mut text = match &settings.range {
-        Some(range) => format!("the highest release in {range}"),
-        None if settings.lists_all() => "the highest release".to_owned(),
+        Some(range) => format!("the highest {noun} in {range}"),
+        None if settings.lists_all() => format!("the highest {noun}"),
         None => "GitHub's latest release".to_owned(),
     };
     let _ = write!(text, " by the pattern {}", settings.tag_pattern);
     text
 }
 
-/// Replaces control characters, because the text comes from GitHub and goes to a terminal.
+/// Replaces control characters, because the text comes from a server and goes to a terminal.
 fn plain(text: &str) -> String {
     text.chars().map(|c| if c.is_control() && c != '\n' { '\u{fffd}' } else { c }).collect()
 }

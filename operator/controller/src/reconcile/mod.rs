@@ -9,6 +9,7 @@ pub(crate) mod observe;
 mod pipeline;
 mod report;
 mod schedule;
+mod source;
 mod span;
 mod warmup;
 

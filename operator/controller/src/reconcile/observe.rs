@@ -6,14 +6,12 @@ use belay_engine::{
     analysis::Templates,
     observed::{
         Fact, Limitations, Neighbours, Observed, PipelineFacts, Registries, ReleaseLimit,
-        SourceAnswer, TargetRecord,
+        TargetRecord,
     },
-    selection::ReleaseQuery,
 };
 
 use super::warmup;
 use crate::{
-    forge::{self, RepoAccess},
     key::Key,
     operator::Operator,
     stores::{Snapshot, Workload},
@@ -108,7 +106,7 @@ impl Operator {
         prefetched: &Prefetched,
     ) -> Observed {
         let now = self.clock.now();
-        let forge = self.forge_fact(key, snapshot);
+        let forge = self.source_fact(key, snapshot);
         let scaler = self.scaler(key, workload);
         let mut neighbours = self.neighbours(snapshot, prefetched);
         if prefetched.is_warming_up {
@@ -177,39 +175,5 @@ impl Operator {
         refused.sort();
         refused.dedup();
         Registries::Listed { refused }
-    }
-
-    /// What the target needs from GitHub, or `None` if it follows no repository.
-    pub(super) fn ask(&self, snapshot: &Snapshot) -> Option<ReleaseQuery> {
-        let workload = snapshot.workload.as_ref()?;
-        let releases = snapshot.releases.iter().map(|one| &**one);
-        let latest = |repo: &_| forge::latest(&self.poller.view(repo)?.reading);
-        ReleaseQuery::of(&workload.facts, releases, &self.settings, latest, self.clock.now())
-    }
-
-    pub(super) fn access(&self, key: &Key, ask: &ReleaseQuery) -> RepoAccess {
-        let repo = ask.repo.as_str();
-        let may = |is_private| self.allow.may_follow(key.namespace(), repo, is_private);
-        RepoAccess {
-            public: may(false),
-            private: may(true),
-            is_anonymous: self.poller.forge().client().is_anonymous(),
-        }
-    }
-
-    /// Whether GitHub's answer is still pending. The poller queues the target when it arrives.
-    pub(super) fn awaits_forge(&self, key: &Key, snapshot: &Snapshot) -> bool {
-        let Some(ask) = self.ask(snapshot) else { return false };
-        let view = self.poller.view(&ask.repo);
-        forge::is_under_way(view.as_deref(), &ask, self.access(key, &ask))
-    }
-
-    fn forge_fact(&self, key: &Key, snapshot: &Snapshot) -> Fact<SourceAnswer> {
-        let now = self.clock.now();
-        let Some(ask) = self.ask(snapshot) else {
-            return Fact::Unknown { why: "no repository is followed".to_owned(), read: now };
-        };
-        let view = self.poller.view(&ask.repo);
-        forge::fact(view.as_deref(), &ask, self.access(key, &ask), now)
     }
 }

@@ -52,10 +52,10 @@ impl Operator {
                 }
                 self.record_events(key, place.workload, plan.notices).await;
             }
-            // After each start GitHub is unknown for a moment, which is not worth two writes to each target.
+            // After each start the source is unknown for a moment, which is not worth two writes to each target.
             (None, Some(_))
                 if instance == Some(&self.settings.instance)
-                    && self.awaits_forge(key, snapshot) => {}
+                    && self.source_answer(key, snapshot).is_none() => {}
             (None, Some(status)) => {
                 return self.write_status(key, place, record, status, plan.notices).await;
             }

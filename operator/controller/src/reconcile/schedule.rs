@@ -6,7 +6,7 @@ use belay_adapters::cluster::PodWatch;
 use belay_engine::plan::{Look, Plan};
 use jiff::SignedDuration;
 
-use super::observe::Prefetched;
+use super::{observe::Prefetched, source::SourceRequest};
 use crate::{
     images::{self, Question},
     key::Key,
@@ -53,14 +53,16 @@ impl Operator {
         }
     }
 
-    /// Points the memory at the key's current workload, and the poller at its repository.
-    pub(super) fn follow(&self, key: &Key, snapshot: &Snapshot) {
+    /// Points the memory at the key's current workload, and the pollers at its source.
+    pub(super) fn follow(self: &Arc<Self>, key: &Key, snapshot: &Snapshot) {
         self.memory.of(key, |state| state.set_workload(snapshot.workload.as_deref()));
         let Some(target) = key.target() else { return };
-        let followed = self.ask(snapshot).filter(|ask| {
-            let access = self.access(key, ask);
-            access.public || access.private
-        });
+        let (followed, tags) = match self.request(key, snapshot) {
+            SourceRequest::Releases(query, _) => (Some(query), None),
+            SourceRequest::Tags(request) => (None, Some(request)),
+            SourceRequest::NotAllowed | SourceRequest::None => (None, None),
+        };
+        self.follow_tags(target, tags);
         let is_new = self.memory.of(key, |state| {
             let is_new = state.followed != followed;
             state.followed.clone_from(&followed);
@@ -123,7 +125,7 @@ impl Operator {
 }
 
 /// A question without platforms, which a HEAD request can answer.
-fn question(snapshot: &Snapshot, image: &str) -> Option<Question> {
+pub(super) fn question(snapshot: &Snapshot, image: &str) -> Option<Question> {
     let workload = snapshot.workload.clone()?;
     // Admission may have moved the live images to another registry than the one that Belay wrote.
     let is_live = |stored: &String| {
@@ -135,11 +137,5 @@ fn question(snapshot: &Snapshot, image: &str) -> Option<Question> {
         .filter(|image| image.stored.as_ref().is_some_and(is_live))
         .map(|image| image.asked.clone())
         .collect();
-    Some(Question {
-        namespace: workload.id.namespace.to_string(),
-        workload,
-        image: image.to_owned(),
-        asked_before,
-        platforms: BTreeSet::new(),
-    })
+    Some(Question { workload, image: image.to_owned(), asked_before, platforms: BTreeSet::new() })
 }

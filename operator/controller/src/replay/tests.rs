@@ -37,7 +37,7 @@ fn file() -> DebugFile {
     .unwrap();
     let now: Timestamp = NOW.parse().unwrap();
     let forge = SourceAnswer::Found {
-        repository_id: 1,
+        repository_id: Some(1),
         releases: Versions::default(),
         is_anonymous: true,
         is_low: false,

@@ -9,7 +9,7 @@ use std::{
 
 use belay_api::{AnnotationPrefix, Release};
 use belay_engine::{
-    annotations::RepoSlug,
+    annotations::Source,
     neighbours::{Trial, is_healthy, is_rolling, still_fails},
     plan::drop_saved_status,
 };
@@ -38,7 +38,7 @@ pub(super) struct Releases {
     recent: RefCell<VecDeque<(TargetId, Unpacked)>>,
     rolling: BTreeSet<(TargetId, Arc<str>)>,
     /// By namespace and repository.
-    trials: HashMap<(Arc<str>, RepoSlug), Trials>,
+    trials: HashMap<(Arc<str>, Source), Trials>,
 }
 
 /// The CRD allows only the name `TARGET-HASH`.
@@ -85,7 +85,7 @@ impl Releases {
     }
 
     /// The tags of a repository that fail on the other targets of a namespace.
-    pub(super) fn failed_elsewhere(&self, target: &TargetId, repo: &RepoSlug) -> Vec<String> {
+    pub(super) fn failed_elsewhere(&self, target: &TargetId, repo: &Source) -> Vec<String> {
         let tags = self.trials.get(&(target.namespace.clone(), repo.clone())).into_iter().flatten();
         // Failures are sorted first, so a tag without any costs one comparison.
         tags.filter(|(_, trials)| matches!(trials.first(), Some((_, Trial::Failed(_)))))

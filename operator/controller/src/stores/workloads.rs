@@ -8,7 +8,7 @@ use belay_api::{
     annotations::{OwnAnnotation, TargetAnnotation},
 };
 use belay_engine::{
-    annotations::{RepoSlug, target_name},
+    annotations::{Source, target_name},
     observed::WorkloadFacts,
     placement::Placement,
     workload::{PodSpec, WorkloadKind, WorkloadObject},
@@ -29,7 +29,7 @@ pub(crate) struct Workload {
     /// The ScaledObject that its annotation names.
     pub(crate) scaled_object: Option<String>,
     /// `None` if the annotation is invalid.
-    pub(crate) repo: Option<RepoSlug>,
+    pub(crate) repo: Option<Source>,
     /// `None` if the selector cannot be written as a query.
     pub(crate) pods: Option<PodsOf>,
     pub(crate) placement: Placement,

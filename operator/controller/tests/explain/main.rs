@@ -8,3 +8,4 @@
 mod errors;
 mod gates;
 mod support;
+mod tags;

@@ -9,6 +9,7 @@ mod nearest;
 mod problem;
 mod read;
 mod repo;
+mod source;
 
 use belay_api::{
     Duration, TargetName,
@@ -22,6 +23,7 @@ pub use self::{
     problem::Problem,
     read::{Reading, Subject, Support, read, target_name, user_annotations},
     repo::{InvalidRepo, RepoSlug},
+    source::{InvalidSource, Source},
 };
 use crate::{
     image::Repository,
@@ -31,7 +33,7 @@ use crate::{
 /// A target's parsed annotations, with defaults applied.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TargetSettings {
-    pub repo: RepoSlug,
+    pub repo: Source,
     /// The image repository. If absent, Belay uses the one it last applied, or else the live one.
     pub image: Option<Repository>,
     /// The containers to update, in the annotation's order.

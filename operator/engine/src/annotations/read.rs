@@ -13,7 +13,7 @@ use belay_api::{
 };
 
 use super::{
-    Hold, LiveContainer, Problem, RepoSlug, TargetSettings,
+    Hold, LiveContainer, Problem, Source, TargetSettings,
     containers::{self, Followed},
     managers,
 };
@@ -198,13 +198,13 @@ impl<'a> Reader<'a> {
     fn settings(&mut self, subject: Subject<'_>, support: Support) -> Option<TargetSettings> {
         use TargetAnnotation as Key;
 
-        let repo = self.parsed::<RepoSlug>(Key::Repo, |_| "expected owner/name".to_owned());
+        let repo = self.parsed::<Source>(Key::Repo, |error| error.to_string());
         let image = self.parsed::<Repository>(Key::Image, |error| error.problem().to_owned());
         let followed = self.containers(subject.containers);
         let target = self.target(subject);
         let scaled_object = self.scaled_object(support);
         let lists_releases = self.value(Key::TagPattern).is_some();
-        let tag_pattern = self
+        let mut tag_pattern = self
             .parsed::<TagPattern>(Key::TagPattern, |error| error.problem().to_owned())
             .unwrap_or_default();
         let tag_template =
@@ -212,6 +212,13 @@ impl<'a> Reader<'a> {
         let range = self.parsed::<Range>(Key::Range, |error| error.problem().to_owned());
         let prereleases = self.bool(Key::Prereleases);
         let min_age = self.duration(Key::MinAge);
+        if repo.as_ref().is_some_and(Source::is_registry) {
+            self.check_for_registry(tag_template.as_ref(), min_age);
+            // The listed tags are the image tags, so their form also says which of them count.
+            if let Some(template) = tag_template.as_ref().filter(|_| !lists_releases) {
+                tag_pattern = template.to_string().parse().unwrap_or_default();
+            }
+        }
         let digest = self.value(Key::Digest).map(|_| self.bool(Key::Digest));
         let image_check = self.image_check(support, digest == Some(true));
         let pause = self.word(Key::Pause);
@@ -307,6 +314,28 @@ impl<'a> Reader<'a> {
                 Err("not supported by this version of Belay".to_owned())
             }
         })
+    }
+
+    fn check_for_registry(&mut self, template: Option<&TagTemplate>, min_age: Duration) {
+        use TargetAnnotation as Key;
+
+        if self.value(Key::Range).or(self.value(Key::TagPattern)).is_none() {
+            let problem = format!(
+                "a registry has stray tags too, so set {} or {} to say which count",
+                self.prefix.key(Key::Range),
+                self.prefix.key(Key::TagPattern)
+            );
+            self.refuse(Key::Repo, problem);
+        }
+        if template.is_some_and(TagTemplate::needs_commit) {
+            self.refuse(
+                Key::TagTemplate,
+                "a registry's tags have no commits; remove the placeholder",
+            );
+        }
+        if min_age.as_secs() > 0 {
+            self.refuse(Key::MinAge, "a registry's tags have no dates; remove the annotation");
+        }
     }
 
     fn image_check(&mut self, support: Support, digest: bool) -> ImageCheck {

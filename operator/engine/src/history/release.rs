@@ -11,7 +11,7 @@ use belay_api::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
-use crate::stored::github_initiator;
+use crate::stored::{github_initiator, registry_initiator};
 
 /// The name of the revision in the Releases that Belay creates.
 pub const APPLICATION: &str = "application";
@@ -120,5 +120,6 @@ fn is_unjudged_baseline(release: &Release) -> bool {
 
 /// Whether one of Belay's updates began the activation.
 pub fn is_update(release: &Release, activation: &Activation) -> bool {
-    activation.initiator == Some(github_initiator(tag(release)))
+    let own = [github_initiator(tag(release)), registry_initiator(tag(release))];
+    activation.initiator.as_ref().is_some_and(|initiator| own.contains(initiator))
 }

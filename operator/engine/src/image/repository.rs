@@ -1,6 +1,10 @@
 //! The part of an image reference before the tag and digest.
 
-use std::{fmt, str::FromStr};
+use std::{
+    fmt,
+    hash::{Hash, Hasher},
+    str::FromStr,
+};
 
 use super::InvalidImage;
 
@@ -27,6 +31,11 @@ pub struct Repository {
 }
 
 impl Repository {
+    /// Whether the host is written out, rather than left to default to Docker Hub.
+    pub fn has_host(&self) -> bool {
+        self.spelled.split_once('/').is_some_and(|(first, _)| is_host_like(first))
+    }
+
     /// The registry's host in lower case, including any port. Defaults to `docker.io`.
     pub fn host(&self) -> &str {
         &self.host
@@ -162,6 +171,12 @@ impl PartialEq for Repository {
 }
 
 impl Eq for Repository {}
+
+impl Hash for Repository {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        (&self.host, &self.path).hash(state);
+    }
+}
 
 impl fmt::Display for Repository {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -39,7 +39,7 @@ pub struct Observed {
     pub releases: Fact<Vec<Release>>,
     /// The target's Rollbacks.
     pub rollbacks: Fact<Vec<Rollback>>,
-    /// GitHub's response for the followed repository.
+    /// The versions of the source that is followed.
     pub forge: Fact<SourceAnswer>,
     /// The registry's responses, by image reference.
     #[serde(default)]
@@ -108,13 +108,14 @@ pub struct TargetRecord {
     pub status: TargetStatus,
 }
 
-/// GitHub's response for a repository.
+/// The answer of GitHub or a registry about the followed repository.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum SourceAnswer {
     Found {
-        /// The numeric ID, which survives a rename.
-        repository_id: i64,
+        /// GitHub's numeric ID, which survives a rename.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        repository_id: Option<i64>,
         releases: Versions,
         /// Whether the request had no credential.
         #[serde(default)]
@@ -127,8 +128,17 @@ pub enum SourceAnswer {
     NotFound,
     /// The operator's allow-list forbids the repository.
     NotAllowed,
-    /// GitHub's rate limit forbids requests until this time.
+    /// A registry refuses to list its tags.
+    Denied { is_anonymous: bool },
+    /// A rate limit forbids requests until this time.
     Throttled { until: Timestamp },
+}
+
+impl SourceAnswer {
+    /// The answer of a registry that has listed its tags.
+    pub fn tags(releases: Versions) -> Self {
+        Self::Found { repository_id: None, releases, is_anonymous: false, is_low: false }
+    }
 }
 
 /// A registry's response for an image. An unreachable registry is [`Fact::Unknown`].

@@ -48,13 +48,23 @@ impl TagForm {
         if let Some(found) = version.and_then(|text| Located::of(image_tag, without_prefix(text))) {
             return Self { template: found.template(), strips_prefix: true };
         }
-        let is_plain = |word: &str| {
-            PLAIN.contains(&word) || is_commit(word) || word.bytes().all(|b| b.is_ascii_digit())
-        };
-        if image_tag.split(SEPARATORS).all(is_plain) {
+        if is_plain(image_tag) {
             return Self { template: Ok(TagTemplate::default()), strips_prefix: false };
         }
         Self::in_doubt(Doubt::Unknown)
+    }
+
+    /// For a source that lists the image tags themselves.
+    pub(super) fn of_listed(image_tag: &str, has_version: bool, settings: &TargetSettings) -> Self {
+        let is_settled = has_version || settings.tag_pattern != TagPattern::default();
+        let template = match &settings.tag_template {
+            Some(template) => Ok(template.clone()),
+            None if is_settled || is_plain(image_tag) => {
+                Placeholder::Tag.name().parse().map_err(|_| Doubt::Unknown)
+            }
+            None => Err(Doubt::Unknown),
+        };
+        Self { template, strips_prefix: false }
     }
 
     pub(super) fn in_doubt(doubt: Doubt) -> Self {
@@ -81,6 +91,12 @@ impl TagForm {
         let version = if self.strips_prefix { without_prefix(version) } else { version };
         self.template()?.render(tag, version, commit)
     }
+}
+
+fn is_plain(image_tag: &str) -> bool {
+    image_tag.split(SEPARATORS).all(|word| {
+        PLAIN.contains(&word) || is_commit(word) || word.bytes().all(|b| b.is_ascii_digit())
+    })
 }
 
 fn without_prefix(text: &str) -> &str {

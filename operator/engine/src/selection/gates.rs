@@ -116,6 +116,10 @@ impl Gates<'_> {
                 "the tag has another prefix than {running}, which runs; set {key} to say which tags count"
             ),
             Mismatch::NoVersion => format!("the tag has no version, unlike {running}, which runs"),
+            Mismatch::Shape => format!(
+                "it has another form than {running}, which runs; to follow such tags, set the \
+                 image yourself once"
+            ),
             Mismatch::Variant => format!(
                 "its suffix may name another variant than {running}, which runs; to follow such \
                  tags, set {key}"
@@ -132,7 +136,7 @@ impl Gates<'_> {
             Mismatch::Product => {
                 is_latest && !(has_prefix(&one.rank) && has_prefix(&self.running.rank))
             }
-            Mismatch::Variant => {
+            Mismatch::Variant | Mismatch::Shape => {
                 self.prerelease(one).or_else(|| self.out_of_range(one)).is_none()
                     && one.rank.versions(&self.running.rank).is_none_or(is_higher)
             }
@@ -174,6 +178,14 @@ impl Gates<'_> {
         }
         if one.rank.contradicts(running) {
             return self.contradiction(one);
+        }
+        let by_commit = |(own, running): (&Version, &Version)| own.differs_by_commit(running);
+        if one.rank.published.is_none() && one.rank.versions(running).is_some_and(by_commit) {
+            let message = format!(
+                "only its commit differs from {}, which runs; to run it, set the image yourself",
+                self.running_tag()
+            );
+            return lower(message).map(|refusal| refusal.with(Some(Concern::MayBeNewer)));
         }
         match one.rank.compare(running) {
             Some(Ordering::Greater) => None,

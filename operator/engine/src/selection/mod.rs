@@ -1,8 +1,8 @@
-//! Which GitHub release should be the next Release, and what keeps every other one back.
+//! Chooses the version that becomes the next Release, and says what holds each other one back.
 
-mod ask;
 mod form;
 mod gates;
+mod query;
 mod running;
 mod scope;
 mod select;
@@ -14,8 +14,8 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub use self::{
-    ask::{ReleaseQuery, Wants},
     form::TagForm,
+    query::{Query, ReleaseQuery, TagQuery, Wants},
     running::{Running, RunningVersion},
     scope::is_backport,
     select::{Context, Missing, select},
@@ -23,7 +23,7 @@ pub use self::{
 };
 use crate::version::Rank;
 
-/// A GitHub release.
+/// A version that a source lists: a GitHub release, or a tag of a registry, which has only its name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ListedVersion {
@@ -49,13 +49,13 @@ pub struct ListedVersion {
     pub commit: Option<String>,
 }
 
-/// What is known of a repository's releases.
+/// The versions of a source.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Versions {
-    /// The releases that were read, in any order; [`Wants`] says which.
+    /// Those that the [`Query`] asked for, in any order.
     pub items: Vec<ListedVersion>,
-    /// The tag of the one that GitHub calls the latest.
+    /// The tag that the source marks as the latest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest: Option<String>,
     /// Whether there are more than were read.
@@ -70,7 +70,7 @@ impl Versions {
     }
 }
 
-/// A GitHub release that might become the next Release.
+/// A version that might become the next Release.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
     /// Its tag as published.

@@ -3,6 +3,7 @@
 use super::{
     ListedVersion, Versions,
     form::{Doubt, Located, TagForm, own_version},
+    shape::Shape,
 };
 use crate::{
     annotations::TargetSettings,
@@ -29,6 +30,8 @@ pub struct RunningVersion {
     pub(super) is_marked: bool,
     /// How image tags are made from release tags.
     pub form: TagForm,
+    /// The shape that candidates need, if they are image tags themselves.
+    pub(super) shape: Option<Shape>,
 }
 
 /// Why a release cannot follow the running one, whatever its version.
@@ -41,6 +44,8 @@ pub(super) enum Mismatch {
     NoVersion,
     /// `v1.1.0-gpu` beside `v1.0.0`.
     Variant,
+    /// The image tag `1.7` or `1.7.0-slim` beside `1.6.0`.
+    Shape,
 }
 
 impl RunningVersion {
@@ -49,6 +54,13 @@ impl RunningVersion {
     pub fn of(running: Running<'_>, releases: &Versions, settings: &TargetSettings) -> Self {
         let pattern = &settings.tag_pattern;
         let image_tag = running.image_tag.unwrap_or_default();
+        if settings.repo.is_registry() {
+            let (shape, version) = Shape::after(image_tag, pattern, settings.tag_template.as_ref());
+            let form = TagForm::of_listed(image_tag, version.is_some(), settings);
+            let (tag, rank) =
+                (running.image_tag.map(Into::into), Rank { version, published: None });
+            return Self { tag, rank, is_marked: false, form, shape: Some(shape) };
+        }
         let (tag, doubt) = match running.release_tag {
             Some(tag) => (Some(tag), None),
             None => match identify(image_tag, releases, settings) {
@@ -72,7 +84,7 @@ impl RunningVersion {
         };
         let version = text.as_deref().and_then(Version::find);
         let rank = Rank { version, published: release.and_then(|one| one.published) };
-        Self { tag: tag.map(ToOwned::to_owned), rank, is_marked, form }
+        Self { tag: tag.map(ToOwned::to_owned), rank, is_marked, form, shape: None }
     }
 
     pub(super) fn mismatch(
@@ -83,6 +95,10 @@ impl RunningVersion {
         let Some(text) = settings.tag_pattern.version_of(&release.tag) else {
             return Some(Mismatch::Pattern);
         };
+        if let Some(shape) = &self.shape {
+            let own = Shape::of(&release.tag, &settings.tag_pattern);
+            return own.is_none_or(|(own, _)| !shape.admits(&own)).then_some(Mismatch::Shape);
+        }
         let running = self.rank.version.as_ref();
         let has_range = settings.range.is_some();
         let Some(own) = Version::find(text) else {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{AnnotationPrefix, gates::Gate, limits};
+use belay_api::{AnnotationPrefix, annotations::TargetAnnotation, gates::Gate, limits};
 use jiff::Timestamp;
 
 use super::{
@@ -87,6 +87,13 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
             None => {}
         }
         selection.candidates.push(candidate);
+    }
+    if running.shape.is_some() && all.iter().all(|one| one.mismatch.is_some()) {
+        let tag = limits::clip(context.running.image_tag.unwrap_or_default(), 128);
+        let key = context.prefix.key(TargetAnnotation::TagPattern);
+        selection.unclear.get_or_insert_with(|| {
+            format!("the repository has no tag that can follow {tag}; check its name and {key}")
+        });
     }
     shorten(&mut selection.candidates, &mut selection.choice);
     selection

@@ -163,6 +163,19 @@ impl Version {
         suffix::shape(&self.suffix)
     }
 
+    /// Whether only a commit hash would decide which of the two is higher.
+    pub(crate) fn differs_by_commit(&self, other: &Self) -> bool {
+        let mut pairs = self.suffix.iter().zip(&other.suffix);
+        let first = pairs.find(|(own, other)| own != other);
+        (&self.numbers, self.stage) == (&other.numbers, other.stage)
+            && first.is_some_and(|(own, other)| own.may_be_commit() || other.may_be_commit())
+    }
+
+    /// Whether the first two numbers are the same.
+    pub(crate) fn is_in_line_of(&self, other: &Self) -> bool {
+        (self.major(), self.number(1)) == (other.major(), other.number(1))
+    }
+
     pub(crate) fn major(&self) -> u64 {
         self.number(0)
     }

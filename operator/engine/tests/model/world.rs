@@ -105,7 +105,7 @@ impl World {
         }
         let deployment = Deployment::of(&[("app", &format!("{REPOSITORY}:1.0.0"))], START - 1000);
         let forge = SourceAnswer::Found {
-            repository_id: 7,
+            repository_id: Some(7),
             releases: Versions::default(),
             is_anonymous: false,
             is_low: false,
@@ -245,8 +245,12 @@ impl World {
             latest: latest.map(|release| release.tag.clone()),
             truncated: false,
         };
-        let found =
-            SourceAnswer::Found { repository_id: 7, releases, is_anonymous: false, is_low: false };
+        let found = SourceAnswer::Found {
+            repository_id: Some(7),
+            releases,
+            is_anonymous: false,
+            is_low: false,
+        };
         self.seen.forge = Fact::known(found, read);
     }
 

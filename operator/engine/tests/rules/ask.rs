@@ -3,17 +3,24 @@
 use std::collections::BTreeSet;
 
 use belay_api::{annotations::TargetAnnotation, gates::Verdict};
-use belay_engine::selection::ReleaseQuery;
+use belay_engine::selection::{Query, ReleaseQuery};
 use rstest::rstest;
 
 use crate::case::{Case, DAY, HOUR, at, image, name_of};
 
 pub(crate) fn ask(case: &mut Case) -> Option<ReleaseQuery> {
+    match query(case)? {
+        Query::Releases(query) => Some(query),
+        Query::Tags(query) => panic!("{query:?}"),
+    }
+}
+
+pub(crate) fn query(case: &mut Case) -> Option<Query> {
     let releases = case.releases().clone();
     let workload = case.workload().clone();
     let github = case.github().clone();
     let latest = |_: &_| github.get(github.latest.as_ref()?).cloned();
-    ReleaseQuery::of(&workload, &releases, &case.settings, latest, at(case.now))
+    Query::of(&workload, &releases, &case.settings, latest, at(case.now))
 }
 
 fn tags(case: &mut Case) -> Vec<String> {

@@ -146,8 +146,12 @@ impl Case {
             },
         };
         let releases = Versions::default();
-        let forge =
-            SourceAnswer::Found { repository_id: 7, releases, is_anonymous: false, is_low: false };
+        let forge = SourceAnswer::Found {
+            repository_id: Some(7),
+            releases,
+            is_anonymous: false,
+            is_low: false,
+        };
         let read = at(now);
         let observed = Observed {
             namespace: "shop".to_owned(),

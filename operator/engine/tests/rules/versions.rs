@@ -1,6 +1,7 @@
 //! Which release is newer, whose it is, and what counts as a step back.
 
 mod schemes;
+mod tags;
 
 use belay_api::{
     annotations::TargetAnnotation, conditions::find, gates::Gate, rollback::InitiatorType,
@@ -101,6 +102,12 @@ fn a_rollback_does_not_block_a_later_hotfix(#[case] age: i64, #[case] is_taken: 
     case.fate = Fate::Succeeds;
     case.work(HOUR);
     assert_eq!(case.live(), good);
+}
+
+#[test]
+fn the_plain_form_is_noted_too() {
+    let mut case = Case::new();
+    assert_eq!(find(&case.status().conditions, "TagFormDerived").unwrap().message, "{version}");
 }
 
 #[rstest]

@@ -156,6 +156,9 @@ fn author(release: &Release) -> Option<String> {
     let revision = revision(release)?;
     match revision.type_.as_deref() {
         Some("github") => Some(format!("GitHub {}", revision.id)),
+        _ if revision.source.as_ref().is_some_and(|source| source.starts_with("oci://")) => {
+            Some(belay_engine::stored::registry_initiator(&revision.id))
+        }
         _ => revision.metadata.as_ref()?.author.clone(),
     }
 }

@@ -21,8 +21,16 @@ use super::{
 const RECONFIGURING: &[&str] = &["keda", "access", "migrate"];
 
 /// Pages that share one installation. Each also needs a case in the test below.
-const INSTALLED: &[&str] =
-    &["annotate", "helm", "hold", "pipelines", "quickstart", "rollback", "troubleshooting"];
+const INSTALLED: &[&str] = &[
+    "annotate",
+    "helm",
+    "hold",
+    "pipelines",
+    "quickstart",
+    "registry-tags",
+    "rollback",
+    "troubleshooting",
+];
 
 /// Commands that no page runs, with the page and the reason.
 const NOT_RUN: &str = include_str!("not-run.txt");
@@ -33,6 +41,7 @@ const NOT_RUN: &str = include_str!("not-run.txt");
 #[case("hold")]
 #[case("pipelines")]
 #[case("quickstart")]
+#[case("registry-tags")]
 #[case("rollback")]
 #[case("troubleshooting")]
 #[tokio::test]

@@ -29,6 +29,7 @@ mod rollback_course;
 mod rolls;
 mod scripted_registry;
 mod selection;
+mod tags;
 mod verdict;
 mod warmup;
 

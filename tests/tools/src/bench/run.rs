@@ -19,7 +19,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 40] = [
+pub const FIGURES: [Figure; 41] = [
     // 1,000 look-ups on a Deployment with 20 managers of 300 fields.
     Figure {
         name: "ownership/lookup",
@@ -128,6 +128,12 @@ pub const FIGURES: [Figure; 40] = [
         name: "operator/automation-memory",
         at_most: 10.0,
         measure: Measure::Mebibytes(operator::automation_memory),
+    },
+    // Peak memory with 100 repositories of 20,000 tags, against the same targets following GitHub.
+    Figure {
+        name: "operator/tags-memory",
+        at_most: 15.0,
+        measure: Measure::Mebibytes(operator::tags_memory),
     },
     // 1,000 targets in groups of five at rest, against the same targets without groups.
     Figure {

@@ -87,8 +87,8 @@ pub(crate) fn create_release(
 ) -> Step {
     report_mirror(target, findings);
     let (source, kind) = match origin {
-        Origin::Source => (target.config.repo.as_str(), "github"),
-        Origin::Image(repository) => (repository, FROM_IMAGE),
+        Origin::Source => (target.config.repo.to_string(), target.config.repo.revision_type()),
+        Origin::Image(repository) => (repository.to_owned(), FROM_IMAGE),
     };
     let metadata = target.version(tag).map(|version| RevisionMetadata {
         author: version.author.as_deref().map(|text| limits::clip(text, limits::PRINCIPAL)),
@@ -100,7 +100,7 @@ pub(crate) fn create_release(
         revisions: vec![Revision {
             name: APPLICATION.to_owned(),
             id: limits::clip(tag, limits::REVISION_ID),
-            source: Some(limits::clip(source, limits::URL)),
+            source: Some(limits::clip(&source, limits::URL)),
             type_: Some(kind.to_owned()),
             metadata: metadata.filter(|one| *one != RevisionMetadata::default()),
         }],

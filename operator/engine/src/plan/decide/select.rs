@@ -67,14 +67,26 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
             return Some(selection);
         }
         Ok(SourceAnswer::NotFound) => {
-            findings.stall(Stall::RepositoryNotFound, format!("GitHub shows no repository {repo}"));
+            let host = if repo.is_registry() { "the registry" } else { "GitHub" };
+            findings.stall(Stall::RepositoryNotFound, format!("{host} shows no repository {repo}"));
+        }
+        Ok(SourceAnswer::Denied { is_anonymous }) => {
+            let message = if *is_anonymous {
+                format!("the registry does not list {repo} without a pull secret")
+            } else {
+                format!("the registry refuses the credentials for listing {repo}")
+            };
+            findings.stall(Stall::RepositoryNotFound, message);
         }
         Ok(SourceAnswer::NotAllowed) => {
             let message = format!("{repo} is not permitted, or does not exist");
             findings.stall(Stall::NotAllowed, message);
         }
+        Ok(SourceAnswer::Throttled { until }) if repo.is_registry() => {
+            findings.wait_until(WaitReason::RegistryThrottled, *until);
+        }
         Ok(SourceAnswer::Throttled { until }) => {
-            findings.wait_until(WaitReason::GitHubThrottled, *until)
+            findings.wait_until(WaitReason::GitHubThrottled, *until);
         }
         Err(why) => findings.unknown(why),
     }

@@ -141,6 +141,9 @@ fn lost_platforms(
 
 /// Suggests a `tag-template` that may find a missing image.
 fn template_hint(target: &Target<'_>, candidate: &Candidate) -> String {
+    if target.config.repo.is_registry() {
+        return String::new();
+    }
     let key = target.settings.prefix.key(TargetAnnotation::TagTemplate);
     if candidate.tag.contains('+') && candidate.image_tag.contains('_') {
         return format!(

@@ -70,7 +70,9 @@ pub(super) fn for_candidate<'a>(
     };
     // The id survives a rename of the repository.
     let id = release.status.as_ref().and_then(|status| status.repository_id);
-    if !target.is_from_source(release) && id.is_none_or(|id| target.repository_id() != Some(id)) {
+    let is_renamed = id.is_some() && id == target.repository_id();
+    // A registry's tag names the image itself, whichever source the Release was first made from.
+    if !(target.is_from_source(release) || is_renamed || target.config.repo.is_registry()) {
         let message = format!("{name} is a Release of another repository");
         return stall(Stall::ReleaseNameTaken, message, findings);
     }

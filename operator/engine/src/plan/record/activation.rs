@@ -30,7 +30,7 @@ use crate::{
         report::Findings,
         target::Target,
     },
-    stored::github_initiator,
+    stored::{github_initiator, registry_initiator},
 };
 
 /// Ends an activation before it begins the next, so that at most one Release is ever active.
@@ -130,7 +130,9 @@ fn cause(target: &Target<'_>, release: &Release) -> (ActiveReason, String) {
     }
     let is_restored = !activations(release).is_empty() && !target.has_run_here(release);
     let reason = if is_restored { ActiveReason::Restored } else { ActiveReason::Applied };
-    (reason, github_initiator(tag(release)))
+    let initiator =
+        if target.config.repo.is_registry() { registry_initiator } else { github_initiator };
+    (reason, initiator(tag(release)))
 }
 
 /// Records the images as the API server stored them, which admission may have rewritten.

@@ -15,7 +15,6 @@ use crate::{
     annotations::nearest,
     history::images,
     plan::{pause, target::Target},
-    version::TagTemplate,
 };
 
 pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
@@ -74,15 +73,18 @@ pub(super) fn about_selection(target: &Target<'_>, findings: &Findings) -> Vec<C
     notes
 }
 
-/// The derived form, unless it is the plain `{version}`.
+/// `None` if the form is in doubt, or the annotations settle all of it.
 fn derived_form(target: &Target<'_>) -> Option<String> {
     let form = target.tag_form();
     let template = form.template()?;
-    if target.config.digest.is_none()
-        && target.asked_image().is_some_and(|one| one.digest().is_some())
-    {
-        return Some(format!("{template}, pinned by digest"));
+    let is_derived = target.config.tag_template.is_none();
+    let text = if is_derived && target.config.repo.is_registry() {
+        format!("like {}", target.asked_image()?.tag()?)
+    } else {
+        template.to_string()
+    };
+    if target.config.digest.is_none() && target.pins_digest() {
+        return Some(format!("{text}, pinned by digest"));
     }
-    let is_derived = target.config.tag_template.is_none() && *template != TagTemplate::default();
-    is_derived.then(|| template.to_string())
+    is_derived.then_some(text)
 }

@@ -158,6 +158,9 @@ fn reverts(target: &Target<'_>, findings: &Findings) -> Vec<Revert> {
 }
 
 fn forge(target: &Target<'_>) -> Option<ForgeStatus> {
+    if target.config.repo.is_registry() {
+        return None;
+    }
     let (budget, reset_time) = match target.observed.forge.value() {
         Some(SourceAnswer::Throttled { until }) => (ForgeBudget::Exhausted, Some(Time(*until))),
         Some(SourceAnswer::Found { is_low: true, .. }) => (ForgeBudget::Low, None),

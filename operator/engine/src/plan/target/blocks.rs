@@ -28,6 +28,7 @@ impl<'a> Target<'a> {
                 ordinal: last_activation(release).map_or(0, |last| last.ordinal),
                 allowed: None,
                 left: None,
+                last_patch: None,
             });
             let activation = activations(release).iter().find(|one| one.ordinal == block.ordinal);
             let left = activation.and_then(|one| Some(one.end_time.as_ref()?.0));
@@ -132,6 +133,7 @@ impl<'a> Target<'a> {
             ordinal: MIGRATION,
             allowed: allow.map(|value| Allowed { value, ordinal: MIGRATION }),
             left: None,
+            last_patch: None,
         };
         let is_done = self
             .block_of(release, MIGRATION)
@@ -168,6 +170,8 @@ impl<'a> Target<'a> {
             ordinal,
             allowed: old.and_then(|old| old.allowed.clone()).or(used),
             left: None,
+            last_patch: (to.zip(self.versions()))
+                .and_then(|(to, all)| Block::last_patch(to, all, &self.config.tag_pattern)),
         };
         write_block(from, &block)
     }

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::Target;
 use crate::{
-    annotations::{Hold, RepoSlug},
+    annotations::Hold,
     history::{APPLICATION, tag},
     image::ImageRef,
     observed::SourceAnswer,
@@ -27,7 +27,7 @@ impl<'a> Target<'a> {
 
     pub(crate) fn repository_id(&self) -> Option<i64> {
         match self.observed.forge.value()? {
-            SourceAnswer::Found { repository_id, .. } => Some(*repository_id),
+            SourceAnswer::Found { repository_id, .. } => *repository_id,
             _ => None,
         }
     }
@@ -55,10 +55,8 @@ impl<'a> Target<'a> {
 
     /// Whether a Release names the repository that the workload follows.
     pub(crate) fn is_from_source(&self, release: &Release) -> bool {
-        release.config().revisions.iter().any(|revision| {
-            let source = revision.source.as_deref().and_then(|one| one.parse::<RepoSlug>().ok());
-            source.as_ref() == Some(&self.config.repo)
-        })
+        let mut sources = release.config().revisions.iter().filter_map(|one| one.source.as_ref());
+        sources.any(|source| self.config.repo.is(source))
     }
 
     /// The tags that selection starts from. `image` is [`Self::asked_image`].

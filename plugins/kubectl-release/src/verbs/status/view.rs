@@ -8,6 +8,7 @@ use belay_api::{
     reasons::{ProgressingReason, TargetReadyReason},
     target::TargetStatus,
 };
+use belay_engine::annotations::Source;
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
@@ -353,7 +354,8 @@ impl<'s> Seen<'s> {
         let live = self.live.as_ref()?;
         let repo = live.annotation(&self.prefix, TargetAnnotation::Repo);
         let text = match (repo, live.annotation(&self.prefix, TargetAnnotation::Range)) {
-            (Some(repo), Some(range)) => format!("GitHub {repo}, range {range}"),
+            (Some(repo), Some(range)) => format!("{}, range {range}", Source::describe(repo)),
+            (Some(repo), None) if repo.starts_with("oci://") => Source::describe(repo),
             (Some(repo), None) => format!("GitHub {repo}, latest release"),
             (None, _) => format!("none: the annotation {}/repo is gone", self.prefix),
         };

@@ -230,6 +230,18 @@ impl Scene {
         Ok(())
     }
 
+    /// Sets annotations of any target.
+    pub(super) async fn annotate_target(
+        &self,
+        number: usize,
+        annotations: &serde_json::Value,
+    ) -> Result<()> {
+        let patch = Patch::Merge(json!({ "metadata": { "annotations": annotations } }));
+        let name = format!("web-{number}");
+        self.deployments(number).patch(&name, &PatchParams::default(), &patch).await?;
+        Ok(())
+    }
+
     fn scaled_object_api(&self) -> Api<DynamicObject> {
         let kind = GroupVersionKind::gvk("keda.sh", "v1alpha1", "ScaledObject");
         let kind = ApiResource::from_gvk(&kind);

@@ -1,14 +1,14 @@
-//! What must be asked of GitHub before candidates can be selected.
+//! What must be read of a target's source before a version can be selected.
 
 use std::collections::BTreeSet;
 
 use belay_api::{Release, annotations::OwnAnnotation, release::Activation};
 use jiff::Timestamp;
 
-use super::{ListedVersion, Running, RunningVersion, Versions, scope::Scope};
+use super::{ListedVersion, Running, RunningVersion, TagFilter, Versions, scope::Scope};
 use crate::{
-    annotations::{Reading, RepoSlug, TargetSettings},
-    image::ImageRef,
+    annotations::{Reading, RepoSlug, Source, TargetSettings},
+    image::{ImageRef, Repository},
     observed::WorkloadFacts,
     settings::Settings,
     version::{
@@ -17,13 +17,22 @@ use crate::{
     },
 };
 
-/// What a target must know of its repository.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Query {
+    Releases(ReleaseQuery),
+    Tags(TagQuery),
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReleaseQuery {
-    /// The repository.
     pub repo: RepoSlug,
-    /// What must be read of it.
     pub wants: Wants,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TagQuery {
+    pub repository: Repository,
+    pub filter: TagFilter,
 }
 
 /// What is read of a repository.
@@ -56,7 +65,7 @@ impl Wants {
     }
 }
 
-impl ReleaseQuery {
+impl Query {
     /// What a workload needs to know; `None` if it is not followed, or its configuration cannot be
     /// followed. `releases` are those of its namespace. `latest` gives a repository's latest release
     /// once it was read: more is asked for if that one does not settle what is next.
@@ -70,13 +79,22 @@ impl ReleaseQuery {
         let Reading::Followed { settings: target, .. } = workload.reading(settings) else {
             return None;
         };
+        let live = target.containers.first().and_then(|name| workload.image(name));
+        let live = live.unwrap_or_default();
+        let repo = match &target.repo {
+            Source::Github(repo) => repo.clone(),
+            Source::Registry(repository) => {
+                let image = asked_image(releases, live).parse::<ImageRef>().ok();
+                let tag = image.as_ref().and_then(ImageRef::tag).unwrap_or_default();
+                let filter = TagFilter::of(&target, tag);
+                return Some(Self::Tags(TagQuery { repository: repository.clone(), filter }));
+            }
+        };
         let commits = target.tag_template.as_ref().is_some_and(TagTemplate::needs_commit);
         if target.lists_all() {
             let wants = Wants { list: true, commits, ..Wants::default() };
-            return Some(Self { repo: target.repo, wants });
+            return Some(Self::Releases(ReleaseQuery { repo, wants }));
         }
-        let live = target.containers.first().and_then(|name| workload.image(name));
-        let live = live.unwrap_or_default();
         let annotated = workload.annotations.get(&settings.prefix.key(OwnAnnotation::Release));
         let (tags, release_tag) = recorded_tags(releases, live, annotated, &target);
         let mut wants = Wants { latest: true, backport: true, commits, tags, ..Wants::default() };
@@ -84,7 +102,7 @@ impl ReleaseQuery {
         let image_tag = image.as_ref().and_then(ImageRef::tag);
         let unexplained = image_tag.filter(|_| release_tag.is_none());
         wants.tags.extend(unexplained.into_iter().flat_map(|tag| guesses(tag, &target)));
-        if let Some(latest) = latest(&target.repo) {
+        if let Some(latest) = latest(&repo) {
             // The running release may have a prefix or a suffix too, which its image tag lacks.
             let parts = TagParts::of(&latest.tag);
             let is_plain =
@@ -103,8 +121,21 @@ impl ReleaseQuery {
             wants.recent = unexplained.is_some_and(is_hard)
                 || Scope::of(&target, &running, &known, now) != Scope::Latest;
         }
-        Some(Self { repo: target.repo, wants })
+        Some(Self::Releases(ReleaseQuery { repo, wants }))
     }
+}
+
+/// The `live` image as Belay wrote it. Admission may have replaced its tag with a digest.
+fn asked_image<'i, 'r: 'i>(
+    releases: impl IntoIterator<Item = &'r Release>,
+    live: &'i str,
+) -> &'i str {
+    let statuses = releases.into_iter().filter_map(|release| release.status.as_ref());
+    let applied = statuses.filter_map(|status| {
+        let image = status.images.iter().find(|image| image.stored.as_deref() == Some(live))?;
+        Some((status.activations.last().map(|last| last.start_time.0), image.asked.as_str()))
+    });
+    applied.max().map_or(live, |(_, asked)| asked)
 }
 
 /// The release tags of what runs or ran last, and that of the `live` image if a Release has it.
@@ -121,7 +152,7 @@ fn recorded_tags<'r>(
         if release.config().target_name != target.target.as_str() {
             continue;
         }
-        let Some(tag) = github_tag(release, &target.repo) else { continue };
+        let Some(tag) = tag_from(release, &target.repo) else { continue };
         let status = release.status.as_ref();
         let images = status.map(|status| status.images.as_slice()).unwrap_or_default();
         let is_live =
@@ -169,10 +200,9 @@ fn ended(activation: &Activation) -> Option<Timestamp> {
     activation.end_time.as_ref().map(|time| time.0)
 }
 
-/// The release tag of a Release that is of this repository.
-fn github_tag<'r>(release: &'r Release, repo: &RepoSlug) -> Option<&'r str> {
-    let is_of_repo = |source: &String| source.parse::<RepoSlug>().is_ok_and(|one| one == *repo);
+/// The tag of a Release, if it is from this source.
+fn tag_from<'r>(release: &'r Release, source: &Source) -> Option<&'r str> {
     let mut revisions = release.config().revisions.iter();
-    let revision = revisions.find(|one| one.source.as_ref().is_some_and(is_of_repo))?;
+    let revision = revisions.find(|one| one.source.as_ref().is_some_and(|text| source.is(text)))?;
     Some(&revision.id)
 }

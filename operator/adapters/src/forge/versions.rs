@@ -1,0 +1,60 @@
+//! Converts a reading of GitHub into the engine's list of versions.
+
+use std::collections::HashSet;
+
+use belay_engine::selection::{ListedVersion, Versions, Wants};
+
+use super::{Reading, Unknown};
+
+impl Reading {
+    pub fn latest_version(&self) -> Option<ListedVersion> {
+        self.latest.clone()?.ok()?
+    }
+
+    /// The versions that one follower wants; `None` if the reading was made before it wanted them all.
+    pub fn versions(&self, wants: &Wants) -> Option<Result<Versions, &Unknown>> {
+        self.collect(wants).map_or_else(|unknown| unknown.map(Err), |found| Some(Ok(found)))
+    }
+
+    fn collect(&self, wants: &Wants) -> Result<Versions, Option<&Unknown>> {
+        // A limit that began in a part that this follower does not need delays its next poll too.
+        if let Some(throttled @ Unknown::Throttled { .. }) = self.problem() {
+            return Err(Some(throttled));
+        }
+        let mut versions = Versions::default();
+        if wants.latest {
+            let latest = known(self.latest.as_ref())?;
+            versions.latest = latest.as_ref().map(|release| release.tag.clone());
+            versions.items.extend(latest.clone());
+        }
+        if wants.list {
+            let list = known(self.list.as_ref())?;
+            versions.items.extend_from_slice(&list.items);
+            versions.truncated = list.truncated;
+        }
+        if wants.recent {
+            versions.items.extend_from_slice(known(self.recent.as_ref())?);
+        }
+        if wants.backport {
+            versions.items.extend_from_slice(known(self.backport.as_ref())?);
+        }
+        for tag in &wants.tags {
+            versions.items.extend(known(self.tags.get(tag))?.clone());
+        }
+        if wants.commits {
+            let commits = known(self.commits.as_ref())?;
+            for release in &mut versions.items {
+                release.commit = commits.get(&release.tag).cloned();
+            }
+        }
+        // A leftover draft can have the tag of a published release.
+        versions.items.sort_by_key(|release| release.draft);
+        let mut seen = HashSet::new();
+        versions.items.retain(|release| seen.insert(release.tag.clone()));
+        Ok(versions)
+    }
+}
+
+fn known<T>(part: Option<&Result<T, Unknown>>) -> Result<&T, Option<&Unknown>> {
+    part.ok_or(None)?.as_ref().map_err(Some)
+}

@@ -1,0 +1,95 @@
+//! Reads the source once, with the operator's own conversions.
+
+use anyhow::{Context as _, Result, bail};
+use belay_adapters::{
+    Clock,
+    forge::{Forge, Reading, View},
+    registry::{Credentials, HostPolicy, Image},
+};
+use belay_engine::{
+    observed::{Fact, SourceAnswer},
+    selection::{Query, ReleaseQuery, TagQuery, Versions},
+};
+
+use super::print::Repository;
+use crate::{
+    cli,
+    config::{ForgeConfig, RegistryConfig},
+    forge::{RepoAccess, fact},
+};
+
+/// `query_after` says what else is needed once the latest release is known.
+pub(super) async fn releases(
+    arguments: &cli::Explain,
+    first: ReleaseQuery,
+    query_after: impl Fn(&Reading) -> Option<Query>,
+    clock: Clock,
+) -> Result<(Repository, Versions)> {
+    let client =
+        ForgeConfig::of(&arguments.github, belay_api::Duration::default(), &HostPolicy::default())
+            .and_then(|config| config.client(clock))
+            .context("prepare to ask GitHub")?;
+    let is_anonymous = client.is_anonymous();
+    let (github, mut query) = (Forge::new(client), first);
+    let mut reading = github.read(&query.repo, &query.wants).await;
+    if let Some(Query::Releases(second)) = query_after(&reading)
+        && second != query
+    {
+        query = second;
+        reading = github.read(&query.repo, &query.wants).await;
+    }
+    let repo = &query.repo;
+    let access = RepoAccess { public: true, private: true, is_anonymous };
+    let view = View { next: reading.at, reading, is_low: false };
+    match (fact(&view, &query, access), view.reading.identity) {
+        (Some(Fact::Known { value: SourceAnswer::Found { releases, .. }, .. }), Ok(identity)) => {
+            let repository = Repository {
+                name: identity.full_name,
+                id: identity.id,
+                private: identity.private,
+                renamed: identity.moved,
+                anonymous: is_anonymous,
+                registry: false,
+            };
+            Ok((repository, releases))
+        }
+        (Some(Fact::Known { value: SourceAnswer::Throttled { until }, .. }), _) => {
+            bail!("read {repo}: GitHub asks not to be called before {until}")
+        }
+        (Some(Fact::Unknown { why, .. }), _) => bail!("read {repo}: {why}"),
+        _ => {
+            let whom = if is_anonymous {
+                "to those without a token; a private one needs --github-token-file"
+            } else {
+                "to this token"
+            };
+            bail!("read {repo}: GitHub shows no repository of this name {whom}")
+        }
+    }
+}
+
+pub(super) async fn tags(
+    arguments: &cli::Explain,
+    TagQuery { repository, filter }: TagQuery,
+    clock: Clock,
+) -> Result<(Repository, Versions)> {
+    // The user has named this host on their own machine, so it may have a private address.
+    let hosts = arguments.allow_host.iter().cloned().chain(repository.host().parse().ok());
+    let config = RegistryConfig {
+        hosts: HostPolicy::new(hosts),
+        ca_file: arguments.registry_ca_file.clone(),
+        credentials_file: arguments.registry_credentials_file.clone(),
+        ..RegistryConfig::default()
+    };
+    let registry = config.client(clock).context("prepare to ask the registry")?;
+    let image = Image::parse(repository.spelled())?;
+    let credentials = Credentials { pod: Vec::new(), as_operator: true };
+    let tried = registry.tags(&image, credentials, &[filter]).await.map_err(anyhow::Error::msg)?;
+    let anonymous = tried.secret.is_none();
+    let hint = if anonymous { " without --registry-credentials-file" } else { "" };
+    let attempt = || format!("list {repository}{hint}");
+    let found = tried.found.with_context(attempt)?.and_then(|mut lists| lists.pop());
+    let versions = found.context("the registry has no such repository").with_context(attempt)?;
+    let name = repository.to_string();
+    Ok((Repository { name, anonymous, registry: true, ..Repository::default() }, versions))
+}

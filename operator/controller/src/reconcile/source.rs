@@ -1,0 +1,76 @@
+//! What a target needs from its source, and what the pollers have for it.
+
+use belay_engine::{
+    observed::{Fact, SourceAnswer},
+    selection::{Query, ReleaseQuery},
+};
+
+use super::schedule::question;
+use crate::{
+    forge::{self, RepoAccess},
+    images::PullIdentity,
+    key::Key,
+    operator::Operator,
+    stores::Snapshot,
+    tags::TagRequest,
+};
+
+pub(super) enum SourceRequest {
+    /// The target has no workload, or invalid annotations.
+    None,
+    NotAllowed,
+    Releases(ReleaseQuery, RepoAccess),
+    Tags(TagRequest),
+}
+
+impl Operator {
+    pub(super) fn request(&self, key: &Key, snapshot: &Snapshot) -> SourceRequest {
+        let Some(workload) = &snapshot.workload else { return SourceRequest::None };
+        let releases = snapshot.releases.iter().map(|one| &**one);
+        let latest = |repo: &_| self.poller.view(repo)?.reading.latest_version();
+        let request =
+            match Query::of(&workload.facts, releases, &self.settings, latest, self.clock.now()) {
+                None => return SourceRequest::None,
+                Some(Query::Releases(query)) => {
+                    let repo = query.repo.as_str();
+                    let may = |is_private| self.allow.may_follow(key.namespace(), repo, is_private);
+                    let is_anonymous = self.poller.forge().client().is_anonymous();
+                    let access =
+                        RepoAccess { public: may(false), private: may(true), is_anonymous };
+                    (access.public || access.private)
+                        .then_some(SourceRequest::Releases(query, access))
+                }
+                Some(Query::Tags(query)) => question(snapshot, query.repository.spelled())
+                    .filter(|question| self.images.permits(question))
+                    .map(|_| TagRequest { query, identity: PullIdentity::of(workload) })
+                    .map(SourceRequest::Tags),
+            };
+        request.unwrap_or(SourceRequest::NotAllowed)
+    }
+
+    /// `None` while the answer is pending. Its poller queues the target when it arrives.
+    pub(super) fn source_answer(
+        &self,
+        key: &Key,
+        snapshot: &Snapshot,
+    ) -> Option<Fact<SourceAnswer>> {
+        let read = self.clock.now();
+        match self.request(key, snapshot) {
+            SourceRequest::None => {
+                Some(Fact::Unknown { why: "no repository is followed".to_owned(), read })
+            }
+            SourceRequest::NotAllowed => Some(Fact::known(SourceAnswer::NotAllowed, read)),
+            SourceRequest::Releases(query, access) => {
+                forge::fact(&*self.poller.view(&query.repo)?, &query, access)
+            }
+            SourceRequest::Tags(request) => self.tags.answer(&request),
+        }
+    }
+
+    pub(super) fn source_fact(&self, key: &Key, snapshot: &Snapshot) -> Fact<SourceAnswer> {
+        self.source_answer(key, snapshot).unwrap_or_else(|| {
+            let why = "the repository has not been read yet".to_owned();
+            Fact::Unknown { why, read: self.clock.now() }
+        })
+    }
+}

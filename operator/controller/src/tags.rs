@@ -1,0 +1,279 @@
+//! Polls the tags of image repositories. Each repository has one task, which lists it once for each
+//! distinct set of credentials, so a tenant sees only what its own credentials show.
+
+use std::{
+    collections::{BTreeSet, HashMap},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use belay_adapters::registry::{Credentials, Image, RegistryError, Tried};
+use belay_connect::error_chain;
+use belay_engine::{
+    image::Repository,
+    observed::{Fact, SourceAnswer},
+    selection::{TagQuery, Versions},
+};
+use tokio::{
+    sync::{Notify, Semaphore},
+    time::{Instant, sleep, sleep_until},
+};
+
+use crate::{
+    images::{PullIdentity, refused_host},
+    key::{Key, TargetId},
+    operator::Operator,
+};
+
+/// Lists in progress per registry. A registry that hangs delays no other.
+const CONCURRENT_LISTS: usize = 4;
+/// Targets that appear together, as they do after a start, share the list that follows this delay.
+const DEBOUNCE: Duration = Duration::from_millis(250);
+/// The most polls that a failing request skips, so that a wrong password locks no account.
+const MAX_SKIPPED: u32 = 4;
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct TagRequest {
+    pub(crate) query: TagQuery,
+    pub(crate) identity: PullIdentity,
+}
+
+pub(crate) struct TagLists {
+    interval: Duration,
+    state: Mutex<State>,
+}
+
+#[derive(Default)]
+struct State {
+    followed: HashMap<TargetId, Repository>,
+    /// Each entry has a task, which removes the entry when it ends.
+    repositories: HashMap<Repository, Polled>,
+    registries: HashMap<String, Arc<Semaphore>>,
+}
+
+#[derive(Default)]
+struct Polled {
+    subscriptions: Vec<Subscription>,
+    wake: Arc<Notify>,
+}
+
+struct Subscription {
+    request: TagRequest,
+    targets: BTreeSet<TargetId>,
+    answer: Option<Fact<SourceAnswer>>,
+    failures: u32,
+    polls_to_skip: u32,
+}
+
+impl TagLists {
+    pub(crate) fn new(interval: Duration) -> Self {
+        Self { interval, state: Mutex::default() }
+    }
+
+    /// `None` until the first list has ended.
+    pub(crate) fn answer(&self, request: &TagRequest) -> Option<Fact<SourceAnswer>> {
+        self.state().subscription(request)?.answer.clone()
+    }
+
+    /// Returns a repository that now needs a task.
+    fn subscribe(&self, target: &TargetId, request: Option<TagRequest>) -> Option<Repository> {
+        let mut state = self.state();
+        let current = request.as_ref().and_then(|request| state.subscription(request));
+        if current.is_some_and(|current| current.targets.contains(target)) {
+            return None;
+        }
+        if let Some(before) = state.followed.remove(target)
+            && let Some(polled) = state.repositories.get_mut(&before)
+        {
+            polled.subscriptions.retain_mut(|one| {
+                one.targets.remove(target);
+                !one.targets.is_empty()
+            });
+        }
+        let request = request?;
+        let repository = request.query.repository.clone();
+        state.followed.insert(target.clone(), repository.clone());
+        if let Some(shared) = state.subscription(&request) {
+            shared.targets.insert(target.clone());
+            return None;
+        }
+        let is_new = !state.repositories.contains_key(&repository);
+        let polled = state.repositories.entry(repository.clone()).or_default();
+        let targets = [target.clone()].into();
+        let subscription =
+            Subscription { request, targets, answer: None, failures: 0, polls_to_skip: 0 };
+        polled.subscriptions.push(subscription);
+        polled.wake.notify_one();
+        is_new.then_some(repository)
+    }
+
+    /// The requests to answer now: between polls only the new ones. `None` ends the task.
+    fn due(
+        &self,
+        repository: &Repository,
+        is_poll: bool,
+    ) -> Option<(Vec<TagRequest>, Arc<Notify>)> {
+        let mut state = self.state();
+        let polled = state.repositories.get_mut(repository)?;
+        if polled.subscriptions.is_empty() {
+            state.repositories.remove(repository);
+            return None;
+        }
+        let mut due = Vec::new();
+        for one in &mut polled.subscriptions {
+            if one.answer.is_none() || (is_poll && one.polls_to_skip == 0) {
+                due.push(one.request.clone());
+            } else if is_poll {
+                one.polls_to_skip -= 1;
+            }
+        }
+        Some((due, polled.wake.clone()))
+    }
+
+    /// Returns the targets for which the answer is news.
+    fn store(&self, request: &TagRequest, answer: Fact<SourceAnswer>) -> BTreeSet<TargetId> {
+        let mut state = self.state();
+        let Some(one) = state.subscription(request) else { return BTreeSet::new() };
+        // While the registry throttles, the adapter sends nothing anyway.
+        let is_failure = !matches!(
+            answer.value(),
+            Some(SourceAnswer::Found { .. } | SourceAnswer::Throttled { .. })
+        );
+        one.polls_to_skip = if is_failure { one.failures.min(MAX_SKIPPED) } else { 0 };
+        one.failures = if is_failure { one.failures.saturating_add(1) } else { 0 };
+        let is_same = one.answer.as_ref().is_some_and(|before| before.get() == answer.get());
+        one.answer = Some(answer);
+        if is_same { BTreeSet::new() } else { one.targets.clone() }
+    }
+
+    fn slots(&self, registry: &str) -> Arc<Semaphore> {
+        let registries = &mut self.state().registries;
+        registries.retain(|_, slots| Arc::strong_count(slots) > 1);
+        let new = || Arc::new(Semaphore::new(CONCURRENT_LISTS));
+        registries.entry(registry.to_owned()).or_insert_with(new).clone()
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl State {
+    fn subscription(&mut self, request: &TagRequest) -> Option<&mut Subscription> {
+        let polled = self.repositories.get_mut(&request.query.repository)?;
+        polled.subscriptions.iter_mut().find(|one| one.request == *request)
+    }
+}
+
+impl Operator {
+    /// Replaces what a target follows. It is reconciled whenever the answer changes.
+    pub(crate) fn follow_tags(self: &Arc<Self>, target: &TargetId, request: Option<TagRequest>) {
+        if let Some(repository) = self.tags.subscribe(target, request) {
+            self.spawn(self.clone().poll_tags(repository));
+        }
+    }
+
+    async fn poll_tags(self: Arc<Self>, repository: Repository) {
+        let mut next_poll = Instant::now();
+        loop {
+            sleep(DEBOUNCE).await;
+            let is_poll = Instant::now() >= next_poll;
+            let Some((requests, wake)) = self.tags.due(&repository, is_poll) else { return };
+            if !requests.is_empty() {
+                let slots = self.tags.slots(repository.host());
+                let _slot = slots.acquire().await;
+                // Boxed, so that the tasks stay small while they wait.
+                Box::pin(self.list_tags(&repository, requests)).await;
+            }
+            if is_poll {
+                next_poll = Instant::now() + self.tags.interval;
+            }
+            tokio::select! {
+                () = sleep_until(next_poll) => {}
+                () = wake.notified() => {}
+            }
+        }
+    }
+
+    async fn list_tags(&self, repository: &Repository, requests: Vec<TagRequest>) {
+        let image = match Image::parse(repository.spelled()) {
+            Ok(image) => self.images.config.asked(&image),
+            Err(error) => return self.answer_all(&requests, &Err(error_chain(&error))),
+        };
+        let mut lists: Vec<(Credentials, Vec<TagRequest>)> = Vec::new();
+        let mut by_identity: HashMap<PullIdentity, Vec<TagRequest>> = HashMap::new();
+        for request in requests {
+            by_identity.entry(request.identity.clone()).or_default().push(request);
+        }
+        for (identity, requests) in by_identity {
+            match self.images.credentials(&identity, &image).await {
+                Ok(credentials) => match lists.iter_mut().find(|list| list.0 == credentials) {
+                    Some((_, shared)) => shared.extend(requests),
+                    None => lists.push((credentials, requests)),
+                },
+                Err(why) => self.answer_all(&requests, &Err(why)),
+            }
+        }
+        for (credentials, requests) in lists {
+            let mut filters = Vec::new();
+            for TagRequest { query, .. } in &requests {
+                if !filters.contains(&query.filter) {
+                    filters.push(query.filter.clone());
+                }
+            }
+            let tried = self.images.registry.tags(&image, credentials, &filters).await;
+            match shortlists(tried) {
+                Ok(shortlists) => {
+                    for request in &requests {
+                        let mut all = filters.iter().zip(&shortlists);
+                        let own = all.find(|(filter, _)| **filter == request.query.filter);
+                        let own = own.map(|(_, shortlist)| shortlist.clone()).unwrap_or_default();
+                        self.answer_all(
+                            std::slice::from_ref(request),
+                            &Ok(SourceAnswer::tags(own)),
+                        );
+                    }
+                }
+                Err(answer) => self.answer_all(&requests, &answer),
+            }
+        }
+    }
+
+    fn answer_all(&self, requests: &[TagRequest], answer: &Result<SourceAnswer, String>) {
+        let read = self.clock.now();
+        for request in requests {
+            let fact = match answer {
+                Ok(answer) => Fact::known(answer.clone(), read),
+                Err(why) => {
+                    let why = format!("list {}: {why}", request.query.repository);
+                    let why = belay_api::limits::clip(&why, belay_api::limits::ITEM_MESSAGE);
+                    Fact::Unknown { why, read }
+                }
+            };
+            for target in self.tags.store(request, fact) {
+                self.queue.enqueue(&Key::Target(target));
+            }
+        }
+    }
+}
+
+/// The shortlists, or else the answer for all who asked. None of those names a Secret, because the same
+/// credential may have another name in another namespace.
+fn shortlists(
+    tried: Result<Tried<Vec<Versions>>, String>,
+) -> Result<Vec<Versions>, Result<SourceAnswer, String>> {
+    let Tried { found, secret } = tried.map_err(Err)?;
+    Err(match found {
+        Ok(Some(shortlists)) => return Ok(shortlists),
+        Ok(None) => Ok(SourceAnswer::NotFound),
+        Err(RegistryError::Denied { .. }) => {
+            Ok(SourceAnswer::Denied { is_anonymous: secret.is_none() })
+        }
+        Err(RegistryError::NotAllowed { host, why, .. }) => {
+            refused_host(&host, &why);
+            Ok(SourceAnswer::NotAllowed)
+        }
+        Err(RegistryError::Throttled { until, .. }) => Ok(SourceAnswer::Throttled { until }),
+        Err(error) => Err(error_chain(&error)),
+    })
+}

@@ -1,0 +1,128 @@
+//! Targets that follow the tags of a real registry.
+
+use anyhow::Result;
+use belay_api::gates::Gate;
+use belay_suite::operator::{Bed, Running, Wiring};
+use belay_testkit::objects::Workload;
+
+use crate::support::{gated, wait_for_activation};
+
+fn following(bed: &Bed, name: &str, repository: &str, tag: &str) -> Workload {
+    bed.workload(name, tag)
+        .image("app", &format!("{repository}:{tag}"))
+        .annotation("belay.dev/repo", &format!("oci://{repository}"))
+        .annotation("belay.dev/range", ">=1")
+}
+
+fn repository(bed: &Bed) -> String {
+    format!("{}/{}/web", bed.world.registry.host(), bed.namespace)
+}
+
+#[tokio::test]
+async fn a_deployment_follows_tags_without_github_and_a_bad_one_is_rolled_back() -> Result<()> {
+    let bed = Bed::new("tags").await?;
+    for tag in ["1.0.0", "1.1.0", "1.1", "9999", "1.2.0-rc.1", "latest"] {
+        bed.push(tag).await?;
+    }
+    bed.create(&following(&bed, "web", &repository(&bed), "1.0.0"), "helm").await?;
+    let operator = bed.operator()?;
+    bed.wait_for_healthy("web", "1.1.0").await?;
+    bed.push("1.666.0").await?;
+    wait_for_activation(&bed, "web", "1.1.0", 2).await?;
+    gated(&bed, "web", "1.666.0", Gate::Blocked).await?;
+    assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
+    assert_eq!(bed.github.log().len(), 0);
+    operator.stop().await
+}
+
+mod exhaustive {
+    use belay_api::reasons::StalledReason;
+    use belay_operator::config::Allow;
+    use k8s_openapi::api::core::v1::Secret;
+    use kube::{Api, api::PostParams};
+    use serde_json::json;
+
+    use super::*;
+    use crate::{
+        scripted_registry::{Reply, ScriptedRegistry},
+        support::{stalled, target, wait_for_target},
+    };
+
+    #[tokio::test]
+    async fn one_list_serves_all_who_have_the_password_and_nobody_else() -> Result<()> {
+        let bed = Bed::new("tagsecret").await?;
+        let (registry, path) = (&bed.world.registry, format!("{}/web", bed.namespace));
+        let old = (0..19_998).map(|number| format!("0.{}.{}", number / 100, number % 100));
+        registry.push_tags(&path, old.chain(["1.0.0", "1.1.0"].map(str::to_owned))).await?;
+        let front = registry.front(&path, Some(("bob", "hunter2"))).await?;
+        let login =
+            json!({ "auths": { front.host(): { "username": "bob", "password": "hunter2" } } });
+        let repository = format!("{}/{path}", front.host());
+        let secrets: Api<Secret> = Api::namespaced(bed.client.clone(), &bed.namespace);
+        for name in ["web", "worker"] {
+            let secret = serde_json::from_value(json!({
+                "metadata": { "name": name }, "type": "kubernetes.io/dockerconfigjson",
+                "stringData": { ".dockerconfigjson": login.to_string() },
+            }))?;
+            secrets.create(&PostParams::default(), &secret).await?;
+            let workload = following(&bed, name, &repository, "1.0.0");
+            let workload = workload.pod_spec("imagePullSecrets", json!([{ "name": name }]));
+            bed.create(&workload, "helm").await?;
+        }
+        bed.create(&following(&bed, "stranger", &repository, "1.0.0"), "helm").await?;
+        let wiring = Wiring {
+            registries: vec![format!("http://{}", front.host())],
+            interval: std::time::Duration::from_hours(1),
+            ..Wiring::default()
+        };
+        let operator = Running::start(&bed, wiring)?;
+        bed.wait_for_healthy("web", "1.1.0").await?;
+        bed.wait_for_healthy("worker", "1.1.0").await?;
+        assert_eq!(front.pages(), 21);
+        let message = stalled(&bed, "stranger", StalledReason::RepositoryNotFound).await?;
+        assert!(message.contains("without a pull secret"), "{message}");
+        assert_eq!(target(&bed, "stranger").await?.candidates, []);
+        operator.stop().await
+    }
+
+    #[tokio::test]
+    async fn a_registry_outside_the_allow_list_is_not_asked() -> Result<()> {
+        let bed = Bed::new("tagsallow").await?;
+        let registry = ScriptedRegistry::start(|_| Reply::found()).await?;
+        let web = following(&bed, "web", &format!("{}/acme/web", registry.host()), "1.0.0");
+        bed.create(&web, "helm").await?;
+        let wiring = Wiring {
+            registries: vec![format!("http://{}", registry.host())],
+            allow: Allow::new(
+                false,
+                Vec::new(),
+                vec![format!("{}/other", registry.host()).parse()?],
+            ),
+            ..Wiring::default()
+        };
+        let operator = Running::start(&bed, wiring)?;
+        stalled(&bed, "web", StalledReason::NotAllowed).await?;
+        assert!(registry.asked().is_empty(), "{:?}", registry.asked());
+        operator.stop().await
+    }
+
+    #[tokio::test]
+    async fn a_list_that_cannot_be_read_is_named_in_the_status() -> Result<()> {
+        let bed = Bed::new("tagsfail").await?;
+        let broken = |_: &_| Reply::Status("500 Internal Server Error", Vec::new());
+        let registry = ScriptedRegistry::start(broken).await?;
+        let web = following(&bed, "web", &format!("{}/acme/web", registry.host()), "1.0.0");
+        bed.create(&web, "helm").await?;
+        let registries = vec![format!("http://{}", registry.host())];
+        let operator = Running::start(&bed, Wiring { registries, ..Wiring::default() })?;
+        wait_for_target(&bed, "web", "names the cause", |status| {
+            let mut conditions = status.conditions.iter();
+            conditions
+                .any(|one| one.message.contains("for the tags: it answered 500"))
+                .then_some(())
+        })
+        .await?;
+        assert_eq!(bed.live("web").await?, registry.image("1.0.0"));
+        operator.stop().await
+    }
+}

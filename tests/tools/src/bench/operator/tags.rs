@@ -1,0 +1,57 @@
+//! What it costs to follow 100 image repositories of 20,000 tags each, behind a password.
+
+use anyhow::Result;
+use belay_testkit::wait;
+use serde_json::json;
+
+use super::{
+    counts::most_resident,
+    scene::{PATIENCE, Scene, Size},
+};
+
+const REPOSITORIES: usize = 100;
+const TAGS: usize = 20_000;
+
+/// The peak resident memory over two polls, less that of the same targets following GitHub, in bytes.
+pub fn tags_memory() -> Result<Vec<f64>> {
+    Ok(vec![wait::block_on(measure())??])
+}
+
+async fn measure() -> Result<f64> {
+    let size =
+        Size { targets: REPOSITORIES, repositories: REPOSITORIES, options: Vec::new(), bake: 1 };
+    let mut scene = Scene::start(size).await?;
+    let without = {
+        let (operator, _) = scene.operator().await?;
+        scene.settled().await?;
+        most_resident(operator.id())?
+    };
+    // All but 1.0.0 are below it, so the targets stay at rest.
+    let lower = (1..TAGS).map(|number| format!("0.{}.{}", number / 100, number % 100));
+    scene.registry.push_tags("large", lower.chain(["1.0.0".to_owned()])).await?;
+    let front = scene.registry.front("large", Some(("bench", "secret"))).await?;
+    let credentials = tempfile::NamedTempFile::new()?;
+    let login = json!({ "username": "bench", "password": "secret" });
+    std::fs::write(&credentials, json!({ "auths": { front.host(): login } }).to_string())?;
+    scene.size.options = vec![
+        format!("--allow-host=http://{}", front.host()),
+        format!("--registry-mirror={}={}", scene.registry.host(), front.host()),
+        format!("--registry-credentials-file={}", credentials.path().display()),
+        format!("--registry-credentials-for=*={}", front.host()),
+        "--poll-interval=10s".to_owned(),
+    ];
+    for number in 0..REPOSITORIES {
+        let repo = format!("oci://{}/acme/web-{number}", scene.registry.host());
+        let annotations = json!({ "belay.dev/repo": repo, "belay.dev/range": ">=0.1" });
+        scene.annotate_target(number, &annotations).await?;
+    }
+    let (operator, _) = scene.operator().await?;
+    let pages = 2 * REPOSITORIES * (TAGS / 1_000 + 1);
+    wait::until("two polls of every repository", PATIENCE, || async {
+        let served = front.pages();
+        if served >= pages { Ok(()) } else { Err(format!("{served} of {pages} pages")) }
+    })
+    .await?;
+    scene.settled().await?;
+    Ok(most_resident(operator.id())? - without)
+}
