@@ -68,15 +68,26 @@ pub fn still_fails(trials: impl IntoIterator<Item = Trial>) -> bool {
     matches!(latest, Some(Trial::Failed(_)))
 }
 
-/// A block for a while stands for the cluster's fault, not for the release's.
+/// The repository and tag of a Release that its target was rolled back from and has not run since.
+pub fn rolled_back<'r>(
+    release: &'r Release,
+    prefix: &AnnotationPrefix,
+) -> Option<(Source, &'r str)> {
+    let (block, last) = (block(release, prefix)?, last_activation(release)?);
+    let is_left = block.to.is_some() && block.ordinal == last.ordinal && last.end_time.is_some();
+    let revision = release.config().revisions.first().filter(|_| is_left)?;
+    Some((revision.source.as_deref()?.parse().ok()?, &revision.id))
+}
+
+fn block(release: &Release, prefix: &AnnotationPrefix) -> Option<Block> {
+    let annotations = release.metadata.annotations.as_ref()?;
+    Block::parse(annotations.get(&prefix.key(OwnAnnotation::Blocked))?).ok()
+}
+
+/// A temporary block means that the cluster was at fault, not the release.
 fn failed_by_itself(release: &Release, prefix: &AnnotationPrefix) -> bool {
-    let block = || {
-        let annotations = release.metadata.annotations.as_ref()?;
-        let text = annotations.get(&prefix.key(OwnAnnotation::Blocked))?;
-        Block::parse(text).ok()
-    };
     has_failed(release)
-        && block().is_some_and(|block| {
+        && block(release, prefix).is_some_and(|block| {
             let ran_out_of_tries =
                 block.count > MAX_TEMPORARY && failed_by_environment(release, false);
             block.reason == BlockedReason::RolloutFailed && !ran_out_of_tries

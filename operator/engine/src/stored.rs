@@ -31,6 +31,17 @@ pub fn replaced_by(name: &str) -> String {
     format!("replaced by {name}")
 }
 
+const GROUP_PRINCIPAL: &str = "group ";
+
+/// Principal of an automatic Rollback that follows another member of the group.
+pub fn group_principal(group: &str) -> String {
+    format!("{GROUP_PRINCIPAL}{group}")
+}
+
+pub fn is_group_principal(principal: &str) -> bool {
+    principal.starts_with(GROUP_PRINCIPAL)
+}
+
 /// Message of `AnnotationsValid=True`.
 pub fn annotations_read(prefix: &AnnotationPrefix) -> String {
     format!("{prefix}/* was read")
@@ -56,6 +67,7 @@ mod tests {
         assert_eq!(github_initiator("v2.0.1"), "GitHub v2.0.1");
         assert_eq!(registry_initiator("2.0.1"), "registry 2.0.1");
         assert_eq!(replaced_by("api-0a1b2c3"), "replaced by api-0a1b2c3");
+        assert_eq!(group_principal("shop"), "group shop");
         assert_eq!(annotations_read(&prefix), "belay.dev/* was read");
         assert_eq!(Activation::changed_by_message("helm"), "ChangedBy:helm");
         assert!(is_about_prefix(&annotations_read(&prefix), &prefix));

@@ -158,6 +158,8 @@ impl Operator {
             held_leases: prefetched.held_lease.iter().cloned().collect(),
             rollouts_elsewhere: u32::try_from(rolling.len()).unwrap_or(u32::MAX),
             failed_elsewhere: snapshot.failed_elsewhere.clone(),
+            rolled_back: snapshot.rolled_back.clone(),
+            peers: snapshot.peers.clone(),
             release_limit: prefetched.release_limit.clone(),
             registries: self.registries(snapshot),
         }

@@ -24,13 +24,15 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
 impl Operator {
-    /// Lists the Releases of an urgent target. Returns whether the key can be reconciled now.
+    /// Lists the Releases of an urgent target and its group. Returns whether the key can be reconciled now.
     pub(super) async fn warm_up(&self, key: &Key) -> bool {
         let Some(target) = key.target().filter(|_| self.stores.priority(key) != Priority::Routine)
         else {
             return false;
         };
-        let Err(error) = self.list_releases(target).await else { return true };
+        let group = self.stores.with_peers(target);
+        let lists = group.iter().map(|member| self.list_releases(member));
+        let Err(error) = futures::future::try_join_all(lists).await else { return true };
         tracing::warn!(error, "list the Releases of {key}; it is tried again");
         self.queue.enqueue_after(key, RETRY_DELAY);
         false

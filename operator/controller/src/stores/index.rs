@@ -9,7 +9,7 @@ use belay_api::{
     AnnotationPrefix, Release, ReleaseTarget, Rollback, annotations::OwnAnnotation,
     conditions::find, reasons::TargetReadyReason, rollback::RollbackStatus,
 };
-use belay_engine::observed::ClaimFacts;
+use belay_engine::observed::{ClaimFacts, Peer};
 
 use super::{
     Inner,
@@ -47,6 +47,10 @@ pub(crate) struct Snapshot {
     pub(crate) rolling_elsewhere: BTreeSet<TargetId>,
     /// Tags of the same repository that failed on other targets of the namespace.
     pub(crate) failed_elsewhere: Vec<String>,
+    /// By tag of the same repository: another target of the namespace that was rolled back from it.
+    pub(crate) rolled_back: BTreeMap<String, String>,
+    /// The other members of the workload's group.
+    pub(crate) peers: Vec<Peer>,
 }
 
 impl Inner {
@@ -101,6 +105,7 @@ impl Inner {
                 }
             }
         }
+        snapshot.peers = self.peers(workload);
         let Some(id) = &snapshot.id else { return };
         // A Rollback may name another target's Release, and is then rejected for that reason.
         let named = snapshot.rollbacks.iter().map(|rollback| &*rollback.spec.to_release_ref.name);
@@ -116,7 +121,10 @@ impl Inner {
         snapshot.rolling_elsewhere =
             self.releases.rolling().filter(is_elsewhere).cloned().collect();
         if let Some(repo) = &workload.repo {
-            snapshot.failed_elsewhere = self.releases.failed_elsewhere(id, repo);
+            // Within a group, the member's block decides.
+            snapshot.failed_elsewhere = self.releases.failed_elsewhere(&self.with_peers(id), repo);
+            snapshot.rolled_back =
+                self.releases.rolled_back(id, repo, |other| is_elsewhere(&other));
         }
     }
 
@@ -124,7 +132,8 @@ impl Inner {
     pub(super) fn priority(&self, target: &TargetId, prefix: &AnnotationPrefix) -> Priority {
         let has_ended =
             |one: &Rollback| one.status.as_ref().is_some_and(RollbackStatus::is_terminal);
-        if self.rollbacks.of(target).any(|one| !has_ended(one)) {
+        let group = self.with_peers(target);
+        if group.iter().flat_map(|id| self.rollbacks.of(id)).any(|one| !has_ended(one)) {
             return Priority::Rollback;
         }
         let is_unsettled = || {
@@ -178,6 +187,9 @@ impl Inner {
         let mut keys: BTreeSet<_> =
             self.workloads.naming(target).map(|id| self.key_of(id)).collect();
         keys.insert(Key::Target(target.clone()));
+        keys.extend(
+            self.workloads.owner(target).into_iter().flat_map(|one| self.keys_of_peers(one)),
+        );
         // The ReleaseTarget may still name a workload that has left it.
         let named = self.targets.get(target).and_then(|record| record.workload());
         let has_left = |id: &WorkloadId| self.workloads.naming(target).all(|other| other != id);
@@ -203,6 +215,7 @@ impl Inner {
         let target = workload.reports_to();
         let mut keys = target.map(|target| self.keys_of_target(&target)).unwrap_or_default();
         keys.insert(self.key_of(&workload.id));
+        keys.extend(self.keys_of_peers(workload));
         for record in self.targets.of_workload(&workload.id) {
             keys.extend(self.keys_of_target(&workload.id.sibling(record.target())));
         }

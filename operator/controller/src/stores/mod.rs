@@ -4,6 +4,7 @@
 //! workloads are dropped as they arrive. Each change queues the keys that it affects.
 
 mod claims;
+mod groups;
 mod index;
 mod multimap;
 mod packed;
@@ -151,6 +152,11 @@ impl Stores {
     fn releases_listed(&self) {
         let keys = self.until_listed.lock().unwrap_or_else(PoisonError::into_inner).take();
         self.changed(&keys.unwrap_or_default());
+    }
+
+    /// A target and the other members of its group.
+    pub(crate) fn with_peers(&self, target: &TargetId) -> Vec<TargetId> {
+        self.inner().with_peers(target)
     }
 
     pub(crate) fn priority(&self, key: &Key) -> Priority {

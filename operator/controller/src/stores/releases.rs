@@ -1,5 +1,5 @@
 //! Releases. They are most of what the operator keeps, so they stay packed, and a reconcile unpacks only those
-//! of its own target. What it must know of other targets is in two small indexes.
+//! of its own target. What it must know of other targets is in small indexes.
 
 use std::{
     cell::RefCell,
@@ -10,12 +10,14 @@ use std::{
 use belay_api::{AnnotationPrefix, Release};
 use belay_engine::{
     annotations::Source,
-    neighbours::{Trial, is_healthy, is_rolling, still_fails},
+    neighbours::{Trial, is_healthy, is_rolling, rolled_back, still_fails},
+    observed::Peer,
     plan::drop_saved_status,
 };
 
 use super::{
     Kept, Stores,
+    multimap::MultiMap,
     packed::{Packed, Packer},
     version::replaces,
 };
@@ -30,6 +32,9 @@ type Unpacked = BTreeMap<Arc<str>, Arc<Release>>;
 /// By tag, each with the name of its Release.
 type Trials = BTreeMap<String, Vec<(Arc<str>, Trial)>>;
 
+/// By tag, the names of the Releases that were rolled back.
+type RolledBack = BTreeMap<String, BTreeSet<Arc<str>>>;
+
 #[derive(Default)]
 pub(super) struct Releases {
     by_target: HashMap<TargetId, BTreeMap<Arc<str>, Packed>>,
@@ -39,6 +44,10 @@ pub(super) struct Releases {
     rolling: BTreeSet<(TargetId, Arc<str>)>,
     /// By namespace and repository.
     trials: HashMap<(Arc<str>, Source), Trials>,
+    /// By namespace and repository.
+    rolled_back: HashMap<(Arc<str>, Source), RolledBack>,
+    /// The names of the Releases that other members of a group read.
+    for_peers: MultiMap<TargetId, Arc<str>>,
 }
 
 /// The CRD allows only the name `TARGET-HASH`.
@@ -84,16 +93,38 @@ impl Releases {
         self.rolling.iter().map(|(id, _)| id)
     }
 
-    /// The tags of a repository that fail on the other targets of a namespace.
-    pub(super) fn failed_elsewhere(&self, target: &TargetId, repo: &Source) -> Vec<String> {
-        let tags = self.trials.get(&(target.namespace.clone(), repo.clone())).into_iter().flatten();
+    pub(super) fn for_peers(&self, id: &TargetId) -> Vec<Release> {
+        let releases = self.for_peers.get(id).filter_map(|name| self.get(&id.sibling(name)));
+        releases.map(Arc::unwrap_or_clone).collect()
+    }
+
+    /// By tag of a repository, one target of the namespace that was rolled back from it and `counts`.
+    pub(super) fn rolled_back(
+        &self,
+        target: &TargetId,
+        repo: &Source,
+        counts: impl Fn(&TargetId) -> bool,
+    ) -> BTreeMap<String, String> {
+        let tags = self.rolled_back.get(&(target.namespace.clone(), repo.clone()));
+        let first = |(tag, names): (&String, &BTreeSet<Arc<str>>)| {
+            let other = names.iter().map(|name| target.sibling(target_of(name))).find(&counts)?;
+            Some((tag.clone(), other.name.to_string()))
+        };
+        tags.into_iter().flatten().filter_map(first).collect()
+    }
+
+    /// The tags of a repository that fail on targets of the namespace other than `ours`.
+    pub(super) fn failed_elsewhere(&self, ours: &[TargetId], repo: &Source) -> Vec<String> {
+        let tags =
+            ours.first().and_then(|one| self.trials.get(&(one.namespace.clone(), repo.clone())));
+        let tags = tags.into_iter().flatten();
         // Failures are sorted first, so a tag without any costs one comparison.
         tags.filter(|(_, trials)| matches!(trials.first(), Some((_, Trial::Failed(_)))))
             .filter(|(_, trials)| {
                 still_fails(
                     trials
                         .iter()
-                        .filter(|(name, _)| *target_of(name) != *target.name)
+                        .filter(|(name, _)| ours.iter().all(|one| *target_of(name) != *one.name))
                         .map(|(_, trial)| *trial),
                 )
             })
@@ -113,6 +144,13 @@ impl Releases {
         }
         if is_rolling(release) {
             self.rolling.insert((id.clone(), name.clone()));
+        }
+        if Peer::needs(release, prefix) {
+            self.for_peers.insert(id.clone(), name.clone());
+        }
+        if let Some((repo, tag)) = rolled_back(release, prefix) {
+            let tags = self.rolled_back.entry((id.namespace.clone(), repo)).or_default();
+            tags.entry(tag.to_owned()).or_default().insert(name.clone());
         }
         if let Some((repo, tag, trial)) = Trial::of(release, prefix) {
             let tags = self.trials.entry((id.namespace.clone(), repo)).or_default();
@@ -142,6 +180,16 @@ impl Releases {
             unpacked.remove(name);
         }
         self.rolling.remove(&(id.clone(), name.into()));
+        self.for_peers.remove(id, &name.into());
+        if let Some((repo, tag)) = rolled_back(release, prefix) {
+            let key = (id.namespace.clone(), repo);
+            let tags = self.rolled_back.get_mut(&key)?;
+            tags.get_mut(tag)?.remove(name);
+            tags.retain(|_, names| !names.is_empty());
+            if tags.is_empty() {
+                self.rolled_back.remove(&key);
+            }
+        }
         if let Some((repo, tag, _)) = Trial::of(release, prefix) {
             let key = (id.namespace.clone(), repo);
             let tags = self.trials.get_mut(&key)?;
@@ -174,7 +222,17 @@ impl Stores {
         drop_saved_status(&mut release.metadata, &release.status, &self.prefix);
         let new = Arc::new(release);
         inner.releases.insert(&target, id.name, &new, &self.prefix);
+        let neighbours = old.as_ref().and_then(|old| {
+            let [before, after] = [old, &new].map(|one| rolled_back(one, &self.prefix));
+            let has_changed = before.is_some() != after.is_some();
+            let (repo, tag) = before.or(after).filter(|_| has_changed)?;
+            let tags = inner.releases.rolled_back.get(&(target.namespace.clone(), repo.clone()));
+            // A note names one neighbour, so a release that fails everywhere wakes each target once.
+            let count = tags.and_then(|tags| tags.get(tag)).map_or(0, BTreeSet::len);
+            (count <= 1).then(|| inner.keys_following(&target.namespace, &repo))
+        });
         drop(inner);
+        self.changed(&neighbours.unwrap_or_default());
         if old.is_some_and(|old| {
             is_rolling(&old) && !is_rolling(&new) || is_healthy(&new) && !is_healthy(&old)
         }) {

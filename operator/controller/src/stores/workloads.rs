@@ -5,7 +5,7 @@ use std::{collections::HashMap, sync::Arc};
 use belay_adapters::cluster::PodsOf;
 use belay_api::{
     AnnotationPrefix, TargetName,
-    annotations::{OwnAnnotation, TargetAnnotation},
+    annotations::{GroupAnnotation, OwnAnnotation, TargetAnnotation},
 };
 use belay_engine::{
     annotations::{Source, target_name},
@@ -28,6 +28,7 @@ pub(crate) struct Workload {
     pub(crate) target: Option<TargetName>,
     /// The ScaledObject that its annotation names.
     pub(crate) scaled_object: Option<String>,
+    pub(crate) group: Option<String>,
     /// `None` if the annotation is invalid.
     pub(crate) repo: Option<Source>,
     /// `None` if the selector cannot be written as a query.
@@ -64,6 +65,11 @@ impl Workload {
                 .get(&prefix.key(TargetAnnotation::ScaledObject))
                 .filter(|name| !name.is_empty())
                 .cloned(),
+            group: facts
+                .annotations
+                .get(&prefix.key(GroupAnnotation::Group))
+                .filter(|name| !name.is_empty())
+                .cloned(),
             target: target_name(prefix, &facts.kind, &facts.name, &facts.annotations),
             pods: PodsOf::of(object).ok(),
             placement: pod.map(PodSpec::placement).unwrap_or_default(),
@@ -92,6 +98,10 @@ impl Workload {
         self.scaled_object.as_ref().map(|name| self.id.sibling(name))
     }
 
+    fn group_id(&self) -> Option<NamespacedName> {
+        self.group.as_ref().map(|name| self.id.sibling(name))
+    }
+
     pub(crate) fn kind_and_name(&self) -> String {
         format!("{}/{}", self.id.kind, self.id.name)
     }
@@ -103,6 +113,7 @@ pub(super) struct Workloads {
     /// By [`Workload::reports_to`].
     by_target: MultiMap<TargetId, WorkloadId>,
     by_scaled_object: MultiMap<NamespacedName, WorkloadId>,
+    by_group: MultiMap<NamespacedName, WorkloadId>,
 }
 
 impl Workloads {
@@ -126,6 +137,16 @@ impl Workloads {
 
     pub(super) fn of_scaled_object(&self, id: &NamespacedName) -> std::slice::Iter<'_, WorkloadId> {
         self.by_scaled_object.get(id)
+    }
+
+    /// The members of a workload's group, including itself.
+    pub(super) fn group_of(&self, workload: &Workload) -> impl Iterator<Item = &Workload> {
+        let ids = workload.group_id().map(|group| self.by_group.get(&group));
+        ids.into_iter().flatten().filter_map(|id| Some(&**self.get(id)?))
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &Workload> {
+        self.all.values().map(|one| &**one)
     }
 
     /// The oldest workload that names this target.
@@ -157,6 +178,9 @@ impl Workloads {
             if let Some(object) = old.scaled_object_id() {
                 self.by_scaled_object.remove(&object, id);
             }
+            if let Some(group) = old.group_id() {
+                self.by_group.remove(&group, id);
+            }
         }
         let Some(new) = new else { return old.is_some() };
         if let Some(target) = new.reports_to() {
@@ -164,6 +188,9 @@ impl Workloads {
         }
         if let Some(object) = new.scaled_object_id() {
             self.by_scaled_object.insert(object, new.id.clone());
+        }
+        if let Some(group) = new.group_id() {
+            self.by_group.insert(group, new.id.clone());
         }
         self.all.insert(new.id.clone(), Arc::new(new));
         true

@@ -5,6 +5,8 @@ use belay_api::{
     rollback::{InitiatorType, RollbackStatus},
 };
 
+use crate::stored;
+
 pub fn rollback_name(rollback: &Rollback) -> &str {
     rollback.metadata.name.as_deref().unwrap_or_default()
 }
@@ -12,6 +14,11 @@ pub fn rollback_name(rollback: &Rollback) -> &str {
 /// Whether Belay created it, and not a user.
 pub fn is_system(rollback: &Rollback) -> bool {
     rollback.spec.initiated_by.type_ == InitiatorType::System
+}
+
+/// Whether it only follows the Rollback of another member of the group.
+pub fn is_group_rollback(rollback: &Rollback) -> bool {
+    is_system(rollback) && stored::is_group_principal(&rollback.spec.initiated_by.principal)
 }
 
 pub fn has_started(rollback: &Rollback) -> bool {

@@ -4,6 +4,7 @@
 //! here may hold a secret, because users attach a saved [`Observed`] to bug reports.
 
 mod fact;
+mod peer;
 mod scaler;
 mod workload;
 
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 pub use self::{
     fact::Fact,
+    peer::Peer,
     scaler::{ClaimFacts, HpaFacts, PauseKey, PauseKind, Scaler, ScalerFacts},
     workload::{ContainerState, HeldBy, WorkloadFacts},
 };
@@ -169,7 +171,7 @@ pub enum ImageAnswer {
 }
 
 /// Facts about other objects that affect a target.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Neighbours {
     /// An older workload with the same target name, as `Kind/name`.
@@ -183,6 +185,13 @@ pub struct Neighbours {
     /// Release tags of this repository that failed through their own fault on other targets in the
     /// namespace, and have not succeeded anywhere since.
     pub failed_elsewhere: Vec<String>,
+    /// By release tag of the same repository: another target of the namespace that was rolled back
+    /// from it.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub rolled_back: BTreeMap<String, String>,
+    /// The other members of the target's group.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub peers: Vec<Peer>,
     /// The namespace's `release-limit` annotation.
     #[serde(default)]
     pub release_limit: ReleaseLimit,

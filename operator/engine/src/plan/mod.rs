@@ -9,6 +9,7 @@ mod admit;
 mod common;
 mod decide;
 mod foresee;
+mod group;
 mod maintain;
 mod migration;
 mod output;

@@ -59,9 +59,7 @@ impl World {
             34 => self.person_annotates(),
             35 => {
                 let wanted = *self.dice.pick(&[0, 1, 2, 3]);
-                self.show(|| format!("scaled to {wanted}"));
-                self.deployment.wanted = wanted;
-                self.touch(true);
+                self.scale_to(wanted);
             }
             36 => {
                 self.deployment.paused = !self.deployment.paused;
@@ -239,7 +237,10 @@ impl World {
         let own = own.to_owned();
         self.show(|| format!("a person creates the Rollback {own} to {name:?}"));
         let spec = RollbackSpec {
-            to_release_ref: ToReleaseRef { target: "web".to_owned(), name },
+            to_release_ref: ToReleaseRef {
+                target: self.annotation("target").unwrap_or("web").to_owned(),
+                name,
+            },
             reason: "because".to_owned(),
             initiated_by: Initiator { principal: "alice".to_owned(), type_: InitiatorType::User },
             driver: Driver::Native,

@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belay_engine::{
     annotations::ContainerName,
-    judge::{ContainerFacts, Facts, PodFacts, ProgressingFacts},
+    judge::{ContainerFacts, Facts, KindFacts, PodFacts, ProgressingFacts},
     observed::{ContainerState, WorkloadFacts},
+    workload::WorkloadKind,
 };
 
 use crate::world::{World, at, held, live, origin};
@@ -32,6 +33,8 @@ pub(crate) struct Part {
 
 #[derive(Debug, Clone)]
 pub(crate) struct Deployment {
+    /// A CronJob has no rollout, so the plan ignores its counts and pods.
+    pub(crate) kind: WorkloadKind,
     pub(crate) uid: u32,
     pub(crate) version: u64,
     pub(crate) created: i64,
@@ -70,6 +73,7 @@ impl Deployment {
             ("belay.dev/bake".to_owned(), "60s".to_owned()),
         ]);
         Self {
+            kind: WorkloadKind::Deployment,
             uid: 1,
             version: 1,
             created,
@@ -122,8 +126,8 @@ impl Deployment {
             held_by: part.owners.iter().map(|(manager, time)| held(manager, *time)).collect(),
         };
         WorkloadFacts {
-            api_version: "apps/v1".to_owned(),
-            kind: "Deployment".to_owned(),
+            api_version: self.kind.api_version().to_owned(),
+            kind: self.kind.to_string(),
             name: "web".to_owned(),
             uid: self.uid.to_string(),
             resource_version: self.version.to_string(),
@@ -147,6 +151,11 @@ impl Deployment {
                     last_update: Some(at(self.last_update)),
                 }),
                 progress_deadline: Some(600),
+                kind: if self.kind == WorkloadKind::CronJob {
+                    KindFacts::CronJob
+                } else {
+                    KindFacts::default()
+                },
                 ..Facts::default()
             },
         }
@@ -251,10 +260,13 @@ impl World {
 
     /// The kubelet brings one pod as far as it will get.
     pub(crate) fn kubelet(&mut self) -> bool {
-        let registry = &self.registry;
+        let (registry, crashing) = (&self.registry, &self.crashing);
         let fate = |image: &String| {
             // A pinned or mirrored reference is as good as its tag.
             let image = origin(image);
+            if crashing.contains(&image) {
+                return Some("CrashLoopBackOff");
+            }
             let exists = registry.contains(&image);
             if exists { Deployment::behaviour(&image) } else { Some("ImagePullBackOff") }
         };

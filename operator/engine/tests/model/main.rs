@@ -12,6 +12,7 @@
 mod actors;
 mod cuts;
 mod deployment;
+mod group;
 mod keda;
 mod operator;
 mod pauses;

@@ -9,8 +9,10 @@ use belay_api::{
 };
 use belay_engine::{
     block::Block,
+    history::is_group_rollback,
     plan::{Intent, Plan, Step},
     version::{Rank, TagPattern, Version},
+    workload::WorkloadKind,
 };
 
 use crate::world::{Person, REPOSITORY, World, origin};
@@ -236,11 +238,10 @@ impl World {
                 let image = new.images.iter().find(|image| image.container == name);
                 image.is_some_and(|image| image.stored.as_ref() == Some(&part.image))
             });
-            if !is_live
-                || deployment.observed_generation < deployment.generation
-                || deployment.replicas != deployment.updated
-                || deployment.available == 0
-            {
+            let is_rolled_out = deployment.observed_generation >= deployment.generation
+                && deployment.replicas == deployment.updated
+                && deployment.available != 0;
+            if !is_live || !(is_rolled_out || deployment.kind == WorkloadKind::CronJob) {
                 return Err("healthy without evidence".to_owned());
             }
         }
@@ -253,6 +254,7 @@ impl World {
         old: &Rollback,
     ) -> Result<(), String> {
         let is_system = old.spec.initiated_by.type_ == InitiatorType::System;
+        let is_follower = is_group_rollback(old);
         let none = RollbackStatus::default();
         let old = old.status.as_ref().unwrap_or(&none);
         if old.is_terminal() && new != old {
@@ -263,7 +265,16 @@ impl World {
         }
         if is_system && old.start_time.is_none() && new.start_time.is_some() {
             let to = new.to_release_ref.as_ref().and_then(|to| self.release(&to.name));
-            if verdict(to.and_then(last)) != Some(Verdict::Healthy) {
+            // Without replicas a Release gets no verdict. Only the baseline, or the version that the
+            // rest of the group goes back to, is trusted then.
+            let is_trusted = is_follower
+                || to
+                    .and_then(|to| to.status.as_ref())
+                    .is_some_and(|to| to.previous_release.is_none());
+            let verdict = verdict(to.and_then(last));
+            if verdict != Some(Verdict::Healthy)
+                && (!is_trusted || verdict == Some(Verdict::Failed))
+            {
                 return Err("an automatic Rollback to what is not known to be healthy".to_owned());
             }
         }

@@ -39,6 +39,14 @@ pub(crate) fn mirrored(image: &str) -> String {
 pub(crate) struct Dice(u64);
 
 impl Dice {
+    pub(crate) fn new(seed: u64) -> Self {
+        let mut dice = Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+        for _ in 0..5 {
+            dice.roll(2);
+        }
+        dice
+    }
+
     pub(crate) fn roll(&mut self, sides: usize) -> usize {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -65,6 +73,9 @@ pub(crate) struct World {
     shown: u64,
     pub(crate) github: Vec<ListedVersion>,
     pub(crate) registry: BTreeSet<String>,
+    /// Images that crash in this workload, whatever their version says.
+    pub(crate) crashing: BTreeSet<String>,
+    pub(crate) was_scaled_to_zero: bool,
     /// Tags that name another image than before.
     pub(crate) moved: BTreeSet<String>,
     /// Whether admission puts a mirror's host into images.
@@ -99,10 +110,7 @@ fn known<T>(value: T) -> Fact<T> {
 
 impl World {
     pub(crate) fn new(seed: u64, is_shown: bool) -> Self {
-        let mut dice = Dice(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
-        for _ in 0..5 {
-            dice.roll(2);
-        }
+        let dice = Dice::new(seed);
         let deployment = Deployment::of(&[("app", &format!("{REPOSITORY}:1.0.0"))], START - 1000);
         let forge = SourceAnswer::Found {
             repository_id: Some(7),
@@ -143,6 +151,8 @@ impl World {
             shown: 0,
             github: Vec::new(),
             registry: BTreeSet::new(),
+            crashing: BTreeSet::new(),
+            was_scaled_to_zero: false,
             moved: BTreeSet::new(),
             mirrors: false,
             trouble: Vec::new(),
@@ -174,6 +184,13 @@ impl World {
             _ => {}
         }
         world
+    }
+
+    pub(crate) fn scale_to(&mut self, wanted: i32) {
+        self.show(|| format!("scaled to {wanted}"));
+        self.deployment.wanted = wanted;
+        self.was_scaled_to_zero |= wanted == 0;
+        self.touch(true);
     }
 
     /// KEDA scales the workload.

@@ -11,6 +11,7 @@ mod debug;
 mod drivers;
 mod failing;
 mod github;
+mod group;
 mod hold;
 mod images;
 mod instances;

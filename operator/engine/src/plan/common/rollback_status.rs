@@ -18,7 +18,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use super::objects::put;
 use crate::{
-    history::{History, is_system, rollback_name, tag},
+    history::{History, is_group_rollback, is_system, rollback_name, tag},
     plan::{Notice, Precondition, Step, report::Findings},
     time,
 };
@@ -121,7 +121,8 @@ pub(crate) fn status_of(rollback: &Rollback) -> RollbackStatus {
 
 /// Until when an attempted automatic Rollback counts towards the breaker; `None` once it does not.
 pub(crate) fn counts_until(rollback: &Rollback, now: Timestamp) -> Option<Timestamp> {
-    let status = rollback.status.as_ref().filter(|_| is_system(rollback))?;
+    let status =
+        rollback.status.as_ref().filter(|_| is_system(rollback) && !is_group_rollback(rollback))?;
     status.attempt_count?;
     Some(time::plus(status.start_time.as_ref()?.0, BREAKER_WINDOW)).filter(|end| *end > now)
 }
@@ -135,8 +136,8 @@ pub(crate) fn write_rollback(rollback: &Rollback, status: RollbackStatus) -> Ste
 }
 
 impl History<'_> {
-    /// Creates the automatic Rollback from the activation `ordinal` of a Release.
-    pub(crate) fn create_rollback(&self, from: &Release, ordinal: i64, reason: &str) -> Step {
+    /// The automatic Rollback from the activation `ordinal` of a Release.
+    pub(crate) fn new_rollback(&self, from: &Release, ordinal: i64, reason: &str) -> Rollback {
         let spec = RollbackSpec {
             to_release_ref: ToReleaseRef { target: self.target.to_string(), name: String::new() },
             reason: limits::clip(reason, limits::ROLLBACK_REASON),
@@ -154,7 +155,7 @@ impl History<'_> {
             namespace: Some(self.namespace.to_owned()),
             ..ObjectMeta::default()
         };
-        Step::CreateRollback(Box::new(Rollback { metadata, spec, status: None }))
+        Rollback { metadata, spec, status: None }
     }
 
     pub(crate) fn begin_rollback(

@@ -2,6 +2,7 @@
 
 use belay_api::{
     annotations::TargetAnnotation,
+    extra::{AnyGate, ExtraGate},
     gates::{Gate, WaitReason},
     shell::quote,
 };
@@ -11,6 +12,7 @@ use crate::{
     image::ImageRef,
     judge::RolloutState,
     plan::{
+        group,
         record::Rollout,
         report::{Findings, Stall},
         target::Target,
@@ -36,7 +38,7 @@ pub(super) fn choose(
     }
     let candidate = selection.chosen()?;
     let in_flight = in_flight(target, rollout).or(foreign_rollout);
-    let gate = in_flight.map(|message| (Gate::InFlight, message.to_owned()));
+    let gate = in_flight.map(|message| (Gate::InFlight.into(), message.to_owned()));
     if let Some((gate, message)) = gate.or_else(|| gate_of(target, candidate, findings)) {
         findings.gate(gate, message);
         return None;
@@ -64,13 +66,16 @@ fn gate_of(
     target: &Target<'_>,
     candidate: &Candidate,
     findings: &mut Findings,
-) -> Option<(Gate, String)> {
+) -> Option<(AnyGate, String)> {
     // The restore may still bring the block of a release from before the backup.
     if let Some(until) = target.restore_ends()
         && candidate.rank.published.is_none_or(|published| published <= target.workload.created)
     {
         findings.wake(until);
-        return Some((Gate::InFlight, format!("a restore from backup may go on until {until}")));
+        return Some((
+            Gate::InFlight.into(),
+            format!("a restore from backup may go on until {until}"),
+        ));
     }
     let is_allowed =
         target.allowed().is_some_and(|tag| tag == candidate.tag || tag == candidate.image_tag);
@@ -85,18 +90,28 @@ fn gate_of(
             quote(tag)
         );
         findings.stall(Stall::BreakerOpen, advice);
-        return Some((Gate::Blocked, message));
+        return Some((Gate::Blocked.into(), message));
     }
     if !is_allowed && target.neighbours.failed_elsewhere.contains(&candidate.tag) {
         let message = "it failed on another target of the namespace".to_owned();
-        return Some((Gate::FailedElsewhere, message));
+        return Some((Gate::FailedElsewhere.into(), message));
     }
+    if target.config.group.is_some() {
+        // A member meets the limit in `prepare`, after its image check has shown it ready.
+        return Some((ExtraGate::WaitingForGroup.into(), group::obstacle(target, candidate)?));
+    }
+    concurrency_gate(target, findings)
+}
+
+pub(crate) fn concurrency_gate(
+    target: &Target<'_>,
+    findings: &mut Findings,
+) -> Option<(AnyGate, String)> {
     let running = target.neighbours.rollouts_elsewhere;
-    if running >= target.settings.max_concurrent_rollouts {
+    (running >= target.settings.max_concurrent_rollouts).then(|| {
         findings.waiting(WaitReason::ConcurrencyLimit, None);
-        return Some((Gate::ConcurrencyLimit, format!("{running} rollouts are under way")));
-    }
-    None
+        (Gate::ConcurrencyLimit.into(), format!("{running} rollouts are under way"))
+    })
 }
 
 /// Tells the user what to do when a candidate cannot be compared with the running image.

@@ -18,6 +18,7 @@ use crate::{
     plan::{
         Step,
         common::objects::{Origin, create_release, update_release},
+        group,
         report::{Findings, Stall},
         target::Target,
     },
@@ -138,7 +139,7 @@ pub(super) fn restore<'a>(
         return Continue(());
     }
     let is_held = target.config.hold.is_some() || target.workload.rollout.paused;
-    if !may_move || is_held || target.history.has_pending() {
+    if !may_move || is_held || target.history.has_pending() || group::has_left(target, release) {
         return Continue(());
     }
     findings.progress(ProgressingReason::Restoring, format!("to {}", tag(release)));

@@ -15,6 +15,7 @@ use super::{Decision, Rule, write};
 use crate::{
     history::{activations, condition, has_failed, is_healthy, is_update, name, tag},
     plan::{
+        group,
         report::{Findings, Stall, gitops_message},
         target::{NOBODY, Replaced, Target},
     },
@@ -78,7 +79,7 @@ fn by_tool<'a>(
     let (live, rank) = target.live_version();
     let is_ahead = rank.is_above(&target.rank(release))
         && !target.blocks().any(|(_, block)| target.covers(block, &live, &rank));
-    if is_ahead || target.is_blocked(release) {
+    if is_ahead || target.is_blocked(release) || group::has_left(target, release) {
         return Continue(ImageChange::Accepted);
     }
     findings.want_release(release);

@@ -58,7 +58,8 @@ pub(super) fn respond<'a>(target: &Target<'a>, findings: &mut Findings) -> Rule<
         && must_roll_back(active);
     if goes_back && !target.destinations(active).is_empty() {
         let reason = format!("{tag} failed: {cause}");
-        return write(target.history.create_rollback(active, open.ordinal, &reason));
+        let rollback = target.history.new_rollback(active, open.ordinal, &reason);
+        return write(Step::CreateRollback(Box::new(rollback)));
     }
     write(recover(target, active, findings))?;
     let state = if goes_back { "there is no Release to go back to" } else { "stays in place" };

@@ -14,9 +14,9 @@ use std::ops::ControlFlow::{self, Break, Continue};
 use belay_api::{Release, Rollback};
 
 use self::changed_image::ImageChange;
-pub(super) use self::{failure::policy_steps, select::preview};
+pub(super) use self::{advance::concurrency_gate, failure::policy_steps, select::preview};
 use super::{
-    Step,
+    Step, group,
     record::Rollout,
     report::{Findings, Stall, gitops_message},
     target::Target,
@@ -62,6 +62,7 @@ fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) ->
     failure::respond(target, findings)?;
     write(policy_steps(target).rollback)?;
     failure::report_failed_rollback(target, rollout, findings);
+    write(group::follow_retreat(target, findings))?;
 
     let may_move = baseline::record(target, findings)? && change != ImageChange::Contested;
     baseline::restore(target, may_move, findings)?;

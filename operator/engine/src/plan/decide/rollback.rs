@@ -13,8 +13,8 @@ use jiff::Timestamp;
 use super::{Decision, Rule, write};
 use crate::{
     history::{
-        attempts, from_release, has_started, is_system, last_activation, rollback_name, tag,
-        to_release, verdict,
+        attempts, from_release, has_started, is_group_rollback, is_system, last_activation,
+        rollback_name, tag, to_release, verdict,
     },
     judge::RolloutState,
     plan::{
@@ -144,7 +144,8 @@ fn outcome(rollout: &Rollout, to: &Release) -> Option<End> {
 
 /// The block comes before the apply, so that no crash lets Belay update to these versions again.
 fn block_left_versions(target: &Target<'_>, rollback: &Rollback, to: &Release) -> Option<Step> {
-    let from = target.history.release(from_release(rollback)?)?;
+    let from =
+        target.history.release(from_release(rollback)?).filter(|_| !is_group_rollback(rollback))?;
     let last =
         last_activation(from).filter(|_| target.rank(to).is_back_from(&target.rank(from)))?;
     let reason = match (target.block_of(from, last.ordinal), verdict(last)) {

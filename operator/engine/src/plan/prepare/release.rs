@@ -6,6 +6,7 @@ use belay_api::{
     Release,
     conditions::{ConditionStatus, ReleaseState},
     events::EventReason,
+    extra::ExtraGate,
     gates::Gate,
     reasons::{Note, ReleaseReadyReason},
     release::ContainerImage,
@@ -24,7 +25,8 @@ use crate::{
     plan::{
         Notice, Outcome, Step,
         common::objects::{Origin, create_release, put, write_block, write_release},
-        migration, pause,
+        decide::concurrency_gate,
+        group, migration, pause,
         report::{Findings, Stall},
         target::Target,
     },
@@ -86,7 +88,13 @@ pub(super) fn for_candidate<'a>(
     if let Some(step) = store_images(target, release, &checked) {
         return Break(Outcome::Write(step));
     }
-    migration::gate(target, release, target.config.before.as_deref(), findings)?;
+    let unready = group::unready_member(target, &candidate.tag);
+    let unready = unready.map(|message| (ExtraGate::WaitingForGroup.into(), message));
+    if let Some((gate, message)) = unready.or_else(|| concurrency_gate(target, findings)) {
+        findings.gate(gate, message);
+        return Break(Outcome::Idle);
+    }
+    migration::gate(target, release, group::migration_template(target, &candidate.tag), findings)?;
     if let Some(step) = use_allow(target, release, candidate) {
         return Break(Outcome::Write(step));
     }

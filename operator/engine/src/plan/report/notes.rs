@@ -14,11 +14,12 @@ use super::Findings;
 use crate::{
     annotations::nearest,
     history::images,
-    plan::{pause, target::Target},
+    plan::{group, pause, target::Target},
 };
 
 pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
     pause::report_overdue(target, findings);
+    group::report(target, findings);
     if !target.unknown_annotations.is_empty() {
         findings.note(Note::UnknownAnnotation, unknown_annotations(target));
     }
@@ -83,7 +84,7 @@ fn derived_form(target: &Target<'_>) -> Option<String> {
     } else {
         template.to_string()
     };
-    if target.config.digest.is_none() && target.pins_digest() {
+    if target.config.digest.is_none() && target.pins_digest(target.config.containers.first()?) {
         return Some(format!("{text}, pinned by digest"));
     }
     is_derived.then_some(text)

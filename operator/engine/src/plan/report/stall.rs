@@ -29,6 +29,7 @@ pub(crate) enum Stall {
     RollbackFailed,
     // The next update could not start.
     GitOpsOwnsImage,
+    GroupMismatch,
     MigrationCannotStart,
     MigrationOverdue,
     ForeignRolloutStuck,
@@ -60,6 +61,7 @@ impl Stall {
                 Base(StalledReason::Broken)
             }
             Self::RollbackFailed => Base(StalledReason::RollbackFailed),
+            Self::GroupMismatch => Extra(ExtraStalledReason::GroupMismatch),
             Self::MigrationCannotStart => Extra(ExtraStalledReason::MigrationCannotStart),
             Self::MigrationOverdue => Extra(ExtraStalledReason::MigrationOverdue),
             Self::RepositoryReplaced => Base(StalledReason::RepositoryReplaced),

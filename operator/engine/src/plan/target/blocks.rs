@@ -14,29 +14,26 @@ use crate::{
 };
 
 impl<'a> Target<'a> {
-    pub(super) fn parse_blocks(&self) -> Vec<(&'a Release, Block)> {
+    pub(crate) fn parse_block(&self, release: &Release) -> Option<Block> {
         let key = self.settings.prefix.key(OwnAnnotation::Blocked);
-        let parse = |release: &'a Release| {
-            let text = release.metadata.annotations.as_ref()?.get(&key)?;
-            // An unreadable annotation still blocks its own Release.
-            let block = Block::parse(text).unwrap_or_else(|_| Block {
-                from: self.mark(tag(release)),
-                to: None,
-                reason: BlockedReason::RolledBack,
-                until: None,
-                count: 1,
-                ordinal: last_activation(release).map_or(0, |last| last.ordinal),
-                allowed: None,
-                left: None,
-                last_patch: None,
-            });
-            let activation = activations(release).iter().find(|one| one.ordinal == block.ordinal);
-            let left = activation.and_then(|one| Some(one.end_time.as_ref()?.0));
-            let migrated = || self.migration(release).filter(|_| block.ordinal == MIGRATION);
-            let left = left.or_else(|| Some(migrated()?.since));
-            Some((release, Block { left, ..block }))
-        };
-        self.releases().filter_map(parse).collect()
+        let text = release.metadata.annotations.as_ref()?.get(&key)?;
+        // An unreadable annotation still blocks its own Release.
+        let block = Block::parse(text).unwrap_or_else(|_| Block {
+            from: self.mark(tag(release)),
+            to: None,
+            reason: BlockedReason::RolledBack,
+            until: None,
+            count: 1,
+            ordinal: last_activation(release).map_or(0, |last| last.ordinal),
+            allowed: None,
+            left: None,
+            last_patch: None,
+        });
+        let activation = activations(release).iter().find(|one| one.ordinal == block.ordinal);
+        let left = activation.and_then(|one| Some(one.end_time.as_ref()?.0));
+        let migrated = || self.migration(release).filter(|_| block.ordinal == MIGRATION);
+        let left = left.or_else(|| Some(migrated()?.since));
+        Some(Block { left, ..block })
     }
 
     /// Every block, expired ones too, with the Release that carries it.
@@ -58,14 +55,16 @@ impl<'a> Target<'a> {
     }
 
     pub(crate) fn is_blocked(&self, release: &Release) -> bool {
+        self.blocks().any(|(_, block)| self.blocks_release(block, release))
+    }
+
+    pub(crate) fn blocks_release(&self, block: &Block, release: &Release) -> bool {
         let rank = self.rank(release);
-        // Belay does not ask GitHub about old releases, so the Release's age identifies a hotfix.
-        let is_hotfix = |block: &Block| {
-            rank.published.is_none()
-                && block.from.tag != tag(release)
-                && block.left.is_some_and(|left| created(&release.metadata) > Some(left))
-        };
-        self.blocks().any(|(_, block)| self.covers(block, tag(release), &rank) && !is_hotfix(block))
+        // An old release has no publication time, so the Release's age identifies a hotfix.
+        let is_hotfix = rank.published.is_none()
+            && block.from.tag != tag(release)
+            && block.left.is_some_and(|left| created(&release.metadata) > Some(left));
+        self.covers(block, tag(release), &rank) && !is_hotfix
     }
 
     pub(crate) fn mark(&self, tag: &str) -> Mark {

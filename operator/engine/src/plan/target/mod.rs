@@ -18,6 +18,7 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 pub(super) use self::{active::Replaced, owners::NOBODY};
+use super::group::Member;
 use crate::{
     annotations::{Reading, TargetSettings},
     block::Block,
@@ -44,6 +45,8 @@ pub(super) struct Target<'a> {
     pub(super) history: History<'a>,
     /// The Release that the pod template runs.
     pub(super) active: Option<&'a Release>,
+    /// The other members of its group.
+    pub(super) peers: Vec<Member<'a>>,
     blocks: Vec<(&'a Release, Block)>,
 }
 
@@ -101,9 +104,13 @@ impl<'a> Target<'a> {
                 now,
             },
             active: None,
+            peers: Vec::new(),
             blocks: Vec::new(),
         };
-        target.blocks = target.parse_blocks();
+        target.blocks =
+            target.releases().filter_map(|one| Some((one, target.parse_block(one)?))).collect();
+        target.peers =
+            target.neighbours.peers.iter().map(|one| Member::new(&target, one)).collect();
         target.active = target.find_active();
         target.history.active = target.active;
         Ok(target)

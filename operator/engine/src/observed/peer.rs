@@ -1,0 +1,38 @@
+//! Another member of a target's group.
+
+use belay_api::{
+    AnnotationPrefix, Release, Rollback, annotations::OwnAnnotation, target::TargetStatus,
+};
+use serde::{Deserialize, Serialize};
+
+use super::WorkloadFacts;
+use crate::history::{created, has_ended, open_activation};
+
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Peer {
+    pub workload: WorkloadFacts,
+    /// Its ReleaseTarget's status, which may lag behind its Releases.
+    pub status: Option<TargetStatus>,
+    /// Only those for which [`Peer::needs`] holds.
+    pub releases: Vec<Release>,
+    /// The one that [`Peer::current_rollback`] picks.
+    pub rollback: Option<Rollback>,
+}
+
+impl Peer {
+    /// Each member reads all others, so the size of a group is limited.
+    pub const MAX_MEMBERS: usize = 50;
+
+    /// Whether other members must see this Release: it is active or blocked.
+    pub fn needs(release: &Release, prefix: &AnnotationPrefix) -> bool {
+        let annotations = release.metadata.annotations.as_ref();
+        open_activation(release).is_some()
+            || annotations.is_some_and(|all| all.contains_key(&prefix.key(OwnAnnotation::Blocked)))
+    }
+
+    /// A Rollback that has not ended, or else the newest.
+    pub fn current_rollback<'r>(all: impl Iterator<Item = &'r Rollback>) -> Option<&'r Rollback> {
+        all.max_by_key(|one| (!has_ended(one), created(&one.metadata)))
+    }
+}

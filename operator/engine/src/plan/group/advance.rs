@@ -1,0 +1,101 @@
+//! When a member may move forward.
+
+use belay_api::{annotations::Mode, reasons::ReleaseReadyReason};
+
+use super::{Member, mismatch};
+use crate::{
+    history::{is_healthy, is_update, must_roll_back, open_activation, reason},
+    plan::target::Target,
+    selection::Candidate,
+    workload::WorkloadKind,
+};
+
+/// Why the group must not take a candidate.
+///
+/// Holds and blocks are read from the workloads and Releases themselves, because a member's status
+/// can be stale.
+pub(crate) fn obstacle(target: &Target<'_>, candidate: &Candidate) -> Option<String> {
+    let tag = &candidate.tag;
+    let refusal = |peer: &Member<'_>| {
+        let Some(config) = &peer.config else { return Some("has invalid annotations".to_owned()) };
+        let is_blocked = peer.blocks.iter().any(|(_, block)| {
+            target.covers(block, tag, &candidate.rank) && !peer.overrides(block, tag)
+        });
+        if is_blocked || (peer.runs(tag) && peer.active.is_some_and(must_roll_back)) {
+            let cause = peer.cause(tag).map(|cause| format!(": {cause}"));
+            Some(format!("refuses {tag}{}", cause.unwrap_or_default()))
+        } else if peer.is_rolling_back() {
+            Some("is rolling back".to_owned())
+        } else if config.hold.is_some() {
+            Some("is held".to_owned())
+        } else {
+            (config.mode == Mode::Observe).then(|| "is only observed".to_owned())
+        }
+    };
+    let by_peer = |peer: &Member<'_>| Some(format!("{} {}", peer.name, refusal(peer)?));
+    mismatch(target).or_else(|| target.peers.iter().find_map(by_peer))
+}
+
+/// Why a member that could apply `tag` still waits for another one.
+pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
+    let migrations = migrations(target);
+    let is_cron_job = target.workload.kind == WorkloadKind::CronJob.as_str();
+    let mut behind = target.peers.iter().filter(|peer| !peer.runs(tag));
+    let describe = |peer: &Member<'_>, state: &str| {
+        let cause = peer.cause(tag).map(|cause| format!(": {cause}")).unwrap_or_default();
+        format!("{} {state}{cause}", peer.name)
+    };
+    if let Some(peer) = behind.clone().find(|peer| !peer.is_ready_for(tag)) {
+        return Some(describe(peer, &format!("cannot take {tag} yet")));
+    }
+    // The member that runs the migration moves as soon as that has succeeded.
+    if let Some(peer) =
+        behind.find(|peer| migrations.first().is_some_and(|m| m.member == peer.name))
+    {
+        return Some(describe(peer, "migrates and moves first"));
+    }
+    let is_done = |peer: &Member<'_>| {
+        peer.runs(tag)
+            && peer.active.is_some_and(|active| {
+                is_healthy(active)
+                    || reason(active, "Ready") == Some(ReleaseReadyReason::ScaledToZero)
+            })
+    };
+    let mut judged = target.peers.iter().filter(|peer| is_cron_job && !peer.is_cron_job());
+    let peer = judged.find(|peer| !is_done(peer))?;
+    Some(format!("a CronJob moves last, and {} is not healthy on {tag} yet", peer.name))
+}
+
+/// A member's annotation `before`.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Migration<'t> {
+    pub(super) is_cron_job: bool,
+    pub(super) member: &'t str,
+    pub(super) template: &'t str,
+}
+
+/// Every member sees the same order, and the first one runs the group's migration.
+pub(super) fn migrations<'t>(target: &'t Target<'_>) -> Vec<Migration<'t>> {
+    let own = (&*target.config, target.workload.kind == WorkloadKind::CronJob.as_str());
+    let peers =
+        target.peers.iter().filter_map(|one| Some((one.config.as_deref()?, one.is_cron_job())));
+    let mut all: Vec<_> = peers
+        .chain([own])
+        .filter_map(|(config, is_cron_job)| {
+            let (member, template) = (config.target.as_str(), config.before.as_deref()?);
+            Some(Migration { is_cron_job, member, template })
+        })
+        .collect();
+    all.sort();
+    all
+}
+
+/// The template of the migration, if this target must run it for `tag`.
+pub(crate) fn migration_template<'t>(target: &'t Target<'_>, tag: &str) -> Option<&'t str> {
+    // Belay has moved a member already, so this one has joined after the group's migration.
+    let has_run = target.peers.iter().filter(|peer| peer.runs(tag)).any(|peer| {
+        peer.active.is_some_and(|one| open_activation(one).is_some_and(|open| is_update(one, open)))
+    });
+    let first = migrations(target).into_iter().next().filter(|_| !has_run)?;
+    (first.member == target.config.target.as_str()).then_some(first.template)
+}

@@ -1,0 +1,88 @@
+//! Keeps the workloads of a group on one version.
+//!
+//! A group has no object of its own. Each member stays a target with its own Releases and reads the
+//! other members' stored state, so the group converges after a crash at any write. It is not atomic.
+
+mod advance;
+mod member;
+mod retreat;
+
+use belay_api::{
+    annotations::{GroupAnnotation, TargetAnnotation},
+    extra::ExtraNote,
+    reasons::ProgressingReason,
+};
+
+pub(super) use self::{
+    advance::{migration_template, obstacle, unready_member},
+    member::Member,
+    retreat::{follow_retreat, has_left},
+};
+use super::{
+    report::{Findings, Stall},
+    target::Target,
+};
+use crate::{history::tag, observed::Peer};
+
+/// Why the members cannot move together, if their annotations disagree.
+fn mismatch(target: &Target<'_>) -> Option<String> {
+    let (config, prefix) = (&target.config, &target.settings.prefix);
+    let group = config.group.as_ref()?;
+    if target.peers.len() >= Peer::MAX_MEMBERS {
+        return Some(format!("the group {group} has more than {} members", Peer::MAX_MEMBERS));
+    }
+    let peers = || target.peers.iter().filter_map(|one| Some((one, one.config.as_deref()?)));
+    let disagree = |one: &str, other: &str, key: String| {
+        format!("{one} and {other} are in the group {group}, but differ in {key}")
+    };
+    let name = config.target.as_str();
+    for (peer, other) in peers() {
+        if other.repo != config.repo {
+            return Some(disagree(name, &peer.name, prefix.key(TargetAnnotation::Repo)));
+        }
+        if other.range != config.range {
+            return Some(disagree(name, &peer.name, prefix.key(TargetAnnotation::Range)));
+        }
+    }
+    let before = prefix.key(GroupAnnotation::Before);
+    let migrations = advance::migrations(target);
+    let first = migrations.first()?;
+    if let Some(other) = migrations.iter().find(|other| other.template != first.template) {
+        return Some(disagree(first.member, other.member, before));
+    }
+    // A CronJob moves last, so it cannot run what must come first.
+    first.is_cron_job.then(|| {
+        format!(
+            "in the group {group} only the CronJob {} has {before}; put it on a Deployment or \
+             StatefulSet",
+            first.member
+        )
+    })
+}
+
+/// Reports what the target's status must say about other workloads, whatever it decides.
+pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
+    if let Some(message) = mismatch(target) {
+        findings.stall(Stall::GroupMismatch, message);
+    }
+    let Some(running) = target.active.map(tag) else { return };
+    let Some(group) = &target.config.group else {
+        if let Some(other) = target.neighbours.rolled_back.get(running) {
+            let message = format!(
+                "{other} follows the same repository and was rolled back from {running}; if they \
+                 must run one version, give both the same {}",
+                target.settings.prefix.key(GroupAnnotation::Group)
+            );
+            findings.note(ExtraNote::NeighbourRolledBack, message);
+        }
+        return;
+    };
+    // A member is not Ready while the group runs two versions.
+    let mut versions = target.peers.iter().filter_map(|peer| Some((peer, tag(peer.active?))));
+    if let Some((peer, other)) = versions.find(|(_, other)| *other != running) {
+        let cause = peer.cause(running).map(|cause| format!(": {cause}")).unwrap_or_default();
+        let message =
+            format!("{} of the group {group} runs {other}, not {running}{cause}", peer.name);
+        findings.progress_unless_set(ProgressingReason::Rolling, message);
+    }
+}

@@ -1,0 +1,118 @@
+//! Follows a member that has gone back.
+//!
+//! A follower writes no block of its own. The first member's block holds the whole group, so
+//! `allow` on that member, or the end of a temporary block, frees all of them.
+
+use belay_api::{Release, reasons::BlockedReason};
+use jiff::Timestamp;
+
+use super::Member;
+use crate::{
+    block::{Block, MIGRATION},
+    history::{
+        analysis_failure, from_release, has_failed, is_same, is_system, is_update, name,
+        open_activation, tag, was_healthy,
+    },
+    plan::{
+        Step,
+        report::{Findings, Stall},
+        target::Target,
+    },
+    stored,
+};
+
+/// A member's move back from a version that this target has.
+struct Retreat<'t> {
+    member: &'t str,
+    to: &'t str,
+    /// `None` until the member's activation has ended.
+    at: Option<Timestamp>,
+    is_by_person: bool,
+}
+
+fn retreats<'t>(target: &'t Target<'_>, ours: &'t Release) -> impl Iterator<Item = Retreat<'t>> {
+    let retreat = move |peer: &'t Member<'_>, left: &Release, block: &'t Block| {
+        let end = block.to.as_ref().filter(|_| block.ordinal != MIGRATION)?;
+        // The member may have moved on since, forward or further back.
+        let to = peer.active.filter(|active| !is_same(active, left)).map_or(&*end.tag, tag);
+        let is_by_person = matches!(
+            block.reason,
+            BlockedReason::RolledBackByHelm | BlockedReason::RolledBackByPerson
+        ) || (peer.peer.rollback.as_ref())
+            .is_some_and(|one| !is_system(one) && from_release(one) == Some(name(left)));
+        // A failure says nothing about the versions that the member skipped.
+        let concerns_us =
+            block.from.tag == tag(ours) || (is_by_person && target.blocks_release(block, ours));
+        let is_behind = to != tag(ours) && target.rank_of_tag(to).is_back_from(&target.rank(ours));
+        (concerns_us && is_behind && !peer.overrides(block, tag(ours))).then_some(Retreat {
+            member: &peer.name,
+            to,
+            at: block.left,
+            is_by_person,
+        })
+    };
+    let peers = target.peers.iter();
+    peers
+        .filter(|peer| peer.config.as_ref().is_some_and(|one| one.repo == target.config.repo))
+        .flat_map(move |peer| {
+            peer.blocks.iter().filter_map(move |(left, block)| retreat(peer, left, block))
+        })
+}
+
+/// Whether another member has gone back from this Release's version.
+pub(crate) fn has_left(target: &Target<'_>, release: &Release) -> bool {
+    retreats(target, release).next().is_some()
+}
+
+/// Creates the Rollback that follows another member's, or stalls if there is nowhere to go.
+pub(crate) fn follow_retreat(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
+    let (group, active) = (target.config.group.as_ref()?, target.active?);
+    let open = open_activation(active)?;
+    if target.history.has_pending() || target.history.system_rollback(active).is_some() {
+        return None;
+    }
+    // A version that a person chose after the retreat stays.
+    let retreat = retreats(target, active).find(|retreat| {
+        is_update(active, open) || retreat.at.is_none_or(|at| open.start_time.0 <= at)
+    })?;
+    let reason = format!(
+        "{} of the group {group} went back from {} to {}",
+        retreat.member,
+        tag(active),
+        retreat.to
+    );
+    let Some(to) = destination(target, active, &retreat) else {
+        let message = format!(
+            "{reason}, but this member has no usable Release of {}; see kubectl release history {}",
+            retreat.to, target.config.target
+        );
+        findings.stall(Stall::RollbackFailed, message);
+        return None;
+    };
+    let mut rollback = target.history.new_rollback(active, open.ordinal, &reason);
+    rollback.spec.initiated_by.principal = stored::group_principal(group);
+    name(to).clone_into(&mut rollback.spec.to_release_ref.name);
+    // A member without replicas has never been judged.
+    rollback.spec.force = !was_healthy(to);
+    Some(Step::CreateRollback(Box::new(rollback)))
+}
+
+fn destination<'a>(
+    target: &Target<'a>,
+    active: &'a Release,
+    retreat: &Retreat<'_>,
+) -> Option<&'a Release> {
+    // A member that was behind and then failed must not pull the others below where they came from.
+    let previous = target.destinations(active).first().copied().filter(|previous| {
+        let rank = target.rank(previous);
+        !retreat.is_by_person
+            && rank.is_above(&target.rank_of_tag(retreat.to))
+            && rank.is_below(&target.rank(active))
+    });
+    previous.or_else(|| {
+        let same = target.resolve(active, Some(&target.release_name(retreat.to)), true).ok()?;
+        let is_bad =
+            has_failed(same) || analysis_failure(same).is_some() || target.is_blocked(same);
+        (!is_bad).then_some(same)
+    })
+}

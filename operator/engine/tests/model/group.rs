@@ -1,0 +1,394 @@
+//! Groups: several worlds that share a clock and a GitHub repository, and see each other.
+
+use belay_api::conditions::find;
+use belay_engine::{
+    history::{has_failed, is_healthy, open_activation, tag},
+    observed::Peer,
+    plan::{Plan, Step},
+    workload::WorkloadKind,
+};
+use rstest::rstest;
+
+use crate::{
+    operator::{Crash, Did},
+    scenarios::{image, ready, world},
+    world::{Dice, World, value_mut},
+};
+
+const WEB: usize = 0;
+const JOBS: usize = 1;
+const REPORT: usize = 2;
+const SEQUENCES: u64 = 40;
+
+struct Group {
+    members: Vec<World>,
+    /// The operator crashes after every write.
+    is_crashing: bool,
+    /// The targets in the order in which they applied images.
+    applied: Vec<String>,
+}
+
+fn member(name: &str, kind: WorkloadKind) -> World {
+    let mut world = world(&[("target", name), ("group", "shop"), ("fail-fast", "true")]);
+    world.annotate("digest", None);
+    world.deployment.kind = kind;
+    if kind == WorkloadKind::CronJob {
+        world.annotate("bake", None);
+    }
+    world.settings.kinds = WorkloadKind::FOLLOWABLE.into();
+    world
+}
+
+fn peer(world: &World) -> Peer {
+    let releases = world.releases().iter().filter(|one| Peer::needs(one, &world.settings.prefix));
+    Peer {
+        workload: world.deployment.facts(),
+        status: world.target().map(|record| record.status.clone()),
+        releases: releases.cloned().collect(),
+        rollback: Peer::current_rollback(world.rollbacks().iter()).cloned(),
+    }
+}
+
+fn version(world: &World) -> &str {
+    world.image().rsplit(':').next().unwrap()
+}
+
+fn condition(world: &World, kind: &str) -> String {
+    let condition = find(&world.target().unwrap().status.conditions, kind);
+    condition.map(|one| format!("{}: {}", one.reason, one.message)).unwrap_or_default()
+}
+
+fn gate(world: &World) -> String {
+    let best = &world.target().unwrap().status.candidates[0];
+    format!("{}: {}", best.gate.as_ref().unwrap(), best.message.as_ref().unwrap())
+}
+
+impl Group {
+    /// Two Deployments and a CronJob, healthy on 1.0.0.
+    fn new() -> Self {
+        let members = vec![
+            member("web", WorkloadKind::Deployment),
+            member("jobs", WorkloadKind::Deployment),
+            member("report", WorkloadKind::CronJob),
+        ];
+        let mut group = Self { members, is_crashing: false, applied: Vec::new() };
+        group.work(100).unwrap();
+        group
+    }
+
+    fn publish(&mut self, version: &str) {
+        self.members.iter_mut().for_each(|one| one.publish(version, true));
+    }
+
+    fn versions(&self) -> Vec<&str> {
+        self.members.iter().map(version).collect()
+    }
+
+    fn set_time(&mut self, now: i64) {
+        self.members.iter_mut().for_each(|one| one.now = now);
+    }
+
+    fn pass(&mut self, index: usize, crash: Crash) -> Result<(Did, Plan), String> {
+        let others = self.members.iter().enumerate().filter(|(other, _)| *other != index);
+        let peers = others.map(|(_, other)| peer(other)).collect();
+        value_mut(&mut self.members[index].seen.neighbours).peers = peers;
+        let before = self.members[index].image().to_owned();
+        let (did, plan) = self.members[index].pass(crash)?;
+        if self.is_crashing && did.wrote && self.members[index].seen.refused.is_none() {
+            self.members[index].forget();
+        }
+        if self.members[index].image() != before {
+            self.applied.push(self.members[index].annotation("target").unwrap().to_owned());
+            if matches!(&plan.step, Some(Step::Apply(intent)) if intent.attempt.is_none()) {
+                self.check_update(index)?;
+            }
+        }
+        Ok((did, plan))
+    }
+
+    fn check_update(&self, index: usize) -> Result<(), String> {
+        let moved = &self.members[index];
+        for other in self.members.iter().filter(|other| !std::ptr::eq(*other, moved)) {
+            let wrong = |what| Err(format!("{index} moved to {} although {what}", version(moved)));
+            let mut releases = other.releases().iter();
+            let active = releases.find(|one| open_activation(one).is_some());
+            let active = active.filter(|one| tag(one)[1..] == *version(moved));
+            if !other.registry.contains(moved.image()) {
+                return wrong("a member lacks the image");
+            }
+            if other.annotation("hold").is_some() {
+                return wrong("a member is held");
+            }
+            if active.is_some_and(has_failed) {
+                return wrong("it has failed on a member");
+            }
+            let is_done = active.is_some_and(|one| is_healthy(one) || other.was_scaled_to_zero);
+            if moved.deployment.kind == WorkloadKind::CronJob && !is_done {
+                return wrong("a member is not healthy on it");
+            }
+        }
+        Ok(())
+    }
+
+    /// The operator and Kubernetes get as far as they can within `seconds`.
+    fn work(&mut self, seconds: i64) -> Result<(), String> {
+        let end = self.members[0].now + seconds;
+        for _ in 0..2_000 {
+            let (mut is_busy, mut wake) = (false, i64::MAX);
+            for index in 0..self.members.len() {
+                self.members[index].settle();
+                let (did, plan) = self.pass(index, Crash::Never)?;
+                is_busy |= did != Did::default();
+                wake = wake.min(plan.wake.map_or(i64::MAX, jiff::Timestamp::as_second));
+            }
+            if !is_busy {
+                self.set_time(wake.min(end));
+                if wake > end {
+                    return Ok(());
+                }
+            }
+        }
+        Err("the group does not come to rest".to_owned())
+    }
+
+    fn random_move(&mut self, dice: &mut Dice, next: &mut u32) -> Result<(), String> {
+        let index = dice.roll(self.members.len());
+        match dice.roll(20) {
+            0..=5 => {
+                (0..=dice.roll(8)).try_for_each(|_| self.pass(index, Crash::Never).map(drop))?
+            }
+            6 => _ = self.pass(index, *dice.pick(&[Crash::BeforeTheStep, Crash::AfterTheStep]))?,
+            7 | 8 => self.members[index].settle(),
+            9..=11 => self.work(*dice.pick(&[0, 20, 70, 700]))?,
+            12 => self.set_time(self.members[0].now + *dice.pick(&[1, 31, 61, 601, 3_700])),
+            13..=15 => {
+                *next += 1;
+                let version = format!("1.{next}.0");
+                self.publish(&version);
+                match dice.roll(4) {
+                    0 => _ = self.members[index].registry.remove(&image(&version)),
+                    1 => _ = self.members[dice.roll(2)].crashing.insert(image(&version)),
+                    _ => {}
+                }
+            }
+            16 => {
+                let name = format!("by-hand-{}", self.members[index].rollbacks().len());
+                self.members[index].ask_back(&name, String::new(), false);
+            }
+            17 => self.members[index].annotate("hold", Some("true")),
+            18 => self.members.iter_mut().for_each(|one| one.annotate("hold", None)),
+            _ => self.members[dice.roll(2)].scale_to(*dice.pick(&[0, 2, 2])),
+        }
+        Ok(())
+    }
+}
+
+fn run(seed: u64) -> Result<(), String> {
+    let (mut group, mut dice, mut next) = (Group::new(), Dice::new(seed), 0);
+    (0..40).try_for_each(|_| group.random_move(&mut dice, &mut next))?;
+    group.work(2_000)?;
+    let is_split = |group: &Group| group.versions().iter().any(|one| *one != group.versions()[0]);
+    if is_split(&group) && group.members.iter().any(|one| ready(one).starts_with('R')) {
+        return Err(format!("a member is Ready although the group runs {:?}", group.versions()));
+    }
+    // Whatever has happened, one good release brings the members together.
+    group.members.iter_mut().for_each(|one| one.annotate("hold", None));
+    group.set_time(group.members[0].now + 25 * 3_600);
+    group.publish("2.0.0");
+    group.work(2_000)?;
+    if group.versions() != ["2.0.0"; 3] || group.members.iter().any(|one| ready(one) != "Ready") {
+        let states: Vec<_> = group.members.iter().map(|one| condition(one, "Ready")).collect();
+        return Err(format!("the group ends on {:?}: {states:?}", group.versions()));
+    }
+    Ok(())
+}
+
+#[test]
+fn whatever_happens_a_group_moves_together_and_ends_on_one_version() {
+    let count = crate::number("BELAY_MODEL_SEQUENCES").map_or(SEQUENCES, |all| all / 10);
+    let first = crate::number("BELAY_MODEL_FIRST").unwrap_or(1);
+    let failed = (first..first + count).filter_map(|seed| Some((seed, run(seed).err()?)));
+    assert_eq!(failed.take(5).collect::<Vec<_>>(), []);
+}
+
+#[rstest]
+fn a_good_release_reaches_the_cron_job_last(#[values(false, true)] is_crashing: bool) {
+    let mut group = Group { is_crashing, ..Group::new() };
+    group.publish("1.1.0");
+    group.work(30).unwrap();
+    assert_eq!(group.versions(), ["1.1.0", "1.1.0", "1.0.0"]);
+    assert_eq!(
+        gate(&group.members[REPORT]),
+        "WaitingForGroup: a CronJob moves last, and web is not healthy on v1.1.0 yet"
+    );
+    group.work(100).unwrap();
+    assert_eq!(group.versions(), ["1.1.0"; 3]);
+    assert!(group.members.iter().all(|one| ready(one) == "Ready"));
+}
+
+#[rstest]
+#[case::no_image(None, "jobs cannot take v1.1.0 yet: the registry does not have")]
+#[case::held(Some(("hold", "true")), "jobs is held")]
+#[case::observed(Some(("mode", "observe")), "jobs is only observed")]
+#[case::invalid(Some(("bake", "soon")), "web has invalid annotations")]
+#[case::range(Some(("range", "^1")), "web and jobs are in the group shop, but differ in belay.dev/range")]
+#[case::repo(Some(("repo", "acme/jobs")), "web and jobs are in the group shop, but differ in belay.dev/repo")]
+fn no_member_moves_until_all_can(#[case] annotation: Option<(&str, &str)>, #[case] cause: &str) {
+    let mut group = Group::new();
+    group.publish("1.1.0");
+    let original = group.members[JOBS].deployment.annotations.clone();
+    match annotation {
+        Some((key, value)) => group.members[JOBS].annotate(key, Some(value)),
+        None => _ = group.members[JOBS].registry.remove(&image("1.1.0")),
+    }
+    group.work(600).unwrap();
+    assert_eq!(group.versions(), ["1.0.0"; 3]);
+    let gate = gate(&group.members[WEB]);
+    assert!(gate.starts_with(&format!("WaitingForGroup: {cause}")), "{gate}");
+    for member in &group.members {
+        let is_mismatch = condition(member, "Stalled").starts_with("GroupMismatch");
+        assert_eq!(is_mismatch, cause.contains("differ"));
+    }
+
+    group.members[JOBS].deployment.annotations = original;
+    group.members[JOBS].touch(true);
+    group.members[JOBS].registry.insert(image("1.1.0"));
+    group.work(600).unwrap();
+    assert_eq!(group.versions(), ["1.1.0"; 3]);
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Cause {
+    Crash,
+    Rollback,
+    RollbackOfCronJob,
+    Undo,
+    Helm,
+}
+
+#[rstest]
+fn when_one_goes_back_all_go_back_and_allow_on_that_one_frees_all(
+    #[values(Cause::Crash, Cause::Rollback, Cause::RollbackOfCronJob, Cause::Undo, Cause::Helm)]
+    cause: Cause,
+    #[values(false, true)] is_crashing: bool,
+) {
+    let mut group = Group { is_crashing, ..Group::new() };
+    let first = if cause == Cause::RollbackOfCronJob { REPORT } else { JOBS };
+    if cause == Cause::Crash {
+        group.members[JOBS].crashing.insert(image("1.1.0"));
+    }
+    group.publish("1.1.0");
+    group.work(200).unwrap();
+    let member = &mut group.members[first];
+    match cause {
+        Cause::Crash => {}
+        Cause::Rollback | Cause::RollbackOfCronJob => {
+            member.ask_back("by-hand", String::new(), false)
+        }
+        Cause::Undo => {
+            member.write_image("kubectl", &image("1.0.0"));
+            member.deployment.release = None;
+        }
+        Cause::Helm => member.write_image("helm", &image("1.0.0")),
+    }
+    group.work(90_000).unwrap();
+    assert_eq!(group.versions(), ["1.0.0"; 3]);
+    assert_eq!(ready(&group.members[WEB]), "RolledBack");
+    let name = group.members[first].annotation("target").unwrap();
+    let [rollback] = group.members[WEB].rollbacks() else { panic!("not exactly one Rollback") };
+    assert_eq!(
+        rollback.spec.reason,
+        format!("{name} of the group shop went back from v1.1.0 to v1.0.0")
+    );
+    let gate = gate(&group.members[WEB]);
+    assert!(gate.starts_with(&format!("WaitingForGroup: {name} refuses v1.1.0: ")), "{gate}");
+
+    group.members[first].crashing.clear();
+    group.members[first].annotate("allow", Some("v1.1.0"));
+    group.work(300).unwrap();
+    assert_eq!(group.versions(), ["1.1.0"; 3]);
+    // The old block must not pull a member back that is slower to take the next release.
+    group.members[first].annotate("allow", None);
+    group.publish("1.2.0");
+    group.applied.clear();
+    group.work(300).unwrap();
+    assert_eq!((group.versions(), group.applied.len()), (vec!["1.2.0"; 3], 3));
+}
+
+#[test]
+fn a_member_that_stays_on_a_failed_release_keeps_the_group_there() {
+    let mut group = Group::new();
+    group.members[JOBS].annotate("on-failure", Some("stop"));
+    group.members[JOBS].crashing.insert(image("1.1.0"));
+    group.publish("1.1.0");
+    group.work(2_000).unwrap();
+    assert_eq!(group.versions(), ["1.1.0", "1.1.0", "1.0.0"]);
+    assert!(group.members.iter().all(|one| !ready(one).starts_with('R')));
+}
+
+#[test]
+fn a_person_s_rollbacks_do_not_open_the_breakers_of_the_followers() {
+    let mut group = Group::new();
+    for version in ["1.1.0", "1.2.0", "1.4.0"] {
+        group.publish(version);
+        group.work(200).unwrap();
+        assert_eq!(group.versions(), [version; 3]);
+        group.members[JOBS].ask_back(version, String::new(), false);
+        group.work(200).unwrap();
+        assert_eq!(group.versions(), ["1.0.0"; 3]);
+    }
+}
+
+#[test]
+fn a_late_member_that_fails_does_not_pull_the_others_below_their_last_version() {
+    let mut group = Group::new();
+    let mut late = group.members.remove(JOBS);
+    group.publish("1.1.0");
+    group.work(200).unwrap();
+    late.publish("1.1.0", false);
+    late.crashing.insert(image("1.2.0"));
+    late.now = group.members[0].now;
+    group.members.insert(JOBS, late);
+    group.work(200).unwrap();
+    assert!(
+        condition(&group.members[WEB], "Ready").starts_with(
+            "Progressing: jobs of the group shop runs v1.0.0, not v1.1.0: the registry does not have"
+        ),
+        "{}",
+        condition(&group.members[WEB], "Ready")
+    );
+    group.publish("1.2.0");
+    group.work(2_000).unwrap();
+    assert_eq!(group.versions(), ["1.1.0", "1.0.0", "1.1.0"]);
+}
+
+#[test]
+fn a_member_without_the_old_release_stalls_and_names_the_cause() {
+    let mut group = Group::new();
+    group.publish("1.1.0");
+    group.work(200).unwrap();
+    value_mut(&mut group.members[WEB].seen.releases).retain(|one| tag(one) != "v1.0.0");
+    group.members[JOBS].ask_back("by-hand", String::new(), false);
+    group.work(200).unwrap();
+    assert_eq!(group.versions(), ["1.1.0", "1.0.0", "1.0.0"]);
+    let stalled = condition(&group.members[WEB], "Stalled");
+    assert!(stalled.contains("has no usable Release of v1.0.0"), "{stalled}");
+}
+
+#[rstest]
+#[case::deleted(|group: &mut Group| drop(group.members.remove(JOBS)))]
+#[case::scaled_to_zero(|group: &mut Group| group.members[JOBS].scale_to(0))]
+fn a_member_that_disappears_in_mid_rollout_does_not_hold_the_others(
+    #[case] change: fn(&mut Group),
+) {
+    let mut group = Group::new();
+    group.publish("1.1.0");
+    group.work(10).unwrap();
+    change(&mut group);
+    group.work(200).unwrap();
+    assert!(group.versions().iter().all(|one| *one == "1.1.0"), "{:?}", group.versions());
+
+    group.members[WEB].ask_back("by-hand", String::new(), false);
+    group.work(200).unwrap();
+    assert!(group.versions().iter().all(|one| *one == "1.0.0"), "{:?}", group.versions());
+}
