@@ -251,7 +251,7 @@ async fn follow(
     let notifier = options.notify.map(|settings| {
         let metrics = options.metrics.clone();
         Notifier::start(&settings, move |webhook, outcome, events| {
-            metrics.notified(webhook, outcome, events)
+            metrics.notified(webhook, outcome, events);
         })
     });
     let notifier = notifier.transpose().context("set up the client for notifications")?;

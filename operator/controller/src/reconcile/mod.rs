@@ -80,7 +80,11 @@ impl Operator {
     }
 
     /// Observes and plans. Returns `None` if too many workloads are being adopted.
-    fn decide(&self, key: &Key, prefetched: &Prefetched) -> Option<(Snapshot, Observation, Plan)> {
+    fn decide(
+        self: &Arc<Self>,
+        key: &Key,
+        prefetched: &Prefetched,
+    ) -> Option<(Snapshot, Observation, Plan)> {
         let _deciding = self.deciding.lock().unwrap_or_else(PoisonError::into_inner);
         let snapshot = self.stores.snapshot(key);
         self.follow(key, &snapshot);

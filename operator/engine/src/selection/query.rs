@@ -18,6 +18,7 @@ use crate::{
 };
 
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "a query lives for one reconcile")]
 pub enum Query {
     Releases(ReleaseQuery),
     Tags(TagQuery),

@@ -155,7 +155,7 @@ impl Group {
         let index = dice.roll(self.members.len());
         match dice.roll(20) {
             0..=5 => {
-                (0..=dice.roll(8)).try_for_each(|_| self.pass(index, Crash::Never).map(drop))?
+                (0..=dice.roll(8)).try_for_each(|_| self.pass(index, Crash::Never).map(drop))?;
             }
             6 => _ = self.pass(index, *dice.pick(&[Crash::BeforeTheStep, Crash::AfterTheStep]))?,
             7 | 8 => self.members[index].settle(),
@@ -283,7 +283,7 @@ fn when_one_goes_back_all_go_back_and_allow_on_that_one_frees_all(
     match cause {
         Cause::Crash => {}
         Cause::Rollback | Cause::RollbackOfCronJob => {
-            member.ask_back("by-hand", String::new(), false)
+            member.ask_back("by-hand", String::new(), false);
         }
         Cause::Undo => {
             member.write_image("kubectl", &image("1.0.0"));

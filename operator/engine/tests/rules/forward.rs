@@ -198,7 +198,7 @@ fn another_repository_under_the_old_name_stops(#[case] id: i64, #[case] expected
     else {
         panic!()
     };
-    *repository_id = id;
+    *repository_id = Some(id);
     assert_eq!(writes_workload(&case.work(100)), expected.is_none());
     assert_eq!(case.stalled().as_deref(), expected);
 }

@@ -23,7 +23,7 @@ async fn measure() -> Result<f64> {
     let mut scene = Scene::start(size).await?;
     let without = {
         let (operator, _) = scene.operator().await?;
-        scene.settled().await?;
+        scene.settled_at("1.0.0").await?;
         most_resident(operator.id())?
     };
     // All but 1.0.0 are below it, so the targets stay at rest.
@@ -52,6 +52,6 @@ async fn measure() -> Result<f64> {
         if served >= pages { Ok(()) } else { Err(format!("{served} of {pages} pages")) }
     })
     .await?;
-    scene.settled().await?;
+    scene.settled_at("1.0.0").await?;
     Ok(most_resident(operator.id())? - without)
 }
