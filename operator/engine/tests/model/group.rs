@@ -232,6 +232,7 @@ fn a_good_release_reaches_the_cron_job_last(#[values(false, true)] is_crashing: 
 #[case::observed(Some(("mode", "observe")), "jobs is only observed")]
 #[case::invalid(Some(("bake", "soon")), "web has invalid annotations")]
 #[case::range(Some(("range", "^1")), "web and jobs are in the group shop, but differ in belay.dev/range")]
+#[case::min_age(Some(("min-age", "1m")), "web and jobs are in the group shop, but differ in belay.dev/min-age")]
 #[case::repo(Some(("repo", "acme/jobs")), "web and jobs are in the group shop, but differ in belay.dev/repo")]
 fn no_member_moves_until_all_can(#[case] annotation: Option<(&str, &str)>, #[case] cause: &str) {
     let mut group = Group::new();
@@ -313,6 +314,19 @@ fn when_one_goes_back_all_go_back_and_allow_on_that_one_frees_all(
     group.applied.clear();
     group.work(300).unwrap();
     assert_eq!((group.versions(), group.applied.len()), (vec!["1.2.0"; 3], 3));
+}
+
+#[test]
+fn a_hotfix_below_a_release_that_failed_on_one_member_reaches_all() {
+    let mut group = Group::new();
+    group.members.iter_mut().for_each(|one| one.annotate("range", Some(">=1")));
+    group.members[JOBS].crashing.insert(image("2.0.0"));
+    group.publish("2.0.0");
+    group.work(2_000).unwrap();
+    assert_eq!(group.versions(), ["1.0.0"; 3]);
+    group.publish("1.0.1");
+    group.work(2_000).unwrap();
+    assert_eq!(group.versions(), ["1.0.1"; 3]);
 }
 
 #[test]

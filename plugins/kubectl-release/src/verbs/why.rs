@@ -1,7 +1,7 @@
 //! `why`: shows each step of a target's update, and the first one at which it stops.
 
 use belay_api::annotations::TargetAnnotation;
-use belay_engine::annotations::Source;
+use belay_engine::annotations;
 use serde_json::{Value, json};
 
 use super::{owners::REPORT_VERSION, rows};
@@ -120,7 +120,7 @@ fn source(live: Option<&Live>, prefix: &belay_api::AnnotationPrefix) -> String {
     let Some(live) = live else { return "the workload could not be read".to_owned() };
     let told = |annotation| live.annotation(prefix, annotation);
     let mut text = match told(TargetAnnotation::Repo) {
-        Some(repo) => Source::describe(repo),
+        Some(repo) => annotations::Source::describe(repo),
         None => "not followed any more".to_owned(),
     };
     if let Some(range) = told(TargetAnnotation::Range) {

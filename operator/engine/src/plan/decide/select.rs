@@ -12,7 +12,7 @@ use crate::{
     history::last_activation,
     observed::{Fact, ImageAnswer, SourceAnswer},
     plan::{
-        IntendedImage, migration, registry,
+        IntendedImage, group, migration, registry,
         report::{Findings, Stall},
         target::Target,
     },
@@ -62,7 +62,8 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
                 missing: &missing_images(target),
                 now: target.now,
             };
-            let mut selection = select(&target.config, &context);
+            let mut selection = select_for_group(target, &context)
+                .unwrap_or_else(|| select(&target.config, &context));
             migration::explain_blocks(target, &mut selection);
             return Some(selection);
         }
@@ -91,6 +92,18 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
         Err(why) => findings.unknown(why),
     }
     None
+}
+
+/// Chooses among the versions that no member has blocked, so that all members choose the same one.
+fn select_for_group(target: &Target<'_>, own: &Context<'_>) -> Option<Selection> {
+    let mut blocks: Vec<_> = group::blocks(target).cloned().collect();
+    if blocks.is_empty() {
+        return None;
+    }
+    blocks.extend_from_slice(own.blocks);
+    let selection = select(&target.config, &Context { blocks: &blocks, ..*own });
+    // Without a choice, the member's own selection gives the better message: who refuses, and why.
+    selection.choice.is_some().then_some(selection)
 }
 
 /// The numeric id shows that another repository has taken the name.

@@ -4,11 +4,20 @@ use belay_api::{annotations::Mode, reasons::ReleaseReadyReason};
 
 use super::{Member, mismatch};
 use crate::{
+    block::Block,
     history::{is_healthy, is_update, must_roll_back, open_activation, reason},
     plan::target::Target,
     selection::Candidate,
     workload::WorkloadKind,
 };
+
+/// The other members' blocks, except those that their `allow` overrides.
+pub(crate) fn blocks<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t Block> {
+    target.peers.iter().flat_map(|peer| {
+        let blocks = peer.blocks.iter().map(|(_, block)| block);
+        blocks.filter(|block| !peer.overrides(block, &block.from.tag))
+    })
+}
 
 /// Why the group must not take a candidate.
 ///

@@ -14,7 +14,7 @@ use belay_api::{
 };
 
 pub(super) use self::{
-    advance::{migration_template, obstacle, unready_member},
+    advance::{blocks, migration_template, obstacle, unready_member},
     member::Member,
     retreat::{follow_retreat, has_left},
 };
@@ -37,11 +37,16 @@ fn mismatch(target: &Target<'_>) -> Option<String> {
     };
     let name = config.target.as_str();
     for (peer, other) in peers() {
-        if other.repo != config.repo {
-            return Some(disagree(name, &peer.name, prefix.key(TargetAnnotation::Repo)));
-        }
-        if other.range != config.range {
-            return Some(disagree(name, &peer.name, prefix.key(TargetAnnotation::Range)));
+        // These annotations decide which version a member chooses.
+        let agreement = [
+            (TargetAnnotation::Repo, other.repo == config.repo),
+            (TargetAnnotation::Range, other.range == config.range),
+            (TargetAnnotation::Prereleases, other.prereleases == config.prereleases),
+            (TargetAnnotation::TagPattern, other.tag_pattern == config.tag_pattern),
+            (TargetAnnotation::MinAge, other.min_age == config.min_age),
+        ];
+        if let Some((key, _)) = agreement.into_iter().find(|(_, is_same)| !is_same) {
+            return Some(disagree(name, &peer.name, prefix.key(key)));
         }
     }
     let before = prefix.key(GroupAnnotation::Before);
