@@ -41,18 +41,18 @@ migrateFrom:
   pauseMarks: []
 
 crds:
-  # Installs and upgrades the four CRDs. They stay when the release is uninstalled, and so do the objects of their kinds.
+  # Installs and upgrades the four CRDs. They and their objects stay after an uninstall.
   install: true
 
 rbac:
   # Creates ClusterRoles. Set false, with scope: namespace, if you can only write to one namespace. A cluster admin must
   # then grant what `helm template --show-only templates/clusterrole.yaml` prints with true.
   clusterWide: true
-  # Lists and watches nodes, to see that an image exists for their platforms. false: no such check is made.
+  # Lists and watches nodes, to check that an image exists for their platforms.
   nodes: true
   # Aggregates to the default roles: view can read Belay's objects; edit and admin can also annotate Releases.
   aggregateToPeople: true
-  # Lets everybody with the role edit create Rollbacks, and AutomatedRollbackPolicies, which make them.
+  # Lets the role edit create Rollbacks and AutomatedRollbackPolicies.
   editCanRollback: false
 
 admissionPolicy:
@@ -83,7 +83,7 @@ serviceAccount:
 github:
   # Address of GitHub's REST API; https://HOST/api/v3 for GitHub Enterprise Server.
   url: https://api.github.com
-  # Secret with a token. Without one GitHub answers 60 requests an hour, and only about public repositories.
+  # Secret with a token. Without one GitHub allows 60 requests an hour, and only for public repositories.
   tokenSecret:
     name: ""
     key: token
@@ -107,10 +107,10 @@ registry:
   credentials:
     # A Secret of type kubernetes.io/dockerconfigjson with the operator's own credentials.
     secretName: ""
-    # What that Secret and the identity are used for, NAMESPACE=HOST[/PATH]; the namespace may have * and ?.
+    # Who may use that Secret and the identity, and for what: NAMESPACE=HOST[/PATH]; the namespace may have * and ?.
     # Empty: nothing with scope cluster, everything with scope namespace.
     for: []
-  # Reads the pull secrets of pods and of their ServiceAccounts, to ask private registries. null: true with scope
+  # Reads the pull secrets of pods and of their ServiceAccounts, to check private registries. null: true with scope
   # namespace, false with scope cluster, where each namespace must grant it by a RoleBinding as well.
   readPullSecrets: null
   # Secret with CA certificates (PEM) for registries.
@@ -122,15 +122,15 @@ registry:
   # Registries that Belay may check and deploy from, HOST or HOST/PATH. Empty: the hosts of the images that run.
   allow: []
 
-# Private repositories that the workloads of a namespace may follow, NAMESPACE=OWNER/NAME; * stands for any text, ? for any
-# character. Empty: none with scope cluster and a GitHub token, else all that GitHub shows. Public ones need no listing.
+# Private repositories that the workloads of a namespace may follow, NAMESPACE=OWNER/NAME; * and ? are wildcards.
+# Empty: none with scope cluster and a GitHub token, otherwise all. Public repositories need no entry.
 allowRepos: []
 
 # Repositories in which the Rollbacks of a namespace may create GitHub deployments, written as in allowRepos. Empty: none.
 allowDeployments: []
 
 analysis:
-  # Runs Argo Rollouts' analysis templates for each release, also for those that run now.
+  # Runs Argo Rollouts' analysis templates for each release, including the ones that are active when you enable it.
   enabled: false
   # The instance id of the Argo Rollouts controller, if it was started with one.
   instanceID: ""
@@ -164,8 +164,8 @@ notifications:
     key: ca.crt
 
 proxy:
-  # The HTTP proxy for GitHub, registries, Argo CD, notifications and the cloud's APIs. With it, Belay asks only registries that
-  # registry.allow, registry.mirrors, registry.credentials.for or allowHosts names.
+  # The HTTP proxy for GitHub, registries, Argo CD, notifications and the cloud's APIs. With it, Belay contacts only the registries in
+  # registry.allow, registry.mirrors, registry.credentials.for or allowHosts.
   url: ""
   # Hosts, domains and networks that are reached directly.
   noProxy: []
@@ -175,7 +175,7 @@ proxy:
     key: credentials
 
 webhook:
-  # Secret whose key "secret" has the secrets of GitHub's webhook, one on each line. Empty: no webhook is received.
+  # Secret whose key "secret" has the secrets of GitHub's webhook, one on each line. Empty: the webhook is off.
   secretName: ""
   port: 8082
 
@@ -197,7 +197,7 @@ maxConcurrentRollouts: 10
 # text or json
 logFormat: text
 
-# What is logged: a level, or directives such as info,belay_operator=debug.
+# A log level, or directives such as info,belay_operator=debug.
 logFilter: info
 
 # Enough for 1,000 workloads with 30 Releases each: see docs/performance.md.
@@ -208,8 +208,8 @@ resources:
   limits:
     memory: 256Mi
 
-# Security of the pod and of its container, as Kubernetes names the fields: the "restricted" Pod Security Standard.
-# The ids are null, because OpenShift assigns its own. Elsewhere the image's user, 65532, applies.
+# These two security contexts meet the "restricted" Pod Security Standard.
+# The IDs are null, because OpenShift assigns its own. Elsewhere the image's user, 65532, applies.
 podSecurityContext:
   runAsNonRoot: true
   runAsUser: null
@@ -227,10 +227,10 @@ securityContext:
 serviceMonitor:
   install: false
   interval: 30s
-  # What your Prometheus selects by.
+  # Labels that your Prometheus selects ServiceMonitors by.
   labels: {}
 
-# Alerts: tug of war, stale pause, GitHub's budget, no successful poll, breaker, no leader. It needs the CRD of PrometheusRules.
+# Alerts for the Prometheus Operator: reverted images, expired pauses, GitHub's rate limit, failing polls, repeated rollbacks, no leader.
 prometheusRule:
   install: false
   labels: {}
@@ -246,7 +246,7 @@ networkPolicy:
   install: false
   egressPorts: [443, 6443]
 
-# Variables for the operator, such as AWS_ENDPOINT_URL_ECR.
+# Environment variables for the operator, such as AWS_ENDPOINT_URL_ECR.
 env: {}
 
 podAnnotations: {}

@@ -1,5 +1,5 @@
 {{/*
-"true" or nothing: whether the policies are installed. By default they are from Kubernetes 1.33 on.
+"true" if the policies are installed, otherwise empty. They are on by default from Kubernetes 1.33.
 */}}
 {{- define "belay.admissionPolicy" -}}
 {{- $has := .Capabilities.APIVersions.Has "admissionregistration.k8s.io/v1/ValidatingAdmissionPolicy" -}}
@@ -10,34 +10,34 @@
 {{- end -}}
 
 {{/*
-That the maps `a` and `b` are equal, but for the keys `k` of which `allowed` holds. Without `transformMap`, which servers
-before 1.33 refuse.
+CEL: the maps `a` and `b` are equal, except at keys `k` that satisfy `allowed`. Avoids `transformMap`, which servers
+before 1.33 reject.
 */}}
 {{- define "belay.equalMaps" -}}
 {{ .a }}.all(k, {{ .allowed }} || (k in {{ .b }} && {{ .a }}[k] == {{ .b }}[k])) && {{ .b }}.all(k, {{ .allowed }} || k in {{ .a }})
 {{- end -}}
 
-{{/* The same for one path of the object, before and after. */}}
+{{/* CEL: the same, for one path of the old and the new object. */}}
 {{- define "belay.unchanged" -}}
 {{- include "belay.equalMaps" (dict "a" (print "variables.after" .of) "b" (print "variables.before" .of) "allowed" .allowed) -}}
 {{- end -}}
 
-{{/* That a map is as it was, but for some keys. */}}
+{{/* CEL: a map is unchanged, except for some keys. */}}
 {{- define "belay.equalBut" -}}
 {{- include "belay.unchanged" (dict "of" .of "allowed" (printf "k in ['%s']" (join "', '" .keys))) -}}
 {{- end -}}
 
-{{/* That the key `k` has one of these prefixes. */}}
+{{/* CEL: the key `k` has one of these prefixes. */}}
 {{- define "belay.hasPrefix" -}}
 {{ range . }}k.startsWith('{{ . }}') || {{ end }}false
 {{- end -}}
 
-{{/* That all annotations are as they were, but for those that are allowed. */}}
+{{/* CEL: only allowed annotations have changed. */}}
 {{- define "belay.equalAnnotations" -}}
 {{- include "belay.unchanged" (dict "of" ".metadata.?annotations.orValue({})" "allowed" .allowed) -}}
 {{- end -}}
 
-{{/* That the same containers stand in the same order, each as it was but for some keys. */}}
+{{/* CEL: the containers and their order are unchanged, except for some keys. */}}
 {{- define "belay.equalContainers" -}}
 {{- $after := printf "variables.after%s.?%s.orValue([])" .pod .of -}}
 {{- $before := printf "variables.before%s.?%s.orValue([])" .pod .of -}}
@@ -45,7 +45,7 @@ before 1.33 refuse.
 {{ $after }}.map(a, a.name) == {{ $before }}.map(b, b.name) && {{ $after }}.all(a, {{ $before }}.exists(b, a.name == b.name && {{ $equal }}))
 {{- end -}}
 
-{{/* Which annotations of a ScaledObject may change; those of an earlier operator's pauses may only go. */}}
+{{/* The ScaledObject annotations that may change. A previous operator's pause marks may only be removed. */}}
 {{- define "belay.pauseAnnotations" -}}
 {{- $own := printf "k.startsWith('%s/') || k in ['autoscaling.keda.sh/paused', 'autoscaling.keda.sh/paused-scale-in']" .Values.annotationPrefix -}}
 {{- if .Values.migrateFrom.pauseMarks -}}

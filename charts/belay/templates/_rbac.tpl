@@ -1,5 +1,5 @@
 {{/*
-What the operator may do where it follows workloads: in one namespace by a Role, in all by the ClusterRole.
+The operator's rules for the namespaces that it follows, used by both the Role and the ClusterRole.
 Workloads are never created, updated or deleted: without `create`, server-side apply cannot bring back a Deployment
 that somebody deleted.
 */}}
@@ -15,7 +15,7 @@ that somebody deleted.
 - apiGroups: [""]
   resources: [pods]
   verbs: [list, watch{{ if include "belay.deleteStuckPods" . }}, delete{{ end }}]
-# KEDA's ScaledObjects are paused by annotations; the HPAs that it makes of them show that a pause took hold.
+# Annotations pause a ScaledObject, and its HPA shows that the pause has taken effect.
 - apiGroups: [keda.sh]
   resources: [scaledobjects]
   verbs: [get, list, watch, patch]
@@ -51,17 +51,17 @@ that somebody deleted.
 - apiGroups: [events.k8s.io]
   resources: [events]
   verbs: [create, patch]
-# The annotation of a namespace says how many Releases are kept.
+# For the namespace's release-limit annotation.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [get]
-# Whether another operator, which a workload's status names, still lives.
+# To check whether another operator that claims a target is still running.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get]
 {{- end -}}
 
-{{/* What ends the pauses of ScaledObjects when the release is uninstalled. */}}
+{{/* Rules for the uninstall hook, which removes KEDA pauses. */}}
 {{- define "belay.releaseRules" -}}
 - apiGroups: [keda.sh]
   resources: [scaledobjects]

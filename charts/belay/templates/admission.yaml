@@ -46,15 +46,15 @@ spec:
   - name: before
     expression: dyn(oldObject)
   validations:
-  - message: the operator changes workloads and nothing else of them, neither creates nor deletes them
+  - message: the operator may only update workloads, not create or delete them or write their subresources
     expression: request.operation == 'UPDATE' && request.?subResource.orValue('') == ''
-  - message: the operator changes metadata and spec alone
+  - message: the operator may change only metadata and spec
     expression: {{ include "belay.equalBut" (dict "of" "" "keys" (list "metadata" "spec")) | quote }}
-  - message: of the metadata the operator changes annotations alone
+  - message: in metadata the operator may change only annotations
     expression: {{ include "belay.equalBut" (dict "of" ".metadata" "keys" $metadata) | quote }}
   - message: the operator changes no labels; {{ $hint }}
     expression: {{ include "belay.unchanged" (dict "of" ".metadata.?labels.orValue({})" "allowed" $labels) | quote }}
-  - message: the operator changes annotations {{ $prefix }}/* alone; {{ $hint }}
+  - message: the operator may change only the annotations {{ $prefix }}/*; {{ $hint }}
     expression: {{ include "belay.equalAnnotations" (dict "allowed" (printf "k.startsWith('%s/') || %s" $prefix $annotations)) | quote }}
   {{- if eq .resource "cronjobs" }}
   - message: the operator changes nothing in the spec but the job template
@@ -62,19 +62,19 @@ spec:
   - message: the operator does not change the metadata of the job template
     expression: {{ include "belay.equalBut" (dict "of" ".spec.jobTemplate" "keys" (list "spec")) | quote }}
   {{- end }}
-  - message: of the spec the operator changes the template alone
+  - message: in spec the operator may change only the template
     expression: {{ include "belay.equalBut" (dict "of" $spec "keys" (list "template")) | quote }}
-  - message: of the template the operator changes the pod's spec alone
+  - message: in the template the operator may change only the pod's spec
     expression: {{ include "belay.equalBut" (dict "of" (print $spec ".template.metadata") "keys" (list "annotations" "labels")) | quote }}
   - message: the operator changes no annotations of the template; {{ $hint }}
     expression: {{ include "belay.unchanged" (dict "of" (print $spec ".template.metadata.?annotations.orValue({})") "allowed" $annotations) | quote }}
   - message: the operator changes no labels of the template; {{ $hint }}
     expression: {{ include "belay.unchanged" (dict "of" (print $spec ".template.metadata.?labels.orValue({})") "allowed" $labels) | quote }}
-  - message: of the pod's spec the operator changes containers alone; {{ $hint }}
+  - message: in the pod's spec the operator may change only containers; {{ $hint }}
     expression: {{ include "belay.equalBut" (dict "of" (print $spec ".template.spec") "keys" $podFields) | quote }}
-  - message: of containers the operator changes the image alone; {{ $hint }}
+  - message: in containers the operator may change only the image; {{ $hint }}
     expression: {{ include "belay.equalContainers" (dict "pod" (print $spec ".template.spec") "of" "containers" "keys" $containerFields) | quote }}
-  - message: of init containers the operator changes the image alone; {{ $hint }}
+  - message: in init containers the operator may change only the image; {{ $hint }}
     expression: {{ include "belay.equalContainers" (dict "pod" (print $spec ".template.spec") "of" "initContainers" "keys" $containerFields) | quote }}
 ---
 apiVersion: admissionregistration.k8s.io/v1
@@ -115,11 +115,11 @@ spec:
     expression: request.operation == 'UPDATE' && request.?subResource.orValue('') == ''
   - message: the operator changes a ScaledObject's metadata alone
     expression: {{ include "belay.equalBut" (dict "of" "" "keys" (list "metadata")) | quote }}
-  - message: of the metadata the operator changes annotations alone
+  - message: in metadata the operator may change only annotations
     expression: {{ include "belay.equalBut" (dict "of" ".metadata" "keys" $metadata) | quote }}
   - message: the operator changes no labels; {{ $hint }}
     expression: {{ include "belay.unchanged" (dict "of" ".metadata.?labels.orValue({})" "allowed" $labels) | quote }}
-  - message: the operator changes annotations {{ $prefix }}/* and KEDA's pause alone; {{ $hint }}
+  - message: the operator may change only KEDA's pause and the annotations {{ $prefix }}/*; {{ $hint }}
     expression: {{ include "belay.equalAnnotations" (dict "allowed" (print (include "belay.pauseAnnotations" .) " || " $annotations)) | quote }}
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -229,7 +229,7 @@ spec:
         {{- $volumes = append $volumes (dict "name" $name "secret" (dict "secretName" .secretName "optional" true)) }}
         {{- end }}
         {{- with $mounts }}
-        # Folders, not single files: the kubelet renews those when a Secret changes.
+        # No subPath: the kubelet updates only whole volumes when a Secret changes.
         volumeMounts:
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -241,7 +241,7 @@ spec:
       nodeSelector:
         {{- toYaml . | nindent 8 }}
       {{- end }}
-      # The first toleration that matches a taint counts. Kubernetes' own would wait five minutes.
+      # The first matching toleration wins. Kubernetes' default would wait five minutes.
       tolerations:
       {{- with .Values.tolerations }}
       {{- toYaml . | nindent 6 }}

@@ -35,7 +35,7 @@ spec:
   # belay and doctor find conflicts by dry runs under Helm's name.
   - name: not-a-dry-run
     expression: "!request.?dryRun.orValue(false)"
-  # doctor finds the guard by its name, and its prefix by this condition.
+  # doctor finds the guard by name, and reads the annotation prefix from this condition.
   - name: followed
     expression: "'{{ $prefix }}/repo' in oldObject.metadata.?annotations.orValue({})"
   # The post-renderer reads only CronJobs that are in a group.

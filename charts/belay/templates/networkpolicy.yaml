@@ -43,7 +43,7 @@ spec:
     - port: {{ . }}
       protocol: TCP
     {{- end }}
-  # Names. The port is that of the pod which answers: 5353 on OpenShift.
+  # DNS. The policy applies to the DNS pod's port, which is 5353 on OpenShift.
   - ports:
     {{- range list 53 5353 }}
     - port: {{ . }}
