@@ -12,19 +12,19 @@ use belay_testkit::receiver::{Receiver, write_secret};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-struct Webhook {
+pub(crate) struct Webhook {
     receiver: Receiver,
     secret: TempDir,
 }
 
 impl Webhook {
-    fn start() -> Result<Self> {
+    pub(crate) fn start() -> Result<Self> {
         let (receiver, secret) = (Receiver::start(None, &[])?, TempDir::new()?);
         write_secret(secret.path(), &receiver.origin())?;
         Ok(Self { receiver, secret })
     }
 
-    fn wiring(&self) -> Result<Wiring> {
+    pub(crate) fn wiring(&self) -> Result<Wiring> {
         let hosts = HostPolicy::new([self.receiver.origin().parse()?]);
         let short = Duration::from_millis(100);
         let timing = Timing { gather: short, interval: short, ..Timing::default() };
@@ -33,7 +33,7 @@ impl Webhook {
     }
 
     /// Waits for an event in a message whose signature the receiver has verified.
-    async fn heard(&self, bed: &Bed, kind: &str) -> Result<Value> {
+    pub(crate) async fn heard(&self, bed: &Bed, kind: &str) -> Result<Value> {
         bed.wait(kind, || async {
             let events = self.receiver.events();
             let event = events.iter().find(|event| event["type"] == kind);
@@ -43,39 +43,63 @@ impl Webhook {
     }
 }
 
-#[tokio::test]
-async fn a_bad_release_is_rolled_back_and_announced_once() -> Result<()> {
-    let (bed, webhook) = (Bed::new("notify").await?, Webhook::start()?);
-    let operator = bed.following(webhook.wiring()?).await?;
-    bed.release("v1.1.0+no-pull").await?;
-    let event = webhook.heard(&bed, "rollback.succeeded").await?;
-    assert_eq!([&event["from"], &event["to"]], ["v1.1.0+no-pull", "v1.0.0"]);
-    assert_eq!(event["next"], format!("kubectl release history web -n {}", bed.namespace));
-    assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    operator.stop().await?;
+mod exhaustive {
+    use super::*;
+    use crate::{automation::policy, pipelines::deploy};
 
-    let wiring = webhook.wiring()?;
-    let metrics = wiring.metrics.clone();
-    let operator = Running::start(&bed, wiring)?;
-    bed.release("v1.2.0").await?;
-    webhook.heard(&bed, "release.succeeded").await?;
-    bed.annotate("web", "bake", json!("<!channel>")).await?;
-    let event = webhook.heard(&bed, "target.stalled").await?;
-    assert!(event["cause"].to_string().contains("<!channel>"), "{event}");
-    let kinds: Vec<_> = webhook.receiver.events().iter().map(|one| one["type"].clone()).collect();
-    assert_eq!(
-        kinds,
-        [
-            "release.failed",
-            "release.blocked",
-            "rollback.succeeded",
-            "release.succeeded",
-            "target.stalled"
-        ]
-    );
-    for request in webhook.receiver.requests() {
-        assert!(!request.body["text"].to_string().contains('<'), "{}", request.body);
+    #[tokio::test]
+    async fn a_bad_release_is_rolled_back_and_announced_once() -> Result<()> {
+        let (bed, webhook) = (Bed::new("notify").await?, Webhook::start()?);
+        let operator = bed.following(webhook.wiring()?).await?;
+        bed.release("v1.1.0+no-pull").await?;
+        let event = webhook.heard(&bed, "rollback.succeeded").await?;
+        assert_eq!([&event["from"], &event["to"]], ["v1.1.0+no-pull", "v1.0.0"]);
+        assert_eq!(event["next"], format!("kubectl release history web -n {}", bed.namespace));
+        assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+        operator.stop().await?;
+
+        let wiring = webhook.wiring()?;
+        let metrics = wiring.metrics.clone();
+        let operator = Running::start(&bed, wiring)?;
+        bed.release("v1.2.0").await?;
+        webhook.heard(&bed, "release.succeeded").await?;
+        bed.annotate("web", "bake", json!("<!channel>")).await?;
+        let event = webhook.heard(&bed, "target.stalled").await?;
+        assert!(event["cause"].to_string().contains("<!channel>"), "{event}");
+        let kinds: Vec<_> =
+            webhook.receiver.events().iter().map(|one| one["type"].clone()).collect();
+        assert_eq!(
+            kinds,
+            [
+                "release.failed",
+                "release.blocked",
+                "rollback.succeeded",
+                "release.succeeded",
+                "target.stalled"
+            ]
+        );
+        for request in webhook.receiver.requests() {
+            assert!(!request.body["text"].to_string().contains('<'), "{}", request.body);
+        }
+        assert!(metrics.text().contains(r#"outcome="dropped"} 0"#), "{}", metrics.text());
+        operator.stop().await
     }
-    assert!(metrics.text().contains(r#"outcome="dropped"} 0"#), "{}", metrics.text());
-    operator.stop().await
+
+    #[tokio::test]
+    async fn a_pipelines_deployments_and_its_stuck_policy_are_announced() -> Result<()> {
+        let (bed, webhook) = (Bed::new("notifypipeline").await?, Webhook::start()?);
+        let operator = Running::start(&bed, webhook.wiring()?)?;
+        deploy(&bed).await?;
+        let trigger = json!({ "conditionType": "Active", "conditionStatus": "True" });
+        // The operator has no Argo CD.
+        let template = json!({ "spec": { "driver": "argocd", "deploymentOptions": { "application": "web" } } });
+        policy(&bed, json!({ "trigger": trigger, "rollbackTemplate": template })).await?;
+        let stalled = webhook.heard(&bed, "target.stalled").await?;
+        assert_eq!([&stalled["from"], &stalled["reason"]], ["v2", "CannotRollBack"]);
+        let events = webhook.receiver.events();
+        let updates = events.iter().filter(|event| event["type"] == "release.succeeded");
+        let updates: Vec<_> = updates.map(|event| json!([event["from"], event["to"]])).collect();
+        assert_eq!(json!(updates), json!([[null, "v1"], ["v1", "v2"]]));
+        operator.stop().await
+    }
 }

@@ -5,7 +5,10 @@ use belay_api::gates::Gate;
 use belay_suite::operator::{Bed, Running, Wiring};
 use belay_testkit::objects::Workload;
 
-use crate::support::{gated, wait_for_activation};
+use crate::{
+    notifications::Webhook,
+    support::{gated, wait_for_activation},
+};
 
 fn following(bed: &Bed, name: &str, repository: &str, tag: &str) -> Workload {
     bed.workload(name, tag)
@@ -19,18 +22,21 @@ fn repository(bed: &Bed) -> String {
 }
 
 #[tokio::test]
-async fn a_deployment_follows_tags_without_github_and_a_bad_one_is_rolled_back() -> Result<()> {
+async fn a_deployment_follows_tags_without_github_and_a_rollback_is_announced() -> Result<()> {
     let bed = Bed::new("tags").await?;
     for tag in ["1.0.0", "1.1.0", "1.1", "9999", "1.2.0-rc.1", "latest"] {
         bed.push(tag).await?;
     }
     bed.create(&following(&bed, "web", &repository(&bed), "1.0.0"), "helm").await?;
-    let operator = bed.operator()?;
+    let webhook = Webhook::start()?;
+    let operator = Running::start(&bed, webhook.wiring()?)?;
     bed.wait_for_healthy("web", "1.1.0").await?;
     bed.push("1.666.0").await?;
     wait_for_activation(&bed, "web", "1.1.0", 2).await?;
     gated(&bed, "web", "1.666.0", Gate::Blocked).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
+    let event = webhook.heard(&bed, "rollback.succeeded").await?;
+    assert_eq!([&event["target"], &event["from"], &event["to"]], ["web", "1.666.0", "1.1.0"]);
     assert_eq!(bed.github.log().len(), 0);
     operator.stop().await
 }
