@@ -71,9 +71,9 @@ impl Cluster {
     pub(super) fn refused(&self, status: StatusCode, body: &[u8], rule: &str) -> Unread {
         let message = Status::of(body).message;
         match status.as_u16() {
-            401 => {
-                self.failed("does not know who asks (401); check the credentials of the kubeconfig")
-            }
+            401 => self.failed(
+                "did not authenticate the request (401); check the credentials of the kubeconfig",
+            ),
             403 => Unread::Forbidden(format!("{message} (403); the rule to add: {rule}")),
             code @ 300..=399 => self.failed(&format!(
                 "redirects ({code}), which is not followed: is it an API server?"

@@ -30,8 +30,8 @@ pub use self::{
     values::InvalidValue,
 };
 
-/// Updates annotated Deployments to the newest GitHub release, watches each rollout, and rolls back if
-/// it fails.
+/// Updates annotated workloads to the newest GitHub release or registry tag, watches each rollout, and
+/// rolls back if it fails.
 ///
 /// An option's environment variable, if it has one, is shown next to it. Exit codes: 0; 1 failed; 2
 /// usage.

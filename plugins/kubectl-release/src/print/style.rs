@@ -141,7 +141,7 @@ impl Style {
 /// The value of `--color`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, clap::ValueEnum)]
 pub enum ColorChoice {
-    /// If the stream is a terminal and nothing in the environment speaks against it.
+    /// On a terminal, unless the environment turns colour off.
     #[default]
     Auto,
     /// Always.

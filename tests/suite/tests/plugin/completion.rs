@@ -90,7 +90,7 @@ async fn the_real_kubectl_completes_through_the_shim() -> Result<()> {
     let help = tool(&["release", "status", "--help"])?.run().await?;
     ensure!(help.stdout.contains("Usage: kubectl release status"), "{help:?}");
     let status = tool(&["release", "status", "web"])?.run().await?;
-    ensure!(status.stdout.starts_with("Release: "), "{status:?}");
+    ensure!(status.stdout.starts_with("Target: "), "{status:?}");
     Ok(())
 }
 

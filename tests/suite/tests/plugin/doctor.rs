@@ -188,10 +188,7 @@ async fn what_needs_somebody_ends_with_3() -> Result<()> {
     scene.target().await?;
     let doctor = || Cli::new(scene.cluster, &scene.namespace, &["doctor"]);
     let well = doctor().run().await.ok()?;
-    has(
-        &well,
-        &["CRDs installed, served v1alpha1", "you may do what every verb does", "0 errors"],
-    )?;
+    has(&well, &["CRDs installed, served v1alpha1", "you may run every command", "0 errors"])?;
     scene.roll("1.1.0").await?;
     scene.edit("1.2.0").await?;
     let bad = doctor().run().await.ended(kubectl_release::Exit::Bad)?;

@@ -78,7 +78,7 @@ async fn flags_are_accepted_before_and_behind_the_verb() -> Result<()> {
     ] {
         let ran = elsewhere.run_words(&words).await?;
         assert_eq!(ran.exit, Exit::Done, "{words:?}: {ran:?}");
-        ensure!(ran.stdout.starts_with("Release: "), "{ran:?}");
+        ensure!(ran.stdout.starts_with("Target: "), "{ran:?}");
     }
     Ok(())
 }

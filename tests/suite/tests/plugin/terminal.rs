@@ -148,12 +148,12 @@ async fn a_watch_is_drawn_in_place_at_every_size(
     let scene = rolling("terminal").await?;
     let shell = scene.shell()?;
     let mut terminal = Terminal::run(&shell.kubeconfig, &["status", "web", "-w"], rows, columns)?;
-    terminal.shows("Release:").await?;
+    terminal.shows("Target:").await?;
     if rows > 10 {
         terminal.shows("Progressing ◌").await?;
         terminal.shows("revision 3").await?;
     }
-    let header = format!("Release:     {}/web", scene.namespace);
+    let header = format!("Target:      {}/web", scene.namespace);
     let header: String = header.chars().take(usize::from(columns)).collect();
     let text = terminal.text();
     ensure!(text.lines().next().is_some_and(|first| first.starts_with(&header)), "{text}");
@@ -161,7 +161,7 @@ async fn a_watch_is_drawn_in_place_at_every_size(
     assert_eq!(terminal.ends().await?, Some(0), "{}", terminal.text());
     let text = terminal.text();
     // In place: the header of the frame before is gone. The last one may be higher than the screen.
-    let headers = text.lines().filter(|line| line.starts_with("Release:")).count();
+    let headers = text.lines().filter(|line| line.starts_with("Target:")).count();
     ensure!(headers == usize::from(rows > 10), "{text}");
     if rows > 10 {
         ensure!(text.contains("Ready ✔") && !text.contains("Progressing"), "{text}");

@@ -172,7 +172,7 @@ async fn a_token_that_is_not_known_is_told_from_missing_rights() -> Result<()> {
     let path = kubeconfig(folder.path(), &access, |_| {})?;
     let ended = Belay::with_kubeconfig(&path, "shop")?.run().await?;
     let server = &cluster.admin_access().server;
-    ended.refused(&[&format!("{server} does not know who asks (401)"), "credentials"]);
+    ended.refused(&[&format!("{server} did not authenticate the request (401)"), "credentials"]);
     Ok(())
 }
 

@@ -62,7 +62,7 @@ pub fn status_first_byte_ratio() -> Result<Ratio> {
     })??;
     let names = ["web", "-n", &bed.namespaces[0]];
     let plugin = Programs::find()?.path("kubectl-release")?;
-    let plugin = bed.run(&plugin, &["status"], &names, "Release:");
+    let plugin = bed.run(&plugin, &["status"], &names, "Target:");
     let kubectl = bed.cluster.components().binary(Binary::Kubectl)?;
     let kubectl = bed.run(&kubectl, &["get", "releasetargets.belay.dev"], &names, "NAME ");
     for _ in 0..WARM_UP {

@@ -70,41 +70,41 @@ macro_rules! checks {
 }
 
 checks! {
-    /// The API server serves Belay's kinds in the version of this plugin.
+    /// The CRDs are installed, in the API version that this plugin uses.
     Served = "RL001",
     /// The CRDs have the schema that this version of Belay needs.
     Schema = "RL002",
-    /// The operator runs.
+    /// The operator is ready.
     Operator = "RL003",
-    /// Plugin and operator are of the same minor version.
+    /// The plugin and the operator have the same minor version.
     Skew = "RL004",
-    /// You may do what the plugin's verbs do.
+    /// You have the permissions for all of the plugin's commands.
     Rights = "RL005",
-    /// The operator says that the target is as it should be.
+    /// The target is Ready.
     Summary = "RL101",
-    /// The target's workload is there and can be read.
+    /// The target's workload exists and can be read.
     Workload = "RL102",
-    /// The workload says who wrote its fields.
+    /// The workload has `managedFields`.
     Tracking = "RL103",
     /// No GitOps controller owns a followed image.
     GitOps = "RL104",
-    /// Only the operator owns a followed image, so that its next roll meets no conflict.
+    /// Only the operator owns a followed image, so the next update will not conflict.
     Owner = "RL105",
-    /// No other manager has taken the image from the operator.
+    /// No other field manager has taken the image from the operator.
     Overwritten = "RL106",
     /// The next `helm upgrade` leaves a followed image as it is, or `helmGuard` refuses it.
     Helm = "RL110",
-    /// The operator has no remark about the target.
+    /// The target's status has no notes.
     Notes = "RL111",
-    /// No pause of a ScaledObject is older than it may be.
+    /// No KEDA pause has expired.
     Pause = "RL112",
-    /// No newer release is blocked, in doubt, or stuck at the registry.
+    /// No newer release is blocked, ambiguous, or stuck at the registry.
     Stuck = "RL113",
-    /// Every workload that asks to be followed is followed.
+    /// Every annotated workload is followed.
     Unfollowed = "RL201",
-    /// The next `helm upgrade` of a release conflicts on no field, and resets none.
+    /// The next `helm upgrade` will not conflict on a field or reset one.
     Fields = "RL301",
-    /// No hook under Helm 3 runs another version than its followed workload.
+    /// No hook under Helm 3 runs a different version than its followed workload.
     Hooks = "RL302",
     /// No Helm hook that Belay's updates skip, such as a migration, uses a followed image.
     SkippedHook = "RL303",

@@ -242,5 +242,5 @@ async fn rights(cluster: &Cluster, namespace: Option<&str>) -> Finding {
         );
         return warning(Check::Rights, message);
     }
-    Finding::new(Check::Rights, Level::Ok, "", format!("you may do what every verb does ({place})"))
+    Finding::new(Check::Rights, Level::Ok, "", format!("you may run every command ({place})"))
 }

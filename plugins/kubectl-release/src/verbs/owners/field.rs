@@ -110,8 +110,8 @@ pub(super) fn print(
                 session.out.line("Nobody is known to own it: the object has no managedFields.")?;
             }
         }
-        claims("Own a parent, but not this field", &answer.parents, session)?;
-        claims("Own something inside it only", &answer.below, session)?;
+        claims("Owners of a parent field only", &answer.parents, session)?;
+        claims("Owners of nested fields only", &answer.below, session)?;
     }
     Ok(())
 }

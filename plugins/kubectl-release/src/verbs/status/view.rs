@@ -130,7 +130,7 @@ impl<'s> Seen<'s> {
         };
         let first = Line::from(format!("{}/{}", self.snapshot.namespace, self.snapshot.name));
         let second = if detail.is_empty() { word } else { word.plain(format!("  {detail}")) };
-        options.line("Release", first, second)
+        options.line("Target", first, second)
     }
 
     pub(super) fn reverted(&self) -> Option<Reverted> {
@@ -231,7 +231,7 @@ impl<'s> Seen<'s> {
             told.map(|told| crate::print::object::name(&told.api_version, &told.kind, &told.name));
         match (&self.live, &self.snapshot.workload) {
             (Some(live), _) if !live.has_replicas() => {
-                options.line("Target", live.resource.clone().into(), Line::new())
+                options.line("Workload", live.resource.clone().into(), Line::new())
             }
             (Some(live), _) => {
                 let replicas = live.replicas;
@@ -240,12 +240,12 @@ impl<'s> Seen<'s> {
                     numbers.push_str(", revision ");
                     numbers.push_str(revision);
                 }
-                options.line("Target", live.resource.clone().into(), numbers.into())
+                options.line("Workload", live.resource.clone().into(), numbers.into())
             }
             (None, workload) => {
                 let gone = Line::from((Paint::Bad, "does not exist"));
                 let state = workload.why().map_or(gone, |why| unknown(why.words()));
-                options.line("Target", name.unwrap_or_default().into(), state)
+                options.line("Workload", name.unwrap_or_default().into(), state)
             }
         }
     }
