@@ -48,8 +48,8 @@ named_values! {
         /// The StatefulSet uses `OnDelete` or a partition, so a new image would not reach every pod.
         UnsupportedStrategy = "UnsupportedStrategy"
             => ["use `RollingUpdate` without a partition"],
-        /// The StatefulSet's template was put back, but Kubernetes does not replace the broken pod.
-        StuckPod = "StuckPod" => ["kubectl delete pod POD", WHY],
+        /// The StatefulSet's template has changed, but Kubernetes waits for an unready old pod.
+        StuckPod = "StuckPod" => ["delete the pod with the command in the message", WHY],
     }
 }
 

@@ -12,6 +12,7 @@ mod formats;
 mod helms;
 mod history;
 mod hold;
+mod kinds;
 mod krew;
 mod leave;
 mod list;
