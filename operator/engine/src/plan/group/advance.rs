@@ -28,7 +28,10 @@ pub(crate) fn obstacle(target: &Target<'_>, candidate: &Candidate) -> Option<Str
     let refusal = |peer: &Member<'_>| {
         let Some(config) = &peer.config else { return Some("has invalid annotations".to_owned()) };
         let is_blocked = peer.blocks.iter().any(|(_, block)| {
-            target.covers(block, tag, &candidate.rank) && !peer.overrides(block, tag)
+            // A member that runs a version inside another one's block was allowed to.
+            let is_allowed =
+                peer.overrides(block, tag) || (peer.runs(tag) && block.from.tag != *tag);
+            target.covers(block, tag, &candidate.rank) && !is_allowed
         });
         if is_blocked || (peer.runs(tag) && peer.active.is_some_and(must_roll_back)) {
             let cause = peer.cause(tag).map(|cause| format!(": {cause}"));

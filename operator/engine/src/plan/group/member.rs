@@ -119,7 +119,7 @@ impl<'a> Member<'a> {
         self.peer.status.as_ref()?.candidates.iter().find(|one| one.tag == tag)
     }
 
-    fn stall(&self) -> Option<&'a Condition> {
+    pub(super) fn stall(&self) -> Option<&'a Condition> {
         find(&self.peer.status.as_ref()?.conditions, "Stalled")
     }
 }

@@ -83,11 +83,13 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
         return;
     };
     // A member is not Ready while the group runs two versions.
-    let mut versions = target.peers.iter().filter_map(|peer| Some((peer, tag(peer.active?))));
-    if let Some((peer, other)) = versions.find(|(_, other)| *other != running) {
+    let differs = |peer: &Member<'_>| match peer.active.map(tag) {
+        Some(other) => (other != running).then(|| format!("runs {other}, not {running}")),
+        None => peer.stall().map(|_| format!("does not run {running}")),
+    };
+    if let Some((peer, state)) = target.peers.iter().find_map(|peer| Some((peer, differs(peer)?))) {
         let cause = peer.cause(running).map(|cause| format!(": {cause}")).unwrap_or_default();
-        let message =
-            format!("{} of the group {group} runs {other}, not {running}{cause}", peer.name);
+        let message = format!("{} of the group {group} {state}{cause}", peer.name);
         findings.progress_unless_set(ProgressingReason::Rolling, message);
     }
 }

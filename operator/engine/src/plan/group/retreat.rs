@@ -33,8 +33,10 @@ struct Retreat<'t> {
 fn retreats<'t>(target: &'t Target<'_>, ours: &'t Release) -> impl Iterator<Item = Retreat<'t>> {
     let retreat = move |peer: &'t Member<'_>, left: &Release, block: &'t Block| {
         let end = block.to.as_ref().filter(|_| block.ordinal != MIGRATION)?;
-        // The member may have moved on since, forward or further back.
-        let to = peer.active.filter(|active| !is_same(active, left)).map_or(&*end.tag, tag);
+        // The member may have moved on since, forward or further back. Between two activations it
+        // is unknown where.
+        let active = peer.active?;
+        let to = if is_same(active, left) { &*end.tag } else { tag(active) };
         let is_by_person = matches!(
             block.reason,
             BlockedReason::RolledBackByHelm | BlockedReason::RolledBackByPerson
