@@ -10,11 +10,15 @@ use crate::{
     support::{gated, wait_for_activation},
 };
 
-fn following(bed: &Bed, name: &str, repository: &str, tag: &str) -> Workload {
-    bed.workload(name, tag)
+fn following(name: &str, repository: &str, tag: &str) -> Workload {
+    Workload::deployment(name)
+        .replicas(1)
         .image("app", &format!("{repository}:{tag}"))
         .annotation("belay.dev/repo", &format!("oci://{repository}"))
         .annotation("belay.dev/range", ">=1")
+        .annotation("belay.dev/fail-fast", "true")
+        .annotation("belay.dev/bake", "1s")
+        .annotation("belay.dev/deadline", "20s")
 }
 
 fn repository(bed: &Bed) -> String {
@@ -27,7 +31,7 @@ async fn a_deployment_follows_tags_without_github_and_a_rollback_is_announced() 
     for tag in ["1.0.0", "1.1.0", "1.1", "9999", "1.2.0-rc.1", "latest"] {
         bed.push(tag).await?;
     }
-    bed.create(&following(&bed, "web", &repository(&bed), "1.0.0"), "helm").await?;
+    bed.create(&following("web", &repository(&bed), "1.0.0"), "helm").await?;
     let webhook = Webhook::start()?;
     let operator = Running::start(&bed, webhook.wiring()?)?;
     bed.wait_for_healthy("web", "1.1.0").await?;
@@ -71,11 +75,11 @@ mod exhaustive {
                 "stringData": { ".dockerconfigjson": login.to_string() },
             }))?;
             secrets.create(&PostParams::default(), &secret).await?;
-            let workload = following(&bed, name, &repository, "1.0.0");
+            let workload = following(name, &repository, "1.0.0");
             let workload = workload.pod_spec("imagePullSecrets", json!([{ "name": name }]));
             bed.create(&workload, "helm").await?;
         }
-        bed.create(&following(&bed, "stranger", &repository, "1.0.0"), "helm").await?;
+        bed.create(&following("stranger", &repository, "1.0.0"), "helm").await?;
         let wiring = Wiring {
             registries: vec![format!("http://{}", front.host())],
             interval: std::time::Duration::from_hours(1),
@@ -95,7 +99,7 @@ mod exhaustive {
     async fn a_registry_outside_the_allow_list_is_not_asked() -> Result<()> {
         let bed = Bed::new("tagsallow").await?;
         let registry = ScriptedRegistry::start(|_| Reply::found()).await?;
-        let web = following(&bed, "web", &format!("{}/acme/web", registry.host()), "1.0.0");
+        let web = following("web", &format!("{}/acme/web", registry.host()), "1.0.0");
         bed.create(&web, "helm").await?;
         let wiring = Wiring {
             registries: vec![format!("http://{}", registry.host())],
@@ -117,7 +121,7 @@ mod exhaustive {
         let bed = Bed::new("tagsfail").await?;
         let broken = |_: &_| Reply::Status("500 Internal Server Error", Vec::new());
         let registry = ScriptedRegistry::start(broken).await?;
-        let web = following(&bed, "web", &format!("{}/acme/web", registry.host()), "1.0.0");
+        let web = following("web", &format!("{}/acme/web", registry.host()), "1.0.0");
         bed.create(&web, "helm").await?;
         let registries = vec![format!("http://{}", registry.host())];
         let operator = Running::start(&bed, Wiring { registries, ..Wiring::default() })?;
