@@ -5,7 +5,7 @@ use belay_api::{
     conditions::{ANALYSIS_PASSED, ANALYSIS_STARTED, find},
     reasons::{AnalysisStartedReason, AutomatedReason, HealthyReason, RollbackBlockedReason},
 };
-pub(super) use belay_engine::history::condition;
+use belay_engine::history::condition;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 

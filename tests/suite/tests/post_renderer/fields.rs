@@ -112,41 +112,45 @@ spec:
       template: {spec: {restartPolicy: Never, containers: [{name: app, image: report:1}]}}
 ";
 
-#[tokio::test]
-async fn a_cron_job_is_read_only_in_a_release_with_a_group() -> Result<()> {
-    let cluster = Cluster::shared().await?;
-    let namespace = cluster.namespace("cron").await?;
-    let kubectl = async |words: &str, input: &str| {
-        let tool = cluster.tool(Binary::Kubectl)?.args(["-n", &namespace]);
-        tool.args(words.split(' ')).input(input).ok().await
-    };
-    kubectl("apply --server-side --field-manager=helm -f -", GROUP).await?;
-    kubectl("set image cronjob/report app=report:2 --field-manager=belay-operator", "").await?;
-    let rules = json!([{ "apiGroups": ["apps"], "resources": ["*"], "verbs": ["get"] }]);
-    let access = helms::account(cluster, &namespace, "narrow", &rules).await?;
-    let narrow = cluster.write_kubeconfig(&format!("narrow-{namespace}"), &access)?;
-    let admin = cluster.admin_kubeconfig();
-    let run = async |kubeconfig, chart: &str| {
-        Belay::with_kubeconfig(kubeconfig, &namespace)?.input(chart).run().await
-    };
-    let ended = run(&narrow, GROUP).await?;
-    assert_eq!(ended.passed(), GROUP.as_bytes());
-    assert!(!ended.report().contains("CronJob"), "{}", ended.report());
+mod exhaustive {
+    use super::*;
 
-    let in_chart =
-        GROUP.replace("{name: report}", "{name: report, annotations: {belay.dev/group: a}}");
-    assert_eq!(
-        run(&admin, &in_chart).await?.passed(),
-        in_chart.replace("report:1", "report:2").as_bytes()
-    );
+    #[tokio::test]
+    async fn a_cron_job_is_read_only_in_a_release_with_a_group() -> Result<()> {
+        let cluster = Cluster::shared().await?;
+        let namespace = cluster.namespace("cron").await?;
+        let kubectl = async |words: &str, input: &str| {
+            let tool = cluster.tool(Binary::Kubectl)?.args(["-n", &namespace]);
+            tool.args(words.split(' ')).input(input).ok().await
+        };
+        kubectl("apply --server-side --field-manager=helm -f -", GROUP).await?;
+        kubectl("set image cronjob/report app=report:2 --field-manager=belay-operator", "").await?;
+        let rules = json!([{ "apiGroups": ["apps"], "resources": ["*"], "verbs": ["get"] }]);
+        let access = helms::account(cluster, &namespace, "narrow", &rules).await?;
+        let narrow = cluster.write_kubeconfig(&format!("narrow-{namespace}"), &access)?;
+        let admin = cluster.admin_kubeconfig();
+        let run = async |kubeconfig, chart: &str| {
+            Belay::with_kubeconfig(kubeconfig, &namespace)?.input(chart).run().await
+        };
+        let ended = run(&narrow, GROUP).await?;
+        assert_eq!(ended.passed(), GROUP.as_bytes());
+        assert!(!ended.report().contains("CronJob"), "{}", ended.report());
 
-    kubectl("annotate statefulset/web belay.dev/group=a", "").await?;
-    assert_eq!(
-        run(&admin, GROUP).await?.passed(),
-        GROUP.replace("report:1", "report:2").as_bytes()
-    );
-    run(&narrow, GROUP).await?.refused(&["CronJob", r#"["cronjobs"], verbs: ["get"]"#]);
-    Ok(())
+        let in_chart =
+            GROUP.replace("{name: report}", "{name: report, annotations: {belay.dev/group: a}}");
+        assert_eq!(
+            run(&admin, &in_chart).await?.passed(),
+            in_chart.replace("report:1", "report:2").as_bytes()
+        );
+
+        kubectl("annotate statefulset/web belay.dev/group=a", "").await?;
+        assert_eq!(
+            run(&admin, GROUP).await?.passed(),
+            GROUP.replace("report:1", "report:2").as_bytes()
+        );
+        run(&narrow, GROUP).await?.refused(&["CronJob", r#"["cronjobs"], verbs: ["get"]"#]);
+        Ok(())
+    }
 }
 
 /// A server whose Deployment was scaled to 5, and that answers all lists and dry runs alike.

@@ -13,11 +13,11 @@ use belay_api::{
     shell::quote,
     target::{CandidateStatus, TargetStatus},
 };
+use belay_engine::history::condition;
 use jiff::Timestamp;
 
 use self::links::{of_gate, of_progressing, of_stalled};
 use super::{
-    automation::condition,
     explanation::{Explanation, explain, explain_stall},
     live::{Live, LiveContainer},
     obstacle::{Stuck, TroubledPod, selection_note, trouble},
