@@ -210,7 +210,11 @@ fn note<'r>(
         });
         return words.or_else(|| last?.message.clone());
     }
-    let last = last?;
+    let blocked = find(&told.conditions, ReleaseCondition::Blocked.as_str());
+    let Some(last) = last else {
+        // A failed migration blocks a Release before it was ever active.
+        return Some(blocked?.message.clone()).filter(|message| !message.is_empty());
+    };
     if let Some(manager) = last.changed_by() {
         return Some(format!("changed by {manager}"));
     }
@@ -230,7 +234,7 @@ fn note<'r>(
         .map(|from| format!("rolled back from {}", from.name))
         .last();
     // While the activation is open, a block refers to an earlier one.
-    let blocked = find(&told.conditions, ReleaseCondition::Blocked.as_str()).filter(|blocked| {
+    let blocked = blocked.filter(|blocked| {
         blocked.status == "True" && !blocked.message.trim().is_empty() && last.end_time.is_some()
     });
     let first = told.activations.first().and_then(|first| first.initiator.as_ref());

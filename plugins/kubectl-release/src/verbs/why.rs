@@ -1,7 +1,10 @@
 //! `why`: shows each step of a target's update, and the first one at which it stops.
 
 use belay_api::annotations::TargetAnnotation;
-use belay_engine::annotations;
+use belay_engine::{
+    annotations,
+    history::{last_activation, tag},
+};
 use serde_json::{Value, json};
 
 use super::{owners::REPORT_VERSION, rows};
@@ -82,6 +85,8 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
     let troubled = TroubledPod::all(snapshot);
     let all: Vec<_> = releases.iter().map(|one| &one.value).collect();
     let fallen = active.and_then(|active| history::fallen(&all, &active.value));
+    let tried = all.iter().copied().filter(|one| last_activation(one).is_some());
+    let tried: Vec<_> = tried.map(tag).collect();
     let is_observed = live.as_ref().is_some_and(|live| live.is_observed(&prefix));
     let end_observing = status.workload.as_ref().filter(|_| is_observed).map(|workload| {
         let key = prefix.key(TargetAnnotation::Mode);
@@ -98,6 +103,7 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
         source: &source,
         trouble: troubled.first(),
         fallen: fallen.as_deref(),
+        tried: &tried,
         end_observing: end_observing.as_deref(),
         now: session.out.now(),
     };

@@ -20,7 +20,7 @@ use crate::{app, images::Images};
 pub(crate) const REPOSITORY: &str = "acme/shop";
 const MEMBERS: [&str; 4] =
     ["deployment/web", "deployment/worker", "statefulset/queue", "cronjob/report"];
-const PATIENCE: Duration = Duration::from_mins(6);
+const PATIENCE: Duration = Duration::from_mins(4);
 
 struct Application<'n> {
     node: &'n RealNode,

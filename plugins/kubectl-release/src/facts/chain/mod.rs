@@ -96,6 +96,8 @@ pub struct Ground<'a> {
     pub trouble: Option<&'a TroubledPod>,
     /// The failure that led back to the active Release.
     pub fallen: Option<&'a str>,
+    /// The tags of the Releases that have been active.
+    pub tried: &'a [&'a str],
     /// The command that ends `observe` mode, if the target is in it.
     pub end_observing: Option<&'a str>,
     pub now: Timestamp,
@@ -218,6 +220,14 @@ fn pod_suffix(ground: &Ground<'_>, said: &str) -> String {
     pod.map(|pod| format!("; {}", pod.line.sentence())).unwrap_or_default()
 }
 
+fn waits_for_another_cause(ground: &Ground<'_>) -> bool {
+    let Some(CandidateStatus { tag, gate: Some(gate), .. }) = selected(ground.status) else {
+        return false;
+    };
+    let is_untried = !ground.tried.is_empty() && !ground.tried.contains(&tag.as_str());
+    is_untried || gate.as_str().parse::<ExtraGate>().is_ok()
+}
+
 fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
     let status = ground.status;
     if let Some(cause) = &standing.stalled {
@@ -252,6 +262,8 @@ fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
         });
     }
     match standing.reason {
+        // The rollback is over, and something else holds the selected release back.
+        Some(TargetReadyReason::RolledBack) if waits_for_another_cause(ground) => {}
         Some(reason @ (TargetReadyReason::Failed | TargetReadyReason::RolledBack)) => {
             let fallen = ground.fallen.filter(|_| reason == TargetReadyReason::RolledBack);
             let available = ground.active.and_then(|active| condition(active, AVAILABLE));

@@ -60,6 +60,7 @@ fn with_release(
         source: "GitHub acme/cart, range ^0.5",
         trouble,
         fallen: None,
+        tried: &["v0.4.0", "v0.5.0"],
         end_observing: None,
         now: at(1020),
     };
@@ -127,6 +128,15 @@ fn a_hold_is_no_error() {
     let chain = of(&status(held, &[("v0.5.1", Some(Gate::Hold))]));
     assert_eq!(broken(&chain), Some((Step::Release, Icon::Idle)));
     assert_eq!(chain.next, ["kubectl release resume cart"]);
+}
+
+#[rstest]
+#[case::the_release_that_failed("v0.5.0", Step::Rollout)]
+#[case::a_newer_one("v0.6.0", Step::Release)]
+fn an_earlier_rollback_does_not_hide_a_gate(#[case] tag: &str, #[case] step: Step) {
+    let back = condition(TargetReadyReason::RolledBack, "");
+    let chain = of(&status(vec![back], &[(tag, Some(Gate::Blocked))]));
+    assert_eq!(broken(&chain), Some((step, Icon::Bad)));
 }
 
 #[test]
