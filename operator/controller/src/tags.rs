@@ -16,7 +16,7 @@ use belay_engine::{
 };
 use tokio::{
     sync::{Notify, Semaphore},
-    time::{Instant, sleep, sleep_until},
+    time::{Instant, sleep, timeout_at},
 };
 
 use crate::{
@@ -173,6 +173,10 @@ impl Operator {
         }
     }
 
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the delay collects targets; no condition ends it"
+    )]
     async fn poll_tags(self: Arc<Self>, repository: Repository) {
         let mut next_poll = Instant::now();
         loop {
@@ -188,10 +192,7 @@ impl Operator {
             if is_poll {
                 next_poll = Instant::now() + self.tags.interval;
             }
-            tokio::select! {
-                () = sleep_until(next_poll) => {}
-                () = wake.notified() => {}
-            }
+            let _ = timeout_at(next_poll, wake.notified()).await;
         }
     }
 

@@ -59,7 +59,7 @@ impl Operator {
         let Some(target) = key.target() else { return };
         let (followed, tags) = match self.request(key, snapshot) {
             SourceRequest::Releases(query, _) => (Some(query), None),
-            SourceRequest::Tags(request) => (None, Some(request)),
+            SourceRequest::Tags(request) => (None, Some(*request)),
             SourceRequest::NotAllowed | SourceRequest::None => (None, None),
         };
         self.follow_tags(target, tags);

@@ -20,7 +20,7 @@ pub(super) enum SourceRequest {
     None,
     NotAllowed,
     Releases(ReleaseQuery, RepoAccess),
-    Tags(TagRequest),
+    Tags(Box<TagRequest>),
 }
 
 impl Operator {
@@ -43,7 +43,7 @@ impl Operator {
                 Some(Query::Tags(query)) => question(snapshot, query.repository.spelled())
                     .filter(|question| self.images.permits(question))
                     .map(|_| TagRequest { query, identity: PullIdentity::of(workload) })
-                    .map(SourceRequest::Tags),
+                    .map(|request| SourceRequest::Tags(Box::new(request))),
             };
         request.unwrap_or(SourceRequest::NotAllowed)
     }

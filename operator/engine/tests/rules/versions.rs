@@ -104,10 +104,14 @@ fn a_rollback_does_not_block_a_later_hotfix(#[case] age: i64, #[case] is_taken: 
     assert_eq!(case.live(), good);
 }
 
-#[test]
-fn the_plain_form_is_noted_too() {
-    let mut case = Case::new();
-    assert_eq!(find(&case.status().conditions, "TagFormDerived").unwrap().message, "{version}");
+#[rstest]
+#[case::plain("1.0.0", None)]
+#[case::in_doubt("1.0.0-4f1c9a2", Some("unclear"))]
+fn only_the_plain_form_has_no_note(#[case] running: &str, #[case] expected: Option<&str>) {
+    let mut case = Case::bare(running);
+    case.passes();
+    let note = find(&case.status().conditions, "TagFormDerived");
+    assert_eq!(note.map(|note| note.message.as_str()), expected);
 }
 
 #[rstest]

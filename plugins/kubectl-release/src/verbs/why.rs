@@ -1,6 +1,6 @@
 //! `why`: shows each step of a target's update, and the first one at which it stops.
 
-use belay_api::annotations::TargetAnnotation;
+use belay_api::{annotations::TargetAnnotation, gates::SelectionNote, target::TargetStatus};
 use belay_engine::{
     annotations,
     history::{last_activation, tag},
@@ -17,7 +17,7 @@ use crate::{
         helm::{SkippedHook, Source},
         history,
         live::Live,
-        obstacle::TroubledPod,
+        obstacle::{TroubledPod, selection_note},
         pipeline,
         plan::followed,
     },
@@ -81,7 +81,7 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
     let releases = snapshot.releases.items();
     let is_active = |name: &Option<String>| name.is_some() && *name == status.active;
     let active = releases.iter().find(|one| is_active(&one.value.metadata.name));
-    let source = source(live.as_ref(), &prefix);
+    let source = source(live.as_ref(), &status, &prefix);
     let troubled = TroubledPod::all(snapshot);
     let all: Vec<_> = releases.iter().map(|one| &one.value).collect();
     let fallen = active.and_then(|active| history::fallen(&all, &active.value));
@@ -122,7 +122,11 @@ fn skipped_hook(snapshot: &Snapshot, session: &Session<'_>) -> Option<SkippedHoo
 }
 
 /// Describes the release source: `GitHub acme/web, range ^1.9`.
-fn source(live: Option<&Live>, prefix: &belay_api::AnnotationPrefix) -> String {
+fn source(
+    live: Option<&Live>,
+    status: &TargetStatus,
+    prefix: &belay_api::AnnotationPrefix,
+) -> String {
     let Some(live) = live else { return "the workload could not be read".to_owned() };
     let told = |annotation| live.annotation(prefix, annotation);
     let mut text = match told(TargetAnnotation::Repo) {
@@ -131,6 +135,11 @@ fn source(live: Option<&Live>, prefix: &belay_api::AnnotationPrefix) -> String {
     };
     if let Some(range) = told(TargetAnnotation::Range) {
         text = format!("{text}, range {range}");
+    }
+    // The operator notes every other derived form. Candidates show that it has read the source.
+    let has_note = selection_note(status, SelectionNote::TagFormDerived).is_some();
+    if !has_note && !status.candidates.is_empty() && told(TargetAnnotation::TagTemplate).is_none() {
+        text.push_str(", image tag {version}");
     }
     text
 }

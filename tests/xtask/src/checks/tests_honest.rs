@@ -13,7 +13,7 @@ const CHECK: &str = "tests";
 const SLEEPS: [&str; 5] = ["park_timeout", "sleep", "sleep_for", "sleep_ms", "sleep_until"];
 
 /// Files that may sleep, with the reason.
-const MAY_SLEEP: [(&str, &str); 11] = [
+const MAY_SLEEP: [(&str, &str); 12] = [
     ("operator/adapters/src/notify/mod.rs", "the pace of notifications and their retries"),
     ("operator/adapters/src/cluster/lists.rs", "the wait that a refused list asks for"),
     ("operator/adapters/src/cluster/watch.rs", "the back-off after a failed list"),
@@ -23,6 +23,7 @@ const MAY_SLEEP: [(&str, &str); 11] = [
     ("operator/controller/src/watch.rs", "the wait for a kind that the cluster does not have"),
     ("operator/controller/src/release_pauses.rs", "the wait between two rounds over all claims"),
     ("operator/controller/src/scaler.rs", "the wait between two readings of a ScaledObject"),
+    ("operator/controller/src/tags.rs", "the delay in which new targets join one list"),
     ("plugins/kubectl-release/src/verbs/status/refresh.rs", "the pace of what a terminal shows"),
     ("tests/testkit/src/wait.rs", "the pause between two looks at a condition with a deadline"),
 ];

@@ -15,6 +15,7 @@ use crate::{
     annotations::nearest,
     history::images,
     plan::{group, pause, target::Target},
+    version::TagTemplate,
 };
 
 pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
@@ -74,11 +75,11 @@ pub(super) fn about_selection(target: &Target<'_>, findings: &Findings) -> Vec<C
     notes
 }
 
-/// `None` if the form is in doubt, or the annotations settle all of it.
+/// `None` for a written form, and for the plain `{version}`, which most targets have and `why` assumes.
 fn derived_form(target: &Target<'_>) -> Option<String> {
     let form = target.tag_form();
-    let template = form.template()?;
-    let is_derived = target.config.tag_template.is_none();
+    let Some(template) = form.template() else { return Some("unclear".to_owned()) };
+    let is_derived = target.config.tag_template.is_none() && *template != TagTemplate::default();
     let text = if is_derived && target.config.repo.is_registry() {
         format!("like {}", target.asked_image()?.tag()?)
     } else {
