@@ -8,7 +8,7 @@ use belay_api::{
 use belay_engine::{
     block::{Block, Mark},
     judge::{ContainerFacts, PodFacts, ReplicaFailure},
-    observed::{Fact, ImageAnswer},
+    observed::{Fact, ImageAnswer, Refusal},
     plan::{Look, Step},
 };
 use rstest::rstest;
@@ -25,6 +25,18 @@ fn fail(case: &mut Case, tag: &str) {
     case.work(599);
     case.fate = Fate::Succeeds;
     case.work(200);
+}
+
+#[test]
+fn a_rollback_that_waits_for_its_retry_has_not_failed() {
+    let mut case = Case::new();
+    case.fate = Fate::Hangs;
+    case.publish("v1.1.0");
+    case.work(599);
+    case.refusals = vec![Refusal::Failed { message: "timed out".to_owned() }];
+    case.work(5);
+    assert_eq!((case.live(), case.stalled()), (image("1.1.0"), None));
+    assert_eq!(case.reason("Progressing").as_deref(), Some("RollingBack"));
 }
 
 #[test]
