@@ -141,7 +141,7 @@ fn an_older_version_never_replaces_a_newer_one() {
     deployment("web", 7, "01", FOLLOWED).put(&bench.stores);
     assert!(bench.enqueued().is_empty(), "nothing is new");
     let repo = bench.seen("web").workload.unwrap().repo.clone().unwrap();
-    assert_eq!(repo.as_str(), "acme/web");
+    assert_eq!(repo.to_string(), "acme/web");
 }
 
 #[test]
