@@ -268,7 +268,7 @@ fn another_prefix_has_annotations_of_its_own() {
     };
     let reading = read(&"release.example.com".parse().unwrap(), subject, Support::default());
     let Reading::Followed { settings, .. } = reading else { panic!("{reading}") };
-    assert_eq!(settings.repo.as_str(), "acme/web");
+    assert_eq!(settings.repo.to_string(), "acme/web");
 }
 
 #[test]
