@@ -1,4 +1,4 @@
-//! What one target may know of the shared readings of GitHub.
+//! Converts the poller's shared results into what one target may know.
 
 use belay_adapters::forge::{Unknown, View};
 use belay_engine::{
@@ -8,9 +8,9 @@ use belay_engine::{
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct RepoAccess {
-    /// Whether the configuration permits this repository if it is public.
+    /// Whether the repository is allowed if it is public.
     pub(crate) public: bool,
-    /// Whether it does if the repository is private.
+    /// Whether the repository is allowed if it is private.
     pub(crate) private: bool,
     /// Whether GitHub is read without a credential.
     pub(crate) is_anonymous: bool,
@@ -37,7 +37,7 @@ pub(crate) fn fact(
     };
     Some(match answer {
         Ok(answer) => Fact::known(answer, read),
-        // Other words would tell a tenant which private repositories exist.
+        // A different message would tell a tenant which private repositories exist.
         Err(Unknown::Hidden) if !access.private => Fact::known(SourceAnswer::NotAllowed, read),
         Err(Unknown::Hidden) => Fact::known(SourceAnswer::NotFound, read),
         Err(Unknown::Throttled { until }) => {

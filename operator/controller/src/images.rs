@@ -38,7 +38,7 @@ pub(crate) struct Question {
     pub(crate) platforms: BTreeSet<(String, String)>,
 }
 
-/// What decides which credentials a workload has.
+/// The inputs that determine a workload's credentials.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct PullIdentity {
     namespace: String,
@@ -84,7 +84,7 @@ impl Images {
         }
     }
 
-    /// Whether the allow-list permits the question, for the image or for its repository.
+    /// Whether the allow-list permits contacting the registry about this image or repository.
     pub(crate) fn permits(&self, question: &Question) -> bool {
         let containers = &question.workload.facts.containers;
         let live = containers.iter().map(|one| &one.live.image).chain(&question.asked_before);

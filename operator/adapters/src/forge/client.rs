@@ -127,7 +127,7 @@ impl Client {
         })
     }
 
-    /// Drops the remembered answers whose path begins with `prefix`.
+    /// Drops the cached responses whose path begins with `prefix`.
     pub(super) fn forget_below(&self, prefix: &str) {
         lock(&self.etags).forget_below(prefix);
     }

@@ -128,7 +128,7 @@ pub struct Reading {
     pub list: Option<Result<Versions, Unknown>>,
     /// The first page of releases.
     pub recent: Option<Result<Vec<ListedVersion>, Unknown>>,
-    /// The first page if the latest release is a backport, else empty; only if it was wanted.
+    /// The first page of releases if the latest one is a backport, and otherwise empty.
     pub backport: Option<Result<Vec<ListedVersion>, Unknown>>,
     /// The commits of the releases that were read, by tag.
     pub commits: Option<Result<BTreeMap<String, String>, Unknown>>,

@@ -59,7 +59,7 @@ struct Place {
     has_no_releases: bool,
     missing_tags: BTreeSet<String>,
     recent: Option<Arc<Recent>>,
-    /// The latest release, once the first page has shown that it is no backport.
+    /// The latest release, once the first page has shown that it is not a backport.
     no_backport: Option<String>,
 }
 
@@ -326,8 +326,8 @@ impl Attempt<'_> {
         Ok(part)
     }
 
-    /// The first page if `latest` is a backport, else no releases. The usual answer, no, holds until
-    /// another release is the latest, so it costs nothing at rest.
+    /// Returns the first page if `latest` is a backport, and otherwise no releases. That it is not
+    /// one is cached until the latest release changes, so the check costs no requests at rest.
     async fn backport(
         &mut self,
         base: &str,

@@ -1,4 +1,4 @@
-//! Converts a reading of GitHub into the engine's list of versions.
+//! Converts the result of a poll into the engine's list of versions.
 
 use std::collections::HashSet;
 
@@ -11,13 +11,14 @@ impl Reading {
         self.latest.clone()?.ok()?
     }
 
-    /// The versions that one follower wants; `None` if the reading was made before it wanted them all.
+    /// Returns the versions that one follower wants, or `None` if the poll did not read them all.
     pub fn versions(&self, wants: &Wants) -> Option<Result<Versions, &Unknown>> {
         self.collect(wants).map_or_else(|unknown| unknown.map(Err), |found| Some(Ok(found)))
     }
 
     fn collect(&self, wants: &Wants) -> Result<Versions, Option<&Unknown>> {
-        // A limit that began in a part that this follower does not need delays its next poll too.
+        // A rate limit delays this follower's next poll even if it hit a part that it does not
+        // need.
         if let Some(throttled @ Unknown::Throttled { .. }) = self.problem() {
             return Err(Some(throttled));
         }

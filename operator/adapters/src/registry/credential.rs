@@ -46,7 +46,7 @@ impl PullCredential {
     }
 }
 
-/// The same user and password, whichever Secret they are from.
+/// Compares the user name and the password, but not the Secret that they come from.
 impl PartialEq for PullCredential {
     fn eq(&self, other: &Self) -> bool {
         self.fingerprint() == other.fingerprint()

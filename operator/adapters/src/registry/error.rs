@@ -13,7 +13,6 @@ pub enum Stage {
     Manifest,
     /// The image's configuration.
     Blob,
-    /// For a page of tags.
     Tags,
 }
 

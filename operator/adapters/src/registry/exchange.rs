@@ -97,7 +97,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// For the first request, which learns how the credential is to be shown.
+    /// For the first request, whose challenge says how to authenticate.
     pub(super) fn anonymous(base: &Url, credential: Option<&PullCredential>) -> Self {
         let who = credential.map(PullCredential::fingerprint);
         Self { auth: RegistryAuth::Anonymous, at: base.clone().into(), who }

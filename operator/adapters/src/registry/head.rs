@@ -58,10 +58,11 @@ impl Registry {
         try_each(stream::iter(credentials.to_vec()), find).await.into()
     }
 
-    /// [`Registry::check`] with the pod's credentials, and then with the operator's if they may be used.
+    /// Runs [`Registry::check`] with the pod's credentials, then with the operator's if they are
+    /// allowed.
     ///
     /// # Errors
-    /// Which of the operator's credentials cannot be had, unless the image was found without it.
+    /// One of the operator's credentials is unavailable, and the image was not found without it.
     pub async fn check_with(
         &self,
         image: &Image,

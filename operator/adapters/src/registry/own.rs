@@ -7,10 +7,10 @@ use crate::credential_file;
 
 const NAME: &str = "of the operator (registry.credentials)";
 
-/// What a workload may show to a registry. Workloads with equal credentials get the same answers.
+/// The credentials that a workload may use. Workloads with equal ones get the same responses.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Credentials {
-    /// Those of its pull secrets, in the kubelet's order.
+    /// From its pull secrets, in the kubelet's order.
     pub pod: Vec<PullCredential>,
     /// Whether the operator's own are tried after them.
     pub as_operator: bool,
@@ -25,8 +25,8 @@ pub struct Tried<T> {
     pub secret: Option<String>,
 }
 
-/// A refusal or a 404 leads to the next credential, because some registries hide what a credential may
-/// not read. The request is anonymous only if there is none.
+/// Tries the next credential after a denial or a 404, because some registries hide what a
+/// credential may not read. The request is anonymous only if there are no credentials.
 pub(super) async fn try_each<T, F: Future<Output = Result<Option<T>, RegistryError>>>(
     mut credentials: impl Stream<Item = PullCredential> + Unpin,
     attempt: impl Fn(Option<PullCredential>) -> F,
@@ -48,8 +48,8 @@ pub(super) async fn try_each<T, F: Future<Output = Result<Option<T>, RegistryErr
 }
 
 impl Registry {
-    /// The cloud is asked for a token only when all other credentials have been tried. Fails if one of
-    /// the operator's credentials cannot be had, unless the attempt succeeded without it.
+    /// Fetches a cloud token only after all other credentials have failed. Fails if one of the
+    /// operator's credentials is unavailable, unless the attempt succeeded without it.
     pub(super) async fn with_credentials<
         T,
         F: Future<Output = Result<Option<T>, RegistryError>>,

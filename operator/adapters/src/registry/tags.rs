@@ -24,7 +24,7 @@ const TIMEOUT: Duration = Duration::from_mins(5);
 
 #[derive(Deserialize)]
 struct Page<'a> {
-    /// Null in a repository without tags. An answer without the field is no list at all.
+    /// Null in a repository without tags. A response without this field is malformed.
     #[serde(borrow, deserialize_with = "nullable")]
     tags: Vec<Tag<'a>>,
 }
@@ -37,11 +37,12 @@ fn nullable<'de: 'a, 'a, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Ta
 }
 
 impl Registry {
-    /// Lists the repository of `image` once, and returns the shortlist of each filter; `None` if there
-    /// is no such repository. A list that cannot be read to its end is an error.
+    /// Lists the repository of `image` once, and returns each filter's shortlist, or `None` if the
+    /// repository does not exist. An incomplete list is an error.
     ///
     /// # Errors
-    /// Which of the operator's own credentials cannot be had, unless the tags were listed without it.
+    /// One of the operator's credentials is unavailable, and the tags could not be listed without
+    /// it.
     pub async fn tags(
         &self,
         image: &Image,

@@ -18,7 +18,7 @@ pub struct Explain {
     #[arg(long, value_name = "TAG", value_parser = tag)]
     pub running: Option<String>,
 
-    /// How the result is printed
+    /// The output format
     #[arg(short, long, value_enum, default_value_t = Output::Table)]
     pub output: Output,
 
@@ -45,7 +45,7 @@ pub struct Explain {
 /// The value of `--output`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Output {
-    /// For people.
+    /// A table.
     Table,
     /// One JSON object.
     Json,

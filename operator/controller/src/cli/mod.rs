@@ -54,19 +54,19 @@ pub enum Command {
     /// Annotations are given as options: --range '^1' stands for the annotation range. Contacts no
     /// cluster and no registry.
     Explain(Box<Explain>),
-    /// Ends every pause of a ScaledObject that an operator has claimed, and prints one line for each
+    /// Removes all of Belay's pauses from KEDA ScaledObjects, and prints one line for each
     ///
-    /// Stop the operator first, or use --stop. Does nothing without KEDA. Exits with 1 and lists the
-    /// remaining pauses if it cannot remove them all.
+    /// Stop the operator first, or use --stop. Does nothing without KEDA. Exits with 1 and lists
+    /// the remaining pauses if it cannot remove them all.
     ReleasePauses(Box<ReleasePauses>),
-    /// Computes the plan of a file that /debug/targets/NAMESPACE/NAME answered
+    /// Recomputes the plan from the saved output of /debug/targets/NAMESPACE/NAME
     #[command(hide = true)]
     Replay(Replay),
 }
 
 #[derive(Debug, clap::Args)]
 pub struct Replay {
-    /// The file
+    /// The saved output
     #[arg(value_name = "FILE")]
     pub file: PathBuf,
 }
@@ -74,7 +74,7 @@ pub struct Replay {
 /// The GitHub options that `run` and `explain` share.
 #[derive(Debug, Clone, clap::Args)]
 pub struct GithubArguments {
-    /// The base of GitHub's API; https://HOST/api/v3 for GitHub Enterprise Server
+    /// The base URL of GitHub's API; https://HOST/api/v3 for GitHub Enterprise Server
     #[arg(
         long,
         value_name = "URL",
@@ -84,12 +84,12 @@ pub struct GithubArguments {
     )]
     pub github_url: Url,
 
-    /// A file with a token, read again before each use; without one GitHub answers 60 requests an
-    /// hour, for public repositories
+    /// A file with a token, read again before each use; without one GitHub allows 60 requests an
+    /// hour, for public repositories only
     #[arg(long, value_name = "FILE", env = "BELAY_GITHUB_TOKEN_FILE")]
     pub github_token_file: Option<PathBuf>,
 
-    /// The id of a GitHub App to sign in as, instead of a token
+    /// The id of a GitHub App to authenticate as, instead of a token
     #[arg(
         long,
         value_name = "ID",
@@ -108,7 +108,7 @@ pub struct GithubArguments {
     )]
     pub github_app_key_file: Option<PathBuf>,
 
-    /// Use only this installation of the App. Without it: that of each repository's owner
+    /// Use only this installation of the App; default: the installation of each repository's owner
     #[arg(
         long,
         value_name = "ID",

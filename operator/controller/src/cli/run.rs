@@ -15,12 +15,12 @@ use crate::config::{CredentialRule, RegistryRule, RepoRule};
 
 #[derive(Debug, Args)]
 pub struct Run {
-    /// Which workloads are followed
+    /// Which workloads to follow
     #[arg(long, value_enum, default_value_t = ScopeKind::Cluster, env = "BELAY_SCOPE")]
     pub scope: ScopeKind,
 
-    /// The operator's own namespace, where its Lease is; with --scope namespace also the only one
-    /// whose workloads are followed
+    /// The operator's own namespace, which holds its Lease; with --scope namespace, only its
+    /// workloads are followed
     #[arg(long, value_name = "NS", value_parser = values::namespace, env = "BELAY_NAMESPACE")]
     pub namespace: String,
 
@@ -52,7 +52,7 @@ pub struct Run {
     )]
     pub delete_stuck_pods: bool,
 
-    /// The field manager that owns the images which Belay writes
+    /// The field manager with which Belay applies images
     #[arg(
         long,
         value_name = "NAME",
@@ -62,7 +62,7 @@ pub struct Run {
     )]
     pub field_manager: String,
 
-    /// The Lease that names this installation and elects its leader
+    /// The name of the Lease that identifies this installation and elects its leader
     #[arg(
         long,
         value_name = "NAME",
@@ -103,12 +103,13 @@ pub struct Run {
     #[arg(long, value_name = "FILE", env = "BELAY_REGISTRY_CREDENTIALS_FILE")]
     pub registry_credentials_file: Option<PathBuf>,
 
-    /// Sign in to this cloud's registry with the pod's identity
+    /// Authenticate to this cloud's registry with the pod's identity
     #[arg(long, value_enum, default_value_t = IdentityKind::None, env = "BELAY_REGISTRY_IDENTITY")]
     pub registry_identity: IdentityKind,
 
-    /// The namespaces, with * and ?, and the images that the operator's own credentials and identity are
-    /// used for; repeatable. Without any: all with --scope namespace, none with --scope cluster
+    /// Which namespaces and images may use the operator's own credentials and identity; the
+    /// namespace may contain * and ?; repeatable. Default: all with --scope namespace, none with
+    /// --scope cluster
     #[arg(
         long,
         value_name = "NS=HOST[/PATH]",
@@ -117,8 +118,8 @@ pub struct Run {
     )]
     pub registry_credentials_for: Vec<CredentialRule>,
 
-    /// The HTTP proxy for GitHub, registries, Argo CD, notifications and the cloud's APIs. With it, only registries that
-    /// another option names are asked
+    /// The HTTP proxy for GitHub, registries, Argo CD, notifications and the cloud's APIs. With a
+    /// proxy, Belay contacts only the registries that other options list
     #[arg(long, value_name = "URL", env = "BELAY_PROXY", hide_env_values = true)]
     pub proxy: Option<String>,
 
@@ -132,7 +133,7 @@ pub struct Run {
     )]
     pub no_proxy: Vec<String>,
 
-    /// A file with USER:PASSWORD for the proxy, read at the start
+    /// A file with USER:PASSWORD for the proxy, read once at startup
     #[arg(long, value_name = "FILE", requires = "proxy", env = "BELAY_PROXY_CREDENTIALS_FILE")]
     pub proxy_credentials_file: Option<PathBuf>,
 
@@ -217,7 +218,7 @@ pub struct Run {
     )]
     pub check_platforms: bool,
 
-    /// Check images of the first host at the second, which can include a path; repeatable
+    /// Check images from the first host on the second, which can include a path; repeatable
     #[arg(
         long,
         value_name = "HOST=HOST",
@@ -227,9 +228,9 @@ pub struct Run {
     )]
     pub registry_mirror: Vec<(String, String)>,
 
-    /// Private repositories that the workloads of a namespace may follow, with * and ?; repeatable.
-    /// Without any: all with --scope namespace, none with --scope cluster and a token. Public ones
-    /// need no listing
+    /// Private repositories that a namespace's workloads may follow, with the wildcards * and ?;
+    /// repeatable. Default: all with --scope namespace, none with --scope cluster and a token.
+    /// Public repositories are always allowed
     #[arg(long, value_name = "NS=OWNER/NAME", value_delimiter = ',', env = "BELAY_ALLOW_REPO")]
     pub allow_repo: Vec<RepoRule>,
 
@@ -243,8 +244,8 @@ pub struct Run {
     #[arg(long, value_name = "HOST:PORT", value_delimiter = ',', env = "BELAY_ALLOW_HOST")]
     pub allow_host: Vec<AllowedHost>,
 
-    /// Run Argo Rollouts' analysis templates for each release; needs list of both kinds of template, and
-    /// list, watch and create of AnalysisRuns
+    /// Run Argo Rollouts' analysis templates for each release; needs list on both kinds of
+    /// template, and list, watch and create on AnalysisRuns
     #[arg(long, env = "BELAY_ANALYSIS")]
     pub analysis: bool,
 
@@ -252,8 +253,8 @@ pub struct Run {
     #[arg(long, value_name = "ID", env = "BELAY_ANALYSIS_INSTANCE_ID")]
     pub analysis_instance_id: Option<String>,
 
-    /// Repositories in which the Rollbacks of a namespace may create GitHub deployments, with * and ?;
-    /// repeatable. Without any: none
+    /// Repositories in which a namespace's Rollbacks may create GitHub deployments, with the
+    /// wildcards * and ?; repeatable. Default: none
     #[arg(
         long,
         value_name = "NS=OWNER/NAME",
@@ -262,11 +263,11 @@ pub struct Run {
     )]
     pub allow_deployment: Vec<RepoRule>,
 
-    /// The address of the Argo CD that carries out Rollbacks with the driver argocd
+    /// The URL of the Argo CD server for Rollbacks with the driver argocd
     #[arg(long, value_name = "URL", requires = "argocd_token_file", env = "BELAY_ARGOCD_URL")]
     pub argocd_url: Option<reqwest::Url>,
 
-    /// A file with a token of Argo CD, read again before each use
+    /// A file with an Argo CD token, read again before each use
     #[arg(long, value_name = "FILE", env = "BELAY_ARGOCD_TOKEN_FILE")]
     pub argocd_token_file: Option<PathBuf>,
 
@@ -287,7 +288,7 @@ pub struct Run {
     #[arg(long, value_name = "FILE", env = "BELAY_NOTIFY_CA_FILE")]
     pub notify_ca_file: Option<PathBuf>,
 
-    /// Where /healthz, /readyz and /metrics are served. The default is every IPv6 and IPv4 address
+    /// The listen address for /healthz, /readyz and /metrics. The default covers IPv6 and IPv4
     #[arg(
         long,
         value_name = "IP:PORT",
@@ -296,7 +297,8 @@ pub struct Run {
     )]
     pub health_bind: SocketAddr,
 
-    /// Where /debug/targets/NAMESPACE/NAME is served; only loopback without --admin-token-file
+    /// The listen address for /debug/targets/NAMESPACE/NAME; must be loopback without
+    /// --admin-token-file
     #[arg(
         long,
         value_name = "IP:PORT",
@@ -309,11 +311,11 @@ pub struct Run {
     #[arg(long, value_name = "FILE", env = "BELAY_ADMIN_TOKEN_FILE")]
     pub admin_token_file: Option<PathBuf>,
 
-    /// A file with the secrets of GitHub's webhook, one on each line. Without it, no webhook is received
+    /// A file with the secrets of GitHub's webhook, one per line. Without it, the webhook is off
     #[arg(long, value_name = "FILE", env = "BELAY_WEBHOOK_SECRET_FILE")]
     pub webhook_secret_file: Option<PathBuf>,
 
-    /// Where GitHub's webhook is received
+    /// The listen address for GitHub's webhook
     #[arg(long, value_name = "IP:PORT", default_value_t = SocketAddr::from((Ipv6Addr::UNSPECIFIED, 8082)), env = "BELAY_WEBHOOK_BIND")]
     pub webhook_bind: SocketAddr,
 
@@ -323,11 +325,11 @@ pub struct Run {
 
 #[derive(Debug, Clone, Args)]
 pub struct LogArguments {
-    /// How log lines are written, to standard error
+    /// The format of the log, which goes to standard error
     #[arg(long, value_enum, default_value_t = LogFormat::Text, env = "BELAY_LOG_FORMAT")]
     pub log_format: LogFormat,
 
-    /// What is logged: a level, or directives such as info,belay_operator=debug
+    /// The log level, or directives such as info,belay_operator=debug
     #[arg(
         long,
         value_name = "FILTER",
@@ -352,11 +354,11 @@ pub enum ScopeKind {
 pub enum IdentityKind {
     /// No cloud is contacted.
     None,
-    /// ECR, by IRSA or EKS Pod Identity.
+    /// ECR, through IRSA or EKS Pod Identity.
     Aws,
-    /// Artifact Registry, by Workload Identity Federation for GKE.
+    /// Artifact Registry, through Workload Identity Federation for GKE.
     Google,
-    /// Azure Container Registry, by Microsoft Entra Workload ID.
+    /// Azure Container Registry, through Microsoft Entra Workload ID.
     Azure,
 }
 

@@ -1,4 +1,4 @@
-//! Passes the news in each write on to the webhooks.
+//! Turns the changes that a write made into notifications.
 
 use std::sync::Arc;
 

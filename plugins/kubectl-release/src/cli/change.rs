@@ -10,15 +10,15 @@ pub enum DryRun {
     /// Not a dry run
     #[default]
     None,
-    /// Print the plan
+    /// Print the plan without sending the change
     Client,
-    /// Also validate on the API server
+    /// Also validate the change on the API server
     Server,
 }
 
 #[derive(Debug, Clone, Args)]
 pub struct ChangeArgs {
-    /// Change nothing
+    /// Show what would happen, but change nothing
     #[arg(
         long,
         value_enum,

@@ -14,13 +14,13 @@ pub struct ClusterArgs {
     /// Path to the kubeconfig file
     #[arg(long, global = true, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
-    /// Context of the kubeconfig
+    /// Kubeconfig context to use
     #[arg(long, global = true, value_name = "NAME")]
     pub context: Option<String>,
-    /// Cluster of the kubeconfig
+    /// Kubeconfig cluster to use
     #[arg(long, global = true, value_name = "NAME", hide_short_help = true)]
     pub cluster: Option<String>,
-    /// User of the kubeconfig
+    /// Kubeconfig user to use
     #[arg(long, global = true, value_name = "NAME", hide_short_help = true)]
     pub user: Option<String>,
     /// Namespace; default: the context's
@@ -38,10 +38,10 @@ pub struct ClusterArgs {
         hide_env_values = true
     )]
     pub token: Option<Hidden>,
-    /// User name, for servers that ask for a password
+    /// User name for basic authentication
     #[arg(long, global = true, value_name = "NAME", hide_short_help = true)]
     pub username: Option<String>,
-    /// Password of that user
+    /// Password for basic authentication
     #[arg(long, global = true, value_name = "PASSWORD", hide_short_help = true)]
     pub password: Option<Hidden>,
     /// Proxy for the API server: http, https or socks5
@@ -53,22 +53,22 @@ pub struct ClusterArgs {
     /// UID to impersonate
     #[arg(long, global = true, value_name = "UID", hide_short_help = true)]
     pub as_uid: Option<String>,
-    /// Group to impersonate; may be repeated
+    /// Group to impersonate; repeatable
     #[arg(long, global = true, value_name = "GROUP", hide_short_help = true)]
     pub as_group: Vec<String>,
-    /// Extra value to impersonate, KEY=VALUE; may be repeated
+    /// Extra user attribute to impersonate; repeatable
     #[arg(long, global = true, value_name = "KEY=VALUE", hide_short_help = true)]
     pub as_user_extra: Vec<String>,
     /// CA certificate file
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     pub certificate_authority: Option<PathBuf>,
-    /// File with the client's certificate
+    /// Client certificate file
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     pub client_certificate: Option<PathBuf>,
-    /// File with the client's key
+    /// Client key file
     #[arg(long, global = true, value_name = "FILE", hide_short_help = true)]
     pub client_key: Option<PathBuf>,
-    /// Name that the server's certificate must have
+    /// Server name to validate the server's certificate against
     #[arg(long, global = true, value_name = "NAME", hide_short_help = true)]
     pub tls_server_name: Option<String>,
     /// Do not check the server's certificate

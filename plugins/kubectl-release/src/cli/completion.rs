@@ -15,7 +15,7 @@ completes itself. With krew that folder is ${KREW_ROOT:-$HOME/.krew}/bin:
 
 The other shells complete `kubectl-release …`.")]
 pub struct CompletionArgs {
-    /// The program to complete in
+    /// The program to print completion for
     #[arg(value_enum)]
     pub shell: Shell,
 }
@@ -39,7 +39,7 @@ pub enum Shell {
 #[derive(Debug, Clone, Args)]
 #[command(disable_help_flag = true)]
 pub struct CompleteArgs {
-    /// What was typed so far; the last one is the word to complete
+    /// The words typed so far; the last one is completed
     #[arg(trailing_var_arg = true, allow_hyphen_values = true)]
     pub words: Vec<OsString>,
 }

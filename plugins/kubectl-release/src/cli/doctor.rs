@@ -7,15 +7,15 @@ use super::output::OutputArgs;
 #[derive(Debug, Clone, Args)]
 #[command(after_help = crate::facts::doctor::HELP)]
 pub struct DoctorArgs {
-    /// Name of a target; all of the namespace without one
+    /// Name of the target; default: all in the namespace
     pub name: Option<String>,
-    /// In all namespaces
+    /// Check all namespaces
     #[arg(short = 'A', long)]
     pub all_namespaces: bool,
-    /// Labels that the ReleaseTarget must have
+    /// Label selector for ReleaseTargets
     #[arg(short = 'l', long, value_name = "LABELS")]
     pub selector: Option<String>,
-    /// Only forecast the next upgrade of this Helm release; needs nothing of Belay in the cluster
+    /// Only forecast the next upgrade of this Helm release; works without Belay in the cluster
     #[arg(long, value_name = "NAME", conflicts_with_all = ["name", "all_namespaces", "selector"])]
     pub release: Option<String>,
     #[command(flatten)]

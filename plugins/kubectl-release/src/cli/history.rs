@@ -14,13 +14,14 @@ Examples:
 pub struct HistoryArgs {
     /// Name of the target
     pub name: String,
-    /// Show what differs between the pod templates of two Releases: names, or -1 for the newest
+    /// Compare the pod templates of two Releases, given by name, by tag, or as -N where -1 is the
+    /// newest
     #[arg(long, value_name = "A,B", allow_hyphen_values = true)]
     pub diff: Option<String>,
     /// Maximum number of Releases
     #[arg(long, value_name = "N")]
     pub limit: Option<usize>,
-    /// No headers
+    /// Do not print headers
     #[arg(long)]
     pub no_headers: bool,
     /// With --diff: exit with 1 if they differ; most errors exit with 1 too

@@ -8,7 +8,7 @@ use super::change::ChangeArgs;
 pub struct HoldArgs {
     /// Name of the target
     pub name: String,
-    /// The tag to stay at; without one, stay at the running version
+    /// The tag to stay at; default: the running version
     pub tag: Option<String>,
     #[command(flatten)]
     pub change: ChangeArgs,

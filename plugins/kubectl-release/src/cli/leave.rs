@@ -9,7 +9,7 @@ pub struct LeaveArgs {
     /// Name of the target
     #[arg(required_unless_present = "all", conflicts_with = "all")]
     pub name: Option<String>,
-    /// All targets of the namespace
+    /// All targets in the namespace
     #[arg(long)]
     pub all: bool,
     /// With --all: in all namespaces

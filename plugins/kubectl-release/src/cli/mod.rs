@@ -132,7 +132,7 @@ pub enum Verb {
     Version(version::VersionArgs),
     /// Print completion for kubectl or a shell
     Completion(completion::CompletionArgs),
-    /// What kubectl's completion asks
+    /// Print completion candidates for kubectl
     #[command(name = "__complete", hide = true)]
     Complete(completion::CompleteArgs),
 }

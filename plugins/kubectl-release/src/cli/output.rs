@@ -57,7 +57,7 @@ impl OutputArgs {
 
 #[derive(Debug, Clone, Args)]
 pub struct StyleArgs {
-    /// When to colour
+    /// When to use colour
     #[arg(
         long,
         global = true,
@@ -73,7 +73,7 @@ pub struct StyleArgs {
     /// Print only ASCII; the default if the locale is not UTF-8
     #[arg(long, global = true, help_heading = "Global")]
     pub ascii: bool,
-    /// Times instead of ages
+    /// Show timestamps instead of ages
     #[arg(long, global = true, help_heading = "Global")]
     pub absolute_time: bool,
 }

@@ -14,28 +14,29 @@ Examples:
 pub struct RecordArgs {
     /// Name of the target
     pub name: TargetName,
-    /// What was deployed: a commit, a tag or a version. It is the revision `application`
+    /// What was deployed: a commit, a tag or a version. It is recorded as the revision
+    /// `application`
     #[arg(value_parser = NonEmptyStringValueParser::new())]
     pub id: String,
-    /// The GitHub repository that it is from; the driver github needs it
+    /// Its GitHub repository; required by the driver github
     #[arg(long, value_name = "OWNER/NAME")]
     pub repo: Option<RepoSlug>,
     /// Its source, if not GitHub: a repository URL or a chart name
     #[arg(long, value_name = "SOURCE", conflicts_with = "repo")]
     pub source: Option<String>,
-    /// Something else that was deployed with it; repeatable
+    /// Another revision that was deployed with it; repeatable
     #[arg(long, value_name = "NAME=ID", value_parser = pair)]
     pub revision: Vec<(String, String)>,
-    /// Where such a revision is from: a repository URL, OWNER/NAME or a chart name; repeatable
+    /// The source of a --revision: a repository URL, OWNER/NAME or a chart name; repeatable
     #[arg(long, value_name = "NAME=SOURCE", value_parser = pair)]
     pub revision_source: Vec<(String, String)>,
-    /// A label of the Release, which analysis templates must have too; repeatable
+    /// A label for the Release, which analysis templates must also have; repeatable
     #[arg(long, value_name = "KEY=VALUE", value_parser = pair)]
     pub label: Vec<(String, String)>,
-    /// A label selector of more analysis templates
+    /// A label selector for additional analysis templates
     #[arg(long, value_name = "LABELS")]
     pub analysis_selector: Option<String>,
-    /// Leave out the cluster-wide analysis templates labelled global=true
+    /// Skip the cluster-wide analysis templates labelled global=true
     #[arg(long)]
     pub no_global_analysis: bool,
     /// Only record that the deployment starts now; the Release does not become active

@@ -16,10 +16,10 @@ Examples:
   kubectl release rollback web --to -2         two Releases back
   kubectl release rollback web --hold --yes --wait=5m")]
 pub struct RollbackArgs {
-    /// Names of the targets: one, unless --yes is given
+    /// Names of the targets; more than one needs --yes
     #[arg(value_name = "NAME")]
     pub names: Vec<String>,
-    /// All targets of the namespace; needs --yes
+    /// All targets in the namespace; needs --yes
     #[arg(long, requires = "yes")]
     pub all: bool,
     /// All targets with these labels; needs --yes
@@ -34,16 +34,16 @@ pub struct RollbackArgs {
     /// Roll back even if that Release is unhealthy or blocked
     #[arg(long)]
     pub force: bool,
-    /// For a target that a pipeline deploys: github or argocd; by default that of its policy
+    /// For a target that a pipeline deploys: github or argocd; default: the driver of its policy
     #[arg(long, value_name = "DRIVER")]
     pub driver: Option<Driver>,
-    /// An option of the driver; true and false are booleans; repeatable
+    /// An option for the driver; true and false are booleans; repeatable
     #[arg(long, value_name = "KEY=VALUE", value_parser = option)]
     pub option: Vec<(String, Value)>,
     /// The reason to record
     #[arg(long, value_name = "TEXT")]
     pub reason: Option<String>,
-    /// Wait until the Rollback ends
+    /// Wait until the Rollback finishes, by default for up to 30m
     #[arg(
         long,
         num_args = 0..=1,

@@ -21,7 +21,7 @@ not Ready; 124 if --timeout passed.")]
 pub struct StatusArgs {
     /// Name of the target; default: all in the namespace
     pub name: Option<String>,
-    /// In all namespaces
+    /// List all namespaces
     #[arg(short = 'A', long)]
     pub all_namespaces: bool,
     /// Label selector for ReleaseTargets
@@ -30,10 +30,10 @@ pub struct StatusArgs {
     /// Statuses to list: status=Stalled, status!=Ready, status=Stalled,Failed
     #[arg(long, value_name = "status=WORD[,WORD]", conflicts_with = "name")]
     pub status_selector: Option<String>,
-    /// No headers
+    /// Do not print headers
     #[arg(long)]
     pub no_headers: bool,
-    /// Older revisions too
+    /// Also show older revisions
     #[arg(long)]
     pub all_revisions: bool,
     /// Watch for changes
@@ -60,7 +60,7 @@ pub struct StatusArgs {
 pub enum Until {
     /// The desired version is running and healthy
     Ready,
-    /// It is on hold, and no rollout is in progress
+    /// The target is on hold, and no rollout is in progress
     Held,
     /// Every replica runs the new image; the bake time may not be over
     RolledOut,

@@ -6,7 +6,7 @@ use super::output::OutputArgs;
 
 #[derive(Debug, Clone, Args)]
 pub struct VersionArgs {
-    /// Only the plugin's version; contacts no server
+    /// Show only the plugin's version, without contacting the cluster
     #[arg(long)]
     pub client: bool,
     #[command(flatten)]

@@ -92,7 +92,7 @@ checks! {
     Owner = "RL105",
     /// No other field manager has taken the image from the operator.
     Overwritten = "RL106",
-    /// The next `helm upgrade` leaves a followed image as it is, or `helmGuard` refuses it.
+    /// The next `helm upgrade` keeps a followed image, or `helmGuard` rejects the change.
     Helm = "RL110",
     /// The target's status has no notes.
     Notes = "RL111",
