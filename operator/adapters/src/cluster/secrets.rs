@@ -66,7 +66,7 @@ async fn get<K: Namespaced>(
     sender.get_opt(namespace, name).await.map_err(|error| SecretsError::Unread {
         attempt: error.to_string(),
         why: match error.class() {
-            Class::Denied => "the operator has no right to",
+            Class::Denied => "the operator lacks the permission",
             _ => error.category(),
         },
     })
@@ -156,7 +156,7 @@ mod tests {
     #[rstest]
     #[case::forbidden(
         Answer::refusal(403, "Forbidden", "secrets \"a\" is forbidden", json!({ "name": "a" })),
-        "read Secret shop/a: the operator has no right to"
+        "read Secret shop/a: the operator lacks the permission"
     )]
     #[case::unavailable(
         Answer::refusal(503, "", "", json!({})),

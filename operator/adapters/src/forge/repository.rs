@@ -82,8 +82,7 @@ impl Place {
     /// Extracts the content of a response, or asks for a retry if the repository was renamed.
     fn take<T>(&mut self, answer: Answer<T>) -> Result<Part<super::Page<T>>, Again> {
         if matches!(answer, Answer::Found { fresh: true, .. } | Answer::Missing) {
-            // Stays unset until the name is looked up, even if that fails and the next read is a
-            // 304.
+            // It stays unset until a lookup succeeds, even if later reads are all 304s.
             self.verified = None;
         }
         Ok(match answer {
@@ -510,7 +509,7 @@ fn failed(why: &str) -> Unknown {
 }
 
 fn no_permission() -> Unknown {
-    failed("GitHub has the repository and not its releases; give the token `Contents: read`")
+    failed("the repository is readable, but its releases are not; give the token `Contents: read`")
 }
 
 fn elsewhere() -> Unknown {

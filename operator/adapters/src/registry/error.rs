@@ -31,7 +31,7 @@ impl fmt::Display for Stage {
 #[derive(Debug, thiserror::Error)]
 pub enum RegistryError {
     /// The host asked for no more requests before `until`.
-    #[error("ask {host} for {stage}: it asks for patience until {until}")]
+    #[error("ask {host} for {stage}: rate limited until {until}")]
     Throttled {
         host: String,
         stage: Stage,
@@ -44,7 +44,7 @@ pub enum RegistryError {
     Denied { host: String, stage: Stage, status: u16 },
     /// The registry's token realm belongs to someone else. Nothing was sent to it.
     #[error(
-        "fetch a token for {host} at {realm}: that is not the registry's own place; to send the pull secret there, add {realm} to allowHosts"
+        "fetch a token for {host} at {realm}: that host does not belong to the registry; to send the pull secret there, add {realm} to allowHosts"
     )]
     RealmRefused {
         host: String,

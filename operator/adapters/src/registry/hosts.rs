@@ -51,7 +51,7 @@ pub enum Refusal {
     #[error("{host} is at an address that is loopback, link-local, private or reserved")]
     Address { host: String },
     /// The host is allowed only on other ports.
-    #[error("{host} is allowed, and not on port {port}")]
+    #[error("{host} is allowed, but not on port {port}")]
     Port { host: String, port: u16 },
     /// The request would not use TLS.
     #[error("{host} would be asked without TLS")]
@@ -60,7 +60,7 @@ pub enum Refusal {
     #[error("behind the proxy only named hosts are asked, and {host} is not named")]
     Unnamed { host: String },
     /// The URL is not HTTP or HTTPS, or contains user information.
-    #[error("the address is not one that Belay asks")]
+    #[error("the URL must use HTTP or HTTPS and contain no user name")]
     Form,
 }
 

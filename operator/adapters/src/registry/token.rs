@@ -28,7 +28,7 @@ impl Registry {
         let (stage, host) = (Stage::Token, name(registry));
         let (realm, service) = challenge;
         let Ok(mut url) = realm.parse::<Url>() else {
-            let problem = "its challenge names no place for tokens";
+            let problem = "its challenge has no valid token realm";
             return Err(RegistryError::Unreadable { host, stage, problem });
         };
         realm::check(&self.hosts, registry, &url, credential.is_some()).map_err(

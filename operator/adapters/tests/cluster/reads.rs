@@ -71,7 +71,7 @@ async fn a_secret_that_may_not_be_read_is_named() -> Result<()> {
     let error = keyring(&robot, &bed.namespace, &["one".to_owned()], "").await.err();
     let Some(SecretsError::Unread { attempt, why }) = &error else { bail!("{error:?}") };
     assert_eq!(*attempt, format!("read Secret {}/one", bed.namespace));
-    assert_eq!(*why, "the operator has no right to");
+    assert_eq!(*why, "the operator lacks the permission");
     // A right to nothing at all, and a pod that names none.
     keyring(&robot, &bed.namespace, &[], "").await?;
     Ok(())

@@ -117,7 +117,7 @@ fn lists_are_repeatable_or_separated_by_commas() {
 #[case(
     "--migrate-pause-mark autoscaling.keda.sh/paused",
     "--migrate-pause-mark",
-    "no operator's mark"
+    "cannot be a mark"
 )]
 #[case("--github-url ftp://github.com", "--github-url", "expected https://HOST")]
 #[case("--github-url https://a:b@github.com", "--github-url", "--github-token-file")]

@@ -106,8 +106,8 @@ pub(super) fn annotation_key(text: &str) -> Value<String> {
         .iter()
         .any(|domain| prefix == *domain || prefix.ends_with(&format!(".{domain}")));
     if is_foreign {
-        let why = "this is no operator's mark: an annotation of KEDA's or Kubernetes' own stands on \
-                   objects that nobody's operator has paused";
+        let why = "a KEDA or Kubernetes annotation cannot be a mark: it also appears on objects \
+                   that no operator has paused";
         return Err(InvalidValue::new(why));
     }
     Ok(text.to_owned())
@@ -159,11 +159,11 @@ pub(super) fn mirror(text: &str) -> Value<(String, String)> {
     });
     match both {
         Some((registry, mirror)) if registry == mirror => {
-            Err(InvalidValue::new("a registry is no mirror of itself"))
+            Err(InvalidValue::new("a registry cannot be its own mirror"))
         }
         Some(both) => Ok(both),
         None => Err(InvalidValue::new(
-            "expected HOST[:PORT]=HOST[:PORT][/PATH], the registry as it stands in images and its mirror",
+            "expected HOST[:PORT]=HOST[:PORT][/PATH], the registry as images name it and its mirror",
         )),
     }
 }

@@ -204,7 +204,7 @@ impl FromStr for RegistryRule {
     fn from_str(text: &str) -> Result<Self, InvalidValue> {
         let invalid = || {
             InvalidValue::new(
-                "expected HOST[:PORT][/PATH], the registry and a path as they stand in images",
+                "expected HOST[:PORT][/PATH], the registry and a path as images name them",
             )
         };
         let (host, path) = match text.split_once('/') {

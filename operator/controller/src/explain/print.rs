@@ -104,7 +104,8 @@ impl Explanation {
         let kind = if *private { "private" } else { "public" };
         let renamed = if *renamed { ", asked for under an old name" } else { "" };
         let asked = if *anonymous { ", read without a token" } else { "" };
-        let running = self.running.as_deref().unwrap_or("not said: older than every release");
+        let running =
+            self.running.as_deref().unwrap_or("not given, so every release counts as newer");
         // Writing to a String cannot fail.
         let _ = match (registry, anonymous) {
             (true, true) => {

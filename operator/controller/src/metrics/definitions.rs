@@ -65,7 +65,7 @@ const fn histogram(
 const ROLLBACK: &[&str] = &["status", "namespace", "driver", "initiator_type"];
 
 pub(super) const RECONCILES: Definition =
-    counter("belay_reconcile_total", &["outcome"], "Reconciles");
+    counter("belay_reconcile_total", &["outcome"], "Reconciles, by outcome");
 pub(super) const RECONCILE_DURATION: Definition = histogram(
     "belay_reconcile_duration_seconds",
     &[],
@@ -74,31 +74,28 @@ pub(super) const RECONCILE_DURATION: Definition = histogram(
 pub(super) const WRITES: Definition = counter(
     "belay_write_total",
     &["kind", "outcome"],
-    "Writes to the API server, those that were refused included",
+    "Writes to the API server, including rejected ones",
 );
 pub(super) const RELEASES: Definition = counter(
     "belay_release_ended_total",
     &["verdict"],
-    "Activations of Releases that ended or were judged",
+    "Activations of Releases that ended or got a verdict",
 );
 pub(super) const ROLLBACKS: Definition =
-    counter("belay_rollback_terminal_total", ROLLBACK, "Rollbacks that reached their end");
+    counter("belay_rollback_terminal_total", ROLLBACK, "Finished Rollbacks");
 pub(super) const ROLLBACK_DURATION: Definition = histogram(
     "belay_rollback_completion_duration_seconds",
     ROLLBACK,
     "Time from the start of a Rollback to its end",
 );
-pub(super) const ROLLBACK_RETRIES: Definition = histogram(
-    "belay_rollback_retry_count",
-    ROLLBACK,
-    "Attempts after the first that a Rollback had when it ended",
-);
+pub(super) const ROLLBACK_RETRIES: Definition =
+    histogram("belay_rollback_retry_count", ROLLBACK, "Retries of each finished Rollback");
 pub(super) const REGISTRY_REQUESTS: Definition =
     counter("belay_registry_checks_total", &["category"], "Image checks, by result");
 pub(super) const TUGS_OF_WAR: Definition = counter(
     "belay_tug_of_war_total",
     &[],
-    "Targets that Belay gave up on because another manager put its own image back each time",
+    "Times that a target stalled because another field manager kept restoring its own image",
 );
 pub(super) const NOTIFICATIONS: Definition = counter(
     "belay_notifications_total",
@@ -106,30 +103,27 @@ pub(super) const NOTIFICATIONS: Definition = counter(
     "Events for a webhook, by outcome: delivered or dropped",
 );
 pub(super) const PAUSES: Definition =
-    gauge("belay_pauses", &[], "Pauses of ScaledObjects that this operator claims");
-pub(super) const PAUSES_OVERDUE: Definition = gauge(
-    "belay_pauses_overdue",
-    &[],
-    "Claimed pauses of ScaledObjects, whichever operator's, that should have ended by now",
-);
+    gauge("belay_pauses", &[], "ScaledObjects that this operator has paused");
+pub(super) const PAUSES_OVERDUE: Definition =
+    gauge("belay_pauses_overdue", &[], "Expired pauses of ScaledObjects, by any Belay operator");
 pub(super) const PAUSE_PROOFS: Definition = counter(
     "belay_pause_proofs_total",
     &["outcome"],
-    "Proofs that a pause took hold (proven, unproven), or that autoscaling resumed after it (resumed, \
-     resume-unproven)",
+    "Checks that a pause took effect (proven, unproven), or that autoscaling resumed after it \
+     (resumed, resume-unproven)",
 );
 pub(super) const PAUSE_PROOF_SECONDS: Definition = histogram(
     "belay_pause_proof_duration_seconds",
     &[],
-    "Time from the claim of a pause to the image that was written once it was proven",
+    "Time from pausing a ScaledObject to applying the image",
 );
 pub(super) const BUILD: Definition =
     gauge("belay_build_info", &["version"], "Version of the operator; always 1");
 pub(super) const LEADER: Definition =
     gauge("belay_leader", &[], "1 while this replica holds the Lease and may write, otherwise 0");
-pub(super) const TARGETS: Definition = gauge("belay_targets", &[], "Targets that are followed");
+pub(super) const TARGETS: Definition = gauge("belay_targets", &[], "Followed targets");
 pub(super) const STALLED: Definition =
-    gauge("belay_targets_stalled", &["reason"], "Targets that are stalled, by the reason");
+    gauge("belay_targets_stalled", &["reason"], "Stalled targets, by reason");
 pub(super) const REVERTED: Definition = gauge(
     "belay_targets_reverted",
     &[],
@@ -142,17 +136,17 @@ pub(super) const FORGE_REQUESTS: Definition =
 pub(super) const FORGE_NOT_MODIFIED: Definition = counter(
     "belay_forge_not_modified_total",
     &[],
-    "Requests that GitHub answered with 304, which use up no budget",
+    "Requests that GitHub answered with 304, which do not count against the rate limit",
 );
 pub(super) const FORGE_LIMIT: Definition = gauge(
     "belay_forge_budget_limit",
     &[],
-    "Requests an hour that GitHub grants; absent until GitHub reports it",
+    "GitHub's rate limit in requests per hour; absent until GitHub reports it",
 );
 pub(super) const FORGE_REMAINING: Definition = gauge(
     "belay_forge_budget_remaining",
     &[],
-    "Requests that are left of GitHub's budget; absent until GitHub reports it",
+    "Requests left in GitHub's rate limit; absent until GitHub reports it",
 );
 pub(super) const FORGE_RESET: Definition = gauge(
     "belay_forge_budget_reset_timestamp_seconds",

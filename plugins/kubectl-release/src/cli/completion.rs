@@ -6,14 +6,14 @@ use clap::{Args, ValueEnum};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
-`completion kubectl` prints a program for a folder on the PATH under the name
-kubectl_complete-release; kubectl then completes `kubectl release …` in every shell that it
-completes itself. With krew that folder is ${KREW_ROOT:-$HOME/.krew}/bin:
+`completion kubectl` prints a script. Save it as kubectl_complete-release in a folder on the PATH,
+and kubectl completes `kubectl release …` in every shell where its own completion is set up.
+With krew that folder is ${KREW_ROOT:-$HOME/.krew}/bin:
 
   kubectl release completion kubectl > ~/.krew/bin/kubectl_complete-release
   chmod +x ~/.krew/bin/kubectl_complete-release
 
-The other shells complete `kubectl-release …`.")]
+The scripts for bash, zsh, fish and powershell complete `kubectl-release …` instead.")]
 pub struct CompletionArgs {
     /// The program to print completion for
     #[arg(value_enum)]

@@ -9,7 +9,7 @@ use super::output::OutputArgs;
 Examples:
   kubectl release history web
   kubectl release history web --limit 5
-  kubectl release history web --diff -1,-2            the newest against the one before
+  kubectl release history web --diff -1,-2            compare the newest with the one before
   kubectl release history web --diff web-2b7e1f0,web-4f1c0a9")]
 pub struct HistoryArgs {
     /// Name of the target

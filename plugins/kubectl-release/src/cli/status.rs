@@ -12,11 +12,11 @@ Examples:
   kubectl release status                 all targets of the namespace
   kubectl release status -A              all targets
   kubectl release status web             one target
-  kubectl release status web -w          follow it until it stands still
+  kubectl release status web -w          watch it until it settles
   kubectl release status web --until rolled-out --timeout 10m
   kubectl release status -o jsonpath='{range .items[*]}{.metadata.name}{\"\\n\"}{end}'
 
-Exit codes: 3 for a target that is Failed, RolledBack or Stalled; with --exit-code for each that is
+Exit codes: 3 if the target is Failed, RolledBack or Stalled, or with --exit-code if any target is
 not Ready; 124 if --timeout passed.")]
 pub struct StatusArgs {
     /// Name of the target; default: all in the namespace

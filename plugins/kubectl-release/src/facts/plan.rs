@@ -373,7 +373,10 @@ fn ownership(snapshot: &Snapshot, live: &Live, prefix: &AnnotationPrefix) -> Str
             format!("image owned by {}: a GitOps controller puts its own back", names.join(", "))
         }
         (false, true) => {
-            format!("image owned by {operator} (Apply) and {}: taken over whole", names.join(", "))
+            format!(
+                "image owned by {operator} (Apply) and {}: Belay takes sole ownership",
+                names.join(", ")
+            )
         }
         (false, false) => format!("image owned by {}: taken over from it", names.join(", ")),
     }

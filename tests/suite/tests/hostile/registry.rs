@@ -35,7 +35,7 @@ const TOO_SLOW: &str = "no whole answer within 3 s";
 const TOO_LARGE: &str = "the answer is too large";
 /// The same words for what is forbidden and for what is not there.
 const NOT_PERMITTED: &str = "is not permitted, or does not exist";
-const NOT_ITS_PLACE: &str = "that is not the registry's own place";
+const NOT_ITS_PLACE: &str = "that host does not belong to the registry";
 
 type Script = Arc<dyn Fn(&str) -> Answer + Send + Sync>;
 
@@ -130,7 +130,7 @@ fn cases(trap: &Trap) -> Vec<Case> {
         realm(trap, "realm-decimal", "https://2130706433:TRAP/token", NOT_PERMITTED),
         realm(trap, "realm-trap-6", "https://[::1]:TRAP/token", NOT_ITS_PLACE),
         realm(trap, "realm-name", "http://localhost:TRAP/token", NOT_ITS_PLACE),
-        realm(trap, "realm-nowhere", "token", "names no place for tokens"),
+        realm(trap, "realm-nowhere", "token", "has no valid token realm"),
     ]
 }
 

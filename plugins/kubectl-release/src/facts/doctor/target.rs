@@ -197,7 +197,7 @@ fn owners(target: &Examined<'_>, live: &Live, container: &LiveContainer) -> Opti
         }
         (None, Some(other)) if is_ours && target.guard(live, container) != Guard::Deny => {
             let message = format!(
-                "{} co-owns {field}: the next roll takes it whole, and a Helm upgrade that changes \
+                "{} co-owns {field}: the next roll takes sole ownership, and a Helm upgrade that changes \
                  it may take it over",
                 owner(other)
             );

@@ -108,7 +108,7 @@ fn is_server_side(question: &Question<'_>, major: Major) -> Result<bool, String>
     match (major, question.method) {
         (Major::Three, _) => Ok(false),
         (Major::Four, Some(method)) => Ok(method == ApplyMethod::ServerSide),
-        (Major::Four, None) => Err("how Helm 4 applies stands in its release records".to_owned()),
+        (Major::Four, None) => Err("Helm 4's apply method cannot be read".to_owned()),
     }
 }
 

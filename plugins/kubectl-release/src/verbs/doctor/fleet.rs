@@ -138,7 +138,7 @@ async fn unfollowed(
             .is_some_and(|target| known.contains(&(space.as_str(), target.as_str())));
         if has_repo && !is_known {
             let key = prefix.key(TargetAnnotation::Repo);
-            let message = format!("carries {key}, and the operator has not answered to it");
+            let message = format!("has {key}, but no ReleaseTarget");
             findings.push(
                 Finding::new(Check::Unfollowed, Level::Error, format!("{space}/{name}"), message)
                     .fix("see whether the operator runs and watches this namespace"),

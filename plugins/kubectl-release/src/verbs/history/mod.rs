@@ -63,7 +63,7 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
         session.out.note(format!("note: Rollbacks are unknown: {}", why.words()))?;
     }
     for why in &snapshot.unread {
-        session.out.note(format!("note: not understood and left out: {why}"))?;
+        session.out.note(format!("note: skipped an object that cannot be parsed: {why}"))?;
     }
     let count = releases.len();
     if shown < count {

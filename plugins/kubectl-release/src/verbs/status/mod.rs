@@ -93,7 +93,7 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
         rows::print(&automation::rows(&snapshot), &snapshot, session)?;
     }
     for why in &snapshot.unread {
-        session.out.note(format!("note: not understood and left out: {why}"))?;
+        session.out.note(format!("note: skipped an object that cannot be parsed: {why}"))?;
     }
     warn_of_skew(&snapshot, session)?;
     let is_bad = seen.standing.is_bad() || (args.exit_code && !seen.standing.is_ready());
@@ -158,7 +158,7 @@ fn notes(fleet: &Fleet, session: &mut Session<'_>) -> Result<(), Error> {
         session.out.note(format!("note: READY and OWNER are unknown (?): {why}"))?;
     }
     for why in &fleet.unread {
-        session.out.note(format!("note: not understood and left out: {why}"))?;
+        session.out.note(format!("note: skipped an object that cannot be parsed: {why}"))?;
     }
     Ok(())
 }
