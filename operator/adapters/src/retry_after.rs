@@ -8,14 +8,14 @@ use jiff::Timestamp;
 use crate::clock::between;
 
 /// The minimum delay. Some registries ask for microseconds.
-const FLOOR: Duration = Duration::from_secs(1);
+const MIN_DELAY: Duration = Duration::from_secs(1);
 /// The maximum delay. A server that asks for more is retried after this long.
-pub(crate) const CEILING: Duration = Duration::from_hours(24);
+pub(crate) const MAX_DELAY: Duration = Duration::from_hours(24);
 
 /// Parses the header: seconds, an HTTP date, or a Go duration with a single unit.
 pub(crate) fn of(headers: &HeaderMap, now: Timestamp) -> Option<Duration> {
     let text = headers.get(header::RETRY_AFTER)?.to_str().ok()?.trim();
-    parse(text, now).map(|wait| wait.clamp(FLOOR, CEILING))
+    parse(text, now).map(|wait| wait.clamp(MIN_DELAY, MAX_DELAY))
 }
 
 /// Finds a delay that a registry puts in the response body, such as `retry-after: 880.5µs, …`.
@@ -23,18 +23,18 @@ pub(crate) fn in_body(body: &[u8], now: Timestamp) -> Option<Duration> {
     let text = String::from_utf8_lossy(body.get(..4096).unwrap_or(body)).to_ascii_lowercase();
     let (_, rest) = text.split_once("retry-after:")?;
     let word = rest.trim_start().split([',', '"', ' ', '\n', '}']).next()?;
-    parse(word, now).map(|wait| wait.clamp(FLOOR, CEILING))
+    parse(word, now).map(|wait| wait.clamp(MIN_DELAY, MAX_DELAY))
 }
 
 fn parse(text: &str, now: Timestamp) -> Option<Duration> {
-    if let Some(seconds) = whole(text) {
+    if let Some(seconds) = parse_unsigned(text) {
         return Some(Duration::from_secs(seconds));
     }
     if let Ok(at) = jiff::fmt::rfc2822::parse(text) {
         return Some(between(now, at.timestamp()));
     }
-    if is_beyond_all_years(text) {
-        return Some(CEILING);
+    if is_out_of_range(text) {
+        return Some(MAX_DELAY);
     }
     let digits = text.find(|c: char| !c.is_ascii_digit() && c != '.')?;
     let (number, unit) = text.split_at(digits);
@@ -48,22 +48,23 @@ fn parse(text: &str, now: Timestamp) -> Option<Duration> {
         "h" => number * 3600.0,
         _ => return None,
     };
-    Some(Duration::try_from_secs_f64(seconds).unwrap_or(CEILING))
+    Some(Duration::try_from_secs_f64(seconds).unwrap_or(MAX_DELAY))
 }
 
 /// Parses an unsigned integer, saturating on overflow.
-pub(crate) fn whole(text: &str) -> Option<u64> {
+pub(crate) fn parse_unsigned(text: &str) -> Option<u64> {
     let is_number = !text.is_empty() && text.bytes().all(|b| b.is_ascii_digit());
     is_number.then(|| text.parse().unwrap_or(u64::MAX))
 }
 
 /// Whether `text` is a date beyond jiff's range, such as the end of the year 9999. Such a date asks
 /// for a long delay, so it must not be ignored as malformed.
-fn is_beyond_all_years(text: &str) -> bool {
+fn is_out_of_range(text: &str) -> bool {
     // Drop the weekday, which would be wrong for the substituted year.
     let date = text.split_once(',').map_or(text, |(_, date)| date);
     let mut words: Vec<&str> = date.split_whitespace().collect();
-    let year = words.get_mut(2).filter(|year| whole(year).is_some_and(|year| year >= 9999));
+    let year =
+        words.get_mut(2).filter(|year| parse_unsigned(year).is_some_and(|year| year >= 9999));
     let Some(year) = year else { return false };
     *year = "9998";
     jiff::fmt::rfc2822::parse(&words.join(" ")).is_ok()

@@ -136,7 +136,7 @@ impl Images {
             }
             Ok(Head::Missing) => Ok(ImageAnswer::Missing),
             Err(RegistryError::Denied { .. }) => Ok(ImageAnswer::Denied { secret: checked.secret }),
-            Err(trouble) => Err(trouble),
+            Err(error) => Err(error),
         };
         match answer {
             Ok(answer) => Ok(answer),
@@ -145,7 +145,7 @@ impl Images {
                 Ok(ImageAnswer::NotAllowed)
             }
             Err(RegistryError::Throttled { until, .. }) => Ok(ImageAnswer::Throttled { until }),
-            Err(trouble) => Err(error_chain(&trouble)),
+            Err(error) => Err(error_chain(&error)),
         }
     }
 

@@ -13,7 +13,7 @@ const BACKLOG: u32 = 128;
 /// Listens on `address`. `[::]` means IPv6 and IPv4, or IPv4 alone on a host without IPv6.
 pub(crate) async fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     if address.ip() == Ipv6Addr::UNSPECIFIED {
-        everywhere(dual_stack(), address.port()).await
+        listen_on_all(dual_stack(), address.port()).await
     } else {
         TcpListener::bind(address).await
     }
@@ -28,7 +28,7 @@ fn dual_stack() -> io::Result<TcpSocket> {
     Ok(TcpSocket::from_std_stream(socket.into()))
 }
 
-async fn everywhere(dual_stack: io::Result<TcpSocket>, port: u16) -> io::Result<TcpListener> {
+async fn listen_on_all(dual_stack: io::Result<TcpSocket>, port: u16) -> io::Result<TcpListener> {
     let bound = dual_stack.and_then(|socket| {
         socket.bind((Ipv6Addr::UNSPECIFIED, port).into())?;
         socket.listen(BACKLOG)
@@ -60,7 +60,7 @@ mod tests {
 
     #[tokio::test]
     async fn without_ipv6_it_listens_on_ipv4() {
-        let listener = everywhere(Err(io::ErrorKind::Unsupported.into()), 0).await.unwrap();
+        let listener = listen_on_all(Err(io::ErrorKind::Unsupported.into()), 0).await.unwrap();
         TcpStream::connect(("127.0.0.1", listener.local_addr().unwrap().port())).await.unwrap();
     }
 }

@@ -8,7 +8,7 @@ use std::{
     time::Duration,
 };
 
-use belay_adapters::cluster::{PodWatch, PodsOf, Steady, TemplatesUnknown};
+use belay_adapters::cluster::{JumpGuard, PodWatch, PodsOf, TemplatesUnknown};
 use belay_api::target::TargetStatus;
 use belay_engine::{
     Timestamp,
@@ -65,8 +65,8 @@ pub(crate) struct State {
     pub(crate) refused: Option<Refused>,
     /// The last write of a pause, if it was refused.
     pub(crate) pause_refused: Option<PauseRefused>,
-    /// The open watch of the pods. `Steady` keeps the clock from jumping meanwhile.
-    pub(crate) pods: Option<(PodsOf, PodWatch, Steady)>,
+    /// The open watch of the pods. `JumpGuard` keeps the clock from jumping meanwhile.
+    pub(crate) pods: Option<(PodsOf, PodWatch, JumpGuard)>,
     /// Whether an event has said that the pods cannot be watched.
     pub(crate) limitation_recorded: bool,
     /// The claim time of the last proven pause, so that it is counted once.

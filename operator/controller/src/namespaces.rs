@@ -14,7 +14,7 @@ use kube::{Api, Client};
 use tokio::time::Instant;
 
 /// How long a namespace's release limit is cached.
-const NAMESPACE_KEPT: Duration = Duration::from_mins(5);
+const CACHE_TTL: Duration = Duration::from_mins(5);
 
 /// The cached release limit of each namespace.
 #[derive(Default)]
@@ -31,7 +31,7 @@ impl Namespaces {
     ) -> ReleaseLimit {
         let known = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(namespace).cloned();
         if let Some((read, limit)) = known
-            && read.elapsed() < NAMESPACE_KEPT
+            && read.elapsed() < CACHE_TTL
         {
             return limit;
         }

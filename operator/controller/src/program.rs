@@ -28,10 +28,10 @@ const BLOCKING: usize = 8;
 const STACK: usize = 1 << 20;
 
 pub fn main() -> ExitCode {
-    ended().into()
+    run_command().into()
 }
 
-fn ended() -> Exit {
+fn run_command() -> Exit {
     let cli = match Cli::parse_from(std::env::args_os()) {
         Ok(cli) => cli,
         Err(error) => return usage(&error),
@@ -41,9 +41,9 @@ fn ended() -> Exit {
             Ok(config) => run(&arguments, config),
             Err(error) => return usage(&Cli::usage_error("run", error)),
         },
-        Command::Explain(arguments) => explained(&arguments),
-        Command::ReleasePauses(arguments) => released(&arguments),
-        Command::Replay(arguments) => return replayed(&arguments),
+        Command::Explain(arguments) => run_explain(&arguments),
+        Command::ReleasePauses(arguments) => run_release_pauses(&arguments),
+        Command::Replay(arguments) => return run_replay(&arguments),
     };
     match done {
         Ok(()) => Exit::Done,
@@ -65,14 +65,14 @@ fn failed(error: &anyhow::Error) -> Exit {
 fn run(arguments: &Run, config: Config) -> Result<()> {
     log(&arguments.log);
     tls();
-    permit_open_files();
+    raise_open_file_limit();
     runtime(WORKERS)?.block_on(async {
         let stop = signal()?;
         Box::pin(start::run(config, stop)).await
     })
 }
 
-fn explained(arguments: &Explain) -> Result<()> {
+fn run_explain(arguments: &Explain) -> Result<()> {
     tls();
     let explanation = runtime(1)?.block_on(explain(arguments, Clock::machine()))?;
     let text = match arguments.output {
@@ -82,20 +82,20 @@ fn explained(arguments: &Explain) -> Result<()> {
     print(&text)
 }
 
-fn released(arguments: &ReleasePauses) -> Result<()> {
+fn run_release_pauses(arguments: &ReleasePauses) -> Result<()> {
     log(&arguments.log);
     tls();
     runtime(1)?.block_on(async {
         let stop = signal()?;
         let mut out = io::stdout();
         tokio::select! {
-            released = start::release_pauses(arguments, &mut out) => released,
+            result = start::release_pauses(arguments, &mut out) => result,
             () = stop => anyhow::bail!("stopped before all pauses were ended; run it again"),
         }
     })
 }
 
-fn replayed(arguments: &Replay) -> Exit {
+fn run_replay(arguments: &Replay) -> Exit {
     let file = &arguments.file;
     let replayed = fs::read_to_string(file)
         .map_err(anyhow::Error::from)
@@ -122,7 +122,7 @@ fn print(text: &str) -> Result<()> {
 /// Raises the limit on open files to the hard limit. Each rollout in progress needs two watch
 /// connections, and container runtimes set a soft limit of 1,024.
 #[cfg(unix)]
-fn permit_open_files() {
+fn raise_open_file_limit() {
     use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
     let Rlimit { current, maximum } = getrlimit(Resource::Nofile);
@@ -136,7 +136,7 @@ fn permit_open_files() {
 
 /// Other systems have no such limit.
 #[cfg(not(unix))]
-fn permit_open_files() {}
+fn raise_open_file_limit() {}
 
 /// Uses few threads with small stacks, because the C library also gives each its own heap arena.
 fn runtime(workers: usize) -> Result<Runtime> {

@@ -16,11 +16,11 @@ use tokio::time::Instant;
 use crate::memory::wait_until;
 
 /// The delay between two rounds.
-const ROUND: Duration = Duration::from_millis(500);
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// How long to wait for the operator to stop. It is a little longer than the timeout of a write.
-const STOPPING: Duration = Duration::from_secs(45);
+const STOP_TIMEOUT: Duration = Duration::from_secs(45);
 /// The poll interval while the operator stops.
-const LOOK: Duration = Duration::from_millis(200);
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The options of `release-pauses`.
 #[derive(Debug, Clone)]
@@ -55,15 +55,15 @@ pub(crate) async fn release_pauses(
     let writer = Writer::new(client, clock.clock(), task.writer.clone());
     loop {
         let round = round(&scalers, &writer, task, out).await?;
-        let is_clear = round.left.is_empty() && round.trouble.is_none();
+        let is_clear = round.left.is_empty() && round.list_error.is_none();
         if is_clear && round.released == 0 {
             return Ok(());
         }
         // Only a round that finds nothing proves that no pause remains.
         let wait = match round.until {
             _ if is_clear => Duration::ZERO,
-            Some(until) => wait_until(clock.now(), until).max(ROUND),
-            None => ROUND,
+            Some(until) => wait_until(clock.now(), until).max(RETRY_DELAY),
+            None => RETRY_DELAY,
         };
         if Instant::now() + wait >= end {
             return Err(failure(&round));
@@ -79,7 +79,7 @@ struct Round {
     /// The pauses that could not be removed, with the reasons.
     left: BTreeMap<String, String>,
     /// Why the ScaledObjects could not be listed.
-    trouble: Option<String>,
+    list_error: Option<String>,
     /// The end of a delay that the API server asked for.
     until: Option<Timestamp>,
 }
@@ -103,7 +103,7 @@ async fn round(
         Ok(found) => found,
         Err(error) => {
             round.note(&error);
-            round.trouble = Some(error_chain(&error));
+            round.list_error = Some(error_chain(&error));
             return Ok(round);
         }
     };
@@ -112,7 +112,7 @@ async fn round(
         match release(writer, &one).await {
             Ok(()) => {
                 round.released += 1;
-                writeln!(out, "{name}: {}", what(&one)).context("write the result")?;
+                writeln!(out, "{name}: {}", describe(&one)).context("write the result")?;
             }
             Err(error) => {
                 round.note(&error);
@@ -142,7 +142,7 @@ async fn release(writer: &Writer, found: &Found) -> Result<(), WriteError> {
     Ok(())
 }
 
-fn what(found: &Found) -> String {
+fn describe(found: &Found) -> String {
     if !found.is_owned {
         return if found.claim.marks.is_empty() {
             "removed what was left of a claim".to_owned()
@@ -159,10 +159,10 @@ fn what(found: &Found) -> String {
 }
 
 fn failure(round: &Round) -> anyhow::Error {
-    if let Some(trouble) = &round.trouble {
+    if let Some(list_error) = &round.list_error {
         return anyhow::anyhow!(
             "it is not known whether pauses are left, since ScaledObjects could not be listed: \
-             {trouble}"
+             {list_error}"
         );
     }
     if round.left.is_empty() {
@@ -181,21 +181,21 @@ fn failure(round: &Round) -> anyhow::Error {
 /// Scales an operator to zero, and waits until it has stopped.
 async fn stop(stopper: &Stopper, namespace: &str, name: &str, end: Instant) -> Result<()> {
     let pods = loop {
-        match stopper.scale_to_none(namespace, name).await {
+        match stopper.scale_to_zero(namespace, name).await {
             Ok(pods) => break pods,
-            Err(error) if Instant::now() + ROUND >= end => {
+            Err(error) if Instant::now() + RETRY_DELAY >= end => {
                 bail!("stop the operator before its pauses are dropped: {}", error_chain(&error));
             }
             Err(error) => {
                 tracing::warn!(error = error_chain(&error), "stop the operator; it is tried again");
-                tokio::time::sleep_until(Instant::now() + ROUND).await;
+                tokio::time::sleep_until(Instant::now() + RETRY_DELAY).await;
             }
         }
     };
     // A standby that stops a little later may take the Lease over first.
     let grace = if pods > 1 { 2 * belay_adapters::cluster::LEASE_RETRY } else { Duration::ZERO };
     let mut held = Instant::now();
-    let patience = (Instant::now() + STOPPING).min(end - ROUND);
+    let deadline = (Instant::now() + STOP_TIMEOUT).min(end - RETRY_DELAY);
     loop {
         let said = match stopper.is_held(namespace, name).await {
             Ok(false) if held.elapsed() >= grace => return Ok(()),
@@ -206,11 +206,11 @@ async fn stop(stopper: &Stopper, namespace: &str, name: &str, end: Instant) -> R
             }
             Err(error) => error_chain(&error),
         };
-        if Instant::now() >= patience {
+        if Instant::now() >= deadline {
             // A killed operator never releases its Lease. The rounds find any new claim anyway.
             tracing::warn!(said, "the operator has not said that it stopped; going on");
             return Ok(());
         }
-        tokio::time::sleep_until(Instant::now() + LOOK).await;
+        tokio::time::sleep_until(Instant::now() + STOP_POLL_INTERVAL).await;
     }
 }

@@ -10,7 +10,7 @@ use anyhow::{Context as _, anyhow};
 use belay_adapters::{
     argocd::ArgoCd,
     cluster::{
-        AnalysisRun, Election, Events, Lead, LeaseObserver, LeaseTerms, PauseKeys, Role,
+        AnalysisRun, Election, Events, Lead, LeaseObserver, LeaseSettings, PauseKeys, Role,
         ScaledObject, Scalers, ServerClock, Writer, WriterSettings, check_crds,
     },
     forge::{Forge, Poller, PollerSettings},
@@ -172,7 +172,7 @@ pub async fn operate(
     }
     let instance = parts.settings.instance.clone();
     let (namespace, name) = instance.split_once('/').unwrap_or_default();
-    let terms = LeaseTerms {
+    let terms = LeaseSettings {
         namespace: namespace.to_owned(),
         name: name.to_owned(),
         holder: parts.options.holder.clone(),

@@ -23,12 +23,12 @@ use crate::{
 };
 
 /// The Lease duration: how long a standby waits for a leader that is gone.
-const LEASE: Duration = Duration::from_secs(15);
+const LEASE_DURATION: Duration = Duration::from_secs(15);
 /// Another installation counts as gone after this long. It is more than it needs to recover from a
 /// lost node.
-const ABSENCE: Duration = Duration::from_mins(5);
+const TAKEOVER_DELAY: Duration = Duration::from_mins(5);
 /// Concurrent reconciles. Each has at most one request to the API server open.
-const AT_ONCE: usize = 16;
+const MAX_RECONCILES: usize = 16;
 
 /// Runs the operator until `stop` completes, or until a fatal error.
 pub async fn run(config: Config, stop: impl Future<Output = ()>) -> anyhow::Result<()> {
@@ -136,9 +136,9 @@ fn parts(config: &Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
             notify: config.notify.clone(),
             // In a pod, the host name is the pod's name.
             holder: std::env::var("HOSTNAME").unwrap_or_else(|_| "belay-operator".to_owned()),
-            lease: LEASE,
-            absence: ABSENCE,
-            at_once: AT_ONCE,
+            lease: LEASE_DURATION,
+            absence: TAKEOVER_DELAY,
+            at_once: MAX_RECONCILES,
             metrics,
         },
         clock,

@@ -14,7 +14,7 @@ use tokio::{sync::mpsc, task::JoinSet, time::Instant};
 
 use crate::{
     key::NamespacedName,
-    stores::{Kept, Stores},
+    stores::{Cached, Stores},
 };
 
 /// Retry delay for an optional kind that is missing or forbidden.
@@ -36,14 +36,14 @@ pub(crate) struct Watches<'a> {
 
 impl Watches<'_> {
     /// A kind in the namespaces that are followed.
-    pub(crate) fn api<K: Kept<Scope = NamespaceResourceScope>>(&self) -> Api<K> {
+    pub(crate) fn api<K: Cached<Scope = NamespaceResourceScope>>(&self) -> Api<K> {
         match &self.only {
             Some(namespace) => Api::namespaced(self.client.clone(), namespace),
             None => Api::all(self.client.clone()),
         }
     }
 
-    pub(crate) fn start<K: Kept + Clone + DeserializeOwned + Debug + Send + 'static>(
+    pub(crate) fn start<K: Cached + Clone + DeserializeOwned + Debug + Send + 'static>(
         &mut self,
         api: Api<K>,
         labels: Option<String>,
@@ -78,7 +78,7 @@ struct Feed {
     refused: Option<u16>,
 }
 
-impl<K: Kept> Cache<K> for Feed {
+impl<K: Cached> Cache<K> for Feed {
     fn put(&mut self, object: K) {
         object.put(&self.stores);
         self.received = self.received.saturating_add(1);

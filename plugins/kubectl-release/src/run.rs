@@ -5,7 +5,7 @@ use std::{ffi::OsString, path::Path, process::ExitCode};
 use clap::{CommandFactory as _, FromArgMatches as _, error::ErrorKind};
 
 use crate::{
-    cli::{Cli, Verb, for_people},
+    cli::{Cli, Verb, command_with_help},
     error::Error,
     exit::Exit,
     out::Out,
@@ -19,7 +19,7 @@ const SHIM: &str = "kubectl_complete-release";
 pub fn main() -> ExitCode {
     // With `COMPLETE=zsh` set, this prints a completion script and exits.
     clap_complete::CompleteEnv::with_factory(Cli::command).complete();
-    let arguments = without_name_of_shim(std::env::args_os().collect());
+    let arguments = expand_shim(std::env::args_os().collect());
     let mut out = Out::real();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let exit = match runtime {
@@ -35,7 +35,7 @@ pub fn main() -> ExitCode {
 }
 
 /// Inserts the verb `__complete` if the program was started under the shim's name.
-fn without_name_of_shim(mut arguments: Vec<OsString>) -> Vec<OsString> {
+fn expand_shim(mut arguments: Vec<OsString>) -> Vec<OsString> {
     let stem = arguments.first().and_then(|name| Path::new(name).file_stem());
     if stem.is_some_and(|stem| stem == SHIM) {
         arguments.insert(1, "__complete".into());
@@ -44,7 +44,7 @@ fn without_name_of_shim(mut arguments: Vec<OsString>) -> Vec<OsString> {
 }
 
 /// Returns the program's name for usage lines. kubectl starts it as `kubectl-release`.
-fn called(arguments: &[OsString]) -> &'static str {
+fn program_name(arguments: &[OsString]) -> &'static str {
     let stem = arguments.first().and_then(|name| Path::new(name).file_stem());
     let is_plugin = stem.is_none_or(|stem| stem.to_string_lossy().starts_with("kubectl"));
     if is_plugin { "kubectl release" } else { "release" }
@@ -52,7 +52,7 @@ fn called(arguments: &[OsString]) -> &'static str {
 
 /// Runs a command line. The first argument is the program's name.
 pub async fn run(arguments: Vec<OsString>, out: &mut Out) -> Exit {
-    let command = for_people(called(&arguments));
+    let command = command_with_help(program_name(&arguments));
     let parsed = command
         .try_get_matches_from(&arguments)
         .and_then(|matches| Cli::from_arg_matches(&matches));

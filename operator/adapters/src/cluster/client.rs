@@ -7,7 +7,7 @@ use http::{Request, Response};
 use kube::client::Body;
 use tower::{BoxError, Service, ServiceExt as _};
 
-use super::{ServerClock, lists::PatientLists, pace::PaceWatches};
+use super::{ServerClock, lists::RetryLists, pace::PaceWatches};
 use crate::retry_after;
 
 const USER_AGENT: &str = concat!("belay-operator/", env!("CARGO_PKG_VERSION"));
@@ -64,7 +64,7 @@ where
             Ok::<_, S::Error>(answer)
         }
     });
-    let service = PatientLists::new(service, clock.clone());
+    let service = RetryLists::new(service, clock.clone());
     kube::Client::new(PaceWatches(service), &config.default_namespace)
 }
 

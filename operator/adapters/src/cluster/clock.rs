@@ -11,12 +11,12 @@ use crate::clock::{self, Clock};
 
 /// How far a `Date` header may lag without meaning that the server's clock went back. The header is
 /// truncated to whole seconds, and is written before the response is sent.
-const SLACK: Duration = Duration::from_secs(2);
+const MAX_DATE_LAG: Duration = Duration::from_secs(2);
 
 /// A correction larger than this counts as a clock jump.
-const JUMP: SignedDuration = SignedDuration::from_mins(1);
+const JUMP_THRESHOLD: SignedDuration = SignedDuration::from_mins(1);
 /// A jump is accepted after this long, even if rollouts are in progress the whole time.
-const LONGEST_STEADY: Duration = Duration::from_hours(1);
+const MAX_JUMP_DELAY: Duration = Duration::from_hours(1);
 
 /// The API server's time, taken from the `Date` header of its responses and advanced by the local
 /// monotonic clock. Use it, not the system clock, to compare with timestamps that the server wrote.
@@ -30,13 +30,13 @@ struct State {
     anchor: Option<Anchor>,
     /// When the server first reported a jump that is still being ignored.
     jumped: Option<Instant>,
-    steady: Steady,
+    steady: JumpGuard,
 }
 
 /// A guard that makes the clock ignore jumps. A jump would end a deadline or a bake early, or delay
 /// it for a long time.
 #[derive(Debug, Clone, Default)]
-pub struct Steady(Arc<()>);
+pub struct JumpGuard(Arc<()>);
 
 /// The same instant on the local clock and on the server's.
 #[derive(Debug, Clone, Copy)]
@@ -61,8 +61,8 @@ impl Anchor {
         let fresh = Self { local: now, server: date };
         let Some(last) = last else { return fresh };
         let known = last.at(now);
-        let way = now.saturating_duration_since(asked);
-        let slack = SLACK.saturating_add(way);
+        let round_trip = now.saturating_duration_since(asked);
+        let slack = MAX_DATE_LAG.saturating_add(round_trip);
         if known < date || clock::between(date, known) >= slack { fresh } else { last }
     }
 }
@@ -76,11 +76,12 @@ impl ServerClock {
     pub fn note(&self, date: Timestamp, asked: Instant) {
         let (mut state, now) = (self.state(), Instant::now());
         let new = Anchor::noted(state.anchor, date, asked, now);
-        let is_jump =
-            state.anchor.is_some_and(|old| old.at(now).duration_since(new.at(now)).abs() > JUMP);
+        let is_jump = state
+            .anchor
+            .is_some_and(|old| old.at(now).duration_since(new.at(now)).abs() > JUMP_THRESHOLD);
         if is_jump
             && Arc::strong_count(&state.steady.0) > 1
-            && state.jumped.get_or_insert(now).elapsed() < LONGEST_STEADY
+            && state.jumped.get_or_insert(now).elapsed() < MAX_JUMP_DELAY
         {
             return;
         }
@@ -91,7 +92,7 @@ impl ServerClock {
     }
 
     /// Keeps the clock from jumping until the guard is dropped. Hold it while judging a rollout.
-    pub fn steady(&self) -> Steady {
+    pub fn steady(&self) -> JumpGuard {
         self.state().steady.clone()
     }
 
@@ -134,14 +135,14 @@ mod tests {
     #[case::ahead_after_a_slow_way("12:00:12", 5, "12:00:12")]
     fn it_follows_what_whole_seconds_do_not_explain(
         #[case] date: &str,
-        #[case] way: u64,
+        #[case] round_trip: u64,
         #[case] expected: &str,
     ) {
         let day = |clock: &str| time(&format!("2026-03-01T{clock}Z"));
         let start = Instant::now();
         let first = Anchor::noted(None, day("12:00:00"), start, start);
         let now = start + Duration::from_secs(10);
-        let asked = now.checked_sub(Duration::from_secs(way)).unwrap();
+        let asked = now.checked_sub(Duration::from_secs(round_trip)).unwrap();
         let anchor = Anchor::noted(Some(first), day(date), asked, now);
         assert_eq!(anchor.at(now), day(expected));
         let later = now + Duration::from_millis(1500);

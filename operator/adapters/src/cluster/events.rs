@@ -12,7 +12,7 @@ use kube::{
 
 /// The API server's limit for an event's note, in bytes.
 const MAX_NOTE: usize = 1024;
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone)]
 pub struct Events {
@@ -47,10 +47,10 @@ impl Events {
         for notice in notices {
             let event = event(notice);
             let publish = self.recorder.publish(&event, regarding);
-            let why = match tokio::time::timeout(PATIENCE, publish).await {
+            let why = match tokio::time::timeout(REQUEST_TIMEOUT, publish).await {
                 Ok(Ok(())) => continue,
                 Ok(Err(error)) => error.to_string(),
-                Err(_) => format!("no answer within {} s", PATIENCE.as_secs()),
+                Err(_) => format!("no answer within {} s", REQUEST_TIMEOUT.as_secs()),
             };
             tracing::warn!(
                 namespace = regarding.namespace,

@@ -23,14 +23,14 @@ const RETRIES: usize = 10;
 /// Delays lists and watches until the time that the API server asked for, and repeats a refused
 /// later page. A refused first page fails at once, so that its caller knows that its cache is stale.
 #[derive(Clone)]
-pub(super) struct PatientLists<S> {
+pub(super) struct RetryLists<S> {
     inner: S,
     clock: ServerClock,
     /// When each path may be listed or watched again.
     not_before: Arc<Mutex<HashMap<String, Instant>>>,
 }
 
-impl<S, B> PatientLists<S>
+impl<S, B> RetryLists<S>
 where
     S: Service<Request<Body>, Response = Response<B>, Error: Into<BoxError>>,
 {
@@ -83,7 +83,7 @@ where
     }
 }
 
-impl<S, B> Service<Request<Body>> for PatientLists<S>
+impl<S, B> Service<Request<Body>> for RetryLists<S>
 where
     S: Service<Request<Body>, Response = Response<B>, Error: Into<BoxError>, Future: Send>,
     S: Clone + Send + 'static,

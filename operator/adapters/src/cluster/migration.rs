@@ -7,7 +7,7 @@ use kube::{Client, api::ListParams, core::ObjectList};
 
 use super::{
     WriteError,
-    send::{PATIENCE, Sender, path},
+    send::{REQUEST_TIMEOUT, Sender, path},
 };
 use crate::Clock;
 
@@ -19,7 +19,7 @@ pub async fn read_migration(
     namespace: &str,
     query: &Query,
 ) -> Result<Found, String> {
-    let sender = Sender::new(client.clone(), Clock::machine(), PATIENCE);
+    let sender = Sender::new(client.clone(), Clock::machine(), REQUEST_TIMEOUT);
     read(&sender, namespace, query).await.map_err(|error| error_chain(&error))
 }
 

@@ -37,10 +37,10 @@ mod write;
 pub use self::{
     analysis::{AnalysisRun, TemplatesUnknown, analysis_templates},
     client::{client, over, transport},
-    clock::{ServerClock, Steady},
+    clock::{JumpGuard, ServerClock},
     error::{Class, WriteError},
     events::Events,
-    lease::{Election, LEASE_RETRY, Lead, LeaseObserver, LeaseState, LeaseTerms, Role},
+    lease::{Election, LEASE_RETRY, Lead, LeaseObserver, LeaseSettings, LeaseState, Role},
     migration::read_migration,
     pods::{NoSelector, PodWatch, PodsOf},
     scaler::{Found, PauseKeys, ScaledObject, Scalers},

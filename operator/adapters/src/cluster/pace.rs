@@ -14,9 +14,9 @@ use kube::client::Body;
 use tokio::time::Instant;
 use tower::{BoxError, Service};
 
-const SHORTEST_WATCH: Duration = Duration::from_secs(1);
+const MIN_WATCH_DURATION: Duration = Duration::from_secs(1);
 
-/// Delays the end of a watch until it has lasted [`SHORTEST_WATCH`]. Events are not delayed.
+/// Delays the end of a watch until it has lasted [`MIN_WATCH_DURATION`]. Events are not delayed.
 pub(super) struct PaceWatches<S>(pub(super) S);
 
 impl<S, B> Service<Request<Body>> for PaceWatches<S>
@@ -34,7 +34,7 @@ where
 
     fn call(&mut self, request: Request<Body>) -> Self::Future {
         let is_watch = request.uri().query().is_some_and(|query| query.contains("watch=true"));
-        let (earliest, answer) = (Instant::now() + SHORTEST_WATCH, self.0.call(request));
+        let (earliest, answer) = (Instant::now() + MIN_WATCH_DURATION, self.0.call(request));
         Box::pin(async move {
             let answer = answer.await?.map(|body| body.map_err(Into::into).boxed_unsync());
             let is_paced = is_watch && answer.status().is_success();
@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case("/pods?&watch=true", 200, SHORTEST_WATCH)]
+    #[case("/pods?&watch=true", 200, MIN_WATCH_DURATION)]
     #[case("/pods?&watch=true", 403, Duration::ZERO)]
     #[case("/pods?&limit=25", 200, Duration::ZERO)]
     #[tokio::test(start_paused = true)]

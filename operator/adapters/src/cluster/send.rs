@@ -25,9 +25,9 @@ use crate::{
 };
 
 /// The timeout of one read.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// The delay after a 429 without `Retry-After`.
-const THROTTLED: Duration = Duration::from_secs(1);
+const DEFAULT_RETRY_AFTER: Duration = Duration::from_secs(1);
 /// An error body that is not a `Status` is truncated to this length.
 const MAX_MESSAGE: usize = 500;
 
@@ -53,18 +53,18 @@ pub(super) fn path<K: Namespaced>(namespace: &str) -> request::Request {
 pub(super) struct Sender {
     client: Client,
     clock: Clock,
-    patience: Duration,
+    timeout: Duration,
 }
 
 impl fmt::Debug for Sender {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Sender").field("patience", &self.patience).finish_non_exhaustive()
+        f.debug_struct("Sender").field("timeout", &self.timeout).finish_non_exhaustive()
     }
 }
 
 impl Sender {
-    pub(super) fn new(client: Client, clock: Clock, patience: Duration) -> Self {
-        Self { client, clock, patience }
+    pub(super) fn new(client: Client, clock: Clock, timeout: Duration) -> Self {
+        Self { client, clock, timeout }
     }
 
     /// Sends a request. `attempt` names the operation and the object, for errors.
@@ -76,8 +76,8 @@ impl Sender {
         let request =
             request.map_err(|error| WriteError::unsendable(attempt, error))?.map(Body::from);
         let exchange = self.exchange(attempt, request);
-        tokio::time::timeout(self.patience, exchange).await.unwrap_or_else(|_| {
-            let cause = Cause::Deadline(self.patience);
+        tokio::time::timeout(self.timeout, exchange).await.unwrap_or_else(|_| {
+            let cause = Cause::Deadline(self.timeout);
             Err(WriteError::new(attempt, Class::Transient, cause))
         })
     }
@@ -140,7 +140,7 @@ fn read_status(body: &[u8]) -> Status {
 fn class_of(status: &Status, asked: Option<Duration>, now: Timestamp) -> Class {
     let until = |wait| Class::Throttled { until: clock::after(now, wait) };
     match (status.code, asked) {
-        (429, asked) => until(asked.unwrap_or(THROTTLED)),
+        (429, asked) => until(asked.unwrap_or(DEFAULT_RETRY_AFTER)),
         (500.., Some(asked)) => until(asked),
         // A 401 can mean that the token is being rotated. It is reloaded once a minute.
         (401 | 408 | 500.., _) => Class::Transient,

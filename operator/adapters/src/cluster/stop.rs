@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::{WriteError, send::Sender};
 use crate::clock::Clock;
 
-const PATIENCE: Duration = Duration::from_secs(15);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Stops an operator that runs as a Deployment with a Lease of the same name.
 #[derive(Debug, Clone)]
@@ -22,11 +22,11 @@ pub struct Stopper {
 
 impl Stopper {
     pub fn new(client: Client, clock: Clock) -> Self {
-        Self { sender: Sender::new(client, clock, PATIENCE) }
+        Self { sender: Sender::new(client, clock, REQUEST_TIMEOUT) }
     }
 
     /// Scales the operator's Deployment to zero, and returns how many pods it still has.
-    pub async fn scale_to_none(&self, namespace: &str, name: &str) -> Result<u64, WriteError> {
+    pub async fn scale_to_zero(&self, namespace: &str, name: &str) -> Result<u64, WriteError> {
         let attempt = format!("scale Deployment {namespace}/{name} to none");
         let path = Request::new(Deployment::url_path(&(), Some(namespace)));
         let patch = Patch::Merge(json!({ "spec": { "replicas": 0 } }));

@@ -11,12 +11,12 @@ use crate::{
 };
 
 /// The delay after a secondary rate limit that names none. It doubles up to the ceiling.
-const SECONDARY: Duration = Duration::from_mins(1);
-const SECONDARY_CEILING: Duration = Duration::from_hours(1);
+const SECONDARY_DELAY: Duration = Duration::from_mins(1);
+const MAX_SECONDARY_DELAY: Duration = Duration::from_hours(1);
 /// The delay after a primary rate limit that names no reset time.
-const PRIMARY: Duration = Duration::from_mins(1);
+const PRIMARY_DELAY: Duration = Duration::from_mins(1);
 /// The maximum delay after a 401. GitHub locks an account out after many requests with a bad token.
-const REJECTED_CEILING: Duration = Duration::from_mins(10);
+const MAX_REJECTED_DELAY: Duration = Duration::from_mins(10);
 /// The budget is low when less than `1 / LOW` of the limit is left.
 const LOW: u64 = 10;
 
@@ -45,7 +45,10 @@ impl Budget {
     /// time for which rejections have lasted, so it doubles.
     pub fn is_rejected(&self, now: Timestamp) -> bool {
         self.rejected.is_some_and(|(first, last)| {
-            now < after(last, between(first, last).clamp(Duration::from_secs(2), REJECTED_CEILING))
+            now < after(
+                last,
+                between(first, last).clamp(Duration::from_secs(2), MAX_REJECTED_DELAY),
+            )
         })
     }
 
@@ -68,7 +71,7 @@ impl Budget {
                 .is_some_and(|quota| quota.remaining.saturating_mul(LOW) < quota.limit)
     }
 
-    /// Records a response. `says_limit` is whether its body mentions a rate limit, which is all
+    /// Records a response. `mentions_limit` is whether its body mentions a rate limit, which is all
     /// that tells some secondary limits from a plain denial.
     ///
     /// Returns the time to wait until: the later of `Retry-After` and the reset of an exhausted
@@ -77,7 +80,7 @@ impl Budget {
         &mut self,
         status: StatusCode,
         headers: &HeaderMap,
-        says_limit: bool,
+        mentions_limit: bool,
         now: Timestamp,
     ) -> Option<Timestamp> {
         let quota = quota(headers, now);
@@ -100,11 +103,13 @@ impl Budget {
             .map(|quota| after(quota.reset.max(now), Duration::from_secs(1)));
         let until = match asked.max(used_up) {
             Some(until) => until,
-            None if number(headers, "x-ratelimit-remaining") == Some(0) => after(now, PRIMARY),
-            None if status == StatusCode::TOO_MANY_REQUESTS || says_limit => {
+            None if number(headers, "x-ratelimit-remaining") == Some(0) => {
+                after(now, PRIMARY_DELAY)
+            }
+            None if status == StatusCode::TOO_MANY_REQUESTS || mentions_limit => {
                 let factor = 2_u32.saturating_pow(self.strikes);
                 self.strikes = self.strikes.saturating_add(1);
-                after(now, SECONDARY.saturating_mul(factor).min(SECONDARY_CEILING))
+                after(now, SECONDARY_DELAY.saturating_mul(factor).min(MAX_SECONDARY_DELAY))
             }
             // Single sign-on, an IP allow list or a missing permission: waiting does not help.
             None => return None,
@@ -140,7 +145,7 @@ impl Budget {
 }
 
 fn number(headers: &HeaderMap, name: &str) -> Option<u64> {
-    retry_after::whole(headers.get(name)?.to_str().ok()?.trim())
+    retry_after::parse_unsigned(headers.get(name)?.to_str().ok()?.trim())
 }
 
 fn quota(headers: &HeaderMap, now: Timestamp) -> Option<Quota> {
@@ -152,7 +157,7 @@ fn quota(headers: &HeaderMap, now: Timestamp) -> Option<Quota> {
     let reset = reset.unwrap_or(Timestamp::MAX);
     // Measure the delay on the server's clock, which may differ from ours, and cap it at a day.
     let wait = between(retry_after::date(headers).unwrap_or(now), reset);
-    Some(Quota { limit, remaining, reset: after(now, wait.min(retry_after::CEILING)) })
+    Some(Quota { limit, remaining, reset: after(now, wait.min(retry_after::MAX_DELAY)) })
 }
 
 #[cfg(test)]
@@ -222,12 +227,12 @@ mod tests {
     fn a_wait_is_as_long_as_the_longest_that_is_asked_for(
         #[case] status: u16,
         #[case] headers: HeaderMap,
-        #[case] says_limit: bool,
+        #[case] mentions_limit: bool,
         #[case] expected: Option<i64>,
     ) {
         let mut budget = Budget::default();
         let status = StatusCode::from_u16(status).unwrap();
-        let wait = budget.note(status, &headers, says_limit, now());
+        let wait = budget.note(status, &headers, mentions_limit, now());
         let expected = expected.map(at);
         assert_eq!(wait, expected);
         if let Some(wait) = wait {

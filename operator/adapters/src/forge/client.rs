@@ -17,7 +17,7 @@ use super::{
     answer::{has_next, moved_to},
     etags::{Etags, Validator},
     session::Session,
-    wire::{WireError, says_limit},
+    wire::{WireError, mentions_limit},
 };
 
 /// A GitHub client for one credential.
@@ -41,9 +41,9 @@ impl Client {
         Ok(Self {
             base,
             session: tokio::sync::Mutex::new(None),
-            slots: Semaphore::new(settings.at_once.max(1)),
+            slots: Semaphore::new(settings.concurrency.max(1)),
             budget: Mutex::new(Budget::default()),
-            etags: Mutex::new(Etags::new(settings.remembered)),
+            etags: Mutex::new(Etags::new(settings.cache_size)),
             settings,
         })
     }
@@ -93,7 +93,7 @@ impl Client {
         // The `wire` layer has already buffered the body.
         let body = body.collect().await.map(http_body_util::Collected::to_bytes);
         let body = body.map_err(|error| transport(path, error))?;
-        let refused = self.note(head.status, &head.headers, says_limit(&body));
+        let refused = self.note(head.status, &head.headers, mentions_limit(&body));
         if let Some(until) = refused {
             return Ok(Answer::throttled(until, true));
         }
@@ -156,7 +156,7 @@ impl Client {
             Ok((head, body)) => {
                 let value = serde_json::from_slice(&body).unwrap_or_default();
                 Ok(self
-                    .note(head.status, &head.headers, says_limit(&body))
+                    .note(head.status, &head.headers, mentions_limit(&body))
                     .map_or((head.status.as_u16(), value), limited))
             }
             Err(error) => match self.failed::<()>(path, error)? {
@@ -168,9 +168,14 @@ impl Client {
         }
     }
 
-    fn note(&self, status: StatusCode, headers: &HeaderMap, says_limit: bool) -> Option<Timestamp> {
+    fn note(
+        &self,
+        status: StatusCode,
+        headers: &HeaderMap,
+        mentions_limit: bool,
+    ) -> Option<Timestamp> {
         let now = self.now();
-        lock(&self.budget).note(status, headers, says_limit, now)
+        lock(&self.budget).note(status, headers, mentions_limit, now)
     }
 
     /// Returns the session for the current credential, and starts a new one if it has changed.
@@ -209,14 +214,16 @@ impl Client {
         };
         match wire {
             WireError::Transport(source) => Err(ForgeError::Transport { path, source }),
-            WireError::Deadline => Err(ForgeError::Deadline { path, within: self.settings.within }),
+            WireError::Deadline => {
+                Err(ForgeError::Deadline { path, timeout: self.settings.timeout })
+            }
             WireError::TooLarge => Err(ForgeError::TooLarge { path, limit: self.settings.limit }),
-            WireError::Token { status, headers, says_limit } => {
+            WireError::Token { status, headers, mentions_limit } => {
                 // A rate limit on the token request delays this client too, but its quota headers
                 // are the App's, not the installation's.
                 let (now, mut budget) = (self.now(), lock(&self.budget));
                 let before = budget.quota(now);
-                let wait = budget.note(status, &headers, says_limit, now);
+                let wait = budget.note(status, &headers, mentions_limit, now);
                 budget.set_quota(before);
                 if let Some(until) = wait {
                     return Ok(Answer::throttled(until, true));

@@ -13,7 +13,7 @@ use super::ForgeError;
 use crate::credential_file;
 
 /// The size limit of a token or key file. Real ones are much shorter.
-const LONGEST: usize = 64 << 10;
+const MAX_FILE_BYTES: usize = 64 << 10;
 
 /// How Belay authenticates to GitHub. Files are read before each use, because a mounted Secret can
 /// be rotated.
@@ -81,7 +81,7 @@ impl Credential {
 
 async fn read(path: &Path) -> Result<String, ForgeError> {
     match credential_file::read(path).await {
-        Ok(text) if text.len() <= LONGEST => Ok(text),
+        Ok(text) if text.len() <= MAX_FILE_BYTES => Ok(text),
         Ok(_) => Err(form(path, "it is too long")),
         Err(error) if error.kind() == ErrorKind::InvalidData => Err(form(path, "it is no text")),
         Err(source) => Err(ForgeError::Credential { path: path.to_owned(), source }),

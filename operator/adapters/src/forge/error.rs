@@ -19,8 +19,8 @@ pub enum ForgeError {
     #[error("ask GitHub for {path}")]
     Transport { path: String, source: Box<dyn std::error::Error + Send + Sync> },
     /// The response did not arrive in time.
-    #[error("ask GitHub for {path}: no whole answer within {} s", within.as_secs())]
-    Deadline { path: String, within: Duration },
+    #[error("ask GitHub for {path}: no whole answer within {} s", timeout.as_secs())]
+    Deadline { path: String, timeout: Duration },
     /// The response exceeds the size limit. The rest was not read.
     #[error("read GitHub's answer for {path}: it has more than {limit} bytes")]
     TooLarge { path: String, limit: usize },

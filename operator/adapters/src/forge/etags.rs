@@ -13,7 +13,7 @@ use super::Page;
 use crate::clock::after;
 
 /// How long `Last-Modified` is trusted. It cannot show that an older release became the latest one.
-const DATE_HOLDS: Duration = Duration::from_hours(2);
+const LAST_MODIFIED_TTL: Duration = Duration::from_hours(2);
 
 /// The validators of a cached response, for conditional requests.
 #[derive(Clone)]
@@ -30,7 +30,7 @@ impl Validator {
             // A release that changed in the same second as the response may change again unnoticed.
             path.contains("/releases/") && headers.get(header::DATE) != Some(modified)
         });
-        let modified = modified.map(|date| (date.clone(), after(now, DATE_HOLDS)));
+        let modified = modified.map(|date| (date.clone(), after(now, LAST_MODIFIED_TTL)));
         Some(Self { etag: headers.get(header::ETAG)?.clone(), modified })
     }
 

@@ -12,8 +12,8 @@ use super::{Answer, AppKey, Client, Credential, Settings, Unknown};
 use crate::clock::between;
 
 /// How long the list is cached. Reading an unchanged list costs no rate limit.
-const FRESH: Duration = Duration::from_mins(1);
-const PAGES: u32 = 10;
+const LIST_TTL: Duration = Duration::from_mins(1);
+const MAX_PAGES: u32 = 10;
 
 #[derive(Debug, Clone, Deserialize)]
 struct Installation {
@@ -60,7 +60,7 @@ impl Installations {
     pub(super) async fn refresh(&self, app: &Client, key: &AppKey) -> Result<(), Unknown> {
         let mut listed = self.listed.lock().await;
         let now = app.now();
-        if listed.is_some_and(|at| at <= now && between(at, now) < FRESH)
+        if listed.is_some_and(|at| at <= now && between(at, now) < LIST_TTL)
             && !self.known().is_empty()
         {
             return Ok(());
@@ -88,7 +88,7 @@ impl Installations {
 
 async fn list(app: &Client) -> Result<Vec<Installation>, Unknown> {
     let mut all = Vec::new();
-    for number in 1..=PAGES {
+    for number in 1..=MAX_PAGES {
         let path = format!("/app/installations?per_page=100&page={number}");
         let page = match app.get::<Vec<Installation>>(&path).await.into() {
             Answer::Found { page, .. } => page,

@@ -38,7 +38,7 @@ pub use self::{
     credential::{AppKey, Credential},
     error::ForgeError,
     poller::{Poller, PollerSettings, Totals, View},
-    reading::{Identity, Reading, ReleaseBody, Requests, Unknown},
+    reading::{Identity, PollResult, ReleaseBody, Requests, Unknown},
     repository::Forge,
     schedule::{Outcome, Pace, next_poll},
     settings::Settings,

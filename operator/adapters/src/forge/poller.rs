@@ -12,37 +12,37 @@ use jiff::Timestamp;
 use tokio::sync::Notify;
 
 use super::{
-    Forge, Outcome, Pace, Reading, ReleaseQuery, RepoSlug, Unknown, Wants, next_poll,
+    Forge, Outcome, Pace, PollResult, ReleaseQuery, RepoSlug, Unknown, Wants, next_poll,
     reading::Requests,
 };
 use crate::clock::{after, between};
 
 /// The maximum sleep, so that a forward jump of the clock is noticed.
-const NAP: Duration = Duration::from_mins(1);
+const MAX_SLEEP: Duration = Duration::from_mins(1);
 
 /// The minimum interval between two polls of a repository that hints trigger.
-const HINTS: Duration = Duration::from_secs(5);
+const MIN_HINT_INTERVAL: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone, Copy)]
 pub struct PollerSettings {
     /// The minimum interval between two polls of a repository.
     pub interval: Duration,
     /// How many repositories are polled concurrently.
-    pub at_once: usize,
+    pub concurrency: usize,
     /// Seeds the jitter, so that processes do not poll in step.
     pub seed: u64,
 }
 
 impl Default for PollerSettings {
     fn default() -> Self {
-        Self { interval: Duration::from_mins(1), at_once: 4, seed: 0 }
+        Self { interval: Duration::from_mins(1), concurrency: 4, seed: 0 }
     }
 }
 
 /// The result of a repository's last poll.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct View {
-    pub reading: Reading,
+    pub reading: PollResult,
     /// When the next poll is due.
     pub next: Timestamp,
     /// Whether the credential's rate limit was nearly exhausted at the time.
@@ -144,7 +144,7 @@ impl Poller {
         if let Some(entry) = self.state().repositories.get_mut(repo)
             && entry.hinted.is_none_or(|due| due <= now)
         {
-            let soon = entry.hinted.map_or(now, |last| after(last, HINTS).max(now));
+            let soon = entry.hinted.map_or(now, |last| after(last, MIN_HINT_INTERVAL).max(now));
             (entry.hinted, entry.due) = (Some(soon), entry.due.map(|due| due.min(soon)));
             self.wake.notify_one();
         }
@@ -170,7 +170,7 @@ impl Poller {
         let mut stop = std::pin::pin!(stop);
         let mut running = FuturesUnordered::new();
         loop {
-            let free = self.settings.at_once.max(1).saturating_sub(running.len());
+            let free = self.settings.concurrency.max(1).saturating_sub(running.len());
             let (due, next) = self.state().take(self.forge.client().now(), free);
             for (repo, wants) in due {
                 running.push(async move {
@@ -179,13 +179,14 @@ impl Poller {
                 });
             }
             // With all slots busy, only a finished poll needs to wake the loop.
-            let nap = if running.len() < self.settings.at_once.max(1) { next } else { None };
+            let wake_at =
+                if running.len() < self.settings.concurrency.max(1) { next } else { None };
             tokio::select! {
                 () = &mut stop => return,
                 Some((repo, wants, reading)) = running.next() => {
                     self.record(&repo, &wants, reading);
                 }
-                () = self.woken(nap) => {}
+                () = self.woken(wake_at) => {}
             }
         }
     }
@@ -193,11 +194,11 @@ impl Poller {
     /// Waits for a new follower or a hint, or until `time`.
     async fn woken(&self, time: Option<Timestamp>) {
         let now = self.forge.client().now();
-        let wait = time.map_or(NAP, |time| between(now, time).min(NAP));
+        let wait = time.map_or(MAX_SLEEP, |time| between(now, time).min(MAX_SLEEP));
         let _ = tokio::time::timeout(wait, self.wake.notified()).await;
     }
 
-    fn record(&self, repo: &RepoSlug, wants: &Wants, reading: Reading) {
+    fn record(&self, repo: &RepoSlug, wants: &Wants, reading: PollResult) {
         let now = self.forge.client().now();
         let client = self.forge.client();
         let budget = self.forge.budget(repo);
@@ -231,7 +232,7 @@ impl Poller {
         let next = entry.hinted.filter(|due| *due > reading.at).map_or(next, |due| due.min(next));
         entry.due = Some(next);
         let changed = match &entry.view {
-            Some(view) => view.is_low != is_low || !view.reading.says_the_same(&reading),
+            Some(view) => view.is_low != is_low || !view.reading.has_same_content(&reading),
             None => true,
         };
         tracing::debug!(%repo, %next, changed, ?wants, "read a repository");
@@ -297,7 +298,7 @@ impl State {
     fn take(&mut self, now: Timestamp, free: usize) -> (Vec<(RepoSlug, Wants)>, Option<Timestamp>) {
         for entry in self.repositories.values_mut() {
             // If the clock went back, the next poll would be delayed by as much.
-            if entry.view.as_ref().is_some_and(|view| between(now, view.reading.at) > NAP) {
+            if entry.view.as_ref().is_some_and(|view| between(now, view.reading.at) > MAX_SLEEP) {
                 (entry.due, entry.hinted) = (entry.due.map(|_| now), None);
             }
         }
@@ -320,7 +321,7 @@ impl State {
 }
 
 impl Totals {
-    fn add(&mut self, reading: &Reading) {
+    fn add(&mut self, reading: &PollResult) {
         let Requests { all, not_modified } = reading.requests;
         self.readings += 1;
         self.requests += u64::from(all);
@@ -332,7 +333,7 @@ impl Totals {
 }
 
 impl Entry {
-    fn outcome(&mut self, reading: &Reading) -> Outcome {
+    fn outcome(&mut self, reading: &PollResult) -> Outcome {
         match reading.problem() {
             // After a 401 the client backs off by itself, and a new token should be tried at once.
             None | Some(Unknown::Denied { status: 401 }) => {

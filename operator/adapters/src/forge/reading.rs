@@ -14,7 +14,7 @@ use crate::object::Object;
 pub struct ReleaseBody(pub ListedVersion);
 
 /// Git accepts no longer tag.
-const LONGEST_TAG: usize = 1_024;
+const MAX_TAG_BYTES: usize = 1_024;
 
 impl<'de> Deserialize<'de> for ReleaseBody {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -32,7 +32,7 @@ impl<'de> Deserialize<'de> for ReleaseBody {
             login: String,
         }
         let Object(wire) = Object::<Wire>::deserialize(deserializer)?;
-        if wire.tag_name.len() > LONGEST_TAG {
+        if wire.tag_name.len() > MAX_TAG_BYTES {
             return Err(de::Error::custom("a tag is too long"));
         }
         let url = wire.html_url.filter(|url| {
@@ -118,7 +118,7 @@ impl From<&ForgeError> for Unknown {
 /// The result of reading a repository. Each part can fail separately, and the optional ones are
 /// `None` unless they were requested.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Reading {
+pub struct PollResult {
     pub at: Timestamp,
     /// The repository that the other parts belong to.
     pub identity: Result<Identity, Unknown>,
@@ -145,7 +145,7 @@ pub struct Requests {
     pub not_modified: u32,
 }
 
-impl Reading {
+impl PollResult {
     /// Returns a result in which every requested part failed for the same reason.
     pub(crate) fn unknown(at: Timestamp, wants: &Wants, why: &Unknown) -> Self {
         Self {
@@ -173,7 +173,7 @@ impl Reading {
     }
 
     /// Compares two results, ignoring the time and the request counts.
-    pub fn says_the_same(&self, other: &Self) -> bool {
+    pub fn has_same_content(&self, other: &Self) -> bool {
         let Self { at: _, identity, latest, list, recent, backport, commits, tags, requests: _ } =
             self;
         (identity, latest, list, tags) == (&other.identity, &other.latest, &other.list, &other.tags)

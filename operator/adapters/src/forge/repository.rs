@@ -16,8 +16,8 @@ use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::de::DeserializeOwned;
 
 use super::{
-    Answer, AppKey, Budget, Client, Credential, ForgeError, Identity, Quota, Reading, ReleaseBody,
-    RepoSlug, Unknown, Wants,
+    Answer, AppKey, Budget, Client, Credential, ForgeError, Identity, PollResult, Quota,
+    ReleaseBody, RepoSlug, Unknown, Wants,
     installations::Installations,
     reading::{RepositoryBody, Requests, TagBody},
 };
@@ -26,12 +26,12 @@ use crate::{clock::between, object::Object};
 /// Page sizes: the default, then the fallbacks for a page that is too large or too slow.
 const PER_PAGE: [u32; 3] = [100, 30, 10];
 /// The maximum number of pages in a list.
-const PAGES: u32 = 10;
+const MAX_PAGES: u32 = 10;
 /// A name is looked up at least this often, even if nothing changed.
-const RECHECK: Duration = Duration::from_hours(1);
+const RECHECK_INTERVAL: Duration = Duration::from_hours(1);
 /// A read can go by name, then by the id after a rename, then by name again if someone has taken
 /// it.
-const ATTEMPTS: u32 = 3;
+const MAX_ATTEMPTS: u32 = 3;
 /// The characters to escape in a path segment.
 const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
@@ -40,12 +40,12 @@ const SEGMENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'
 pub struct Forge {
     client: Arc<Client>,
     installations: Installations,
-    places: Mutex<HashMap<RepoSlug, Place>>,
+    states: Mutex<HashMap<RepoSlug, RepoState>>,
 }
 
 /// The cached state of one repository name.
 #[derive(Debug, Clone, Default)]
-struct Place {
+struct RepoState {
     /// Set if the repository was renamed and is read by its id.
     by_id: Option<u64>,
     identity: Option<Identity>,
@@ -73,14 +73,14 @@ struct Recent {
     repeated: Option<Timestamp>,
 }
 
-impl Place {
+impl RepoState {
     /// Whether the identity was checked recently and nothing has changed since.
     fn is_verified(&self, now: Timestamp) -> bool {
-        self.verified.is_some_and(|at| between(at, now) < RECHECK)
+        self.verified.is_some_and(|at| between(at, now) < RECHECK_INTERVAL)
     }
 
     /// Extracts the content of a response, or asks for a retry if the repository was renamed.
-    fn take<T>(&mut self, answer: Answer<T>) -> Result<Part<super::Page<T>>, Again> {
+    fn take<T>(&mut self, answer: Answer<T>) -> Result<Part<super::Page<T>>, Restart> {
         if matches!(answer, Answer::Found { fresh: true, .. } | Answer::Missing) {
             // It stays unset until a lookup succeeds, even if later reads are all 304s.
             self.verified = None;
@@ -90,7 +90,7 @@ impl Place {
             Answer::Missing => Ok(None),
             Answer::Moved(Some(id)) if self.by_id != Some(id) => {
                 *self = Self { by_id: Some(id), size: self.size, ..Self::default() };
-                return Err(Again);
+                return Err(Restart);
             }
             Answer::Moved(_) => Err(elsewhere()),
             Answer::Unknown { why, .. } => Err(why),
@@ -99,14 +99,14 @@ impl Place {
 }
 
 /// The cached state has changed, so the read must start over.
-struct Again;
+struct Restart;
 
 impl Forge {
     pub fn new(client: Client) -> Self {
         Self {
             client: Arc::new(client),
             installations: Installations::default(),
-            places: Mutex::default(),
+            states: Mutex::default(),
         }
     }
 
@@ -139,37 +139,40 @@ impl Forge {
 
     /// Reads the requested parts of a repository. Failures are reported in the result, part by
     /// part.
-    pub async fn read(&self, repo: &RepoSlug, wants: &Wants) -> Reading {
+    pub async fn read(&self, repo: &RepoSlug, wants: &Wants) -> PollResult {
         let client = match self.client_of(repo.owner()).await {
             Ok(client) => client,
-            Err(why) => return Reading::unknown(self.client.now(), wants, &why),
+            Err(why) => return PollResult::unknown(self.client.now(), wants, &why),
         };
-        let mut place = self.places().get(repo).cloned().unwrap_or_default();
+        let mut state = self.states().get(repo).cloned().unwrap_or_default();
         let mut attempt = Attempt { client: &client, requests: Requests::default() };
-        for _ in 0..ATTEMPTS {
-            if let Ok(reading) = attempt.read(repo, wants, &mut place).await {
-                self.places().insert(repo.clone(), place);
-                return Reading { requests: attempt.requests, ..reading };
+        for _ in 0..MAX_ATTEMPTS {
+            if let Ok(reading) = attempt.read(repo, wants, &mut state).await {
+                self.states().insert(repo.clone(), state);
+                return PollResult { requests: attempt.requests, ..reading };
             }
         }
         let why = failed("GitHub redirects the repository again and again");
-        Reading { requests: attempt.requests, ..Reading::unknown(self.client.now(), wants, &why) }
+        PollResult {
+            requests: attempt.requests,
+            ..PollResult::unknown(self.client.now(), wants, &why)
+        }
     }
 
     /// Drops the cached state of a name that has no followers left.
     pub fn forget(&self, repo: &RepoSlug) {
-        self.places().remove(repo);
+        self.states().remove(repo);
     }
 
     /// Drops the cached first page, so that the next read fetches it.
     pub(super) fn expire(&self, repo: &RepoSlug) {
-        if let Some(place) = self.places().get_mut(repo) {
-            place.recent = None;
+        if let Some(state) = self.states().get_mut(repo) {
+            state.recent = None;
         }
     }
 
-    fn places(&self) -> MutexGuard<'_, HashMap<RepoSlug, Place>> {
-        self.places.lock().unwrap_or_else(PoisonError::into_inner)
+    fn states(&self) -> MutexGuard<'_, HashMap<RepoSlug, RepoState>> {
+        self.states.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -186,48 +189,48 @@ impl Attempt<'_> {
         &mut self,
         repo: &RepoSlug,
         wants: &Wants,
-        place: &mut Place,
-    ) -> Result<Reading, Again> {
+        state: &mut RepoState,
+    ) -> Result<PollResult, Restart> {
         let at = self.client.now();
-        if place.is_hidden
-            && let Err(why) = self.identity(repo, place, at).await?
+        if state.is_hidden
+            && let Err(why) = self.identity(repo, state, at).await?
         {
-            return Ok(Reading::unknown(at, wants, &why));
+            return Ok(PollResult::unknown(at, wants, &why));
         }
-        let base = match place.by_id {
+        let base = match state.by_id {
             Some(id) => format!("/repositories/{id}"),
             None => format!("/repos/{repo}"),
         };
-        let latest = if wants.latest { Some(self.latest(&base, place).await?) } else { None };
-        let list = if wants.list { Some(self.list(&base, place, PAGES).await?) } else { None };
+        let latest = if wants.latest { Some(self.latest(&base, state).await?) } else { None };
+        let list = if wants.list { Some(self.list(&base, state, MAX_PAGES).await?) } else { None };
         let recent = if wants.recent {
-            Some(self.recent(&base, place, latest.as_ref()).await?)
+            Some(self.recent(&base, state, latest.as_ref()).await?)
         } else {
             None
         };
         let backport = match &latest {
             _ if !wants.backport => None,
             Some(Ok(Some(latest))) => {
-                Some(self.backport(&base, place, latest, recent.clone()).await?)
+                Some(self.backport(&base, state, latest, recent.clone()).await?)
             }
             _ => Some(Ok(Some(Vec::new()))),
         };
         let is_backport = matches!(&backport, Some(Ok(Some(page))) if !page.is_empty());
-        if !(wants.list || wants.recent || is_backport) && place.recent.take().is_some() {
+        if !(wants.list || wants.recent || is_backport) && state.recent.take().is_some() {
             self.client.forget_below(&format!("{base}/releases?"));
         }
-        let is_unchanged = place.is_verified(at);
-        place.missing_tags.retain(|tag| is_unchanged && wants.tags.contains(tag));
+        let is_unchanged = state.is_verified(at);
+        state.missing_tags.retain(|tag| is_unchanged && wants.tags.contains(tag));
         let mut tags = BTreeMap::new();
         for tag in &wants.tags {
             let path = format!("{base}/releases/tags/{}", utf8_percent_encode(tag, SEGMENT));
             let part = match &latest {
                 Some(Ok(Some(latest))) if latest.tag == *tag => Ok(Some(latest.clone())),
-                _ if place.missing_tags.contains(tag) => Ok(None),
-                _ => self.release(&path, place).await?,
+                _ if state.missing_tags.contains(tag) => Ok(None),
+                _ => self.release(&path, state).await?,
             };
             if part == Ok(None) {
-                place.missing_tags.insert(tag.clone());
+                state.missing_tags.insert(tag.clone());
             }
             tags.insert(tag.clone(), part);
         }
@@ -237,19 +240,19 @@ impl Attempt<'_> {
             let page = recent.iter().chain(&backport).flatten().flatten().flatten();
             let all = single.chain(listed).chain(page);
             let wanted = all.filter(|one| !one.draft).map(|one| one.tag.clone()).collect();
-            Some(self.commits(&base, place, wanted).await?)
+            Some(self.commits(&base, state, wanted).await?)
         } else {
             None
         };
-        let identity = self.identity(repo, place, at).await?;
-        place.is_hidden = identity == Err(Unknown::Hidden);
+        let identity = self.identity(repo, state, at).await?;
+        state.is_hidden = identity == Err(Unknown::Hidden);
         let settle = |part: Part<ListedVersion>| match (part, &identity) {
             (_, Err(Unknown::Hidden)) => Err(Unknown::Hidden),
             // A 404 means "no such release" only if the repository itself is readable.
             (Ok(None), Err(why)) => Err(why.clone()),
             (part, _) => part,
         };
-        Ok(Reading {
+        Ok(PollResult {
             at,
             latest: latest.map(&settle),
             list: list.map(|part| listed(part, &identity)),
@@ -267,23 +270,23 @@ impl Attempt<'_> {
     async fn latest(
         &mut self,
         base: &str,
-        place: &mut Place,
-    ) -> Result<Part<ListedVersion>, Again> {
+        state: &mut RepoState,
+    ) -> Result<Part<ListedVersion>, Restart> {
         let list = format!("{base}/releases?per_page=1");
-        if place.has_no_releases {
-            let page = place.take(self.get::<Vec<ReleaseBody>>(&list).await.into())?;
+        if state.has_no_releases {
+            let page = state.take(self.get::<Vec<ReleaseBody>>(&list).await.into())?;
             if matches!(page, Ok(Some(page)) if page.value.is_empty()) {
                 return Ok(Ok(None));
             }
-            place.has_no_releases = false;
+            state.has_no_releases = false;
         }
-        let latest = self.release(&format!("{base}/releases/latest"), place).await?;
+        let latest = self.release(&format!("{base}/releases/latest"), state).await?;
         if latest != Ok(None) {
             return Ok(latest);
         }
-        let page = place.take(self.get::<Vec<ReleaseBody>>(&list).await.into())?;
+        let page = state.take(self.get::<Vec<ReleaseBody>>(&list).await.into())?;
         Ok(page.and_then(|page| page.ok_or_else(no_permission)).map(|page| {
-            place.has_no_releases = page.value.is_empty();
+            state.has_no_releases = page.value.is_empty();
             None
         }))
     }
@@ -291,9 +294,9 @@ impl Attempt<'_> {
     async fn release(
         &mut self,
         path: &str,
-        place: &mut Place,
-    ) -> Result<Part<ListedVersion>, Again> {
-        let part = place.take(self.get::<ReleaseBody>(path).await.into())?;
+        state: &mut RepoState,
+    ) -> Result<Part<ListedVersion>, Restart> {
+        let part = state.take(self.get::<ReleaseBody>(path).await.into())?;
         Ok(part.map(|page| page.map(|page| page.value.0.clone())))
     }
 
@@ -303,24 +306,24 @@ impl Attempt<'_> {
     async fn recent(
         &mut self,
         base: &str,
-        place: &mut Place,
+        state: &mut RepoState,
         latest: Option<&Part<ListedVersion>>,
-    ) -> Result<Part<Vec<ListedVersion>>, Again> {
+    ) -> Result<Part<Vec<ListedVersion>>, Restart> {
         let now = self.client.now();
-        let before = place.recent.clone().filter(|before| before.latest.as_ref() == latest);
+        let before = state.recent.clone().filter(|before| before.latest.as_ref() == latest);
         if let Some(before) = &before
-            && before.repeated.is_some_and(|at| between(at, now) < RECHECK)
+            && before.repeated.is_some_and(|at| between(at, now) < RECHECK_INTERVAL)
         {
             return Ok(Ok(Some(before.items.clone())));
         }
         let not_modified = self.requests.not_modified;
-        let part = self.list(base, place, 1).await?.map(|found| found.map(|page| page.items));
+        let part = self.list(base, state, 1).await?.map(|found| found.map(|page| page.items));
         if let Ok(Some(items)) = &part {
             let is_repeated = self.requests.not_modified == not_modified
                 && before.is_some_and(|before| before.items == *items);
             let (items, latest) = (items.clone(), latest.cloned());
             let repeated = is_repeated.then_some(now);
-            place.recent = Some(Arc::new(Recent { items, latest, repeated }));
+            state.recent = Some(Arc::new(Recent { items, latest, repeated }));
         }
         Ok(part)
     }
@@ -330,19 +333,19 @@ impl Attempt<'_> {
     async fn backport(
         &mut self,
         base: &str,
-        place: &mut Place,
+        state: &mut RepoState,
         latest: &ListedVersion,
         page: Option<Part<Vec<ListedVersion>>>,
-    ) -> Result<Part<Vec<ListedVersion>>, Again> {
-        if place.no_backport.as_ref() != Some(&latest.tag) {
+    ) -> Result<Part<Vec<ListedVersion>>, Restart> {
+        if state.no_backport.as_ref() != Some(&latest.tag) {
             let page = match page {
                 Some(page) => page,
-                None => self.recent(base, place, Some(&Ok(Some(latest.clone())))).await?,
+                None => self.recent(base, state, Some(&Ok(Some(latest.clone())))).await?,
             };
             if !matches!(&page, Ok(Some(items)) if !is_backport(latest, items)) {
                 return Ok(page);
             }
-            place.no_backport = Some(latest.tag.clone());
+            state.no_backport = Some(latest.tag.clone());
         }
         Ok(Ok(Some(Vec::new())))
     }
@@ -352,13 +355,13 @@ impl Attempt<'_> {
     async fn commits(
         &mut self,
         base: &str,
-        place: &mut Place,
+        state: &mut RepoState,
         wanted: BTreeSet<String>,
-    ) -> Result<Part<BTreeMap<String, String>>, Again> {
+    ) -> Result<Part<BTreeMap<String, String>>, Restart> {
         let mut commits = BTreeMap::new();
-        for number in 1..=PAGES {
+        for number in 1..=MAX_PAGES {
             let path = format!("{base}/tags?per_page=100&page={number}");
-            let page = match place.take(self.get::<Vec<Object<TagBody>>>(&path).await.into())? {
+            let page = match state.take(self.get::<Vec<Object<TagBody>>>(&path).await.into())? {
                 Ok(Some(page)) => page,
                 other => return Ok(other.map(|_| None)),
             };
@@ -379,14 +382,14 @@ impl Attempt<'_> {
     async fn list(
         &mut self,
         base: &str,
-        place: &mut Place,
+        state: &mut RepoState,
         pages: u32,
-    ) -> Result<Part<Versions>, Again> {
+    ) -> Result<Part<Versions>, Restart> {
         // Remember a smaller page size only if it helps, because in an outage every size fails. Go
         // back to the default after a while, because smaller pages cover fewer releases.
         let now = self.client.now();
-        place.size.take_if(|(_, since)| between(*since, now) >= RECHECK);
-        let (mut size, since) = place.size.unwrap_or((0, now));
+        state.size.take_if(|(_, since)| between(*since, now) >= RECHECK_INTERVAL);
+        let (mut size, since) = state.size.unwrap_or((0, now));
         'size: loop {
             let per_page = PER_PAGE.get(size).copied().unwrap_or(10);
             let mut listing = Versions::default();
@@ -399,7 +402,7 @@ impl Attempt<'_> {
                     size += 1;
                     continue 'size;
                 }
-                match place.take(answer.into())? {
+                match state.take(answer.into())? {
                     Ok(Some(page)) => {
                         listing.items.extend(page.value.iter().map(|body| body.0.clone()));
                         listing.truncated = page.more;
@@ -411,7 +414,7 @@ impl Attempt<'_> {
                     Err(why) => return Ok(Err(why)),
                 }
             }
-            place.size = (size > 0).then_some((size, since));
+            state.size = (size > 0).then_some((size, since));
             return Ok(Ok(Some(listing)));
         }
     }
@@ -420,31 +423,31 @@ impl Attempt<'_> {
     async fn identity(
         &mut self,
         repo: &RepoSlug,
-        place: &mut Place,
+        state: &mut RepoState,
         now: Timestamp,
-    ) -> Result<Result<Identity, Unknown>, Again> {
-        if let (true, Some(identity)) = (place.is_verified(now), &place.identity) {
+    ) -> Result<Result<Identity, Unknown>, Restart> {
+        if let (true, Some(identity)) = (state.is_verified(now), &state.identity) {
             return Ok(Ok(identity.clone()));
         }
         let by_name = self.get::<Object<RepositoryBody>>(&format!("/repos/{repo}")).await.into();
         let found = match by_name {
             Answer::Found { page, .. } => {
-                if place.by_id.is_some_and(|id| id != page.value.0.id) {
+                if state.by_id.is_some_and(|id| id != page.value.0.id) {
                     // Someone else has the name now, so the content that was read by id is not
                     // theirs.
-                    *place = Place { size: place.size, ..Place::default() };
-                    return Err(Again);
+                    *state = RepoState { size: state.size, ..RepoState::default() };
+                    return Err(Restart);
                 }
-                place.by_id = None;
+                state.by_id = None;
                 Ok(identity(&page.value.0, false))
             }
-            Answer::Moved(Some(id)) if place.by_id != Some(id) => {
-                *place = Place { by_id: Some(id), size: place.size, ..Place::default() };
-                return Err(Again);
+            Answer::Moved(Some(id)) if state.by_id != Some(id) => {
+                *state = RepoState { by_id: Some(id), size: state.size, ..RepoState::default() };
+                return Err(Restart);
             }
             Answer::Moved(None) => Err(elsewhere()),
             Answer::Moved(Some(id)) => self.by_id(id).await,
-            Answer::Missing => match place.by_id {
+            Answer::Missing => match state.by_id {
                 Some(id) => self.by_id(id).await,
                 None => Err(Unknown::Hidden),
             },
@@ -453,13 +456,13 @@ impl Attempt<'_> {
         let Ok(identity) = &found else {
             return Ok(found);
         };
-        let before = place.identity.replace(identity.clone());
+        let before = state.identity.replace(identity.clone());
         if before.is_some_and(|before| before.id != identity.id) {
             // The content may belong to the previous repository.
-            (place.recent, place.no_backport) = (None, None);
-            return Err(Again);
+            (state.recent, state.no_backport) = (None, None);
+            return Err(Restart);
         }
-        place.verified = Some(now);
+        state.verified = Some(now);
         Ok(found)
     }
 

@@ -9,12 +9,12 @@ use super::Quota;
 use crate::clock::{after, between};
 
 /// The interval between anonymous requests. GitHub allows 60 an hour, and this leaves some spare.
-const ANONYMOUS: Duration = Duration::from_secs(75);
+const ANONYMOUS_SPACING: Duration = Duration::from_secs(75);
 /// The interval between authenticated requests, whatever the quota. GitHub's secondary limit is 900
 /// a minute.
 const SPACING: Duration = Duration::from_millis(100);
 /// The maximum back-off after failures.
-const CEILING: Duration = Duration::from_mins(10);
+const MAX_BACKOFF: Duration = Duration::from_mins(10);
 
 /// The outcome of the last poll.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,7 +55,7 @@ pub struct Pace {
 pub fn next_poll(now: Timestamp, outcome: Outcome, pace: &Pace, seed: u64) -> Timestamp {
     let repositories = pace.repositories.max(1);
     let requests = repositories.saturating_mul(pace.requests.max(1));
-    let spacing = if pace.anonymous { ANONYMOUS } else { SPACING };
+    let spacing = if pace.anonymous { ANONYMOUS_SPACING } else { SPACING };
     let mut interval = pace.interval.max(spacing.saturating_mul(requests));
     if let Some(quota) = pace.quota.filter(|quota| quota.remaining.saturating_mul(10) < quota.limit)
     {
@@ -65,14 +65,14 @@ pub fn next_poll(now: Timestamp, outcome: Outcome, pace: &Pace, seed: u64) -> Ti
     }
     if let Outcome::Failed { in_a_row } = outcome {
         let factor = 2_u32.saturating_pow(in_a_row.saturating_sub(1));
-        let longer = interval.saturating_mul(factor).min(CEILING.max(interval));
+        let longer = interval.saturating_mul(factor).min(MAX_BACKOFF.max(interval));
         interval = interval.max(longer);
     }
     match outcome {
         Outcome::Throttled { until } => {
             // Add jitter after the deadline, so that polls neither bunch up nor come early.
             let spread = scaled(interval, part(seed));
-            after(until.max(now), spread.min(CEILING))
+            after(until.max(now), spread.min(MAX_BACKOFF))
         }
         Outcome::Read | Outcome::Failed { .. } => {
             let shorter = scaled(interval / 10, part(seed));
@@ -177,7 +177,7 @@ mod tests {
             let until = at(wait);
             let next = next_poll(now(), Outcome::Throttled { until }, &pace, seed);
             prop_assert!(next >= until);
-            prop_assert!(between(until, next) <= CEILING);
+            prop_assert!(between(until, next) <= MAX_BACKOFF);
         }
 
         #[test]

@@ -28,7 +28,7 @@ pub(crate) struct Session {
     pub(crate) serial: u64,
     /// Held while an installation token is fetched, so that concurrent callers share one request.
     /// It is `None` for credentials that need no such token.
-    minting: Option<Mutex<()>>,
+    token_lock: Option<Mutex<()>>,
 }
 
 impl Session {
@@ -43,7 +43,7 @@ impl Session {
         let build = |auth: AuthState, signer: Option<Arc<Signer>>| {
             let wire = Wire {
                 inner: ReqwestConnector::new(settings.http.clone()),
-                within: settings.within,
+                timeout: settings.timeout,
                 limit: settings.limit,
                 signer,
             };
@@ -54,7 +54,7 @@ impl Session {
                 .build();
             crab
         };
-        let (crab, minting) = match secret {
+        let (crab, token_lock) = match secret {
             Secret::None => (build(AuthState::None, None), None),
             Secret::Token(token) => (build(AuthState::AccessToken { token }, None), None),
             Secret::Key { app, installation, key } => {
@@ -70,13 +70,13 @@ impl Session {
                 }
             }
         };
-        Ok(Self { crab, fingerprint, serial, minting })
+        Ok(Self { crab, fingerprint, serial, token_lock })
     }
 
     /// Returns the client, with a token that is valid for at least another 30 seconds.
     pub(crate) async fn ready(&self) -> Result<&Octocrab, octocrab::Error> {
-        if let Some(minting) = &self.minting {
-            let _one = minting.lock().await;
+        if let Some(token_lock) = &self.token_lock {
+            let _one = token_lock.lock().await;
             self.crab.installation_token().await?;
         }
         Ok(&self.crab)

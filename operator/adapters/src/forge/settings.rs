@@ -11,13 +11,13 @@ pub struct Settings {
     pub base: reqwest::Url,
     pub credential: Credential,
     /// The timeout of one request, including the response body.
-    pub within: Duration,
+    pub timeout: Duration,
     /// The size limit of a response, in bytes.
     pub limit: usize,
     /// The maximum number of concurrent requests. GitHub asks clients to keep it low.
-    pub at_once: usize,
+    pub concurrency: usize,
     /// The capacity of the ETag cache.
-    pub remembered: usize,
+    pub cache_size: usize,
     /// The HTTP client, from [`crate::egress`].
     pub http: reqwest::Client,
     pub clock: Clock,
@@ -29,10 +29,10 @@ impl Settings {
         Self {
             base,
             credential,
-            within: Duration::from_secs(30),
+            timeout: Duration::from_secs(30),
             limit: 4 << 20,
-            at_once: 4,
-            remembered: 16_384,
+            concurrency: 4,
+            cache_size: 16_384,
             http,
             clock: Clock::machine(),
         }

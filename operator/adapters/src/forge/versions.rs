@@ -4,9 +4,9 @@ use std::collections::HashSet;
 
 use belay_engine::selection::{ListedVersion, Versions, Wants};
 
-use super::{Reading, Unknown};
+use super::{PollResult, Unknown};
 
-impl Reading {
+impl PollResult {
     pub fn latest_version(&self) -> Option<ListedVersion> {
         self.latest.clone()?.ok()?
     }

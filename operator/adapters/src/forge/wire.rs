@@ -56,14 +56,14 @@ pub(crate) enum WireError {
     TooLarge,
     /// GitHub refused to issue the installation token that the request needs.
     #[error("fetch an installation token")]
-    Token { status: StatusCode, headers: HeaderMap, says_limit: bool },
+    Token { status: StatusCode, headers: HeaderMap, mentions_limit: bool },
 }
 
 /// Sends requests through a [`reqwest::Client`].
 #[derive(Clone)]
 pub(crate) struct Wire {
     pub(crate) inner: ReqwestConnector,
-    pub(crate) within: Duration,
+    pub(crate) timeout: Duration,
     pub(crate) limit: usize,
     pub(crate) signer: Option<Arc<Signer>>,
 }
@@ -85,7 +85,7 @@ impl Service<Request<OctoBody>> for Wire {
             .signer
             .clone()
             .filter(|_| is_token || !request.headers().contains_key(header::AUTHORIZATION));
-        let (mut inner, within, limit) = (self.inner.clone(), self.within, self.limit);
+        let (mut inner, timeout, limit) = (self.inner.clone(), self.timeout, self.limit);
         Box::pin(async move {
             if let Some(signer) = signer {
                 request
@@ -101,19 +101,19 @@ impl Service<Request<OctoBody>> for Wire {
                     Err(BodyError::Broken(error)) => return Err(transport(error)),
                 };
                 if is_token && !head.status.is_success() {
-                    let says_limit = says_limit(&body);
+                    let mentions_limit = mentions_limit(&body);
                     let (status, headers) = (head.status, head.headers);
-                    return Err(WireError::Token { status, headers, says_limit });
+                    return Err(WireError::Token { status, headers, mentions_limit });
                 }
                 Ok(Response::from_parts(head, Full::new(body)))
             };
-            tokio::time::timeout(within, exchange).await.unwrap_or(Err(WireError::Deadline))
+            tokio::time::timeout(timeout, exchange).await.unwrap_or(Err(WireError::Deadline))
         })
     }
 }
 
 /// Whether an error body mentions a rate limit. GitHub's documentation says to check the message.
-pub(crate) fn says_limit(body: &[u8]) -> bool {
+pub(crate) fn mentions_limit(body: &[u8]) -> bool {
     #[derive(serde::Deserialize)]
     struct Message {
         message: String,
@@ -134,7 +134,7 @@ fn transport(error: octocrab::Error) -> WireError {
 mod tests {
     use rstest::rstest;
 
-    use super::says_limit;
+    use super::mentions_limit;
 
     #[rstest]
     #[case(r#"{"message":"You have exceeded a secondary rate limit. Please wait"}"#, true)]
@@ -144,6 +144,6 @@ mod tests {
     #[case(r#"{"message":7}"#, false)]
     #[case("rate limit", false)]
     fn only_the_message_tells_of_a_limit(#[case] body: &str, #[case] expected: bool) {
-        assert_eq!(says_limit(body.as_bytes()), expected);
+        assert_eq!(mentions_limit(body.as_bytes()), expected);
     }
 }

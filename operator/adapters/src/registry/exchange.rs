@@ -18,7 +18,7 @@ use tokio::sync::OnceCell;
 
 use super::{
     HostPolicy, Identity, Lookup, Platform, PullCredential, Refusal, RegistryError, Stage,
-    hosts::place, identity::Tokens, patience::Patience, resolver::CheckedResolver,
+    hosts::host_and_port, identity::Tokens, resolver::CheckedResolver, throttles::Throttles,
 };
 use crate::{
     body::{self, BodyError},
@@ -28,9 +28,9 @@ use crate::{
 };
 
 /// The maximum number of redirects to follow.
-const REDIRECTS: u32 = 3;
+const MAX_REDIRECTS: u32 = 3;
 /// The delay after a 429 that names none.
-const PATIENCE: Duration = Duration::from_mins(1);
+const DEFAULT_RETRY_AFTER: Duration = Duration::from_mins(1);
 
 /// Platforms by `REGISTRY/REPOSITORY@DIGEST`. They are cached because Docker Hub counts each GET of
 /// a manifest as a pull.
@@ -42,7 +42,7 @@ pub struct Settings {
     /// CA certificates to trust in addition to the system's.
     pub ca: Vec<rustls::pki_types::CertificateDer<'static>>,
     /// The timeout for all requests about one image together.
-    pub within: Duration,
+    pub timeout: Duration,
     /// The size limit of a response, in bytes.
     pub limit: usize,
     /// Resolves host names.
@@ -62,7 +62,7 @@ impl Settings {
         Self {
             hosts,
             ca: Vec::new(),
-            within: Duration::from_secs(30),
+            timeout: Duration::from_secs(30),
             limit: 4 << 20,
             lookup: Lookup::system(),
             clock: Clock::machine(),
@@ -79,9 +79,9 @@ pub struct Registry {
     pub(super) credentials_file: Option<PathBuf>,
     pub(super) tokens: Option<Tokens>,
     pub(super) hosts: Arc<HostPolicy>,
-    patience: Mutex<Patience>,
+    throttles: Mutex<Throttles>,
     pub(super) platforms: PlatformCache,
-    within: Duration,
+    timeout: Duration,
     limit: usize,
     clock: Clock,
 }
@@ -93,14 +93,14 @@ pub struct Access {
     /// The only scheme, host and port that `auth` is sent to.
     pub(crate) at: Box<Url>,
     /// The fingerprint of the credential whose rate limit applies.
-    pub(crate) who: Option<[u8; 32]>,
+    pub(crate) credential_id: Option<[u8; 32]>,
 }
 
 impl Access {
     /// For the first request, whose challenge says how to authenticate.
     pub(super) fn anonymous(base: &Url, credential: Option<&PullCredential>) -> Self {
-        let who = credential.map(PullCredential::fingerprint);
-        Self { auth: RegistryAuth::Anonymous, at: base.clone().into(), who }
+        let credential_id = credential.map(PullCredential::fingerprint);
+        Self { auth: RegistryAuth::Anonymous, at: base.clone().into(), credential_id }
     }
 }
 
@@ -143,7 +143,7 @@ impl Registry {
             .as_ref()
             .map(|identity| Tokens::new(identity, &settings))
             .transpose()?;
-        let Settings { hosts, ca, within, limit, lookup, clock, proxy, credentials_file, .. } =
+        let Settings { hosts, ca, timeout, limit, lookup, clock, proxy, credentials_file, .. } =
             settings;
         let hosts = Arc::new(hosts);
         let http = egress::builder(&ca, proxy.as_ref())?;
@@ -160,9 +160,9 @@ impl Registry {
             credentials_file,
             tokens,
             hosts,
-            patience: Mutex::default(),
+            throttles: Mutex::default(),
             platforms: Mutex::default(),
-            within,
+            timeout,
             limit,
             clock,
         })
@@ -183,22 +183,22 @@ impl Registry {
         host: &str,
         work: impl Future<Output = Result<T, RegistryError>>,
     ) -> Result<T, RegistryError> {
-        tokio::time::timeout(self.within, work).await.unwrap_or_else(|_| {
-            Err(RegistryError::Deadline { host: host.to_owned(), seconds: self.within.as_secs() })
+        tokio::time::timeout(self.timeout, work).await.unwrap_or_else(|_| {
+            Err(RegistryError::Deadline { host: host.to_owned(), seconds: self.timeout.as_secs() })
         })
     }
 
     /// Sends a request and reads the response. A 429, or a 503 with `Retry-After`, is an error.
     pub(crate) async fn ask(&self, ask: Ask<'_>) -> Result<Reply, RegistryError> {
         let Ask { stage, method, mut url, accept, access, follow } = ask;
-        let who = access.who;
-        for hop in 0..=REDIRECTS {
+        let credential_id = access.credential_id;
+        for hop in 0..=MAX_REDIRECTS {
             let host = name(&url);
             if let Err(why) = self.hosts.check_at(&url, stage) {
                 return Err(RegistryError::NotAllowed { host, stage, why });
             }
             let now = self.clock.now();
-            if let Some(until) = self.patience().closed(&host, who, now) {
+            if let Some(until) = self.throttles().closed(&host, credential_id, now) {
                 return Err(RegistryError::Throttled { host, stage, until, asked: false });
             }
             let mut request = self.http.request(method.clone(), url.clone());
@@ -220,12 +220,12 @@ impl Registry {
                 .headers()
                 .get(header::LOCATION)
                 .and_then(|location| url.join(location.to_str().ok()?).ok())
-                .filter(|_| follow && hop < REDIRECTS && is_redirect(status));
+                .filter(|_| follow && hop < MAX_REDIRECTS && is_redirect(status));
             if let Some(next) = next {
                 url = next;
                 continue;
             }
-            return self.read(host, stage, who, answer).await;
+            return self.read(host, stage, credential_id, answer).await;
         }
         // Unreachable: the last iteration always returns.
         let (host, status) = (name(&url), StatusCode::LOOP_DETECTED.as_u16());
@@ -236,7 +236,7 @@ impl Registry {
         &self,
         host: String,
         stage: Stage,
-        who: Option<[u8; 32]>,
+        credential_id: Option<[u8; 32]>,
         answer: reqwest::Response,
     ) -> Result<Reply, RegistryError> {
         let url = answer.url().clone();
@@ -256,7 +256,7 @@ impl Registry {
         match self.wait(&reply) {
             Some(until) => {
                 let now = self.clock.now();
-                self.patience().note(&reply.host, who, until, now);
+                self.throttles().note(&reply.host, credential_id, until, now);
                 Err(RegistryError::Throttled { host: reply.host, stage, until, asked: true })
             }
             None => Ok(reply),
@@ -268,17 +268,17 @@ impl Registry {
         let now = self.clock.now();
         let named = retry_after::of(&reply.headers, now);
         let wait = match reply.status {
-            StatusCode::TOO_MANY_REQUESTS => {
-                named.or_else(|| retry_after::in_body(&reply.body, now)).unwrap_or(PATIENCE)
-            }
+            StatusCode::TOO_MANY_REQUESTS => named
+                .or_else(|| retry_after::in_body(&reply.body, now))
+                .unwrap_or(DEFAULT_RETRY_AFTER),
             StatusCode::SERVICE_UNAVAILABLE => named?,
             _ => return None,
         };
         Some(after(now, wait))
     }
 
-    fn patience(&self) -> std::sync::MutexGuard<'_, Patience> {
-        self.patience.lock().unwrap_or_else(PoisonError::into_inner)
+    fn throttles(&self) -> std::sync::MutexGuard<'_, Throttles> {
+        self.throttles.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -291,11 +291,11 @@ impl fmt::Debug for Registry {
 impl Reply {
     /// Turns any status but 200 into an error.
     pub(crate) fn ok(self) -> Result<Self, RegistryError> {
-        if self.status == StatusCode::OK { Ok(self) } else { Err(self.trouble()) }
+        if self.status == StatusCode::OK { Ok(self) } else { Err(self.into_error()) }
     }
 
     /// Converts an unexpected status into an error.
-    pub(crate) fn trouble(self) -> RegistryError {
+    pub(crate) fn into_error(self) -> RegistryError {
         let (host, stage, status) = (self.host, self.stage, self.status.as_u16());
         match status {
             401 | 403 => RegistryError::Denied { host, stage, status },
@@ -310,7 +310,7 @@ impl Reply {
 
 /// Formats `HOST[:PORT]`, for messages and as the key of a rate limit.
 pub(crate) fn name(url: &Url) -> String {
-    match place(url) {
+    match host_and_port(url) {
         Some((host, port)) if url.port().is_some() => format!("{host}:{port}"),
         Some((host, _)) => host,
         None => String::new(),

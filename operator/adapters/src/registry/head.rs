@@ -12,7 +12,7 @@ use super::{
     challenge::{self, Challenge},
     exchange::{Access, Ask, Reply},
     own::{Credentials, Tried, try_each},
-    realm::is_akin,
+    realm::has_same_owner,
 };
 
 /// Accepts all four media types. A registry returns a different digest if the client does not
@@ -128,7 +128,7 @@ impl Registry {
     ) -> Result<Access, RegistryError> {
         let access = Access::anonymous(&reply.url, credential);
         // After a redirect to another owner's host, fetch only an anonymous token.
-        let credential = credential.filter(|_| is_akin(base, &reply.url));
+        let credential = credential.filter(|_| has_same_owner(base, &reply.url));
         let auth = match (challenge::of(&reply.headers), credential) {
             (Challenge::Bearer { realm, service }, _) => {
                 let challenge = (realm.as_str(), service.as_deref());
@@ -137,7 +137,7 @@ impl Registry {
             (Challenge::Basic, Some(it)) => {
                 RegistryAuth::Basic(it.username().to_owned(), it.password().to_owned())
             }
-            (Challenge::Basic, None) | (Challenge::None, _) => return Err(reply.trouble()),
+            (Challenge::Basic, None) | (Challenge::None, _) => return Err(reply.into_error()),
         };
         Ok(Access { auth, ..access })
     }

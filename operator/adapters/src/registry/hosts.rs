@@ -39,7 +39,7 @@ impl FromStr for AllowedHost {
         // Requests go through the same URL parser, so every spelling of a host is normalized alike.
         let scheme = if plain { "http" } else { "https" };
         let url: Url = format!("{scheme}://{rest}").parse().map_err(|_| invalid())?;
-        let (host, port) = place(&url).ok_or_else(invalid)?;
+        let (host, port) = host_and_port(&url).ok_or_else(invalid)?;
         Ok(Self { host, port, plain })
     }
 }
@@ -89,7 +89,9 @@ impl HostPolicy {
     /// realm.
     pub(crate) fn check_at(&self, url: &Url, stage: Stage) -> Result<(), Refusal> {
         self.check(url)?;
-        let (Some(only), Some((host, port))) = (&self.only, place(url)) else { return Ok(()) };
+        let (Some(only), Some((host, port))) = (&self.only, host_and_port(url)) else {
+            return Ok(());
+        };
         let is_listed = only.iter().chain(&self.allowed).any(|one| {
             let is_hub = one.host == "docker.io"
                 && ["index.docker.io", "registry-1.docker.io"].contains(&&*host);
@@ -105,7 +107,7 @@ impl HostPolicy {
         if !url.username().is_empty() || url.password().is_some() {
             return Err(Refusal::Form);
         }
-        let (host, port) = place(url).ok_or(Refusal::Form)?;
+        let (host, port) = host_and_port(url).ok_or(Refusal::Form)?;
         let named = self.allowed.iter().find(|it| it.host == host && it.port == port);
         match url.scheme() {
             "https" => {}
@@ -137,8 +139,8 @@ impl HostPolicy {
     }
 
     /// Whether this exact host and port are listed, which permits fetching tokens there.
-    pub(crate) fn names_place(&self, url: &Url) -> bool {
-        place(url).is_some_and(|(host, port)| {
+    pub(crate) fn lists_endpoint(&self, url: &Url) -> bool {
+        host_and_port(url).is_some_and(|(host, port)| {
             self.allowed.iter().any(|it| it.host == host && it.port == port)
         })
     }
@@ -146,10 +148,10 @@ impl HostPolicy {
     /// Returns the URL scheme to use for the registry `HOST[:PORT]`.
     pub(crate) fn scheme(&self, registry: &str) -> &'static str {
         let plain = |url: &Url| {
-            let place = place(url);
+            let host_and_port = host_and_port(url);
             self.allowed.iter().any(|it| {
                 it.plain
-                    && place
+                    && host_and_port
                         .as_ref()
                         .is_some_and(|(host, port)| *host == it.host && *port == it.port)
             })
@@ -166,7 +168,7 @@ impl HostPolicy {
 }
 
 /// Returns the URL's canonical host and its port.
-pub(crate) fn place(url: &Url) -> Option<(String, u16)> {
+pub(crate) fn host_and_port(url: &Url) -> Option<(String, u16)> {
     let host = url.host_str().filter(|host| !host.is_empty())?;
     Some((canonical(host), url.port_or_known_default()?))
 }

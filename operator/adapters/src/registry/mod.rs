@@ -20,12 +20,12 @@ mod identity;
 mod image;
 mod keyring;
 mod own;
-mod patience;
 mod platforms;
 mod pull_secret;
 mod realm;
 mod resolver;
 mod tags;
+mod throttles;
 mod token;
 
 pub(crate) use self::resolver::CheckedResolver;

@@ -12,9 +12,9 @@ use super::{
 };
 use crate::object::Object;
 
-const CACHED: usize = 4096;
+const CACHE_SIZE: usize = 4096;
 /// An index with more platforms counts as unrestricted, to limit the cache's size.
-const MOST_PLATFORMS: usize = 64;
+const MAX_PLATFORMS: usize = 64;
 
 impl Registry {
     /// Returns the platforms of a manifest that [`Registry::head`] found: those that an index
@@ -29,7 +29,7 @@ impl Registry {
     ) -> Result<Vec<Platform>, RegistryError> {
         let cell = {
             let mut cache = self.platforms.lock().unwrap_or_else(PoisonError::into_inner);
-            if cache.len() >= CACHED {
+            if cache.len() >= CACHE_SIZE {
                 cache.clear();
             }
             cache
@@ -74,7 +74,7 @@ impl Registry {
                     .collect();
                 platforms.sort();
                 platforms.dedup();
-                return Ok(if is_open || platforms.len() > MOST_PLATFORMS {
+                return Ok(if is_open || platforms.len() > MAX_PLATFORMS {
                     Vec::new()
                 } else {
                     platforms

@@ -4,7 +4,7 @@ use reqwest::Url;
 
 use super::{
     HostPolicy, Refusal,
-    hosts::{place, same_owner},
+    hosts::{host_and_port, same_owner},
 };
 
 /// Checks the realm that a registry names against the host policy. To receive a credential, the
@@ -19,14 +19,16 @@ pub(crate) fn check(
     realm: &Url,
     has_credential: bool,
 ) -> Result<(), Option<Refusal>> {
-    if has_credential && !is_akin(registry, realm) && !hosts.names_place(realm) {
+    if has_credential && !has_same_owner(registry, realm) && !hosts.lists_endpoint(realm) {
         return Err(None);
     }
     hosts.check(realm).map_err(Some)
 }
 
-pub(crate) fn is_akin(registry: &Url, realm: &Url) -> bool {
-    place(registry).zip(place(realm)).is_some_and(|(one, other)| same_owner(&one.0, &other.0))
+pub(crate) fn has_same_owner(registry: &Url, realm: &Url) -> bool {
+    host_and_port(registry)
+        .zip(host_and_port(realm))
+        .is_some_and(|(one, other)| same_owner(&one.0, &other.0))
 }
 
 #[cfg(test)]

@@ -13,7 +13,7 @@ use super::{
 use crate::object::Object;
 
 /// The size limit of a token. Real ones are much shorter.
-const LONGEST: usize = 64 << 10;
+const MAX_TOKEN_BYTES: usize = 64 << 10;
 
 impl Registry {
     /// Fetches a token to pull an image. A rejection is an error: Belay never falls back to
@@ -54,9 +54,9 @@ impl Registry {
             Some(it) => RegistryAuth::Basic(it.username().to_owned(), it.password().to_owned()),
             None => RegistryAuth::Anonymous,
         };
-        let who = credential.map(PullCredential::fingerprint);
+        let credential_id = credential.map(PullCredential::fingerprint);
         let method = Method::GET;
-        let access = Access { auth, at: url.clone().into(), who };
+        let access = Access { auth, at: url.clone().into(), credential_id };
         let ask = Ask { stage, method, url, accept: "", access: &access, follow: false };
         let reply = self.ask(ask).await?.ok()?;
         match read(&reply.body) {
@@ -74,7 +74,8 @@ fn read(body: &[u8]) -> Option<String> {
     }
     let Object(Body { token, access_token }) = serde_json::from_slice(body).ok()?;
     let token = token.filter(|token| !token.is_empty()).or(access_token)?;
-    let good = (1..=LONGEST).contains(&token.len()) && token.bytes().all(|b| b.is_ascii_graphic());
+    let good =
+        (1..=MAX_TOKEN_BYTES).contains(&token.len()) && token.bytes().all(|b| b.is_ascii_graphic());
     good.then_some(token)
 }
 

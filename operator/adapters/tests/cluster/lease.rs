@@ -5,15 +5,15 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use belay_adapters::{
     Clock,
-    cluster::{Election, LeaseObserver, LeaseState, LeaseTerms, Role},
+    cluster::{Election, LeaseObserver, LeaseSettings, LeaseState, Role},
 };
 use belay_testkit::wait;
 use k8s_openapi::api::coordination::v1::Lease;
 
 use crate::bed::{Bed, client};
 
-fn terms(bed: &Bed, holder: &str, duration: Duration) -> LeaseTerms {
-    LeaseTerms {
+fn terms(bed: &Bed, holder: &str, duration: Duration) -> LeaseSettings {
+    LeaseSettings {
         namespace: bed.namespace.clone(),
         name: "op".to_owned(),
         holder: holder.to_owned(),

@@ -103,7 +103,7 @@ async fn what_is_remembered_is_bounded() {
     let github = github();
     let settings = settings(&github, Credential::Anonymous);
     let client =
-        Client::new(belay_adapters::forge::Settings { remembered: 1, ..settings }).unwrap();
+        Client::new(belay_adapters::forge::Settings { cache_size: 1, ..settings }).unwrap();
     let other = format!("/repos/{REPO}/releases/tags/v1.0.0");
     for expected in ["fresh v1.0.0", "fresh v1.0.0"] {
         assert_eq!(word(&latest(&client).await), expected);

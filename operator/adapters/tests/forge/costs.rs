@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use belay_adapters::{
     Clock,
-    forge::{Client, Forge, Reading, Settings, Wants},
+    forge::{Client, Forge, PollResult, Settings, Wants},
 };
 use belay_testkit::github::{GitHub, MakeLatest, Matching, NewRelease, Reply, Rights, Times};
 use rstest::rstest;
@@ -29,7 +29,7 @@ impl Polled {
         Self { github, forge: Forge::new(client.unwrap()), token }
     }
 
-    async fn a_minute_later(&self, repo: &str, running: &str) -> Reading {
+    async fn a_minute_later(&self, repo: &str, running: &str) -> PollResult {
         self.github.advance(Duration::from_mins(1));
         let tags = [running.to_owned()].into();
         let wants = Wants { latest: true, backport: true, tags, ..Wants::default() };

@@ -121,7 +121,7 @@ async fn bytes_that_come_slowly_end_by_the_same_deadline() {
     let github = github();
     let settings = Settings {
         base: format!("http://{address}").parse().unwrap(),
-        within: Duration::from_millis(300),
+        timeout: Duration::from_millis(300),
         ..settings(&github, Credential::Anonymous)
     };
     let client = Client::new(settings).unwrap();

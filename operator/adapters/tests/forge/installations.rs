@@ -92,7 +92,7 @@ async fn no_fault_of_signing_in_hides_a_repository_or_outlasts_its_cause(
     let (mut world, plan) = (World::new(), FaultPlan::new());
     let relay =
         Relay::start(&plan, world.github.base_url().trim_start_matches("http://")).await.unwrap();
-    (world.settings.base, world.settings.within) =
+    (world.settings.base, world.settings.timeout) =
         (relay.url().parse().unwrap(), Duration::from_secs(2));
     world.install("acme");
     for (fault, nth) in Fault::matrix() {

@@ -114,7 +114,7 @@ async fn a_limit_of_one_credential_is_not_anothers() {
 async fn requests_at_a_time_are_few() {
     let github = github();
     github.script(Matching::any(), Times::Always, Reply::Hang).unwrap();
-    let settings = Settings { at_once: 2, ..settings(&github, Credential::Anonymous) };
+    let settings = Settings { concurrency: 2, ..settings(&github, Credential::Anonymous) };
     let client = Arc::new(Client::new(settings).unwrap());
     let asking: Vec<_> = (0..6)
         .map(|_| {

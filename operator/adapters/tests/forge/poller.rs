@@ -34,7 +34,7 @@ impl Running {
     fn every(interval: Duration, forge: Forge) -> Self {
         let changes = Changes::default();
         let seen = changes.clone();
-        let settings = PollerSettings { interval, at_once: 2, seed: 1 };
+        let settings = PollerSettings { interval, concurrency: 2, seed: 1 };
         let poller = Poller::new(forge, settings, move |repo, followers| {
             seen.lock().unwrap().push((repo.to_string(), followers.to_vec()));
         });

@@ -1,6 +1,6 @@
 //! Which repository a name leads to, and what is known of it.
 
-use belay_adapters::forge::{Forge, Reading, Unknown, Wants};
+use belay_adapters::forge::{Forge, PollResult, Unknown, Wants};
 use belay_testkit::github::{GitHub, Matching, NewRelease, Reply, Times};
 use rstest::rstest;
 
@@ -15,11 +15,11 @@ fn listed() -> Wants {
     Wants { list: true, ..Wants::default() }
 }
 
-async fn read(forge: &Forge) -> Reading {
+async fn read(forge: &Forge) -> PollResult {
     forge.read(&slug(REPO), &latest_and(&[])).await
 }
 
-fn latest(reading: &Reading) -> Result<Option<String>, Unknown> {
+fn latest(reading: &PollResult) -> Result<Option<String>, Unknown> {
     reading.latest.clone().unwrap().map(|it| it.map(|release| release.tag))
 }
 
@@ -151,7 +151,7 @@ async fn no_release_is_not_the_same_as_no_repository() {
     github.publish("acme/secret", NewRelease::new("v1")).unwrap();
     let private = forge.read(&slug("acme/secret"), &wants).await;
     let missing = forge.read(&slug("acme/nothing"), &wants).await;
-    assert!(private.says_the_same(&missing), "{private:?} {missing:?}");
+    assert!(private.has_same_content(&missing), "{private:?} {missing:?}");
     assert_eq!(latest(&private), Err(Unknown::Hidden));
     assert_eq!(private.list, Some(Err(Unknown::Hidden)));
     assert_eq!(private.tags["v1"], Err(Unknown::Hidden));

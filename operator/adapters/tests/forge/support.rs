@@ -34,7 +34,7 @@ pub(crate) fn anonymous(github: &GitHub) -> Client {
 /// A client that gives up on an answer before a test does.
 pub(crate) fn hurried(github: &GitHub) -> Client {
     let settings = settings(github, Credential::Anonymous);
-    Client::new(Settings { within: Duration::from_millis(300), ..settings }).unwrap()
+    Client::new(Settings { timeout: Duration::from_millis(300), ..settings }).unwrap()
 }
 
 pub(crate) fn forge(github: &GitHub) -> Forge {

@@ -214,7 +214,7 @@ async fn slow_bytes_end_by_the_deadline_of_all_requests_together(#[case] drip: b
         demands(&format!(r#"Bearer realm="http://{host}/token""#))
     })
     .await;
-    let settings = Settings { within: Duration::from_millis(400), ..fake.settings() };
+    let settings = Settings { timeout: Duration::from_millis(400), ..fake.settings() };
     let client = Registry::new(settings).unwrap();
     assert_eq!(word(&client.head(&fake.image(), Some(&bob())).await), "deadline");
     assert_eq!(fake.lines().len(), 2);

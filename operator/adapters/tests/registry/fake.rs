@@ -156,7 +156,7 @@ pub(crate) fn settings(allowed: &[&str]) -> Settings {
             assert_eq!(name.rsplit('.').next(), Some("test"), "{name} is resolved for real");
             Ok(vec![IpAddr::V4(Ipv4Addr::LOCALHOST)])
         }),
-        within: Duration::from_secs(20),
+        timeout: Duration::from_secs(20),
         ..Settings::new(hosts)
     }
 }

@@ -66,7 +66,7 @@ impl Pod {
             lookup: Lookup::of(|_| async { Ok(vec![Ipv4Addr::LOCALHOST.into()]) }),
             clock: Clock::of(move || time.state().now()),
             identity: Some(Identity { cloud: way.cloud, environment }),
-            within: Duration::from_secs(6),
+            timeout: Duration::from_secs(6),
             ..Settings::new(HostPolicy::new([format!("http://{host}").parse().unwrap()]))
         };
         change(&mut settings);

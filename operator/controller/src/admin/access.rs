@@ -7,7 +7,7 @@ use belay_adapters::credential_file;
 use http::{HeaderMap, header};
 
 /// The size limit of the token.
-const LONGEST: usize = 64 << 10;
+const MAX_TOKEN_BYTES: usize = 64 << 10;
 
 /// Who may see the debug pages.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,7 +39,7 @@ impl Access {
             tracing::error!(?path, %error, "read the token of the debug pages");
             Denied::Unreadable
         })?;
-        if wanted.is_empty() || wanted.len() > LONGEST {
+        if wanted.is_empty() || wanted.len() > MAX_TOKEN_BYTES {
             tracing::error!(?path, "read the token of the debug pages: it is empty or too long");
             return Err(Denied::Unreadable);
         }

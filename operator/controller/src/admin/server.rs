@@ -16,11 +16,11 @@ use tokio::{
 use super::answer::{self, Sent};
 
 /// The size limit of a request's head, in bytes.
-const HEAD: usize = 16 << 10;
+const MAX_HEAD_BYTES: usize = 16 << 10;
 /// The maximum number of headers.
-const HEADERS: usize = 64;
+const MAX_HEADERS: usize = 64;
 /// The delay after `accept` fails, for example for lack of file descriptors.
-const BREATH: Duration = Duration::from_millis(100);
+const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Limits on the resources that clients can hold.
 #[derive(Debug, Clone, Copy)]
@@ -70,7 +70,7 @@ pub(super) async fn serve<P: Handler>(
             Ok((stream, _)) => stream,
             Err(error) => {
                 tracing::debug!(%error, "accept a connection");
-                if timeout(BREATH, &mut stop).await.is_ok() {
+                if timeout(ACCEPT_RETRY_DELAY, &mut stop).await.is_ok() {
                     return;
                 }
                 continue;
@@ -98,8 +98,8 @@ async fn connection<P: Handler>(stream: TcpStream, pages: Arc<P>, bounds: Bounds
         .timer(TokioTimer::new())
         .header_read_timeout(bounds.head)
         .keep_alive(false)
-        .max_buf_size(HEAD)
-        .max_headers(HEADERS)
+        .max_buf_size(MAX_HEAD_BYTES)
+        .max_headers(MAX_HEADERS)
         .serve_connection(TokioIo::new(stream), service);
     match timeout(bounds.connection, served).await {
         Ok(Ok(())) => {}

@@ -10,7 +10,7 @@ mod subject;
 use std::collections::BTreeMap;
 
 use anyhow::{Context as _, Result, bail};
-use belay_adapters::{Clock, forge::Reading as Answered};
+use belay_adapters::{Clock, forge::PollResult};
 use belay_engine::{
     Timestamp,
     annotations::{Reading, TargetSettings},
@@ -35,7 +35,7 @@ pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanati
     let (repository, versions) =
         match query(None).context("read the annotations: they name no repository")? {
             Query::Releases(first) => {
-                let second = |answered: &Answered| query(answered.latest_version());
+                let second = |answered: &PollResult| query(answered.latest_version());
                 read::releases(arguments, first, second, clock.clone()).await?
             }
             Query::Tags(query) => read::tags(arguments, query, clock.clone()).await?,
@@ -87,20 +87,20 @@ fn judge(
     let Selection { mut candidates, choice, free, unclear, .. } = select(&settings, &context);
     let wake = free.map(|(_, time)| time);
     let chosen = choice.and_then(|index| candidates.get(index)).map(|one| one.tag.clone());
-    candidates.retain(|one| one.tag != NOTHING);
+    candidates.retain(|one| one.tag != PLACEHOLDER_TAG);
     let choice = candidates.iter().position(|one| Some(&one.tag) == chosen.as_ref());
     Judged { candidates, choice, wake, read, truncated: releases.truncated, unclear }
 }
 
 /// The tag of the placeholder release. No real tag is empty.
-const NOTHING: &str = "";
+const PLACEHOLDER_TAG: &str = "";
 
 /// Adds a placeholder release that is older than all others, and returns it as the running one.
 fn older_than_all(releases: &mut Versions) -> Running<'static> {
     releases.items.push(ListedVersion {
-        tag: NOTHING.to_owned(),
+        tag: PLACEHOLDER_TAG.to_owned(),
         published: Some(Timestamp::MIN),
         ..ListedVersion::default()
     });
-    Running { release_tag: Some(NOTHING), image_tag: None }
+    Running { release_tag: Some(PLACEHOLDER_TAG), image_tag: None }
 }

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result, bail};
 use belay_adapters::{
     Clock,
-    forge::{Forge, Reading, View},
+    forge::{Forge, PollResult, View},
     registry::{Credentials, HostPolicy, Image},
 };
 use belay_engine::{
@@ -22,7 +22,7 @@ use crate::{
 pub(super) async fn releases(
     arguments: &cli::Explain,
     first: ReleaseQuery,
-    query_after: impl Fn(&Reading) -> Option<Query>,
+    query_after: impl Fn(&PollResult) -> Option<Query>,
     clock: Clock,
 ) -> Result<(Repository, Versions)> {
     let client =

@@ -14,7 +14,7 @@ use serde_json::json;
 use crate::cli;
 
 /// The image repository if none is given. It is never contacted.
-const MADE_UP: &str = "registry.invalid/explained";
+const PLACEHOLDER_IMAGE: &str = "registry.invalid/explained";
 
 /// Returns settings that allow every annotation.
 pub(super) fn settings() -> Settings {
@@ -26,7 +26,7 @@ pub(super) fn workload(arguments: &cli::Explain, settings: &Settings) -> Workloa
     let mut annotations = arguments.annotations.under(prefix);
     let repo = arguments.repository.to_string();
     annotations.insert(prefix.key(TargetAnnotation::Repo), repo);
-    let image = arguments.annotations.get(TargetAnnotation::Image).unwrap_or(MADE_UP);
+    let image = arguments.annotations.get(TargetAnnotation::Image).unwrap_or(PLACEHOLDER_IMAGE);
     let image = match &arguments.running {
         Some(tag) => format!("{image}:{tag}"),
         None => image.to_owned(),

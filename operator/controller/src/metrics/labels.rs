@@ -8,12 +8,12 @@ use std::{
 use prometheus_client::encoding::EncodeLabelSet;
 
 /// The maximum number of `namespace` label values, because a cluster may create namespaces all day.
-const NAMESPACES: usize = 500;
+const MAX_NAMESPACES: usize = 500;
 /// The label value for all further namespaces. It is not a valid namespace name.
 const OTHERS: &str = "_other";
 
 /// Pairs of label name and value.
-pub(super) type Words<const N: usize> = [(&'static str, &'static str); N];
+pub(super) type Labels<const N: usize> = [(&'static str, &'static str); N];
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub(super) struct RollbackLabels {
@@ -31,7 +31,7 @@ impl Namespaces {
     pub(super) fn label(&self, namespace: &str) -> String {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if !known.contains(namespace) {
-            if known.len() >= NAMESPACES {
+            if known.len() >= MAX_NAMESPACES {
                 return OTHERS.to_owned();
             }
             known.insert(namespace.to_owned());
@@ -47,7 +47,7 @@ mod tests {
     #[test]
     fn only_so_many_namespaces_are_told_apart() {
         let namespaces = Namespaces::default();
-        for number in 0..NAMESPACES {
+        for number in 0..MAX_NAMESPACES {
             let name = format!("n{number}");
             assert_eq!(namespaces.label(&name), name);
         }

@@ -37,12 +37,12 @@ pub use self::{
     sample::{ForgeSample, Sample},
 };
 use self::{
-    labels::{Namespaces, RollbackLabels, Words},
+    labels::{Labels, Namespaces, RollbackLabels},
     sample::Sampler,
 };
 
 /// From a reconcile of cached data to one that waits for a slow API server.
-const PASS_SECONDS: [f64; 9] = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0, 30.0];
+const RECONCILE_SECONDS: [f64; 9] = [0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0, 30.0];
 /// 5 s to 1 h.
 const COMPLETION_SECONDS: [f64; 9] = [5.0, 15.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1800.0, 3600.0];
 /// The operator stops waiting for a pause to take effect after 30 s.
@@ -52,18 +52,18 @@ const RETRIES: [f64; 4] = [0.0, 1.0, 2.0, 3.0];
 
 pub struct Metrics {
     registry: Registry,
-    reconciles: Family<Words<1>, Counter>,
+    reconciles: Family<Labels<1>, Counter>,
     reconcile_duration: Histogram,
-    writes: Family<Words<2>, Counter>,
-    releases: Family<Words<1>, Counter>,
+    writes: Family<Labels<2>, Counter>,
+    releases: Family<Labels<1>, Counter>,
     rollbacks: Family<RollbackLabels, Counter>,
     rollback_durations: Family<RollbackLabels, Histogram, Buckets>,
     rollback_retries: Family<RollbackLabels, Histogram, Buckets>,
-    registry_requests: Family<Words<1>, Counter>,
+    registry_requests: Family<Labels<1>, Counter>,
     /// The configuration bounds the names of webhooks.
     notifications: Family<[(&'static str, String); 2], Counter>,
     tugs_of_war: Counter,
-    pause_proofs: Family<Words<1>, Counter>,
+    pause_proofs: Family<Labels<1>, Counter>,
     pause_proof_duration: Histogram,
     namespaces: Namespaces,
     sampler: Arc<OnceLock<Sampler>>,
@@ -88,7 +88,7 @@ impl Metrics {
         let mut metrics = Self {
             registry: Registry::default(),
             reconciles: Family::default(),
-            reconcile_duration: Buckets(&PASS_SECONDS).new_metric(),
+            reconcile_duration: Buckets(&RECONCILE_SECONDS).new_metric(),
             writes: Family::default(),
             releases: Family::default(),
             rollbacks: Family::default(),

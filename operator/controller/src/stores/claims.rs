@@ -134,7 +134,7 @@ fn fingerprint(object: &ScaledObject, keys: &PauseKeys) -> u64 {
     metadata.generation.hash(&mut hasher);
     metadata.deletion_timestamp.is_some().hash(&mut hasher);
     for (key, value) in metadata.annotations.iter().flatten() {
-        if keys.is_of_pauses(key) {
+        if keys.is_pause_key(key) {
             (key, value).hash(&mut hasher);
         }
     }

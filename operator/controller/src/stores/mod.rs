@@ -50,7 +50,7 @@ use crate::{
 pub(crate) type Enqueue = Box<dyn Fn(&Key) + Send + Sync>;
 
 /// A kind that is watched, and how its events reach the stores.
-pub(crate) trait Kept: kube::Resource<DynamicType = ()> + Sized {
+pub(crate) trait Cached: kube::Resource<DynamicType = ()> + Sized {
     /// For an optional kind: the consequence if it cannot be listed.
     const IF_MISSING: Option<&str> = None;
     /// Small, because a page is in memory as a whole and most of it is dropped at once.
@@ -202,12 +202,12 @@ impl Stores {
     }
 
     /// Stores the response to a write, unless the watch has shown a newer version.
-    pub(crate) fn put<K: Kept>(&self, object: K) {
+    pub(crate) fn put<K: Cached>(&self, object: K) {
         object.put(self);
     }
 
     /// Removes an object that the operator has deleted.
-    pub(crate) fn remove<K: Kept>(&self, namespace: &str, name: &str) {
+    pub(crate) fn remove<K: Cached>(&self, namespace: &str, name: &str) {
         K::remove(self, &NamespacedName::new(namespace, name));
     }
 
@@ -257,7 +257,7 @@ impl Stores {
 
 macro_rules! record {
     ($kind:ty, $records:ident $(, $if_missing:literal)?) => {
-        impl Kept for $kind {
+        impl Cached for $kind {
             $(const IF_MISSING: Option<&str> = Some($if_missing);)?
             const PAGE_SIZE: u32 = 250;
 
@@ -285,7 +285,7 @@ record!(Rollback, rollbacks);
 record!(ReleaseTarget, targets);
 record!(AutomatedRollbackPolicy, policies, "no policy acts");
 
-impl Kept for ScaledObject {
+impl Cached for ScaledObject {
     const IF_MISSING: Option<&str> = Some("nothing is paused or resumed");
 
     fn put(self, stores: &Stores) {
@@ -309,7 +309,7 @@ impl Kept for ScaledObject {
     }
 }
 
-impl Kept for Node {
+impl Cached for Node {
     fn put(self, stores: &Stores) {
         stores.inner().nodes.insert(self.metadata.name.clone().unwrap_or_default(), self.into());
     }

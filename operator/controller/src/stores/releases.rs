@@ -16,7 +16,7 @@ use belay_engine::{
 };
 
 use super::{
-    Kept, Stores,
+    Cached, Stores,
     multimap::MultiMap,
     packed::{Packed, Packer},
     version::replaces,
@@ -242,7 +242,7 @@ impl Stores {
     }
 }
 
-impl Kept for Release {
+impl Cached for Release {
     fn put(self, stores: &Stores) {
         stores.target_changed(stores.put_release(self));
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use belay_adapters::cluster::AnalysisRun;
 use belay_engine::analysis::Run;
 
-use super::{Kept, Stores, version::replaces};
+use super::{Cached, Stores, version::replaces};
 use crate::key::{NamespacedName, TargetId};
 
 #[derive(Default)]
@@ -31,7 +31,7 @@ impl Runs {
     }
 }
 
-impl Kept for AnalysisRun {
+impl Cached for AnalysisRun {
     const IF_MISSING: Option<&str> = Some("no release is analysed");
 
     fn put(self, stores: &Stores) {

@@ -7,7 +7,7 @@ use belay_api::{
 use kube::api::ObjectMeta;
 use serde::{Deserialize, Deserializer, de::IgnoredAny};
 
-use super::{Kept, Stores};
+use super::{Cached, Stores};
 use crate::key::{Key, NamespacedName, TargetId};
 
 #[derive(Debug, Clone, Deserialize, kube::Resource)]
@@ -30,7 +30,7 @@ fn without_managed_fields<'de, D: Deserializer<'de>>(from: D) -> Result<ObjectMe
     Ok(Metadata::deserialize(from)?.rest)
 }
 
-impl Kept for WatchedRelease {
+impl Cached for WatchedRelease {
     /// Releases are small and many, and for each page etcd counts all that remain.
     const PAGE_SIZE: u32 = 250;
     const WARMS_UP: bool = true;

@@ -7,7 +7,7 @@ use k8s_openapi::NamespaceResourceScope;
 use kube::{Resource, api::ObjectMeta};
 use serde::{Deserialize, Deserializer, de::Error as _};
 
-use super::{Kept, Stores};
+use super::{Cached, Stores};
 use crate::key::{NamespacedName, WorkloadId};
 
 /// A workload of the Kubernetes type `K`, which only provides the URL and the kind.
@@ -54,7 +54,7 @@ impl<K: k8s_openapi::Resource> Resource for WatchedWorkload<K> {
     }
 }
 
-impl<K: k8s_openapi::Resource> Kept for WatchedWorkload<K> {
+impl<K: k8s_openapi::Resource> Cached for WatchedWorkload<K> {
     fn put(self, stores: &Stores) {
         stores.put_object(&self.0);
     }

@@ -37,13 +37,13 @@ pub struct ClusterArgs {
         hide_short_help = true,
         hide_env_values = true
     )]
-    pub token: Option<Hidden>,
+    pub token: Option<Redacted>,
     /// User name for basic authentication
     #[arg(long, global = true, value_name = "NAME", hide_short_help = true)]
     pub username: Option<String>,
     /// Password for basic authentication
     #[arg(long, global = true, value_name = "PASSWORD", hide_short_help = true)]
-    pub password: Option<Hidden>,
+    pub password: Option<Redacted>,
     /// Proxy for the API server: http, https or socks5
     #[arg(long, global = true, value_name = "URL", hide_short_help = true)]
     pub proxy_url: Option<String>,
@@ -109,21 +109,21 @@ pub struct ClusterArgs {
 
 /// A token or password that is redacted in `Debug` output.
 #[derive(Clone)]
-pub struct Hidden(String);
+pub struct Redacted(String);
 
-impl Hidden {
+impl Redacted {
     pub fn expose(&self) -> &str {
         &self.0
     }
 }
 
-impl std::fmt::Debug for Hidden {
+impl std::fmt::Debug for Redacted {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.write_str("[redacted]")
     }
 }
 
-impl std::str::FromStr for Hidden {
+impl std::str::FromStr for Redacted {
     type Err = std::convert::Infallible;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {

@@ -146,7 +146,7 @@ const HELP: &str = "\
 
 /// Builds the command with the help layout that users see: verbs in groups, and kubectl's options
 /// only at the top level. `name` is the program's name in usage lines.
-pub fn for_people(name: &'static str) -> clap::Command {
+pub fn command_with_help(name: &'static str) -> clap::Command {
     let mut command = Cli::command()
         .bin_name(name)
         .override_usage(format!("{name} VERB [OPTIONS]"))
@@ -205,12 +205,12 @@ mod tests {
     #[test]
     fn the_command_line_is_consistent() {
         Cli::command().debug_assert();
-        for_people("kubectl release").debug_assert();
+        command_with_help("kubectl release").debug_assert();
     }
 
     #[test]
     fn the_help_has_each_verb_once_and_examples_before_options() {
-        let mut command = for_people("kubectl release");
+        let mut command = command_with_help("kubectl release");
         let help = command.render_help().to_string();
         let verbs = Cli::command();
         for verb in verbs.get_subcommands().filter(|verb| !verb.is_hide_set()) {
@@ -224,8 +224,9 @@ mod tests {
 
     #[test]
     fn a_verb_accepts_the_options_of_kubectl_and_leaves_them_out_of_its_help() {
-        let parse =
-            |words: &str| for_people("kubectl release").try_get_matches_from(words.split(' '));
+        let parse = |words: &str| {
+            command_with_help("kubectl release").try_get_matches_from(words.split(' '))
+        };
         let help = parse("release status --help").unwrap_err().to_string();
         assert!(help.lines().count() <= 60, "{help}");
         assert!(help.contains("--namespace") && !help.contains("--client-key"), "{help}");

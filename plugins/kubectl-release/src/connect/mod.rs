@@ -13,7 +13,7 @@ use belay_connect::{
 use kube::{Client, config::AuthInfo};
 
 use crate::{
-    cli::cluster::{ClusterArgs, Hidden},
+    cli::cluster::{ClusterArgs, Redacted},
     error::Error,
 };
 
@@ -24,7 +24,7 @@ pub struct Cluster {
     /// From `-n`, then from the context or the pod, then `default`.
     pub namespace: String,
     /// Whether `-n` was given. Suggested commands must then include it too.
-    pub is_namespace_told: bool,
+    pub has_namespace_flag: bool,
     /// `None` in a pod, or if only `--server` was given.
     pub context: Option<String>,
     /// The API server's URL, without credentials.
@@ -78,7 +78,7 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
     Ok(Cluster {
         client: Client::new(service, endpoint.config.default_namespace.clone()),
         namespace: endpoint.config.default_namespace,
-        is_namespace_told: args.namespace.as_ref().is_some_and(|name| !name.is_empty()),
+        has_namespace_flag: args.namespace.as_ref().is_some_and(|name| !name.is_empty()),
         context: endpoint.context,
         server,
         proxy: shown,
@@ -92,7 +92,7 @@ fn overrides(args: &ClusterArgs) -> Result<Overrides, Error> {
     // As in kubectl, an empty flag counts as unset.
     let text = |flag: Option<String>| flag.filter(|text| !text.is_empty());
     let secret =
-        |flag: Option<Hidden>| text(flag.map(|one| one.expose().to_owned())).map(Into::into);
+        |flag: Option<Redacted>| text(flag.map(|one| one.expose().to_owned())).map(Into::into);
     let path = |flag: Option<PathBuf>| flag.map(|path| path.to_string_lossy().into_owned());
     let mut extra: HashMap<String, Vec<String>> = HashMap::new();
     for pair in &args.as_user_extra {

@@ -16,7 +16,7 @@ use kube::ResourceExt as _;
 use super::{
     automation::{self, Row, active},
     explanation::{Explanation, explain},
-    plan::{NoPlan, Plan, Wish, route},
+    plan::{Plan, PlanError, RollbackRequest, route},
 };
 use crate::{print::Icon, read::Snapshot};
 
@@ -100,14 +100,16 @@ fn rollback(rollback: &Rollback) -> Row {
 pub fn plan(
     snapshot: &Snapshot,
     prefix: AnnotationPrefix,
-    wish: &Wish<'_>,
-) -> Result<Plan, NoPlan> {
-    let target =
-        snapshot.name.parse::<TargetName>().map_err(|error| NoPlan::Unknown(error.to_string()))?;
+    request: &RollbackRequest<'_>,
+) -> Result<Plan, PlanError> {
+    let target = snapshot
+        .name
+        .parse::<TargetName>()
+        .map_err(|error| PlanError::Unknown(error.to_string()))?;
     let facts = facts(snapshot);
     let settings = Settings { prefix, ..Settings::default() };
     let ask = |named: Option<&str>| {
-        Ok(foresee_pipeline_rollback(&target, &facts, &settings, named, wish.force))
+        Ok(foresee_pipeline_rollback(&target, &facts, &settings, named, request.force))
     };
-    Ok(route(snapshot, wish, ask)?.0)
+    Ok(route(snapshot, request, ask)?.0)
 }

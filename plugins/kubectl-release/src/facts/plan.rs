@@ -27,7 +27,7 @@ use crate::read::{Fact, Snapshot, Why};
 
 /// The value of `--to`.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum To {
+pub enum Destination {
     /// The last healthy Release.
     Latest,
     /// A Release name or a tag.
@@ -36,7 +36,7 @@ pub enum To {
     Back(usize),
 }
 
-impl To {
+impl Destination {
     /// Parses `--to`. It fails on `-0`, and on `-` followed by anything but a number.
     pub fn read(text: Option<&str>) -> Result<Self, String> {
         let Some(text) = text else { return Ok(Self::Latest) };
@@ -88,7 +88,7 @@ pub struct Plan {
 
 /// Why a rollback cannot be planned.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum NoPlan {
+pub enum PlanError {
     /// The requested version already runs. Holds its tag or image.
     Unchanged(String),
     /// The operator would reject it.
@@ -99,8 +99,8 @@ pub enum NoPlan {
 
 /// The rollback that the user asks for.
 #[derive(Debug, Clone)]
-pub struct Wish<'a> {
-    pub to: &'a To,
+pub struct RollbackRequest<'a> {
+    pub to: &'a Destination,
     /// Allow an unhealthy or blocked Release.
     pub force: bool,
     /// Hold the target afterwards.
@@ -114,9 +114,9 @@ pub fn plan(
     snapshot: &Snapshot,
     live: &Live,
     prefix: &AnnotationPrefix,
-    wish: &Wish<'_>,
+    request: &RollbackRequest<'_>,
     now: Timestamp,
-) -> Result<Plan, NoPlan> {
+) -> Result<Plan, PlanError> {
     let settings = Settings {
         prefix: prefix.clone(),
         field_manager: live.operator.clone(),
@@ -126,18 +126,19 @@ pub fn plan(
         image_check_skip: true,
         ..Settings::default()
     };
-    let observed = observe(snapshot, prefix, now).map_err(NoPlan::Unknown)?;
+    let observed = observe(snapshot, prefix, now).map_err(PlanError::Unknown)?;
     let ask = |named: Option<&str>| {
-        foresee_rollback(&observed, &settings, now, named, wish.force).map_err(NoPlan::Unknown)
+        foresee_rollback(&observed, &settings, now, named, request.force)
+            .map_err(PlanError::Unknown)
     };
-    let (plan, from, to) = route(snapshot, wish, ask)?;
+    let (plan, from, to) = route(snapshot, request, ask)?;
     Ok(Plan {
         about: about(to, now),
         changes: changes(snapshot, live, prefix, to),
         digest: digest(from)
             .zip(digest(to))
             .map(|(from, to)| (short_digest(&from), short_digest(&to))),
-        next: next(live, prefix, from, to, wish.hold),
+        next: next(live, prefix, from, to, request.hold),
         ownership: ownership(snapshot, live, prefix),
         helm: helm(snapshot, live, prefix, to),
         ..plan
@@ -148,26 +149,26 @@ pub fn plan(
 /// and to.
 pub(super) fn route<'s>(
     snapshot: &'s Snapshot,
-    wish: &Wish<'_>,
-    ask: impl Fn(Option<&str>) -> Result<Foreseen, NoPlan>,
-) -> Result<(Plan, &'s Release, &'s Release), NoPlan> {
+    request: &RollbackRequest<'_>,
+    ask: impl Fn(Option<&str>) -> Result<Foreseen, PlanError>,
+) -> Result<(Plan, &'s Release, &'s Release), PlanError> {
     let releases: Vec<&Release> = snapshot.releases.values().collect();
     // A user who may not list Rollbacks still finds an existing one, through the name conflict.
     let rollbacks: Vec<&Rollback> = snapshot.rollbacks.values().collect();
-    let foreseen = match wish.to {
-        To::Latest => ask(None)?,
-        To::Named(text) => {
+    let foreseen = match request.to {
+        Destination::Latest => ask(None)?,
+        Destination::Named(text) => {
             let found = releases.iter().find(|one| name(one) == text);
             let found = found.or_else(|| releases.iter().find(|one| is_called(one, text)));
             ask(Some(found.map_or(text.as_str(), |one| name(one))))?
         }
-        To::Back(count) => {
+        Destination::Back(count) => {
             let all = ask(None)?;
             match all.ways.get(count - 1) {
                 Some(way) => ask(Some(way.clone().as_str()))?,
                 None if all.ways.is_empty() => all,
                 None => {
-                    return Err(NoPlan::Rejected(
+                    return Err(PlanError::Rejected(
                         Rejection::NoReleaseToGoTo,
                         format!("only {} to roll back to", all.ways.len()),
                     ));
@@ -181,13 +182,13 @@ pub(super) fn route<'s>(
         Ok(to) => to,
         Err(Rejection::AlreadyActive) => {
             let runs = from.map_or_else(String::new, image_tag);
-            return Err(NoPlan::Unchanged(runs));
+            return Err(PlanError::Unchanged(runs));
         }
-        Err(why) => return Err(NoPlan::Rejected(why, why.describe().to_owned())),
+        Err(why) => return Err(PlanError::Rejected(why, why.describe().to_owned())),
     };
-    let missing = || NoPlan::Unknown("the Releases changed meanwhile".to_owned());
+    let missing = || PlanError::Unknown("the Releases changed meanwhile".to_owned());
     let (from, to) = (from.ok_or_else(missing)?, find(&to).ok_or_else(missing)?);
-    let names = names(&snapshot.name, from, to, &rollbacks).map_err(NoPlan::Unknown)?;
+    let names = names(&snapshot.name, from, to, &rollbacks).map_err(PlanError::Unknown)?;
     let pending: Vec<&Rollback> = rollbacks.iter().copied().filter(|one| !has_ended(one)).collect();
     let joins = pending.iter().find(|one| goes_to(one, name(to)));
     let is_users = |one: &&&Rollback| one.spec.initiated_by.type_ == InitiatorType::User;
@@ -410,17 +411,17 @@ mod tests {
     use super::*;
 
     #[rstest]
-    #[case(None, To::Latest)]
-    #[case(Some("1.9.1"), To::Named("1.9.1".to_owned()))]
-    #[case(Some("web-4f1c0a9"), To::Named("web-4f1c0a9".to_owned()))]
-    #[case(Some("-1"), To::Back(1))]
-    #[case(Some("-2"), To::Back(2))]
-    fn a_place_to_go_to_is_read(#[case] text: Option<&str>, #[case] expected: To) {
-        assert_eq!(To::read(text), Ok(expected));
+    #[case(None, Destination::Latest)]
+    #[case(Some("1.9.1"), Destination::Named("1.9.1".to_owned()))]
+    #[case(Some("web-4f1c0a9"), Destination::Named("web-4f1c0a9".to_owned()))]
+    #[case(Some("-1"), Destination::Back(1))]
+    #[case(Some("-2"), Destination::Back(2))]
+    fn a_place_to_go_to_is_read(#[case] text: Option<&str>, #[case] expected: Destination) {
+        assert_eq!(Destination::read(text), Ok(expected));
     }
 
     #[rstest]
     fn what_is_no_place_is_refused(#[values("-0", "-", "--2", "-x")] text: &str) {
-        To::read(Some(text)).unwrap_err();
+        Destination::read(Some(text)).unwrap_err();
     }
 }

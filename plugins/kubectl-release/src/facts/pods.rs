@@ -21,7 +21,7 @@ pub struct PodLine {
 }
 
 /// Waiting reasons that are normal.
-const HARMLESS: [&str; 3] = ["ContainerCreating", "PodInitializing", ""];
+const NORMAL_WAITING_REASONS: [&str; 3] = ["ContainerCreating", "PodInitializing", ""];
 
 impl PodLine {
     pub fn of(pod: &Pod) -> Self {
@@ -58,7 +58,10 @@ impl PodLine {
 fn trouble(facts: &PodFacts) -> Option<(String, &str, String)> {
     facts.containers.iter().filter(|_| !facts.disrupted).find_map(|container| {
         let (word, details) = container.summary().or_else(|| {
-            let word = container.waiting.as_deref().filter(|word| !HARMLESS.contains(word))?;
+            let word = container
+                .waiting
+                .as_deref()
+                .filter(|word| !NORMAL_WAITING_REASONS.contains(word))?;
             Some((word, container.message.clone().unwrap_or_default()))
         })?;
         Some((container.name.to_string(), word, details))

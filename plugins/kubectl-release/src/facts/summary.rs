@@ -139,7 +139,7 @@ mod tests {
 
     use super::*;
 
-    fn standing(conditions: &Value) -> Summary {
+    fn summary(conditions: &Value) -> Summary {
         let conditions = conditions.as_array().unwrap().iter().map(|one| {
             json!({
                 "type": one[0], "status": one[1], "reason": one[2], "message": "",
@@ -172,9 +172,9 @@ mod tests {
         #[case] bad: bool,
         #[case] ends: bool,
     ) {
-        let standing = standing(&conditions);
-        assert_eq!(standing.word, word);
-        assert_eq!((standing.is_bad(), standing.is_final()), (bad, ends));
+        let summary = summary(&conditions);
+        assert_eq!(summary.word, word);
+        assert_eq!((summary.is_bad(), summary.is_final()), (bad, ends));
     }
 
     #[rstest]
@@ -183,12 +183,12 @@ mod tests {
     #[case(json!([["Ready", "True", "Ready"], ["Progressing", "False", "Idle"]]), true)]
     #[case(json!([["Ready", "False", "Stalled"]]), false)]
     fn a_rollout_is_complete_before_it_is_ready(#[case] conditions: Value, #[case] done: bool) {
-        assert_eq!(standing(&conditions).is_rolled_out(), done);
+        assert_eq!(summary(&conditions).is_rolled_out(), done);
     }
 
     #[test]
     fn the_condition_that_stands_for_the_word_says_since_when() {
-        let stalled = standing(&json!([
+        let stalled = summary(&json!([
             ["Ready", "False", "Stalled", "2026-01-01T00:00:00Z"],
             ["Stalled", "True", "TugOfWar", "2026-01-02T00:00:00Z"],
         ]));

@@ -43,7 +43,7 @@ impl Table {
         let mut widths: Vec<usize> = self.columns.iter().map(|column| width(column)).collect();
         for row in &self.rows {
             for (known, cell) in widths.iter_mut().zip(row) {
-                *known = (*known).max(width(&cell.bare(style)));
+                *known = (*known).max(width(&cell.plain_text(style)));
             }
         }
         widths
@@ -71,7 +71,7 @@ fn aligned(cells: &[Line], style: Style, widths: &[usize]) -> Line {
         line = line.and(cell.clone());
         if index < last {
             let wanted = widths.get(index).copied().unwrap_or_default();
-            let missing = wanted.saturating_sub(width(&cell.bare(style)));
+            let missing = wanted.saturating_sub(width(&cell.plain_text(style)));
             line = line.plain(" ".repeat(missing + GAP));
         }
     }

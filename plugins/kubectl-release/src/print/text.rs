@@ -71,7 +71,7 @@ impl Line {
     }
 
     /// Returns the text to print without colour codes, for measuring.
-    pub fn bare(&self, style: Style) -> String {
+    pub fn plain_text(&self, style: Style) -> String {
         self.0.iter().map(|span| span.shown(style)).collect()
     }
 

@@ -212,7 +212,7 @@ impl Cluster {
     async fn helm(&self, namespace: &str, workload: &DynamicObject) -> Result<Vec<Secret>, Why> {
         let told = |key| workload.annotations().get(key).map(String::as_str);
         let Some(release) = told(RELEASE_NAME) else { return Ok(Vec::new()) };
-        Ok(self.records_of_helm(told(RELEASE_NAMESPACE).unwrap_or(namespace), release).await?)
+        Ok(self.helm_records(told(RELEASE_NAMESPACE).unwrap_or(namespace), release).await?)
     }
 
     /// Lists the operator's Deployments in all namespaces.

@@ -27,7 +27,7 @@ pub enum Why {
 impl Why {
     /// Whether to show the reason. It is not shown if the value was not requested, or if the cause
     /// is reported elsewhere.
-    pub fn is_worth_telling(&self) -> bool {
+    pub fn should_report(&self) -> bool {
         !matches!(self, Self::NotAsked | Self::Depends(_))
     }
 

@@ -17,11 +17,11 @@ use super::{
 use crate::{Cluster, error::Error, facts::live::Live};
 
 /// The page size of lists.
-const PAGE: u32 = 500;
+const PAGE_SIZE: u32 = 500;
 
 /// Up to this many workloads are read one by one, because the namespace may hold many unrelated
 /// ones.
-const FEW: usize = 8;
+const MAX_SINGLE_GETS: usize = 8;
 
 /// A target in a list.
 #[derive(Debug, Clone)]
@@ -81,7 +81,7 @@ impl Cluster {
         namespace: Option<&str>,
         selector: Option<&str>,
     ) -> Result<Vec<DynamicObject>, Error> {
-        let mut params = ListParams::default().limit(PAGE);
+        let mut params = ListParams::default().limit(PAGE_SIZE);
         params.label_selector = selector.map(str::to_owned);
         let mut all = Vec::new();
         loop {
@@ -138,7 +138,7 @@ impl Cluster {
         wanted: &BTreeSet<(String, String)>,
     ) -> Result<BTreeMap<(String, String), DynamicObject>, Why> {
         let resource = self.resource_of(api_version, kind).await?;
-        let objects = if wanted.len() <= FEW {
+        let objects = if wanted.len() <= MAX_SINGLE_GETS {
             let reads =
                 wanted.iter().map(|(namespace, name)| self.get(&resource, Some(namespace), name));
             let read: Result<Vec<_>, Error> = join_all(reads).await.into_iter().collect();

@@ -27,7 +27,7 @@ impl Cluster {
         let mut members = Fact::from(fleet).map(|fleet| fleet.members);
         // A target whose workload cannot be read may be a member.
         let mut unread = members.items().iter().filter_map(|member| member.live.why());
-        if let Some(why) = unread.find(|why| why.is_worth_telling()).cloned() {
+        if let Some(why) = unread.find(|why| why.should_report()).cloned() {
             members = Fact::Unknown(why);
         }
         let is_member = |member: &Member| {

@@ -33,7 +33,7 @@ use super::Why;
 use crate::{Cluster, Error};
 
 /// How many objects are read concurrently.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// An object of a release that exists in the cluster.
 #[derive(Debug)]
@@ -69,11 +69,7 @@ impl Cluster {
 
     /// Reads a release's newest record, and the deployed one if that is different. A record stored
     /// in a ConfigMap is converted to a Secret.
-    pub async fn records_of_helm(
-        &self,
-        namespace: &str,
-        release: &str,
-    ) -> Result<Vec<Secret>, Error> {
+    pub async fn helm_records(&self, namespace: &str, release: &str) -> Result<Vec<Secret>, Error> {
         let params = ListParams::default().labels(&format!("owner=helm,name={release}"));
         let (api, resource) = self.helm_storage(Some(namespace))?;
         let listed = self.within(&format!("list {resource}"), api.list_metadata(&params)).await?;
@@ -124,7 +120,7 @@ impl Cluster {
                 )
             })
             .collect();
-        stream::iter(reads).buffered(AT_ONCE).collect().await
+        stream::iter(reads).buffered(CONCURRENCY).collect().await
     }
 
     async fn group(&self, api_version: &str) -> Result<ApiGroup, String> {

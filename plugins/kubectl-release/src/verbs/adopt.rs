@@ -4,7 +4,7 @@ use belay_api::{ReleaseTarget, annotations::TargetAnnotation};
 use belay_engine::{annotations::is_gitops, post_render::is_helm};
 use kube::runtime::wait::await_condition;
 
-use super::change::{OPERATOR_PATIENCE, Target, agreed, say};
+use super::change::{OPERATOR_TIMEOUT, Target, confirm_plan, print_result};
 use crate::{
     Error, Exit, Session,
     cli::{adopt::AdoptArgs, change::DryRun},
@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// The manager name in the annotation if the image has no owner.
-const NOBODY: &str = "unknown";
+const NO_OWNER: &str = "unknown";
 
 pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let parts = Parts { helm: true, ..Parts::default() };
@@ -28,10 +28,10 @@ pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Er
     let Some(adoption) = adoption(&target)? else {
         let operator = &target.live.operator;
         session.out.note(format!("unchanged: {operator} owns the image of {} alone", args.name))?;
-        return say(&target.workload, "unchanged", &args.change, session);
+        return print_result(&target.workload, "unchanged", &args.change, session);
     };
     let refusal = "refusing to adopt without confirmation; pass --yes";
-    if !agreed(plan(&target, &adoption), !args.yes, refusal, &args.change, session)? {
+    if !confirm_plan(plan(&target, &adoption), !args.yes, refusal, &args.change, session)? {
         return Ok(Exit::Done);
     }
     let object = target
@@ -43,8 +43,10 @@ pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Er
     if args.change.dry_run == DryRun::None {
         await_operator(&target).await?;
     }
-    let exit = say(&object, "adopted", &args.change, session)?;
-    session.out.note(format!("hint: kubectl release status {} -w", target.subject().said()))?;
+    let exit = print_result(&object, "adopted", &args.change, session)?;
+    session
+        .out
+        .note(format!("hint: kubectl release status {} -w", target.subject().command_args()))?;
     Ok(exit)
 }
 
@@ -52,7 +54,7 @@ pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Er
 pub(super) struct Adoption {
     pub(super) manager: String,
     /// All other owners with their operations, for display.
-    pub(super) said: String,
+    pub(super) owners: String,
     /// The live image.
     pub(super) image: String,
     pub(super) container: String,
@@ -70,7 +72,7 @@ pub(super) fn adoption(target: &Target) -> Result<Option<Adoption>, Error> {
     let containers = followed(&target.snapshot, &target.live, &target.prefix);
     if containers.is_empty() {
         return Err(Error::other(format!("{} has no followed container", target.snapshot.name))
-            .hint(format!("kubectl release why {}", target.subject().said())));
+            .hint(format!("kubectl release why {}", target.subject().command_args())));
     }
     let operator = target.live.operator.as_str();
     let others = || {
@@ -94,7 +96,8 @@ pub(super) fn adoption(target: &Target) -> Result<Option<Adoption>, Error> {
     // Prefer another owner to Helm, from which the operator takes the image anyway.
     let first = others().min_by_key(|(_, one)| is_helm(one.manager()));
     let first = first.map(|(container, one)| (container, one.manager()));
-    let unowned = || containers.iter().find(|one| one.owners.is_empty()).map(|one| (*one, NOBODY));
+    let unowned =
+        || containers.iter().find(|one| one.owners.is_empty()).map(|one| (*one, NO_OWNER));
     Ok(first.or_else(unowned).map(|(container, manager)| {
         let owners: Vec<_> = others()
             .filter(|(of, _)| of.name == container.name)
@@ -102,7 +105,7 @@ pub(super) fn adoption(target: &Target) -> Result<Option<Adoption>, Error> {
             .collect();
         Adoption {
             manager: manager.to_owned(),
-            said: if owners.is_empty() { "nobody".to_owned() } else { owners.join(", ") },
+            owners: if owners.is_empty() { "nobody".to_owned() } else { owners.join(", ") },
             image: container.image.clone(),
             container: container.name.to_string(),
         }
@@ -117,7 +120,7 @@ async fn await_operator(target: &Target) -> Result<(), Error> {
     let goes_on = await_condition(api, &target.snapshot.name, |record: Option<&ReleaseTarget>| {
         stall(record).is_none()
     });
-    let error = match tokio::time::timeout(OPERATOR_PATIENCE, goes_on).await {
+    let error = match tokio::time::timeout(OPERATOR_TIMEOUT, goes_on).await {
         Ok(Ok(_)) => return Ok(()),
         Ok(Err(error)) => Error::other(format!(
             "the annotation is written, but the result cannot be watched: {error}"
@@ -130,7 +133,7 @@ async fn await_operator(target: &Target) -> Result<(), Error> {
             ),
         ),
     };
-    Err(error.hint(format!("kubectl release why {}", target.subject().said())))
+    Err(error.hint(format!("kubectl release why {}", target.subject().command_args())))
 }
 
 fn plan(target: &Target, adoption: &Adoption) -> Vec<Line> {
@@ -138,7 +141,7 @@ fn plan(target: &Target, adoption: &Adoption) -> Vec<Line> {
         target.subject().heading("Adopt"),
         Line::new(),
         row("container", format!("{}  {}", adoption.container, adoption.image)),
-        row("held by", adoption.said.clone()),
+        row("held by", adoption.owners.clone()),
         row("once", "Belay's next update takes the image over, unless it changes before then"),
     ];
     let source = Source::of(&target.live, &target.snapshot.helm);

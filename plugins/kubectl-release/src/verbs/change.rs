@@ -126,9 +126,9 @@ pub(super) struct Subject<'a> {
 impl Subject<'_> {
     /// Formats the target for a suggested command: `web -n shop`, or `web` in the context's
     /// namespace.
-    pub(super) fn said(self) -> String {
+    pub(super) fn command_args(self) -> String {
         let cluster = self.cluster;
-        if self.snapshot.namespace == cluster.namespace && !cluster.is_namespace_told {
+        if self.snapshot.namespace == cluster.namespace && !cluster.has_namespace_flag {
             return self.snapshot.name.clone();
         }
         format!("{} -n {}", self.snapshot.name, self.snapshot.namespace)
@@ -157,7 +157,7 @@ pub(super) fn suffix(dry_run: DryRun) -> &'static str {
 ///
 /// # Errors
 /// `refusal`, if there is no terminal to ask on.
-pub(super) fn agreed(
+pub(super) fn confirm_plan(
     plan: impl IntoIterator<Item = Line>,
     asks: bool,
     refusal: &str,
@@ -181,7 +181,7 @@ pub(super) fn agreed(
 }
 
 /// Prints the result of a write: `deployment.apps/web held`, or the object in the requested format.
-pub(super) fn say(
+pub(super) fn print_result(
     object: &impl Serialize,
     verb: &str,
     change: &ChangeArgs,
@@ -197,4 +197,4 @@ pub(super) fn say(
 }
 
 /// How long to wait for the operator to act.
-pub(super) const OPERATOR_PATIENCE: Duration = Duration::from_secs(30);
+pub(super) const OPERATOR_TIMEOUT: Duration = Duration::from_secs(30);

@@ -2,32 +2,32 @@
 
 use belay_api::{annotations::TargetAnnotation, shell::quote};
 
-use super::change::{Target, say};
+use super::change::{Target, print_result};
 use crate::{Error, Exit, Session, cli::hold::HoldArgs, read::Parts};
 
 /// The annotation's value for a hold without a tag.
-const HERE: &str = "true";
+const NO_TAG: &str = "true";
 
 pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let value = args.tag.as_deref().unwrap_or(HERE);
+    let value = args.tag.as_deref().unwrap_or(NO_TAG);
     if value.trim().is_empty() || value.chars().any(char::is_control) {
         return Err(Error::usage("the tag to hold is empty, or has control characters"));
     }
     let target =
         Target::read(&args.name, None, Parts { group: true, ..Parts::default() }, session).await?;
-    let said = target.subject().said();
+    let said = target.subject().command_args();
     if target.annotation(TargetAnnotation::Hold) == Some(value) {
-        let words = if value == HERE { "held".to_owned() } else { format!("held at {value}") };
+        let words = if value == NO_TAG { "held".to_owned() } else { format!("held at {value}") };
         session.out.note(format!("unchanged: {} is {words}", args.name))?;
-        return say(&target.workload, "unchanged", &args.change, session);
+        return print_result(&target.workload, "unchanged", &args.change, session);
     }
     let object =
         target.annotate(&[(TargetAnnotation::Hold, Some(value))], args.change.dry_run).await?;
-    let exit = say(&object, "held", &args.change, session)?;
+    let exit = print_result(&object, "held", &args.change, session)?;
     if let Some(others) = target.others() {
         session.out.note(format!("note: this also stops updates of {others}"))?;
     }
-    if value != HERE && !runs(&target, value) {
+    if value != NO_TAG && !runs(&target, value) {
         let runs = target.snapshot.status().and_then(|status| status.current.clone());
         let runs = runs.and_then(|current| current.tag.or(current.image)).unwrap_or_default();
         session

@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 
 use super::{
     adopt::row,
-    change::{Target, agreed, say},
+    change::{Target, confirm_plan, print_result},
 };
 use crate::{
     Error, Exit, Session,
@@ -36,7 +36,7 @@ use crate::{
 };
 
 /// The maximum number of attempts when the workload keeps changing.
-const TRIES: usize = 5;
+const MAX_ATTEMPTS: usize = 5;
 
 pub async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let names = names(args, session).await?;
@@ -50,14 +50,14 @@ pub async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Exit, Er
     }
     let refusal = "refusing to leave without confirmation; pass --yes";
     let plans = targets.iter().flat_map(plan);
-    if !agreed(plans, !args.yes, refusal, &args.change, session)? {
+    if !confirm_plan(plans, !args.yes, refusal, &args.change, session)? {
         return Ok(Exit::Done);
     }
     let mut exit = Exit::Done;
     for target in targets {
         match Box::pin(leave(target, args.change.dry_run, session)).await {
             Ok(object) => {
-                say(&object, "left", &args.change, session)?;
+                print_result(&object, "left", &args.change, session)?;
             }
             // With only one target, there is nothing to continue with.
             Err(error) if names.len() == 1 => return Err(error),
@@ -160,7 +160,7 @@ async fn leave(
     session: &mut Session<'_>,
 ) -> Result<DynamicObject, Error> {
     let (name, namespace) = (target.snapshot.name.clone(), target.snapshot.namespace.clone());
-    for _ in 1..TRIES {
+    for _ in 1..MAX_ATTEMPTS {
         let patch = patch(&target.workload, &target.live, &target.prefix)?;
         match target.patch(&patch, dry_run).await {
             // The object has changed: a failed `test` gives 422, and a stale resourceVersion 409.
@@ -179,7 +179,7 @@ async fn leave(
             Class::Conflict,
             format!("{} was changed by others each time", target.live.resource),
         )
-        .hint(format!("try again: kubectl release leave {}", target.subject().said()))
+        .hint(format!("try again: kubectl release leave {}", target.subject().command_args()))
     })
 }
 

@@ -15,7 +15,7 @@ use kube::{
 };
 use serde_json::{Value, json};
 
-use super::change::say;
+use super::change::print_result;
 use crate::{
     Error, Exit, FIELD_MANAGER, Session,
     cli::{change::DryRun, record::RecordArgs},
@@ -30,7 +30,7 @@ use crate::{
 pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let (release, patch) = release(args, session)?;
     if args.change.dry_run == DryRun::Client {
-        return say(&release, "recorded", &args.change, session);
+        return print_result(&release, "recorded", &args.change, session);
     }
     let cluster = session.cluster()?;
     let (namespace, target) = (Some(&*cluster.namespace), args.name.as_str());
@@ -58,7 +58,7 @@ pub async fn run(args: &RecordArgs, session: &mut Session<'_>) -> Result<Exit, E
         created => created,
     };
     let written = written?;
-    let exit = say(&written, "recorded", &args.change, session)?;
+    let exit = print_result(&written, "recorded", &args.change, session)?;
     let stored: Release = written
         .try_parse()
         .map_err(|error| Error::other(format!("read releases.belay.dev \"{name}\": {error}")))?;

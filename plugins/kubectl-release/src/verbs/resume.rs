@@ -19,7 +19,7 @@ use kube::{
 
 use super::{
     adopt::{adoption, row},
-    change::{OPERATOR_PATIENCE, Target, agreed, say},
+    change::{OPERATOR_TIMEOUT, Target, confirm_plan, print_result},
 };
 use crate::{
     Error, Exit, Session,
@@ -34,8 +34,8 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
     let parts = Parts { releases: true, ..Parts::default() };
     let target = Target::read(&args.name, None, parts, session).await?;
     let status = target.snapshot.status();
-    let standing = Summary::of(status);
-    let stalled = standing.stalled.as_ref().and_then(|cause| cause.reason);
+    let summary = Summary::of(status);
+    let stalled = summary.stalled.as_ref().and_then(|cause| cause.reason);
     let taken = match stalled {
         Some(StalledReason::ChangedByPerson) => adoption(&target)?,
         _ => None,
@@ -43,18 +43,21 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
     let is_held = target.annotation(TargetAnnotation::Hold).is_some();
     if !is_held && args.allow.is_none() && taken.is_none() {
         session.out.note(format!("unchanged: {} is not held", args.name))?;
-        if let Some(cause) = &standing.stalled {
+        if let Some(cause) = &summary.stalled {
             session.out.note(format!("note: it is Stalled ({}): {}", cause.word, cause.message))?;
-            session.out.note(format!("hint: kubectl release why {}", target.subject().said()))?;
+            session
+                .out
+                .note(format!("hint: kubectl release why {}", target.subject().command_args()))?;
         }
-        return say(&target.workload, "unchanged", &args.change, session);
+        return print_result(&target.workload, "unchanged", &args.change, session);
     }
     let mut lines = vec![target.subject().heading("Resume"), Line::new()];
     if let Some(held) = target.annotation(TargetAnnotation::Hold) {
         lines.push(row("hold", format!("{held} is removed")));
     }
     if let Some(taken) = &taken {
-        let words = format!("{} from {} (container {})", taken.image, taken.said, taken.container);
+        let words =
+            format!("{} from {} (container {})", taken.image, taken.owners, taken.container);
         lines.push(row("takes over", words));
     }
     if let Some(tag) = &args.allow {
@@ -64,11 +67,11 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
     lines.push(Line::new());
     let asks = taken.is_some() && !args.yes;
     let refusal = "refusing to take the image over without confirmation; pass --yes";
-    if !agreed(lines, asks, refusal, &args.change, session)? {
+    if !confirm_plan(lines, asks, refusal, &args.change, session)? {
         return Ok(Exit::Done);
     }
     if let Some(tag) = &args.allow {
-        forget_use(&target, tag, args.change.dry_run, session).await?;
+        reset_allow(&target, tag, args.change.dry_run, session).await?;
     }
     let adopt = taken.as_ref().map(super::adopt::Adoption::value);
     let mut changes = vec![(TargetAnnotation::Hold, None)];
@@ -79,8 +82,10 @@ pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, E
         changes.push((TargetAnnotation::Adopt, Some(adopt.as_str())));
     }
     let object = target.annotate(&changes, args.change.dry_run).await?;
-    let exit = say(&object, "resumed", &args.change, session)?;
-    session.out.note(format!("hint: kubectl release status {} -w", target.subject().said()))?;
+    let exit = print_result(&object, "resumed", &args.change, session)?;
+    session
+        .out
+        .note(format!("hint: kubectl release status {} -w", target.subject().command_args()))?;
     Ok(exit)
 }
 
@@ -116,7 +121,7 @@ fn next(target: &Target, allow: Option<&str>) -> String {
 
 /// Resets an `allow` that was already used. The operator must see the annotation removed before the
 /// same value counts again.
-async fn forget_use(
+async fn reset_allow(
     target: &Target,
     tag: &str,
     dry_run: DryRun,
@@ -149,7 +154,7 @@ async fn forget_use(
         }
         Ok::<_, watcher::Error>(())
     };
-    match tokio::time::timeout(OPERATOR_PATIENCE, forgotten).await {
+    match tokio::time::timeout(OPERATOR_TIMEOUT, forgotten).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(Error::other(format!("watch the blocked Releases: {error}"))),
         Err(_) => Err(Error::new(
@@ -159,7 +164,7 @@ async fn forget_use(
         .hint("kubectl release doctor")
         .hint(format!(
             "then again: kubectl release resume {} --allow {}",
-            target.subject().said(),
+            target.subject().command_args(),
             quote(tag)
         ))),
     }

@@ -36,7 +36,7 @@ pub(super) fn print(
     for (what, why) in
         [("policies", snapshot.policies.why()), ("Rollbacks", snapshot.rollbacks.why())]
     {
-        if let Some(why) = why.filter(|why| why.is_worth_telling()) {
+        if let Some(why) = why.filter(|why| why.should_report()) {
             session.out.note(format!("note: {what} are unknown: {}", why.words()))?;
         }
     }

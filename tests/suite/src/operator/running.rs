@@ -186,7 +186,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
     let base = github.unwrap_or_else(|| bed.github.base_url().to_owned());
     let token = Credential::TokenFile(bed.token.path().to_owned());
     let forge = ForgeClient::new(ForgeSettings {
-        within: github_patience,
+        timeout: github_patience,
         clock: clock.clock(),
         ..ForgeSettings::new(
             base.parse()?,
@@ -203,7 +203,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
         forge: Forge::new(forge),
         poll: PollerSettings { interval, ..PollerSettings::default() },
         registry: Registry::new(RegistrySettings {
-            within: registry_patience,
+            timeout: registry_patience,
             ..RegistrySettings::new(hosts.clone())
         })?,
         settings,

@@ -36,7 +36,7 @@ use crate::{
 pub const LEASE_RETRY: Duration = Duration::from_secs(2);
 
 #[derive(Debug, Clone)]
-pub struct LeaseTerms {
+pub struct LeaseSettings {
     pub namespace: String,
     pub name: String,
     /// The name of the operator's pod. A restarted container in the same pod leads again at once.
@@ -55,12 +55,12 @@ pub struct Election {
 
 impl Election {
     /// Spawns the election on the current runtime. Failed requests are logged and retried.
-    pub fn start(client: Client, clock: Clock, terms: LeaseTerms) -> Self {
+    pub fn start(client: Client, clock: Clock, settings: LeaseSettings) -> Self {
         let (role, lead) = watch::channel(Role::Unknown);
         let (stop, stopped) = oneshot::channel();
-        let sender = Sender::new(client, clock.clone(), terms.duration / 3);
+        let sender = Sender::new(client, clock.clone(), settings.duration / 3);
         let mut task = JoinSet::new();
-        task.spawn(Candidate { sender, clock, terms, role, rival: None }.run(stopped));
+        task.spawn(Candidate { sender, clock, settings, role, other_holder: None }.run(stopped));
         Self { lead: Lead(lead), stop, task }
     }
 
@@ -78,16 +78,16 @@ impl Election {
 struct Candidate {
     sender: Sender,
     clock: Clock,
-    terms: LeaseTerms,
+    settings: LeaseSettings,
     role: watch::Sender<Role>,
     /// The resourceVersion at which another holder was last seen, and when that holder's term ends.
-    rival: Option<(Option<String>, Instant)>,
+    other_holder: Option<(Option<String>, Instant)>,
 }
 
 impl Candidate {
     async fn run(mut self, mut stopped: oneshot::Receiver<()>) -> Result<(), WriteError> {
         loop {
-            let (begun, renewal) = (Instant::now(), self.terms.duration / 3);
+            let (begun, renewal) = (Instant::now(), self.settings.duration / 3);
             let mut wait = LEASE_RETRY.min(renewal);
             // Never cancel a renewal: it could reach the server after the Lease is released.
             match self.campaign().await {
@@ -106,7 +106,7 @@ impl Candidate {
             }
             if tokio::time::timeout_at(begun + wait, &mut stopped).await.is_ok() {
                 self.role.send_replace(Role::Standby);
-                return match self.read().await?.and_then(|lease| released(lease, &self.terms)) {
+                return match self.read().await?.and_then(|lease| released(lease, &self.settings)) {
                     Some(lease) => self.write(&lease).await,
                     None => Ok(()),
                 };
@@ -115,45 +115,46 @@ impl Candidate {
     }
 
     async fn campaign(&mut self) -> Result<Role, WriteError> {
-        let metadata = ObjectMeta { name: Some(self.terms.name.clone()), ..ObjectMeta::default() };
+        let metadata =
+            ObjectMeta { name: Some(self.settings.name.clone()), ..ObjectMeta::default() };
         let lease = self.read().await?.unwrap_or(Lease { metadata, spec: None });
         let (spec, version) =
             (lease.spec.clone().unwrap_or_default(), &lease.metadata.resource_version);
         let now = Instant::now();
         match spec
             .holder_identity
-            .filter(|holder| !holder.is_empty() && *holder != self.terms.holder)
+            .filter(|holder| !holder.is_empty() && *holder != self.settings.holder)
         {
             Some(by) if matches!(*self.role.borrow(), Role::Leader { .. }) => {
                 return Ok(Role::Replaced { by });
             }
-            Some(_) if self.rival.as_ref().is_none_or(|(seen, _)| seen != version) => {
+            Some(_) if self.other_holder.as_ref().is_none_or(|(seen, _)| seen != version) => {
                 let seconds =
                     spec.lease_duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
-                self.rival = Some((
+                self.other_holder = Some((
                     version.clone(),
-                    now + seconds.map_or(self.terms.duration, Duration::from_secs),
+                    now + seconds.map_or(self.settings.duration, Duration::from_secs),
                 ));
             }
-            None if version.is_some() => self.rival = None,
+            None if version.is_some() => self.other_holder = None,
             // The Lease is unchanged, or was deleted and its holder may not know yet.
             _ => {}
         }
-        if self.rival.as_ref().is_some_and(|(_, over)| now < *over) {
+        if self.other_holder.as_ref().is_some_and(|(_, over)| now < *over) {
             return Ok(Role::Standby);
         }
-        self.write(&renewed(&lease, &self.terms, self.clock.now())).await?;
+        self.write(&renewed(&lease, &self.settings, self.clock.now())).await?;
         // Keep the last fifth of the term for requests that are still in flight.
-        Ok(Role::Leader { until: now + self.terms.duration * 4 / 5 })
+        Ok(Role::Leader { until: now + self.settings.duration * 4 / 5 })
     }
 
     async fn read(&self) -> Result<Option<Lease>, WriteError> {
-        self.sender.get_opt(&self.terms.namespace, &self.terms.name).await
+        self.sender.get_opt(&self.settings.namespace, &self.settings.name).await
     }
 
     /// Creates the Lease, or replaces it if it has not changed since it was read.
     async fn write(&self, lease: &Lease) -> Result<(), WriteError> {
-        let LeaseTerms { namespace, name, .. } = &self.terms;
+        let LeaseSettings { namespace, name, .. } = &self.settings;
         let (path, params) = (path::<Lease>(namespace), PostParams::default());
         let request =
             serde_json::to_vec(lease).map_err(request::Error::SerializeBody).and_then(|body| {
@@ -170,25 +171,25 @@ impl Candidate {
 }
 
 /// Returns the Lease as renewed at `now`.
-fn renewed(lease: &Lease, terms: &LeaseTerms, now: Timestamp) -> Lease {
+fn renewed(lease: &Lease, settings: &LeaseSettings, now: Timestamp) -> Lease {
     let mut lease = lease.clone();
     let spec = lease.spec.get_or_insert_with(LeaseSpec::default);
-    if spec.holder_identity.as_ref() != Some(&terms.holder) {
+    if spec.holder_identity.as_ref() != Some(&settings.holder) {
         let before = spec.lease_transitions;
         spec.lease_transitions = Some(before.map_or(0, |count| count.saturating_add(1)));
         spec.acquire_time = Some(MicroTime(now));
-        spec.holder_identity = Some(terms.holder.clone());
+        spec.holder_identity = Some(settings.holder.clone());
     }
-    let seconds = terms.duration.as_secs();
+    let seconds = settings.duration.as_secs();
     spec.lease_duration_seconds = Some(i32::try_from(seconds).unwrap_or(i32::MAX));
     spec.renew_time = Some(MicroTime(now));
     lease
 }
 
 /// Returns the Lease without a holder, or `None` if this process does not hold it.
-fn released(mut lease: Lease, terms: &LeaseTerms) -> Option<Lease> {
+fn released(mut lease: Lease, settings: &LeaseSettings) -> Option<Lease> {
     let spec = lease.spec.as_mut()?;
-    if spec.holder_identity.as_ref() != Some(&terms.holder) {
+    if spec.holder_identity.as_ref() != Some(&settings.holder) {
         return None;
     }
     spec.holder_identity = None;
@@ -204,8 +205,8 @@ mod tests {
 
     use super::*;
 
-    fn terms() -> LeaseTerms {
-        LeaseTerms {
+    fn settings() -> LeaseSettings {
+        LeaseSettings {
             namespace: "belay".to_owned(),
             name: "op".to_owned(),
             holder: "pod-2".to_owned(),
@@ -237,7 +238,7 @@ mod tests {
     )]
     #[case::let_go(json!({ "leaseTransitions": 3 }), json!([NOW, 4]))]
     fn a_renewal_takes_over_and_counts(#[case] spec: Value, #[case] expected: Value) {
-        let renewed = renewed(&lease(&spec), &terms(), now());
+        let renewed = renewed(&lease(&spec), &settings(), now());
         let found = serde_json::to_value(&renewed).unwrap();
         let spec = &found["spec"];
         assert_eq!(json!([spec["acquireTime"], spec["leaseTransitions"]]), expected);
@@ -251,7 +252,7 @@ mod tests {
     #[case::of_a_successor("pod-3", false)]
     fn only_ones_own_lease_is_let_go(#[case] holder: &str, #[case] expected: bool) {
         let held = lease(&json!({ "holderIdentity": holder, "leaseTransitions": 3 }));
-        let released = released(held, &terms());
+        let released = released(held, &settings());
         assert_eq!(released.is_some(), expected);
         if let Some(spec) = released.and_then(|lease| lease.spec) {
             assert_eq!((spec.holder_identity, spec.lease_transitions), (None, Some(3)));

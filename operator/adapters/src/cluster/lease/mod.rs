@@ -8,7 +8,7 @@ mod observer;
 mod tests;
 
 pub use self::{
-    election::{Election, LEASE_RETRY, LeaseTerms},
+    election::{Election, LEASE_RETRY, LeaseSettings},
     lead::{Lead, Role},
     observer::{LeaseObserver, LeaseState},
 };

@@ -13,11 +13,11 @@ use kube::Client;
 
 use crate::{
     clock::Clock,
-    cluster::send::{PATIENCE, Sender},
+    cluster::send::{REQUEST_TIMEOUT, Sender},
 };
 
 /// Assumed for a Lease without `leaseDurationSeconds`. Kubernetes' own components use the same.
-const DURATION: Duration = Duration::from_secs(15);
+const DEFAULT_DURATION: Duration = Duration::from_secs(15);
 
 /// The state of another installation's Lease.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,7 +50,7 @@ impl LeaseState {
 pub struct LeaseObserver {
     sender: Sender,
     seen: Arc<Mutex<BTreeMap<String, Seen>>>,
-    least: Duration,
+    min_duration: Duration,
 }
 
 /// The fields of a Lease that are compared between reads.
@@ -71,14 +71,14 @@ struct Seen {
 
 impl LeaseObserver {
     pub fn new(client: Client) -> Self {
-        let sender = Sender::new(client, Clock::machine(), PATIENCE);
-        Self { sender, seen: Arc::default(), least: Duration::ZERO }
+        let sender = Sender::new(client, Clock::machine(), REQUEST_TIMEOUT);
+        Self { sender, seen: Arc::default(), min_duration: Duration::ZERO }
     }
 
     /// Sets a minimum for the duration of every Lease.
     #[must_use]
-    pub fn at_least(self, least: Duration) -> Self {
-        Self { least, ..self }
+    pub fn at_least(self, min_duration: Duration) -> Self {
+        Self { min_duration, ..self }
     }
 
     /// Reads the Lease of `instance`, which has the form `NAMESPACE/NAME`.
@@ -110,7 +110,7 @@ impl LeaseObserver {
             *seen = fresh;
         }
         let age = now.saturating_duration_since(seen.since);
-        match seen.record.duration.max(self.least).checked_sub(age) {
+        match seen.record.duration.max(self.min_duration).checked_sub(age) {
             Some(wait) if !wait.is_zero() => LeaseState::Held { wait },
             _ => LeaseState::NotHeld,
         }
@@ -128,7 +128,7 @@ impl Record {
             uid: metadata.uid.clone().unwrap_or_default(),
             resource_version: metadata.resource_version.clone().unwrap_or_default(),
             renewed: spec.and_then(|spec| spec.renew_time.as_ref()).map(|time| time.0),
-            duration: seconds.map_or(DURATION, Duration::from_secs),
+            duration: seconds.map_or(DEFAULT_DURATION, Duration::from_secs),
             has_holder: holder.is_some_and(|holder| !holder.is_empty()),
         }
     }

@@ -11,7 +11,7 @@ use kube::{Client, client::Body};
 use serde_json::{Value, json};
 use tower::{BoxError, Layer as _, service_fn};
 
-use super::{Election, LeaseTerms, Role};
+use super::{Election, LeaseSettings, Role};
 use crate::Clock;
 
 #[derive(Clone, Default)]
@@ -44,13 +44,13 @@ impl Server {
             plan.kubernetes().layer(service_fn(move |request| this.clone().answer(request))),
             "belay",
         );
-        let terms = LeaseTerms {
+        let settings = LeaseSettings {
             namespace: "belay".to_owned(),
             name: "op".to_owned(),
             holder: holder.to_owned(),
             duration: Duration::from_secs(15),
         };
-        Pod { election: Election::start(client.clone(), Clock::machine(), terms), client, plan }
+        Pod { election: Election::start(client.clone(), Clock::machine(), settings), client, plan }
     }
 }
 

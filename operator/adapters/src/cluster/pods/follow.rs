@@ -14,9 +14,9 @@ use super::view::{View, Watched};
 use crate::cluster::watch::{Cache, Names, Recovery, watch};
 
 /// The interval between lists when the operator has no permission to watch.
-const POLL: Duration = Duration::from_secs(10);
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// The watch is retried after this many lists, in case the permission has been granted.
-const POLLS: u32 = 30;
+const POLLS_BEFORE_WATCH: u32 = 30;
 
 /// Watches the objects that match `selector` until the future is dropped.
 ///
@@ -73,7 +73,7 @@ impl<K: Watched + Clone + DeserializeOwned + fmt::Debug + Send> Cache<K> for Fol
             }
             _ => {}
         }
-        tokio::time::sleep_until(Instant::now() + self.waits.next().unwrap_or(POLL)).await;
+        tokio::time::sleep_until(Instant::now() + self.waits.next().unwrap_or(POLL_INTERVAL)).await;
         Recovery::Relist
     }
 }
@@ -86,11 +86,11 @@ where
     let plural = K::PLURAL;
     view.set_limitation::<K>(Some(format!(
         "the operator has no right to watch {plural}, and lists them every {} s",
-        POLL.as_secs()
+        POLL_INTERVAL.as_secs()
     )));
     let params = ListParams::default().labels(selector);
-    for _ in 0..POLLS {
-        tokio::time::sleep_until(Instant::now() + POLL).await;
+    for _ in 0..POLLS_BEFORE_WATCH {
+        tokio::time::sleep_until(Instant::now() + POLL_INTERVAL).await;
         match api.list(&params).await {
             Ok(list) => view.listed(&list.items),
             Err(error) => view.failed::<K>(why::<K>(&error)),

@@ -27,13 +27,13 @@ pub(super) struct View {
 
 #[derive(Debug)]
 pub(super) struct Known {
-    pods: Kept<PodSeen>,
-    sets: Kept<SetFacts>,
+    pods: Cached<CachedPod>,
+    sets: Cached<SetFacts>,
 }
 
 /// A cached pod. Whether it is new is computed on each read.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct PodSeen {
+pub(super) struct CachedPod {
     /// The uid of its controller.
     owner: String,
     /// Only pods of StatefulSets have one.
@@ -43,7 +43,7 @@ pub(super) struct PodSeen {
 
 /// The cached objects of one kind.
 #[derive(Debug)]
-pub(super) struct Kept<T> {
+pub(super) struct Cached<T> {
     /// The objects by name, or the reason why they are unknown.
     objects: Result<BTreeMap<String, T>, String>,
     read: Timestamp,
@@ -52,7 +52,7 @@ pub(super) struct Kept<T> {
     limitation: Option<String>,
 }
 
-impl<T> Kept<T> {
+impl<T> Cached<T> {
     fn none(read: Timestamp, kind: &str) -> Self {
         Self {
             objects: Err(format!("{kind} have not been listed yet")),
@@ -78,27 +78,27 @@ pub(super) trait Watched: kube::Resource<DynamicType = ()> {
     fn complete(_seen: &mut Self::Seen, _earlier: &Self::Seen) {}
 
     /// Selects this kind's part of the cache.
-    fn kept(known: &mut Known) -> &mut Kept<Self::Seen>;
+    fn kept(known: &mut Known) -> &mut Cached<Self::Seen>;
 }
 
 impl Watched for Pod {
-    type Seen = PodSeen;
+    type Seen = CachedPod;
 
     const PLURAL: &str = "pods";
 
-    fn seen(&self, _: &str) -> Option<PodSeen> {
+    fn seen(&self, _: &str) -> Option<CachedPod> {
         let owners = self.metadata.owner_references.as_deref().unwrap_or_default();
         let owner = owners.iter().find(|owner| owner.controller == Some(true))?;
         let revision =
             self.metadata.labels.as_ref().and_then(|all| all.get(REVISION_LABEL)).cloned();
-        Some(PodSeen { owner: owner.uid.clone(), revision, facts: PodFacts::of(self, false) })
+        Some(CachedPod { owner: owner.uid.clone(), revision, facts: PodFacts::of(self, false) })
     }
 
-    fn complete(seen: &mut PodSeen, earlier: &PodSeen) {
+    fn complete(seen: &mut CachedPod, earlier: &CachedPod) {
         seen.facts.keep_exits(&earlier.facts);
     }
 
-    fn kept(known: &mut Known) -> &mut Kept<PodSeen> {
+    fn kept(known: &mut Known) -> &mut Cached<CachedPod> {
         &mut known.pods
     }
 }
@@ -112,7 +112,7 @@ impl Watched for ReplicaSet {
         SetFacts::of(self, workload_uid)
     }
 
-    fn kept(known: &mut Known) -> &mut Kept<SetFacts> {
+    fn kept(known: &mut Known) -> &mut Cached<SetFacts> {
         &mut known.sets
     }
 }
@@ -124,8 +124,10 @@ impl View {
         changed: impl Fn() + Send + Sync + 'static,
     ) -> Self {
         let now = clock.now();
-        let known =
-            Known { pods: Kept::none(now, Pod::PLURAL), sets: Kept::none(now, ReplicaSet::PLURAL) };
+        let known = Known {
+            pods: Cached::none(now, Pod::PLURAL),
+            sets: Cached::none(now, ReplicaSet::PLURAL),
+        };
         Self {
             clock,
             workload_uid: workload_uid.to_owned(),
@@ -233,7 +235,7 @@ impl View {
         let current = sets::current(sets.values(), workload);
         let rollout = &workload.rollout;
         // `None` for a pod that only matches the selector.
-        let is_new = |pod: &PodSeen| match &rollout.kind {
+        let is_new = |pod: &CachedPod| match &rollout.kind {
             KindFacts::StatefulSet(set) => (pod.owner == self.workload_uid).then(|| {
                 rollout.observed_generation >= rollout.generation
                     && pod.revision.as_ref() == Some(&set.update_revision)

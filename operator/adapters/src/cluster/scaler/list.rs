@@ -10,7 +10,7 @@ use super::{PauseKeys, ScaledObject, Scalers};
 use crate::cluster::WriteError;
 
 /// The page size of the list.
-const PAGE: u32 = 100;
+const PAGE_SIZE: u32 = 100;
 
 /// A ScaledObject with a claimed pause, or the remains of one.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +31,7 @@ impl Scalers {
     /// The list request failed.
     pub async fn claimed(&self, namespace: Option<&str>) -> Result<Vec<Found>, WriteError> {
         let path = Request::new(ScaledObject::url_path(&(), namespace));
-        let mut params = ListParams::default().limit(PAGE);
+        let mut params = ListParams::default().limit(PAGE_SIZE);
         let mut found = Vec::new();
         loop {
             let request = path.list(&params);

@@ -88,7 +88,7 @@ impl PauseKeys {
     }
 
     /// Whether `key` is one of KEDA's or Belay's pause annotations.
-    pub fn is_of_pauses(&self, key: &str) -> bool {
+    pub fn is_pause_key(&self, key: &str) -> bool {
         let keda = KINDS.iter().any(|kind| kind.key() == key);
         keda || key == self.owner || key == self.expires || self.marks.iter().any(|it| it == key)
     }

@@ -14,12 +14,12 @@ use crate::{
     clock::Clock,
     cluster::{
         WriteError,
-        send::{PATIENCE, Sender, path},
+        send::{REQUEST_TIMEOUT, Sender, path},
     },
 };
 
 /// Longer names and policies are truncated. No valid one is longer.
-const MAX_WORD: usize = 253;
+const MAX_NAME: usize = 253;
 
 /// Reads ScaledObjects and their HPAs.
 #[derive(Debug, Clone)]
@@ -32,7 +32,7 @@ pub struct Scalers {
 /// shape counts as absent.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Loose {
+struct UntypedObject {
     metadata: ObjectMeta,
     spec: Value,
     status: Value,
@@ -40,7 +40,7 @@ struct Loose {
 
 impl Scalers {
     pub fn new(client: Client, clock: Clock, keys: PauseKeys) -> Self {
-        Self { sender: Sender::new(client, clock, PATIENCE), keys }
+        Self { sender: Sender::new(client, clock, REQUEST_TIMEOUT), keys }
     }
 
     /// Reads a ScaledObject, then the HPA that its status names. In this order, the HPA is at least
@@ -51,7 +51,7 @@ impl Scalers {
     pub async fn read(&self, namespace: &str, name: &str) -> Result<Scaler, WriteError> {
         let request = path::<ScaledObject>(namespace).get(name, &GetParams::default());
         let attempt = format!("read ScaledObject {namespace}/{name}");
-        let object: Loose = match self.sender.send(&attempt, request).await {
+        let object: UntypedObject = match self.sender.send(&attempt, request).await {
             Ok(object) => object,
             Err(error) => {
                 let Some(status) = error.status().filter(|status| status.code == 404) else {
@@ -62,7 +62,7 @@ impl Scalers {
                 return Ok(if is_served { Scaler::Missing } else { Scaler::NoKeda });
             }
         };
-        let hpa = match word(&object.status, "/hpaName") {
+        let hpa = match string_at(&object.status, "/hpaName") {
             Some(name) => self.read_hpa(namespace, &name).await?,
             None => None,
         };
@@ -72,16 +72,16 @@ impl Scalers {
     async fn read_hpa(&self, namespace: &str, name: &str) -> Result<Option<HpaFacts>, WriteError> {
         let request = path::<HorizontalPodAutoscaler>(namespace).get(name, &GetParams::default());
         let attempt = format!("read HorizontalPodAutoscaler {namespace}/{name}");
-        Ok(self.sender.send_opt::<Loose>(&attempt, request).await?.map(|hpa| HpaFacts {
+        Ok(self.sender.send_opt::<UntypedObject>(&attempt, request).await?.map(|hpa| HpaFacts {
             min_replicas: hpa.spec.get("minReplicas").and_then(Value::as_i64),
-            scale_down: word(&hpa.spec, "/behavior/scaleDown/selectPolicy"),
+            scale_down: string_at(&hpa.spec, "/behavior/scaleDown/selectPolicy"),
             generation: hpa.metadata.generation,
             observed_generation: hpa.status.get("observedGeneration").and_then(Value::as_i64),
         }))
     }
 
-    fn facts(&self, object: &Loose, hpa: Option<HpaFacts>) -> ScalerFacts {
-        let Loose { metadata, spec, status } = object;
+    fn facts(&self, object: &UntypedObject, hpa: Option<HpaFacts>) -> ScalerFacts {
+        let UntypedObject { metadata, spec, status } = object;
         let conditions = status.get("conditions").and_then(Value::as_array);
         let is_paused = conditions
             .into_iter()
@@ -93,11 +93,11 @@ impl Scalers {
             resource_version: metadata.resource_version.clone().unwrap_or_default(),
             deleting: metadata.deletion_timestamp.is_some(),
             scales_kind: scales_kind(spec),
-            scales_name: word(spec, "/scaleTargetRef/name").unwrap_or_default(),
+            scales_name: string_at(spec, "/scaleTargetRef/name").unwrap_or_default(),
             pauses: self.keys.pauses(metadata),
             claim: self.keys.claim(metadata),
             is_paused,
-            scale_down: word(
+            scale_down: string_at(
                 spec,
                 "/advanced/horizontalPodAutoscalerConfig/behavior/scaleDown/selectPolicy",
             ),
@@ -109,8 +109,8 @@ impl Scalers {
 /// Returns the kind that the ScaledObject scales, by default `Deployment`. A `Deployment` of
 /// another API group is prefixed with its apiVersion, so that it does not match.
 fn scales_kind(spec: &Value) -> String {
-    let kind = word(spec, "/scaleTargetRef/kind").unwrap_or_else(|| "Deployment".to_owned());
-    match word(spec, "/scaleTargetRef/apiVersion") {
+    let kind = string_at(spec, "/scaleTargetRef/kind").unwrap_or_else(|| "Deployment".to_owned());
+    match string_at(spec, "/scaleTargetRef/apiVersion") {
         Some(version) if kind == "Deployment" && !version.starts_with("apps/") => {
             format!("{version} {kind}")
         }
@@ -119,7 +119,7 @@ fn scales_kind(spec: &Value) -> String {
 }
 
 /// Returns the string at `pointer`, unless it is missing or empty.
-fn word(value: &Value, pointer: &str) -> Option<String> {
+fn string_at(value: &Value, pointer: &str) -> Option<String> {
     let text = value.pointer(pointer)?.as_str()?;
-    (!text.is_empty()).then(|| belay_api::limits::clip(text, MAX_WORD))
+    (!text.is_empty()).then(|| belay_api::limits::clip(text, MAX_NAME))
 }

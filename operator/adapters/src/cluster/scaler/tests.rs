@@ -264,6 +264,6 @@ async fn whatever_form_it_has_it_is_read(
 fn only_annotations_of_pauses_matter() {
     let keys = keys();
     let ours = [SCALE_IN, PAUSED, OWNER, EXPIRES, "old.example/paused-by"];
-    assert!(ours.iter().all(|key| keys.is_of_pauses(key)));
-    assert!(!keys.is_of_pauses("kubectl.kubernetes.io/last-applied-configuration"));
+    assert!(ours.iter().all(|key| keys.is_pause_key(key)));
+    assert!(!keys.is_pause_key("kubectl.kubernetes.io/last-applied-configuration"));
 }

@@ -39,7 +39,7 @@ pub struct WriterSettings {
     pub field_manager: String,
     pub pause: PauseKeys,
     /// The timeout of one request. The API server gives up on a write after 34 s.
-    pub patience: Duration,
+    pub timeout: Duration,
 }
 
 impl Default for WriterSettings {
@@ -48,7 +48,7 @@ impl Default for WriterSettings {
             prefix: AnnotationPrefix::default(),
             field_manager: names::IMAGE_FIELD_MANAGER.to_owned(),
             pause: PauseKeys::of(&Settings::default()),
-            patience: Duration::from_secs(40),
+            timeout: Duration::from_secs(40),
         }
     }
 }
@@ -103,7 +103,7 @@ pub struct Writer {
 impl Writer {
     /// `clock` must give the API server's time, from which throttling delays are measured.
     pub fn new(client: Client, clock: Clock, settings: WriterSettings) -> Self {
-        Self { sender: Sender::new(client, clock, settings.patience), settings }
+        Self { sender: Sender::new(client, clock, settings.timeout), settings }
     }
 
     /// Carries out one step with exactly one request, and never retries.

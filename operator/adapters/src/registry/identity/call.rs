@@ -20,7 +20,7 @@ pub(super) struct Calls {
     pub(super) remote: Client,
     pub(super) clock: Clock,
     environment: Environment,
-    within: Duration,
+    timeout: Duration,
 }
 
 impl Calls {
@@ -33,7 +33,7 @@ impl Calls {
             remote: egress::builder(&settings.ca, settings.proxy.as_ref())?.build()?,
             clock: settings.clock.clone(),
             environment,
-            within: settings.within / 3,
+            timeout: settings.timeout / 3,
         })
     }
 
@@ -61,7 +61,7 @@ impl Calls {
         service: &str,
         request: RequestBuilder,
     ) -> Result<String, String> {
-        let answer = request.timeout(self.within).send().await;
+        let answer = request.timeout(self.timeout).send().await;
         let answer = answer
             .map_err(|error| format!("ask {service}: {}", error_chain(&error.without_url())))?;
         let (head, body) = http::Response::from(answer).into_parts();

@@ -23,10 +23,10 @@ use super::{Image, PullCredential, Registry, Settings};
 use crate::clock::{after, between};
 
 /// The maximum back-off after a failed exchange. It starts at one second and doubles.
-const LONGEST_WAIT: Duration = Duration::from_mins(1);
+const MAX_BACKOFF: Duration = Duration::from_mins(1);
 /// A token that expires within this time is not used, because it might expire during a check.
-const MARGIN: Duration = Duration::from_secs(30);
-const MOST_TOKENS: usize = 256;
+const MIN_LIFETIME: Duration = Duration::from_secs(30);
+const MAX_TOKENS: usize = 256;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Cloud {
@@ -140,13 +140,13 @@ impl Tokens {
                         registry = image.registry(),
                         "get a token with the operator's cloud identity"
                     );
-                    cached.wait = (cached.wait * 2).clamp(Duration::from_secs(1), LONGEST_WAIT);
+                    cached.wait = (cached.wait * 2).clamp(Duration::from_secs(1), MAX_BACKOFF);
                     (cached.renew, cached.problem) = (after(now(), cached.wait), problem);
                 }
             }
         }
         match &cached.token {
-            Some(token) if after(now(), MARGIN) < token.expires => {
+            Some(token) if after(now(), MIN_LIFETIME) < token.expires => {
                 Ok(Some(token.credential.clone()))
             }
             _ => Err(format!(
@@ -158,7 +158,7 @@ impl Tokens {
 
     fn entry(&self, audience: &Audience) -> Arc<tokio::sync::Mutex<Cached>> {
         let mut all = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        if all.len() >= MOST_TOKENS {
+        if all.len() >= MAX_TOKENS {
             all.clear();
         }
         all.entry(audience.clone()).or_default().clone()
@@ -170,7 +170,7 @@ impl Tokens {
             Audience::Google => google::token(&self.calls).await,
             Audience::Acr(host) => azure::token(&self.calls, registry, host).await,
         }?;
-        if token.expires <= after(self.calls.clock.now(), 2 * MARGIN) {
+        if token.expires <= after(self.calls.clock.now(), 2 * MIN_LIFETIME) {
             return Err(format!(
                 "the new token lasts only until {:.0}; check the API server's clock",
                 token.expires

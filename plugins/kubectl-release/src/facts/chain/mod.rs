@@ -123,12 +123,12 @@ fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
 /// Builds the chain. `namespace` is set if suggested commands need `-n`.
 pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
     let (status, now) = (ground.status, ground.now);
-    let standing = Summary::of(Some(status));
+    let summary = Summary::of(Some(status));
     let selected = selected(status).map(|one| one.tag.as_str());
     let wanted = selected.or_else(|| status.wanted.as_ref()?.tag.as_deref());
-    let broken = first_break(ground, &standing);
+    let broken = first_break(ground, &summary);
     // Prefer the pod's problem: unlike the status, it stays the same throughout a crash loop.
-    let is_pods = ground.trouble.is_some() && yields_to_pod(broken.as_ref(), &standing);
+    let is_pods = ground.trouble.is_some() && yields_to_pod(broken.as_ref(), &summary);
     let broken = ground.trouble.filter(|_| is_pods).map(of_pod).or(broken);
     let pod = ground.trouble;
     let ground = &Ground { trouble: pod.filter(|_| !is_pods), ..*ground };
@@ -140,7 +140,7 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
             Some(broken) if broken.step == step => Link {
                 step,
                 icon: broken.icon,
-                text: said(&broken.word, &broken.message, broken.explanation)
+                text: describe_reason(&broken.word, &broken.message, broken.explanation)
                     + &if step == Step::Rollout {
                         pod_suffix(ground, &broken.message)
                     } else {
@@ -148,7 +148,7 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
                     },
             },
             Some(broken) if step > broken.step => {
-                Link { step, icon: Icon::None, text: not_yet(step, ground) }
+                Link { step, icon: Icon::None, text: not_reached(step, ground) }
             }
             _ => Link { step, icon: Icon::Good, text: good(step, ground, selected) },
         })
@@ -157,7 +157,7 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
     let commands = broken.as_ref().and_then(|broken| broken.explanation);
     let commands = commands.map(|explanation| explanation.commands(ground.name, namespace));
     let mut chain = Chain {
-        title: title(ground, &standing, wanted, broken.as_ref()),
+        title: title(ground, &summary, wanted, broken.as_ref()),
         links,
         cause: broken.as_ref().map(|broken| cause(broken, status, now)),
         next: commands
@@ -196,12 +196,12 @@ fn observing() -> Break {
 
 /// Whether a pod's problem explains more than the status does. The operator does not watch the pods
 /// of rollouts that it did not start.
-fn yields_to_pod(broken: Option<&Break>, standing: &Summary) -> bool {
-    let is_rolling = standing.progressing.as_ref().is_some_and(|cause| {
+fn yields_to_pod(broken: Option<&Break>, summary: &Summary) -> bool {
+    let is_rolling = summary.progressing.as_ref().is_some_and(|cause| {
         use ProgressingReason::{Baking, FirstSight, Restoring, Rolling, RollingBack};
         matches!(cause.reason, Some(FirstSight | Rolling | Baking | RollingBack | Restoring))
     });
-    broken.is_none() || (is_rolling && standing.stalled.is_none())
+    broken.is_none() || (is_rolling && summary.stalled.is_none())
 }
 
 fn of_pod(pod: &TroubledPod) -> Break {
@@ -215,8 +215,8 @@ fn of_pod(pod: &TroubledPod) -> Break {
 }
 
 /// Describes the pod's problem, unless the message already names that pod.
-fn pod_suffix(ground: &Ground<'_>, said: &str) -> String {
-    let pod = ground.trouble.filter(|pod| !said.contains(&pod.line.name));
+fn pod_suffix(ground: &Ground<'_>, message: &str) -> String {
+    let pod = ground.trouble.filter(|pod| !message.contains(&pod.line.name));
     pod.map(|pod| format!("; {}", pod.line.sentence())).unwrap_or_default()
 }
 
@@ -228,9 +228,9 @@ fn waits_for_another_cause(ground: &Ground<'_>) -> bool {
     is_untried || gate.as_str().parse::<ExtraGate>().is_ok()
 }
 
-fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
+fn first_break(ground: &Ground<'_>, summary: &Summary) -> Option<Break> {
     let status = ground.status;
-    if let Some(cause) = &standing.stalled {
+    if let Some(cause) = &summary.stalled {
         let step = cause.word.parse().map_or(Step::Apply, of_stalled);
         return Some(Break {
             step,
@@ -240,10 +240,10 @@ fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
             explanation: explain_stall(&cause.word),
         });
     }
-    if let Some(cause) = &standing.progressing
+    if let Some(cause) = &summary.progressing
         && let Some(step) = cause.reason.and_then(of_progressing)
     {
-        let trouble = trouble(standing, ground.trouble).map(|(_, explanation)| explanation);
+        let trouble = trouble(summary, ground.trouble).map(|(_, explanation)| explanation);
         return Some(Break {
             step,
             icon: if trouble.is_some() { Icon::Bad } else { Icon::Busy },
@@ -261,7 +261,7 @@ fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
             explanation: explain::<HeldReason>(&held.reason),
         });
     }
-    match standing.reason {
+    match summary.reason {
         // The rollback is over, and something else holds the selected release back.
         Some(TargetReadyReason::RolledBack) if waits_for_another_cause(ground) => {}
         Some(reason @ (TargetReadyReason::Failed | TargetReadyReason::RolledBack)) => {
@@ -272,8 +272,8 @@ fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
             return Some(Break {
                 step: if is_down { Step::Health } else { Step::Rollout },
                 icon: Icon::Bad,
-                word: standing.word.clone(),
-                message: fallen.map_or_else(|| standing.message.clone(), ToOwned::to_owned),
+                word: summary.word.clone(),
+                message: fallen.map_or_else(|| summary.message.clone(), ToOwned::to_owned),
                 explanation: Some(Explanation::of(reason)),
             });
         }
@@ -281,8 +281,8 @@ fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
             return Some(Break {
                 step: Step::Policy,
                 icon: Icon::Warn,
-                word: standing.word.clone(),
-                message: standing.message.clone(),
+                word: summary.word.clone(),
+                message: summary.message.clone(),
                 explanation: Some(Explanation::of(reason)),
             });
         }
@@ -314,7 +314,7 @@ fn first_break(ground: &Ground<'_>, standing: &Summary) -> Option<Break> {
 }
 
 /// Formats a reason with its message, or with its standard explanation if there is no message.
-fn said(word: &str, message: &str, explanation: Option<Explanation>) -> String {
+fn describe_reason(word: &str, message: &str, explanation: Option<Explanation>) -> String {
     match (message, explanation) {
         ("", Some(explanation)) => format!("{word}: {}", explanation.why()),
         ("", None) => word.to_owned(),
@@ -338,7 +338,7 @@ fn cause(broken: &Break, status: &TargetStatus, now: Timestamp) -> String {
 
 fn title(
     ground: &Ground<'_>,
-    standing: &Summary,
+    summary: &Summary,
     wanted: Option<&str>,
     broken: Option<&Break>,
 ) -> String {
@@ -346,7 +346,7 @@ fn title(
     let status = ground.status;
     let runs = status.current.as_ref().and_then(|one| one.tag.clone().or(one.image.clone()));
     let runs = runs.unwrap_or_else(|| "an unknown image".to_owned());
-    let since = standing.since.map(|since| super::age::between(since, ground.now));
+    let since = summary.since.map(|since| super::age::between(since, ground.now));
     let since = since.map(|since| format!(" for {since}")).unwrap_or_default();
     let busy = broken.is_some_and(|broken| broken.icon == Icon::Busy);
     match (broken, wanted) {
@@ -355,7 +355,7 @@ fn title(
         (Some(_), Some(wanted)) if !is_same(wanted, &runs) => {
             format!("{place} has not moved to {wanted}{since}; it runs {runs}.")
         }
-        (Some(_), _) => format!("{place} runs {runs} and is {}{since}.", standing.word),
+        (Some(_), _) => format!("{place} runs {runs} and is {}{since}.", summary.word),
     }
 }
 
@@ -412,7 +412,7 @@ fn good(step: Step, ground: &Ground<'_>, selected: Option<&str>) -> String {
 }
 
 /// Describes a step that was not reached.
-fn not_yet(step: Step, ground: &Ground<'_>) -> String {
+fn not_reached(step: Step, ground: &Ground<'_>) -> String {
     match step {
         Step::Apply => owners(ground),
         Step::Rollout => replicas(ground),
@@ -462,7 +462,7 @@ fn health(ground: &Ground<'_>, is_told: bool) -> String {
         return format!("{name} {}", healthy.reason);
     }
     let explanation = explain::<HealthyReason>(&healthy.reason);
-    format!("{name} {}", said(&healthy.reason, &healthy.message, explanation))
+    format!("{name} {}", describe_reason(&healthy.reason, &healthy.message, explanation))
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ pub enum Guard {
 
 impl Guard {
     /// The value in JSON and YAML output.
-    pub const fn word(&self) -> &'static str {
+    pub const fn as_str(&self) -> &'static str {
         match self {
             Self::Deny => "deny",
             Self::Warn => "warn",

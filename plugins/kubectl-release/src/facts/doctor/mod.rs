@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 pub use self::{
     guard::{Guard, Guards},
-    target::{Examined, examine},
+    target::{TargetInputs, check_target},
     upgrade::Upgrade,
 };
 use super::helm::Forecast;
@@ -26,7 +26,7 @@ pub enum Level {
 
 impl Level {
     /// The value in JSON and YAML output.
-    pub const fn word(self) -> &'static str {
+    pub const fn as_str(self) -> &'static str {
         match self {
             Self::Ok => "ok",
             Self::Warning => "warning",
@@ -79,7 +79,7 @@ checks! {
     /// The plugin and the operator have the same minor version.
     Skew = "RL004",
     /// You have the permissions for all of the plugin's commands.
-    Rights = "RL005",
+    Permissions = "RL005",
     /// The target is Ready.
     Summary = "RL101",
     /// The target's workload exists and can be read.
@@ -149,13 +149,13 @@ impl Finding {
     pub fn report(&self) -> Value {
         let mut value = json!({
             "id": self.check.id(),
-            "level": self.level.word(),
+            "level": self.level.as_str(),
             "object": self.object,
             "message": self.message,
             "fix": self.fix,
         });
         if let Some(forecast) = &self.forecast {
-            let one = |outcome: &super::helm::Outcome| json!({ "outcome": outcome.word(), "message": outcome.words(&forecast.live) });
+            let one = |outcome: &super::helm::Outcome| json!({ "outcome": outcome.as_str(), "message": outcome.words(&forecast.live) });
             value["forecast"] = json!({
                 "container": forecast.container,
                 "image": forecast.live,
@@ -169,7 +169,7 @@ impl Finding {
             value["field"] = field.clone();
         }
         if let Some(guard) = &self.guard {
-            value["guard"] = guard.word().into();
+            value["guard"] = guard.as_str().into();
         }
         value
     }

@@ -28,7 +28,7 @@ use crate::{
 
 /// The inputs of one target's checks.
 #[derive(Debug, Clone, Copy)]
-pub struct Examined<'a> {
+pub struct TargetInputs<'a> {
     /// Includes the ReleaseTarget, the workload and Helm's records.
     pub snapshot: &'a Snapshot,
     pub prefix: &'a AnnotationPrefix,
@@ -38,7 +38,7 @@ pub struct Examined<'a> {
     pub guards: &'a Guards,
 }
 
-impl Examined<'_> {
+impl TargetInputs<'_> {
     fn object(&self) -> String {
         format!("{}/{}", self.snapshot.namespace, self.snapshot.name)
     }
@@ -59,10 +59,10 @@ impl Examined<'_> {
 }
 
 /// Runs all checks of one target.
-pub fn examine(target: &Examined<'_>, now: Timestamp) -> Vec<Finding> {
+pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
     let mut findings = Vec::new();
     let status = target.snapshot.status().cloned().unwrap_or_default();
-    findings.push(standing(target, &status));
+    findings.push(summary(target, &status));
     findings.extend(Stuck::of(&status).map(|stuck| {
         let fix = stuck.command(&target.snapshot.name, target.namespace);
         target
@@ -104,11 +104,11 @@ pub fn examine(target: &Examined<'_>, now: Timestamp) -> Vec<Finding> {
     findings
 }
 
-fn standing(target: &Examined<'_>, status: &TargetStatus) -> Finding {
-    let standing = Summary::of(Some(status));
+fn summary(target: &TargetInputs<'_>, status: &TargetStatus) -> Finding {
+    let summary = Summary::of(Some(status));
     let pods = TroubledPod::all(target.snapshot);
-    let level = match standing.reason {
-        Some(TargetReadyReason::Progressing) if trouble(&standing, pods.first()).is_some() => {
+    let level = match summary.reason {
+        Some(TargetReadyReason::Progressing) if trouble(&summary, pods.first()).is_some() => {
             Level::Warning
         }
         Some(
@@ -117,16 +117,16 @@ fn standing(target: &Examined<'_>, status: &TargetStatus) -> Finding {
         Some(TargetReadyReason::Stalled | TargetReadyReason::Failed) => Level::Error,
         Some(TargetReadyReason::RolledBack | TargetReadyReason::Unknown) | None => Level::Warning,
     };
-    let (word, message) = match &standing.stalled {
-        Some(cause) => (format!("{} ({})", standing.word, cause.word), cause.message.as_str()),
-        None => (standing.word.clone(), standing.message.as_str()),
+    let (word, message) = match &summary.stalled {
+        Some(cause) => (format!("{} ({})", summary.word, cause.word), cause.message.as_str()),
+        None => (summary.word.clone(), summary.message.as_str()),
     };
     let message = if message.is_empty() { word } else { format!("{word}: {message}") };
     let finding = target.finding(Check::Summary, level, message);
     if level == Level::Ok { finding } else { finding.fix(target.command("why", "")) }
 }
 
-fn notes(target: &Examined<'_>, status: &TargetStatus) -> Vec<Finding> {
+fn notes(target: &TargetInputs<'_>, status: &TargetStatus) -> Vec<Finding> {
     let about = |note: AnyNote| {
         let condition =
             find(&status.conditions, note.as_str()).filter(|one| one.status == "True")?;
@@ -146,7 +146,7 @@ fn notes(target: &Examined<'_>, status: &TargetStatus) -> Vec<Finding> {
     AnyNote::all().filter_map(about).collect()
 }
 
-fn pause(target: &Examined<'_>, status: &TargetStatus, now: Timestamp) -> Option<Finding> {
+fn pause(target: &TargetInputs<'_>, status: &TargetStatus, now: Timestamp) -> Option<Finding> {
     let pause = status.pause.as_ref()?;
     let name = &pause.scaled_object;
     let until = pause.expires.0;
@@ -162,7 +162,7 @@ fn pause(target: &Examined<'_>, status: &TargetStatus, now: Timestamp) -> Option
 }
 
 /// Checks whether the image's owners will conflict with the operator's next update.
-fn owners(target: &Examined<'_>, live: &Live, container: &LiveContainer) -> Option<Finding> {
+fn owners(target: &TargetInputs<'_>, live: &Live, container: &LiveContainer) -> Option<Finding> {
     if !live.has_owners {
         return None;
     }
@@ -224,7 +224,7 @@ fn owners(target: &Examined<'_>, live: &Live, container: &LiveContainer) -> Opti
 /// Detects that another manager took the image: the operator's entry owns the container, but not
 /// its image.
 fn overwritten(
-    target: &Examined<'_>,
+    target: &TargetInputs<'_>,
     live: &Live,
     workload: &DynamicObject,
     container: &LiveContainer,
@@ -253,7 +253,7 @@ fn overwritten(
 
 /// Checks what the next `helm upgrade` does to the image.
 fn helm(
-    target: &Examined<'_>,
+    target: &TargetInputs<'_>,
     source: &Source,
     live: &Live,
     container: &LiveContainer,
@@ -343,8 +343,8 @@ mod tests {
     fn of(snapshot: &Snapshot, check: Check) -> Option<Level> {
         let prefix = AnnotationPrefix::default();
         let target =
-            Examined { snapshot, prefix: &prefix, namespace: None, guards: &Guards::default() };
-        let found = examine(&target, at(100));
+            TargetInputs { snapshot, prefix: &prefix, namespace: None, guards: &Guards::default() };
+        let found = check_target(&target, at(100));
         found.iter().find(|one| one.check == check).map(|one| one.level)
     }
 

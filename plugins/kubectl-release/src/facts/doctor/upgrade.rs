@@ -39,7 +39,7 @@ pub struct Upgrade<'a> {
     deployed: History,
     record: &'a Record,
     prefix: &'a AnnotationPrefix,
-    told: &'a BTreeSet<String>,
+    reported: &'a BTreeSet<String>,
 }
 
 /// How the suggested command handles a field.
@@ -63,7 +63,7 @@ impl<'a> Upgrade<'a> {
         record: &'a Record,
         deployed: Option<&Record>,
         prefix: &'a AnnotationPrefix,
-        told: &'a BTreeSet<String>,
+        reported: &'a BTreeSet<String>,
     ) -> Self {
         let apply = match record.method {
             ApplyMethod::ServerSide => Apply::ServerSide,
@@ -73,7 +73,7 @@ impl<'a> Upgrade<'a> {
             History::new(&record.namespace, one.cloned(), |document| chart::objects(document).0)
         });
         let settings = Settings { apply, ..Settings::default() };
-        Self { settings, newest, deployed, record, prefix, told }
+        Self { settings, newest, deployed, record, prefix, reported }
     }
 
     /// Returns the findings for the manifest's `objects`. `installed` has the live state of each.
@@ -100,7 +100,8 @@ impl<'a> Upgrade<'a> {
             };
             let live = Live::of(&installed.live, self.prefix);
             let kept = self.kept(&live);
-            let is_told = installed.live.metadata.uid.iter().any(|uid| self.told.contains(uid));
+            let is_reported =
+                installed.live.metadata.uid.iter().any(|uid| self.reported.contains(uid));
             findings.extend(installed.drift.as_ref().err().map(|why| unknown(&named(object), why)));
             let owners = live.containers.iter().flat_map(|one| &one.owners).map(Identity::manager);
             image_owners.extend(owners.filter(|one| is_controller(one)).map(str::to_owned));
@@ -112,7 +113,7 @@ impl<'a> Upgrade<'a> {
                 } else {
                     self.remedy(object, &live, drift, installed)
                 };
-                if !(is_told && live.followed(&[], self.prefix).iter().any(is_it)) {
+                if !(is_reported && live.followed(&[], self.prefix).iter().any(is_it)) {
                     findings.push(self.field(&live, drift, &remedy));
                 }
                 remedies.push((remedy, drift.conflicts));
@@ -180,10 +181,10 @@ impl<'a> Upgrade<'a> {
             shown(kind, live),
             if owners.is_empty() { "no owner".to_owned() } else { owners.join(", ") },
         );
-        let told = |value| Some(value).filter(|_| !is_secret(kind));
+        let visible = |value| Some(value).filter(|_| !is_secret(kind));
         let field = json!({
             "kind": kind, "name": name, "path": path.to_string(), "outcome": outcome,
-            "chartValue": told(chart), "liveValue": told(live), "owners": owners,
+            "chartValue": visible(chart), "liveValue": visible(live), "owners": owners,
         });
         Finding { field: Some(field), ..self.finding(Check::Fields, Level::Warning, message) }
     }
@@ -263,7 +264,7 @@ impl<'a> Upgrade<'a> {
         let skewed = |hook: Value| {
             let image = jobs::images(&hook).into_iter().map(|one| one.image).find(|image| {
                 jobs::is_skewed(image, rendered.as_deref(), &container.image)
-                    && chart::is_the_charts(self.record, image)
+                    && chart::is_from_chart(self.record, image)
             })?;
             let message = format!(
                 "the hook {} runs {image} while {} {} runs {}: Helm 3 hides hooks from post-renderers",

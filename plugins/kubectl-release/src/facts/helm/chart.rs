@@ -54,7 +54,7 @@ impl ChartImage {
         if image.is_empty() {
             return Self::Stripped;
         }
-        if is_the_charts(record, image) {
+        if is_from_chart(record, image) {
             return Self::Sets(image.to_owned());
         }
         if record.looks_up() { Self::FollowsLive } else { Self::Hidden }
@@ -62,7 +62,7 @@ impl ChartImage {
 }
 
 /// Whether the chart could have produced the image's tag or digest.
-pub fn is_the_charts(record: &Record, image: &str) -> bool {
+pub fn is_from_chart(record: &Record, image: &str) -> bool {
     if record.mentions(image) {
         return true;
     }

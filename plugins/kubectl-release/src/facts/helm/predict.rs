@@ -207,7 +207,7 @@ impl Outcome {
     }
 
     /// The value in JSON and YAML output.
-    pub fn word(&self) -> &'static str {
+    pub fn as_str(&self) -> &'static str {
         match self {
             Self::Keeps => "Keeps",
             Self::Shares => "Shares",

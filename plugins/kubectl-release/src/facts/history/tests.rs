@@ -152,7 +152,7 @@ fn a_release_that_is_gone_is_missed() {
 #[case::judged("2026-01-02T00:00:48Z", "RolloutHealthy", Some(48))]
 #[case::of_an_activation_before("2026-01-01T00:00:48Z", "RolloutHealthy", None)]
 #[case::found_running(DAY_2, "RolloutHealthy", None)]
-#[case::not_yet("2026-01-02T00:00:48Z", "Undetermined", None)]
+#[case::not_reached("2026-01-02T00:00:48Z", "Undetermined", None)]
 fn what_is_judged_still_tells_how_long_it_took(
     #[case] time: &str,
     #[case] reason: &str,

@@ -11,15 +11,15 @@ pub(super) fn template(text: &str) -> Result<Vec<Part>, String> {
 }
 
 /// The maximum nesting of ranges. It bounds the recursion.
-const DEEPEST: usize = 64;
+const MAX_DEPTH: usize = 64;
 
 /// The maximum nesting of ranges without `{end}`.
-const DEEPEST_OPEN: usize = 4;
+const MAX_OPEN_DEPTH: usize = 4;
 
 /// Parses up to the `{end}` of the current range, and returns whether it was found.
 fn parts(rest: &mut &str, depth: usize) -> Result<(Vec<Part>, bool), String> {
     let mut all = Vec::new();
-    if depth > DEEPEST {
+    if depth > MAX_DEPTH {
         return Err("there are too many ranges within each other".to_owned());
     }
     while !rest.is_empty() {
@@ -47,7 +47,7 @@ fn parts(rest: &mut &str, depth: usize) -> Result<(Vec<Part>, bool), String> {
                 all.push(Part::Range(nodes, inner.clone()));
                 if !is_closed {
                     // Without `{end}`, kubectl evaluates the parts once more after the range.
-                    if depth > DEEPEST_OPEN {
+                    if depth > MAX_OPEN_DEPTH {
                         return Err("{range} without {end}".to_owned());
                     }
                     all.extend(inner);

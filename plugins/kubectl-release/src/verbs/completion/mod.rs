@@ -19,7 +19,7 @@ use crate::{
 };
 
 /// The timeout for finding candidates.
-const LIMIT: Duration = Duration::from_millis(500);
+const TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Cobra's directive not to fall back to file names.
 const NO_FILES: &str = ":4\n";
@@ -57,7 +57,7 @@ pub fn run(args: &CompletionArgs, session: &mut Session<'_>) -> Result<Exit, Err
 
 /// Prints the candidates for kubectl.
 pub async fn complete(args: &CompleteArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let answer = tokio::time::timeout(LIMIT, candidates(&args.words, session)).await;
+    let answer = tokio::time::timeout(TIMEOUT, candidates(&args.words, session)).await;
     for (value, description) in answer.unwrap_or_default() {
         // Skip a candidate that would not fit on one line.
         if value.chars().any(char::is_control) {
@@ -90,11 +90,11 @@ async fn candidates(words: &[OsString], session: &mut Session<'_>) -> Vec<Candid
         let all = found.into_iter().filter(is_possible);
         return all.map(|(value, text)| (format!("{}{value}", wanted.keep), text)).collect();
     }
-    of_the_command_line(words)
+    static_candidates(words)
 }
 
 /// Returns the static candidates: verbs, flags and their fixed values.
-fn of_the_command_line(words: &[OsString]) -> Vec<Candidate> {
+fn static_candidates(words: &[OsString]) -> Vec<Candidate> {
     let mut command = Cli::command();
     let mut all: Vec<OsString> = vec!["kubectl-release".into()];
     all.extend(words.iter().cloned());
@@ -125,7 +125,7 @@ async fn dynamic(
         ["kubectl-release".to_owned()].into_iter().chain(flags).chain(["version".to_owned()]);
     session.global = Cli::try_parse_from(words).ok()?.global;
     let environment = session.out.environment.clone();
-    if let names::What::Config(entry) = wanted.what {
+    if let names::NameKind::Config(entry) = wanted.kind {
         let all = connect::names(&session.global.cluster, &environment, entry).ok()?;
         return Some(all.into_iter().map(|name| (name, None)).collect());
     }

@@ -16,7 +16,7 @@ use crate::{
 
 /// A kind of name.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum What {
+pub(super) enum NameKind {
     /// An entry of the kubeconfig.
     Config(Entry),
     Namespace,
@@ -32,7 +32,7 @@ pub(super) enum What {
 /// The name being completed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Wanted {
-    pub(super) what: What,
+    pub(super) kind: NameKind,
     /// The part typed so far.
     pub(super) typed: String,
     /// The start of the same word, such as `--context=`.
@@ -74,8 +74,8 @@ pub(super) fn wanted(before: &[String], current: &str) -> Option<Wanted> {
     let positional = positional(before, &flags);
     let target = positional.get(1).cloned();
     let verb = positional.first().map(String::as_str);
-    let of = |what: Option<What>, typed: &str, keep: &str| {
-        what.map(|what| Wanted { what, typed: typed.to_owned(), keep: keep.to_owned() })
+    let of = |kind: Option<NameKind>, typed: &str, keep: &str| {
+        kind.map(|kind| Wanted { kind, typed: typed.to_owned(), keep: keep.to_owned() })
     };
     if let Some(flag) = before.last().filter(|flag| flags.takes_value(flag)) {
         return of(of_flag(flag, target), current, "");
@@ -84,28 +84,28 @@ pub(super) fn wanted(before: &[String], current: &str) -> Option<Wanted> {
         let (flag, typed) = current.split_once('=')?;
         return of(of_flag(flag, target), typed, &format!("{flag}="));
     }
-    let what = match (verb?, positional.len()) {
+    let kind = match (verb?, positional.len()) {
         ("rollback" | "undo", _)
         | (
             "status" | "get" | "ls" | "history" | "hist" | "hold" | "resume" | "adopt" | "leave"
             | "owners" | "who" | "why" | "doctor",
             1,
-        ) => Some(What::Target),
-        ("hold", 2) => target.map(What::Tag),
+        ) => Some(NameKind::Target),
+        ("hold", 2) => target.map(NameKind::Tag),
         _ => None,
     };
-    of(what, current, "")
+    of(kind, current, "")
 }
 
-fn of_flag(flag: &str, target: Option<String>) -> Option<What> {
+fn of_flag(flag: &str, target: Option<String>) -> Option<NameKind> {
     match flag {
-        "--context" => Some(What::Config(Entry::Context)),
-        "--cluster" => Some(What::Config(Entry::Cluster)),
-        "--user" => Some(What::Config(Entry::User)),
-        "-n" | "--namespace" => Some(What::Namespace),
-        "--to" | "--diff" => target.map(What::Release),
-        "--allow" => target.map(What::Tag),
-        "--expect" => target.map(What::Manager),
+        "--context" => Some(NameKind::Config(Entry::Context)),
+        "--cluster" => Some(NameKind::Config(Entry::Cluster)),
+        "--user" => Some(NameKind::Config(Entry::User)),
+        "-n" | "--namespace" => Some(NameKind::Namespace),
+        "--to" | "--diff" => target.map(NameKind::Release),
+        "--allow" => target.map(NameKind::Tag),
+        "--expect" => target.map(NameKind::Manager),
         _ => None,
     }
 }
@@ -151,14 +151,14 @@ pub(super) fn cluster_flags(words: &[String]) -> Vec<String> {
 /// Lists the existing names, or none if they cannot be read.
 pub(super) async fn find(wanted: &Wanted, cluster: Cluster) -> Vec<(String, Option<String>)> {
     let namespace = cluster.namespace.clone();
-    match &wanted.what {
-        What::Config(_) => Vec::new(),
-        What::Namespace => {
+    match &wanted.kind {
+        NameKind::Config(_) => Vec::new(),
+        NameKind::Namespace => {
             let listed = cluster.list(&kind_of::<Namespace>(), None, &ListParams::default()).await;
             let names = listed.unwrap_or_default().into_iter().map(|one| (one.name_any(), None));
             names.collect()
         }
-        What::Target => {
+        NameKind::Target => {
             let listed = cluster.fleet(Some(&namespace), None, Depth::Target, None).await;
             let members = listed.map(|fleet| fleet.members).unwrap_or_default();
             members
@@ -170,11 +170,11 @@ pub(super) async fn find(wanted: &Wanted, cluster: Cluster) -> Vec<(String, Opti
                 })
                 .collect()
         }
-        What::Release(target) | What::Tag(target) => {
+        NameKind::Release(target) | NameKind::Tag(target) => {
             let parts = Parts { releases: true, ..Parts::default() };
             let snapshot = cluster.snapshot(&namespace, target, parts).await;
             let releases: Vec<_> = snapshot.releases.values().collect();
-            let is_tag = matches!(wanted.what, What::Tag(_));
+            let is_tag = matches!(wanted.kind, NameKind::Tag(_));
             entries(&releases, &[])
                 .into_iter()
                 .map(|entry| {
@@ -183,7 +183,7 @@ pub(super) async fn find(wanted: &Wanted, cluster: Cluster) -> Vec<(String, Opti
                 })
                 .collect()
         }
-        What::Manager(target) => {
+        NameKind::Manager(target) => {
             let snapshot = cluster.snapshot(&namespace, target, Parts::default()).await;
             let workload = snapshot.workload();
             let entries = workload.map(ResourceExt::managed_fields).unwrap_or_default();
@@ -204,30 +204,30 @@ mod tests {
     }
 
     #[rstest]
-    #[case("status", "we", Some((What::Target, "we", "")))]
-    #[case("ls", "", Some((What::Target, "", "")))]
-    #[case("-n shop status", "", Some((What::Target, "", "")))]
+    #[case("status", "we", Some((NameKind::Target, "we", "")))]
+    #[case("ls", "", Some((NameKind::Target, "", "")))]
+    #[case("-n shop status", "", Some((NameKind::Target, "", "")))]
     #[case("status web", "", None)]
-    #[case("rollback web", "", Some((What::Target, "", "")))]
-    #[case("rollback web --to", "web-", Some((What::Release("web".to_owned()), "web-", "")))]
-    #[case("rollback web", "--to=w", Some((What::Release("web".to_owned()), "w", "--to=")))]
-    #[case("hold web", "1", Some((What::Tag("web".to_owned()), "1", "")))]
-    #[case("status -n", "sh", Some((What::Namespace, "sh", "")))]
-    #[case("status", "--context=p", Some((What::Config(Entry::Context), "p", "--context=")))]
-    #[case("status --cluster", "b", Some((What::Config(Entry::Cluster), "b", "")))]
-    #[case("status --user", "", Some((What::Config(Entry::User), "", "")))]
-    #[case("--proxy-url http://p status", "w", Some((What::Target, "w", "")))]
-    #[case("-v=3 --dry-run=server rollback", "w", Some((What::Target, "w", "")))]
+    #[case("rollback web", "", Some((NameKind::Target, "", "")))]
+    #[case("rollback web --to", "web-", Some((NameKind::Release("web".to_owned()), "web-", "")))]
+    #[case("rollback web", "--to=w", Some((NameKind::Release("web".to_owned()), "w", "--to=")))]
+    #[case("hold web", "1", Some((NameKind::Tag("web".to_owned()), "1", "")))]
+    #[case("status -n", "sh", Some((NameKind::Namespace, "sh", "")))]
+    #[case("status", "--context=p", Some((NameKind::Config(Entry::Context), "p", "--context=")))]
+    #[case("status --cluster", "b", Some((NameKind::Config(Entry::Cluster), "b", "")))]
+    #[case("status --user", "", Some((NameKind::Config(Entry::User), "", "")))]
+    #[case("--proxy-url http://p status", "w", Some((NameKind::Target, "w", "")))]
+    #[case("-v=3 --dry-run=server rollback", "w", Some((NameKind::Target, "w", "")))]
     #[case("status -o", "", None)]
     #[case("", "st", None)]
     #[case("version", "", None)]
     fn the_words_before_say_which_name_it_is(
         #[case] before: &str,
         #[case] current: &str,
-        #[case] expected: Option<(What, &str, &str)>,
+        #[case] expected: Option<(NameKind, &str, &str)>,
     ) {
-        let expected = expected.map(|(what, typed, keep)| Wanted {
-            what,
+        let expected = expected.map(|(kind, typed, keep)| Wanted {
+            kind,
             typed: typed.to_owned(),
             keep: keep.to_owned(),
         });

@@ -14,14 +14,14 @@ use crate::{
     cli::doctor::DoctorArgs,
     error::Class,
     facts::{
-        doctor::{Check, Examined, Finding, Guards, Level, examine},
+        doctor::{Check, Finding, Guards, Level, TargetInputs, check_target},
         summary::Summary,
     },
     read::{Parts, api::kind_of, unsupported::Unsupported},
 };
 
 /// How many targets are read concurrently.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// The findings, and the objects that they cover.
 #[derive(Default)]
@@ -76,9 +76,9 @@ pub(super) async fn findings(
             snapshot = cluster.snapshot(space, name, parts).await;
         }
         let prefix = snapshot.prefix(asked);
-        let said = Some(space.as_str()).filter(|space| cluster.is_namespace_told || *space != own);
-        let findings = examine(
-            &Examined { snapshot: &snapshot, prefix: &prefix, namespace: said, guards },
+        let said = Some(space.as_str()).filter(|space| cluster.has_namespace_flag || *space != own);
+        let findings = check_target(
+            &TargetInputs { snapshot: &snapshot, prefix: &prefix, namespace: said, guards },
             now,
         );
         let record = snapshot.helm.value().and_then(|records| records.first());
@@ -86,7 +86,8 @@ pub(super) async fn findings(
         (findings, snapshot.workload().and_then(|one| one.metadata.uid.clone()), release)
     });
     let mut fleet = Fleet::default();
-    for (findings, uid, release) in stream::iter(reads).buffered(AT_ONCE).collect::<Vec<_>>().await
+    for (findings, uid, release) in
+        stream::iter(reads).buffered(CONCURRENCY).collect::<Vec<_>>().await
     {
         fleet.findings.extend(findings);
         fleet.workloads.extend(uid);

@@ -58,17 +58,17 @@ pub(super) async fn findings(
     prefix: AnnotationPrefix,
     namespace: Option<&str>,
 ) -> Installation {
-    let (served, schema, operators, server, rights) = futures::join!(
+    let (served, schema, operators, server, permissions) = futures::join!(
         served(cluster),
         schema(cluster, &prefix),
         cluster.operators(),
         cluster.server_version(),
-        rights(cluster, namespace),
+        permissions(cluster, namespace),
     );
     let mut findings = vec![served];
     findings.extend(schema);
     findings.extend(operator(&operators));
-    findings.push(rights);
+    findings.push(permissions);
     Installation { findings, operators, server }
 }
 
@@ -180,7 +180,7 @@ fn operator(operators: &Fact<Vec<Deployment>>) -> Vec<Finding> {
 }
 
 /// The permissions that the plugin needs: verb, group, resource, and whether it is optional.
-const NEEDS: [(&str, &str, &str, bool); 9] = [
+const PERMISSIONS: [(&str, &str, &str, bool); 9] = [
     ("list", GROUP, "releasetargets", false),
     ("list", GROUP, "releases", false),
     ("list", GROUP, "rollbacks", false),
@@ -193,10 +193,10 @@ const NEEDS: [(&str, &str, &str, bool); 9] = [
 ];
 
 /// Checks the user's permissions in one namespace, or in all.
-async fn rights(cluster: &Cluster, namespace: Option<&str>) -> Finding {
+async fn permissions(cluster: &Cluster, namespace: Option<&str>) -> Finding {
     let api: Api<SelfSubjectAccessReview> = Api::all(cluster.client.clone());
     let api = &api;
-    let asks = NEEDS.map(|(verb, group, resource, optional)| async move {
+    let asks = PERMISSIONS.map(|(verb, group, resource, optional)| async move {
         let review = SelfSubjectAccessReview {
             spec: SelfSubjectAccessReviewSpec {
                 resource_attributes: Some(ResourceAttributes {
@@ -224,7 +224,7 @@ async fn rights(cluster: &Cluster, namespace: Option<&str>) -> Finding {
             Ok(false) => denied.push(what),
             Err(error) => {
                 let message = format!("your rights: unknown: {}", error.message);
-                return warning(Check::Rights, message);
+                return warning(Check::Permissions, message);
             }
         }
     }
@@ -233,14 +233,14 @@ async fn rights(cluster: &Cluster, namespace: Option<&str>) -> Finding {
     if !denied.is_empty() {
         denied.extend(partly);
         let message = format!("you may not: {} ({place})", denied.join(", "));
-        return warning(Check::Rights, message).fix("ask for a Role with these rights");
+        return warning(Check::Permissions, message).fix("ask for a Role with these rights");
     }
     if !partly.is_empty() {
         let message = format!(
             "you may not: {} ({place}): parts of answers will be unknown",
             partly.join(", ")
         );
-        return warning(Check::Rights, message);
+        return warning(Check::Permissions, message);
     }
-    Finding::new(Check::Rights, Level::Ok, "", format!("you may run every command ({place})"))
+    Finding::new(Check::Permissions, Level::Ok, "", format!("you may run every command ({place})"))
 }

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// A fix that would make its line wider than this goes on the next line.
-const WIDEST: usize = 160;
+const MAX_LINE_WIDTH: usize = 160;
 
 pub async fn run(args: &DoctorArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
@@ -143,7 +143,7 @@ fn print(findings: &[Finding], wide: bool, session: &mut Session<'_>) -> Result<
         };
         let fix = format!("fix: {fix}");
         if finding.field.is_none()
-            && width(&line.bare(session.out.style)) + width(&fix) + 4 <= WIDEST
+            && width(&line.plain_text(session.out.style)) + width(&fix) + 4 <= MAX_LINE_WIDTH
         {
             session.out.line(line.plain("    ").plain(fix))?;
         } else {

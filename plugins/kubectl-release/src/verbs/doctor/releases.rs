@@ -18,7 +18,7 @@ use crate::{
 };
 
 /// How many releases are read concurrently.
-const AT_ONCE: usize = 4;
+const CONCURRENCY: usize = 4;
 
 /// Checks the Helm releases of the selected targets, or all releases if none are selected.
 pub(super) async fn findings(
@@ -47,7 +47,7 @@ pub(super) async fn findings(
                 .await;
         found.unwrap_or_else(|error| unknown(format!("{namespace}/{name}"), error))
     });
-    stream::iter(reads).buffered(AT_ONCE).concat().await
+    stream::iter(reads).buffered(CONCURRENCY).concat().await
 }
 
 /// Checks one Helm release. It skips the followed images of the workloads with the given UIDs,
@@ -56,12 +56,12 @@ pub(super) async fn of_release(
     cluster: &Cluster,
     namespace: &str,
     name: &str,
-    told: &BTreeSet<String>,
+    reported: &BTreeSet<String>,
     prefix: &AnnotationPrefix,
     guards: &Guards,
     autoscalers: &Autoscalers,
 ) -> Result<Vec<Finding>, Error> {
-    let secrets = cluster.records_of_helm(namespace, name).await?;
+    let secrets = cluster.helm_records(namespace, name).await?;
     let records = secrets.iter().map(record::read).collect::<Result<Vec<_>, _>>();
     let records = records
         .map_err(|why| Error::other(format!("read a record of the Helm release {name}: {why}")))?;
@@ -71,7 +71,7 @@ pub(super) async fn of_release(
             Error::new(Class::NotFound, message).hint(format!("helm list -n {}", quote(namespace)))
         })?;
     let (objects, unreadable) = chart::objects(&newest.manifest);
-    let upgrade = Upgrade::of(newest, records.get(1), prefix, told);
+    let upgrade = Upgrade::of(newest, records.get(1), prefix, reported);
     let known = (&upgrade.newest, &upgrade.settings);
     let installed = cluster.installed(&objects, namespace, known, autoscalers).await;
     let mut findings = upgrade.findings(&objects, &installed, &unreadable);

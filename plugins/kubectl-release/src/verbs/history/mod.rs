@@ -59,7 +59,7 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
     } else {
         print_table(args, all, session)?;
     }
-    if let Some(why) = snapshot.rollbacks.why().filter(|why| why.is_worth_telling()) {
+    if let Some(why) = snapshot.rollbacks.why().filter(|why| why.should_report()) {
         session.out.note(format!("note: Rollbacks are unknown: {}", why.words()))?;
     }
     for why in &snapshot.unread {

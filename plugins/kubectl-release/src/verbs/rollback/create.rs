@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// A Rollback that this run created or joined.
-pub(super) struct Begun {
+pub(super) struct Started {
     pub(super) name: String,
     /// The object from the API server, or the request body in a client-side dry run.
     pub(super) object: Value,
@@ -31,17 +31,17 @@ pub(super) async fn create(
     plan: &Plan,
     args: &RollbackArgs,
     session: &mut Session<'_>,
-) -> Result<Begun, Error> {
+) -> Result<Started, Error> {
     if let Some(name) = &plan.joins
-        && let Some(begun) = join(target, plan, name).await?
+        && let Some(started) = join(target, plan, name).await?
     {
-        return Ok(begun);
+        return Ok(started);
     }
     let principal = who::principal(target.cluster, session).await;
     for name in &plan.names {
         let body = body(target, plan, args, name, &principal)?;
         if args.change.dry_run == DryRun::Client {
-            return Ok(Begun { name: name.clone(), object: body, joined: None });
+            return Ok(Started { name: name.clone(), object: body, joined: None });
         }
         let sent = DynamicObject::deserialize(&body)
             .map_err(|error| Error::other(format!("make the Rollback: {error}")))?;
@@ -54,11 +54,11 @@ pub(super) async fn create(
         let attempt = format!("create rollbacks.belay.dev \"{name}\"");
         match target.cluster.within(&attempt, api.create(&params, &sent)).await {
             Ok(created) => {
-                return Ok(Begun { name: name.clone(), object: json!(created), joined: None });
+                return Ok(Started { name: name.clone(), object: json!(created), joined: None });
             }
             Err(error) if error.reason.as_deref() == Some("AlreadyExists") => {
-                if let Some(begun) = join(target, plan, name).await? {
-                    return Ok(begun);
+                if let Some(started) = join(target, plan, name).await? {
+                    return Ok(started);
                 }
                 // That Rollback cannot be joined, so try the next name.
             }
@@ -70,7 +70,7 @@ pub(super) async fn create(
 }
 
 /// Returns the Rollback called `name`, if it is in progress and goes to the same Release.
-async fn join(target: Subject<'_>, plan: &Plan, name: &str) -> Result<Option<Begun>, Error> {
+async fn join(target: Subject<'_>, plan: &Plan, name: &str) -> Result<Option<Started>, Error> {
     let kind = kind_of::<Rollback>();
     let namespace = Some(target.snapshot.namespace.as_str());
     let Some(found) = target.cluster.get(&kind, namespace, name).await? else { return Ok(None) };
@@ -86,7 +86,7 @@ async fn join(target: Subject<'_>, plan: &Plan, name: &str) -> Result<Option<Beg
     }
     let by = object.pointer("/spec/initiatedBy/principal").and_then(Value::as_str);
     let by = by.unwrap_or("somebody").to_owned();
-    Ok(Some(Begun { name: name.to_owned(), object, joined: Some(by) }))
+    Ok(Some(Started { name: name.to_owned(), object, joined: Some(by) }))
 }
 
 fn body(

@@ -28,7 +28,7 @@ pub(super) async fn follow(
             Class::Timeout,
             format!("rollback.belay.dev/{name} has not ended within {}s", within.as_secs()),
         )
-        .hint(format!("it goes on: kubectl release status {} -w", target.said()))),
+        .hint(format!("it goes on: kubectl release status {} -w", target.command_args()))),
     }
 }
 
@@ -101,7 +101,7 @@ fn end(
         return Ok(Exit::Done);
     }
     let explanation = succeeded.and_then(|one| explain::<SucceededReason>(&one.reason));
-    for command in explanation.iter().flat_map(|one| one.commands(&target.said(), None)) {
+    for command in explanation.iter().flat_map(|one| one.commands(&target.command_args(), None)) {
         session.out.note(format!("hint: {command}"))?;
     }
     Ok(Exit::Bad)

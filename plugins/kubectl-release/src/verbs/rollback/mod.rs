@@ -13,10 +13,10 @@ use belay_api::{
 use kube::api::ListParams;
 use serde_json::Value;
 
-use self::create::Begun;
+use self::create::Started;
 use super::{
     adopt::row,
-    change::{self, Subject, Target, agreed, suffix},
+    change::{self, Subject, Target, confirm_plan, suffix},
 };
 use crate::{
     Error, Exit, Session,
@@ -24,7 +24,7 @@ use crate::{
     facts::{
         explanation::Explanation,
         pipeline,
-        plan::{NoPlan, Plan, To, Wish, plan},
+        plan::{Destination, Plan, PlanError, RollbackRequest, plan},
     },
     print::{Line, Paint, object},
     read::{Parts, api::kind_of},
@@ -33,7 +33,7 @@ use crate::{
 const REFUSAL: &str = "refusing to roll back without confirmation; pass --yes";
 
 pub async fn run(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let to = To::read(args.to.as_deref()).map_err(Error::usage)?;
+    let to = Destination::read(args.to.as_deref()).map_err(Error::usage)?;
     let names = names(args, session).await?;
     let [name] = names.as_slice() else {
         return Box::pin(several(args, &to, &names, session)).await;
@@ -70,7 +70,7 @@ async fn names(args: &RollbackArgs, session: &mut Session<'_>) -> Result<Vec<Str
 /// Rolls back several targets in turn. A failure does not stop the rest.
 async fn several(
     args: &RollbackArgs,
-    to: &To,
+    to: &Destination,
     names: &[String],
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
@@ -95,7 +95,7 @@ async fn several(
 
 async fn one(
     args: &RollbackArgs,
-    to: &To,
+    to: &Destination,
     name: &str,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
@@ -103,10 +103,10 @@ async fn one(
         Parts { releases: true, rollbacks: true, helm: true, group: true, ..Parts::default() };
     let cluster = session.cluster()?;
     let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
-    let wish = Wish { to, force: args.force, hold: args.hold };
+    let request = RollbackRequest { to, force: args.force, hold: args.hold };
     if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
         let target = Subject { cluster: &cluster, snapshot: &snapshot };
-        return of_pipeline(target, &wish, args, session).await;
+        return of_pipeline(target, &request, args, session).await;
     }
     snapshot.required_target()?;
     if args.driver.is_some_and(|driver| driver != Driver::Native) || !args.option.is_empty() {
@@ -116,10 +116,10 @@ async fn one(
     }
     let target = Target::of(cluster, snapshot, session).await?;
     let now = session.out.now();
-    let plan = match plan(&target.snapshot, &target.live, &target.prefix, &wish, now) {
+    let plan = match plan(&target.snapshot, &target.live, &target.prefix, &request, now) {
         Ok(plan) => plan,
-        Err(NoPlan::Unchanged(tag)) => {
-            tell(unchanged(name, &tag), args, session)?;
+        Err(PlanError::Unchanged(tag)) => {
+            print_line(unchanged(name, &tag), args, session)?;
             if args.hold {
                 hold(&target, &tag, args, session).await?;
             }
@@ -127,27 +127,27 @@ async fn one(
         }
         Err(why) => return Err(refused(target.subject(), why)),
     };
-    if !agreed(lines(&target, &plan), !args.yes, REFUSAL, &args.change, session)? {
+    if !confirm_plan(lines(&target, &plan), !args.yes, REFUSAL, &args.change, session)? {
         return Ok(Exit::Done);
     }
-    let begun = create::create(target.subject(), &plan, args, session).await?;
-    say(&begun, args, session)?;
+    let started = create::create(target.subject(), &plan, args, session).await?;
+    print_started(&started, args, session)?;
     if args.hold {
         hold(&target, &plan.to_tag, args, session).await.map_err(|error| {
             error.hint(format!(
                 "the Rollback was created; hold it with: kubectl release hold {} {}",
-                target.subject().said(),
+                target.subject().command_args(),
                 quote(&plan.to_tag)
             ))
         })?;
     }
-    finish(target.subject(), &begun, "-w", args, session).await
+    finish(target.subject(), &started, "-w", args, session).await
 }
 
 /// Rolls back a target that a pipeline deploys. The driver defaults to that of its policy.
 async fn of_pipeline(
     target: Subject<'_>,
-    wish: &Wish<'_>,
+    request: &RollbackRequest<'_>,
     args: &RollbackArgs,
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
@@ -171,9 +171,9 @@ async fn of_pipeline(
         )));
     };
     let prefix = target.snapshot.prefix(session.global.annotation_prefix.as_ref());
-    let plan = match pipeline::plan(target.snapshot, prefix, wish) {
+    let plan = match pipeline::plan(target.snapshot, prefix, request) {
         Ok(plan) => plan,
-        Err(NoPlan::Unchanged(tag)) => return tell(unchanged(name, &tag), &args, session),
+        Err(PlanError::Unchanged(tag)) => return print_line(unchanged(name, &tag), &args, session),
         Err(why) => return Err(refused(target, why)),
     };
     let lines = [
@@ -185,18 +185,18 @@ async fn of_pipeline(
         row("driver", format!("  {driver} {}", args.option.iter().cloned().collect::<Value>())),
         row("next", "  the pipeline's next run deploys as usual"),
     ];
-    if !agreed(lines, !args.yes, REFUSAL, &args.change, session)? {
+    if !confirm_plan(lines, !args.yes, REFUSAL, &args.change, session)? {
         return Ok(Exit::Done);
     }
-    let begun = create::create(target, &plan, &args, session).await?;
-    say(&begun, &args, session)?;
-    finish(target, &begun, "", &args, session).await
+    let started = create::create(target, &plan, &args, session).await?;
+    print_started(&started, &args, session)?;
+    finish(target, &started, "", &args, session).await
 }
 
 /// Waits for the Rollback if `--wait` is given. Otherwise suggests `status` with `flag`.
 async fn finish(
     target: Subject<'_>,
-    begun: &Begun,
+    started: &Started,
     flag: &str,
     args: &RollbackArgs,
     session: &mut Session<'_>,
@@ -205,17 +205,17 @@ async fn finish(
         return Ok(Exit::Done);
     }
     if let Some(within) = args.wait {
-        follow::follow(target, &begun.name, within, session).await
+        follow::follow(target, &started.name, within, session).await
     } else {
-        session
-            .out
-            .note(format!("hint: kubectl release status {} {flag}", target.said()).trim_end())?;
+        session.out.note(
+            format!("hint: kubectl release status {} {flag}", target.command_args()).trim_end(),
+        )?;
         Ok(Exit::Done)
     }
 }
 
 /// Prints a result line, on standard error if the output is machine-readable.
-fn tell(line: String, args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
+fn print_line(line: String, args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     match args.change.output.for_programs() {
         None => session.out.line(line)?,
         Some(_) => session.out.note(line)?,
@@ -228,16 +228,16 @@ fn unchanged(name: &str, tag: &str) -> String {
 }
 
 /// Converts a failed plan into an error.
-fn refused(target: Subject<'_>, why: NoPlan) -> Error {
+fn refused(target: Subject<'_>, why: PlanError) -> Error {
     let name = &target.snapshot.name;
     match why {
-        NoPlan::Unchanged(tag) => Error::other(format!("{name} already runs {tag}")),
-        NoPlan::Unknown(why) => Error::other(format!("roll back {name}: {why}")),
-        NoPlan::Rejected(rejection, words) => {
+        PlanError::Unchanged(tag) => Error::other(format!("{name} already runs {tag}")),
+        PlanError::Unknown(why) => Error::other(format!("roll back {name}: {why}")),
+        PlanError::Rejected(rejection, words) => {
             let own = Explanation::of(rejection);
             let error = Error::other(format!("roll back {name}: {}", own.why()));
             let error = if words == rejection.describe() { error } else { error.cause(words) };
-            own.commands(&target.said(), None).into_iter().fold(error, Error::hint)
+            own.commands(&target.command_args(), None).into_iter().fold(error, Error::hint)
         }
     }
 }
@@ -279,13 +279,17 @@ fn lines(target: &Target, plan: &Plan) -> Vec<Line> {
     lines
 }
 
-fn say(begun: &Begun, args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let named = object::name_of(&begun.object);
-    if let Some(by) = &begun.joined {
+fn print_started(
+    started: &Started,
+    args: &RollbackArgs,
+    session: &mut Session<'_>,
+) -> Result<Exit, Error> {
+    let named = object::name_of(&started.object);
+    if let Some(by) = &started.joined {
         session.out.note(format!("{named} is already in progress, started by {by}; joining"))?;
     }
-    let verb = if begun.joined.is_some() { "joined" } else { "created" };
-    change::say(&begun.object, verb, &args.change, session)
+    let verb = if started.joined.is_some() { "joined" } else { "created" };
+    change::print_result(&started.object, verb, &args.change, session)
 }
 
 async fn hold(
@@ -296,5 +300,5 @@ async fn hold(
 ) -> Result<Exit, Error> {
     target.annotate(&[(TargetAnnotation::Hold, Some(tag))], args.change.dry_run).await?;
     let line = format!("{} held at {tag}{}", target.live.resource, suffix(args.change.dry_run));
-    tell(line, args, session)
+    print_line(line, args, session)
 }

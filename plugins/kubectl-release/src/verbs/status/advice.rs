@@ -2,7 +2,7 @@
 
 use belay_api::reasons::TargetReadyReason;
 
-use super::view::{Options, Seen, unknown};
+use super::view::{Options, TargetView, unknown};
 use crate::{
     facts::{
         explanation::{Explanation, explain_stall},
@@ -11,10 +11,10 @@ use crate::{
     print::{Line, Paint},
 };
 
-impl Seen<'_> {
+impl TargetView<'_> {
     /// Returns the cause and the suggested commands.
     pub(super) fn advice(&self, options: &Options) -> Vec<Line> {
-        let standing = &self.standing;
+        let summary = &self.summary;
         let namespace = options.namespace.as_deref();
         let name = &self.snapshot.name;
         let pods = TroubledPod::all(self.snapshot);
@@ -24,7 +24,7 @@ impl Seen<'_> {
                 lines.push(options.line(label, text.into(), Line::new()));
             }
         };
-        let explanation = match (&standing.stalled, standing.reason) {
+        let explanation = match (&summary.stalled, summary.reason) {
             (Some(cause), _) => {
                 say("Cause", &cause.message);
                 let explanation = explain_stall(&cause.word);
@@ -44,12 +44,12 @@ impl Seen<'_> {
             ) => {
                 let is_back = reason == TargetReadyReason::RolledBack;
                 let fallen = self.fallen().filter(|_| is_back);
-                say("Cause", fallen.as_ref().unwrap_or(&standing.message));
+                say("Cause", fallen.as_ref().unwrap_or(&summary.message));
                 Some(Explanation::of(reason))
             }
             (None, Some(TargetReadyReason::Progressing)) => {
-                let trouble = trouble(standing, pods.first());
-                if let Some(cause) = &standing.progressing
+                let trouble = trouble(summary, pods.first());
+                if let Some(cause) = &summary.progressing
                     && (trouble.is_some() || self.snapshot.pods.value().is_none())
                 {
                     say("Cause", &cause.message);
@@ -68,12 +68,12 @@ impl Seen<'_> {
         if let Some(pod) = pods.first() {
             commands = commands.iter().map(|command| pod.fill(command, namespace)).collect();
         }
-        let is_rolled_back = standing.reason == Some(TargetReadyReason::RolledBack);
+        let is_rolled_back = summary.reason == Some(TargetReadyReason::RolledBack);
         if is_rolled_back {
             let remedy = self.remedy().unwrap_or("publish a release that corrects the cause");
             commands = vec![remedy.to_owned()];
         }
-        if let Some(stuck) = Stuck::of(&self.status).filter(|_| standing.stalled.is_none()) {
+        if let Some(stuck) = Stuck::of(&self.status).filter(|_| summary.stalled.is_none()) {
             say("Newer", &stuck.line);
             match stuck.command(name, namespace) {
                 // A block is deliberate, so lifting it is not presented as a fix.
@@ -84,7 +84,7 @@ impl Seen<'_> {
             }
         }
         // A group's table shows this for every member.
-        if standing.stalled.is_none() && self.snapshot.group.is_none() {
+        if summary.stalled.is_none() && self.snapshot.group.is_none() {
             say("Newer", &waiting(&self.status).unwrap_or_default());
         }
         let mut label = "Fix";
@@ -92,7 +92,7 @@ impl Seen<'_> {
             say(label, command);
             label = "";
         }
-        if standing.is_bad() {
+        if summary.is_bad() {
             let first = if is_rolled_back {
                 format!("kubectl release history {target}")
             } else {
@@ -116,13 +116,13 @@ impl Seen<'_> {
                 if condition.message.is_empty() { &explanation.why() } else { &condition.message };
             notes.push(Line::new().with(Paint::Warn, format!("{}: {message}", condition.type_)));
         }
-        notes.extend(self.behind().map(|text| Line::new().with(Paint::Warn, text)));
+        notes.extend(self.stale_note().map(|text| Line::new().with(Paint::Warn, text)));
         for (what, why) in [
             ("Releases", self.snapshot.releases.why()),
             ("pods", self.snapshot.pods.why()),
             ("ReplicaSets", self.snapshot.replica_sets.why()),
         ] {
-            if let Some(why) = why.filter(|why| why.is_worth_telling()) {
+            if let Some(why) = why.filter(|why| why.should_report()) {
                 notes.push(Line::from(format!("{what}: ")).and(unknown(why.words())));
             }
         }
@@ -131,7 +131,7 @@ impl Seen<'_> {
 
     /// Returns a note if the operator has not processed the live image yet. Its status is stale
     /// until then.
-    pub(super) fn behind(&self) -> Option<String> {
+    pub(super) fn stale_note(&self) -> Option<String> {
         let told = self.status.current.as_ref()?.image.as_deref()?;
         let container = self.followed().into_iter().next()?;
         (container.image != told).then(|| {

@@ -44,13 +44,13 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
     let scope = cluster.scope(args.all_namespaces);
     let config = watcher::Config { label_selector: args.selector.clone(), ..Default::default() };
     let target = cluster.api(&kind_of::<belay_api::ReleaseTarget>(), scope);
-    let mut pulse = Refresh::new(changes(target, config), RATE, args.timeout);
+    let mut refresh = Refresh::new(changes(target, config), RATE, args.timeout);
     let refreshes = args.refresh && session.out.terminal.stdout && !is_json;
     let mut show = Rows { seen: BTreeMap::new(), widths: None, is_json, screen: Screen::default() };
     let depth = if is_json { Depth::Target } else { Depth::Workload };
     let prefix = session.global.annotation_prefix.clone();
     let mut is_first = true;
-    let mut vigil = OperatorLiveness::default();
+    let mut liveness = OperatorLiveness::default();
     let mut instances = BTreeSet::new();
     loop {
         let read = Instant::now();
@@ -58,7 +58,7 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
         match cluster.fleet(scope, labels, depth, prefix.as_ref()).await {
             Ok(mut fleet) => {
                 if let Some(selector) = &selector {
-                    let word = |one: &Member| list::standing(&one.target.value).word;
+                    let word = |one: &Member| list::summary(&one.target.value).word;
                     fleet.members.retain(|member| selector.shows(&word(member)));
                 }
                 if is_first {
@@ -69,30 +69,30 @@ pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<
                 }
                 instances = operators(&fleet);
                 if refreshes {
-                    show.refresh(&fleet, &vigil, args, session)?;
+                    show.refresh(&fleet, &liveness, args, session)?;
                 } else {
                     show.append(&fleet, args, session)?;
                 }
             }
             // After the first read, keep the last output until a read succeeds again.
             Err(error) if is_first => return Err(installed(error)),
-            Err(_) => pulse.poll_if(true),
+            Err(_) => refresh.poll_if(true),
         }
         is_first = false;
         loop {
-            let news = vigil.look(&cluster, instances.clone(), session.out.now()).await;
+            let news = liveness.check(&cluster, instances.clone(), session.out.now()).await;
             if !news.is_empty() && refreshes {
                 // The redrawn table will show it.
                 break;
             }
             news.into_iter().try_for_each(|line| session.out.note(line))?;
-            match pulse.next().await {
-                Tick::Over => return Ok(Exit::Timeout),
+            match refresh.next().await {
+                Tick::Timeout => return Ok(Exit::Timeout),
                 Tick::Interval => {}
                 Tick::Read => break,
             }
         }
-        pulse.keep_pace(read).await;
+        refresh.throttle(read).await;
     }
 }
 
@@ -164,19 +164,19 @@ impl Rows {
         let mut options = options(args, session);
         options.absolute_time = true;
         let cells = list::row(member, &options);
-        cells.iter().map(|cell| cell.bare(options.style)).collect::<Vec<_>>().join("\u{0}")
+        cells.iter().map(|cell| cell.plain_text(options.style)).collect::<Vec<_>>().join("\u{0}")
     }
 
     fn refresh(
         &mut self,
         fleet: &Fleet,
-        vigil: &OperatorLiveness,
+        liveness: &OperatorLiveness,
         args: &StatusArgs,
         session: &mut Session<'_>,
     ) -> Result<(), Error> {
         let options = options(args, session);
         let table = list::table(fleet, args.all_namespaces, &options);
-        let mut lines: Vec<Line> = vigil.lines(&options);
+        let mut lines: Vec<Line> = liveness.lines(&options);
         lines.extend(table.lines(options.style, &table.widths(options.style), !args.no_headers));
         Ok(self.screen.draw(&lines, session.out)?)
     }

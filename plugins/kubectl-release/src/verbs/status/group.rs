@@ -29,7 +29,7 @@ impl Seen<'_> {
         for member in members {
             let target = &member.target.value;
             let status = target.status.clone().unwrap_or_default();
-            let summary = list::standing(target);
+            let summary = list::summary(target);
             let current = status.current.clone().unwrap_or_default();
             table.row([
                 target.name_any().into(),

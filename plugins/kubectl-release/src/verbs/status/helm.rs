@@ -1,7 +1,7 @@
 //! The `Helm:` line of `status`: the workload's Helm release, and whether the next `helm upgrade`
 //! keeps the image.
 
-use super::view::{Options, Seen, unknown};
+use super::view::{Options, TargetView, unknown};
 use crate::{
     facts::{
         helm::{ApplyMethod, ChartImage, Forecast, Outcome, Record, Source, chart::Container},
@@ -13,13 +13,13 @@ use crate::{
 
 /// Returns `None` if the workload is not in a Helm release, or its records were not requested.
 /// Unless the target is idle, only a failed or pending revision is shown.
-pub(super) fn line(seen: &Seen<'_>, is_at_rest: bool, options: &Options) -> Option<Line> {
-    let live = seen.live.as_ref()?;
+pub(super) fn line(view: &TargetView<'_>, is_at_rest: bool, options: &Options) -> Option<Line> {
+    let live = view.live.as_ref()?;
     // A watch reads Helm's records only for its last frame.
-    if matches!(seen.snapshot.helm, Fact::Unknown(Why::NotAsked)) {
+    if matches!(view.snapshot.helm, Fact::Unknown(Why::NotAsked)) {
         return None;
     }
-    let source = Source::of(live, &seen.snapshot.helm);
+    let source = Source::of(live, &view.snapshot.helm);
     let (first, second) = match &source {
         Source::Release(record)
             if record.status == "failed" || record.status.starts_with("pending") =>
@@ -33,15 +33,15 @@ pub(super) fn line(seen: &Seen<'_>, is_at_rest: bool, options: &Options) -> Opti
         Source::Unread { name, why } => (name.clone(), unknown(why)),
         Source::Release(record) => (
             format!("{}, revision {}", record.chart_name(), record.revision),
-            prospect(seen, &source, record).unwrap_or_default(),
+            next_upgrade(view, &source, record).unwrap_or_default(),
         ),
     };
     Some(options.line("Helm", first.into(), second))
 }
 
-fn prospect(seen: &Seen<'_>, source: &Source, record: &Record) -> Option<Line> {
-    let (live, container) = (seen.live.as_ref()?, seen.first_followed()?);
-    let forecast = Forecast::of(source, live, container, &seen.prefix)?;
+fn next_upgrade(view: &TargetView<'_>, source: &Source, record: &Record) -> Option<Line> {
+    let (live, container) = (view.live.as_ref()?, view.first_followed()?);
+    let forecast = Forecast::of(source, live, container, &view.prefix)?;
     // Only Helm 4 records how it applied a revision.
     let (helm, plain, rendered) = match record.method {
         ApplyMethod::Unsaid => ("Helm 3", &forecast.three, &forecast.three_rendered),
@@ -49,7 +49,7 @@ fn prospect(seen: &Seen<'_>, source: &Source, record: &Record) -> Option<Line> {
             ("Helm 4", &forecast.four, &forecast.four_rendered)
         }
     };
-    if seen.reverted().is_some_and(|reverted| reverted.by_helm) {
+    if view.reverted().is_some_and(|reverted| reverted.by_helm) {
         let line = warning(&format!("{helm} put the older image back"));
         return Some(line.plain("  (unless that was meant, use --post-renderer belay)"));
     }

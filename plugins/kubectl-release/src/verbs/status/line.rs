@@ -4,27 +4,27 @@ use belay_api::reasons::ProgressingReason;
 
 use super::{
     tree,
-    view::{Options, Seen, seconds},
+    view::{Options, TargetView, seconds},
 };
 use crate::print::Line;
 
 /// The width of the longest common status, `Progressing`.
-const WORD: usize = 11;
+const STATUS_WIDTH: usize = 11;
 
 /// Remembers the last line, to suppress repeats.
 #[derive(Debug, Default)]
 pub(super) struct Lines {
-    said: Option<String>,
+    last: Option<String>,
     change: Option<String>,
 }
 
 impl Lines {
     /// Returns the next line, unless it repeats the previous one.
-    pub(super) fn next(&mut self, seen: &Seen<'_>, options: &Options) -> Option<Line> {
-        let change = seen.change();
-        let text = text(seen);
+    pub(super) fn next(&mut self, view: &TargetView<'_>, options: &Options) -> Option<Line> {
+        let change = view.change();
+        let text = text(view);
         let key = format!("{} {text}", change.as_deref().unwrap_or_default());
-        if self.said.as_ref() == Some(&key) {
+        if self.last.as_ref() == Some(&key) {
             return None;
         }
         let is_new = change.is_some() && change != self.change;
@@ -33,47 +33,47 @@ impl Lines {
             Some(change) => format!("{change} {text}"),
             None => text,
         };
-        let snapshot = seen.snapshot;
-        let word = &seen.standing.word;
+        let snapshot = view.snapshot;
+        let word = &view.summary.word;
         let line = format!(
-            "{} {}/{} {word:WORD$} {shown}",
+            "{} {}/{} {word:STATUS_WIDTH$} {shown}",
             seconds(options.now),
             snapshot.namespace,
             snapshot.name
         );
-        self.said = Some(key);
+        self.last = Some(key);
         self.change = change;
-        Some(Line::new().with(seen.standing.icon().paint(), line.trim_end().to_owned()))
+        Some(Line::new().with(view.summary.icon().paint(), line.trim_end().to_owned()))
     }
 }
 
 /// Describes the progress or the problem, without anything that changes merely with time.
-fn text(seen: &Seen<'_>) -> String {
-    let standing = &seen.standing;
+fn text(view: &TargetView<'_>) -> String {
+    let summary = &view.summary;
     let mut text = String::new();
-    if let Some(cause) = &standing.stalled {
+    if let Some(cause) = &summary.stalled {
         text = cause.sentence();
-    } else if let Some(cause) = &standing.progressing {
+    } else if let Some(cause) = &summary.progressing {
         text = match cause.reason {
-            Some(ProgressingReason::Rolling) => updated(seen),
-            _ => format!("{} {}", cause.word, updated(seen)),
+            Some(ProgressingReason::Rolling) => updated(view),
+            _ => format!("{} {}", cause.word, updated(view)),
         };
-    } else if !standing.is_ready() {
-        text.clone_from(&standing.message);
-    } else if let Some(reverted) = seen.reverted() {
+    } else if !summary.is_ready() {
+        text.clone_from(&summary.message);
+    } else if let Some(reverted) = view.reverted() {
         text = reverted.line;
-    } else if let Some(running) = seen.running() {
+    } else if let Some(running) = view.running() {
         text = format!("{running} runs");
     }
-    for pod in tree::trouble(seen) {
+    for pod in tree::trouble(view) {
         let words = pod.brief();
         text = if text.is_empty() { words } else { format!("{text}; {words}") };
     }
     text
 }
 
-fn updated(seen: &Seen<'_>) -> String {
-    let Some(live) = &seen.live else { return String::new() };
+fn updated(view: &TargetView<'_>) -> String {
+    let Some(live) = &view.live else { return String::new() };
     let replicas = live.replicas;
     let updated = if replicas.is_observed { replicas.updated } else { 0 };
     format!("{updated}/{} updated", replicas.wanted)

@@ -62,7 +62,7 @@ impl StatusSelector {
     }
 }
 
-pub(super) fn standing(target: &ReleaseTarget) -> Summary {
+pub(super) fn summary(target: &ReleaseTarget) -> Summary {
     Summary::of(target.status.as_ref())
 }
 
@@ -90,7 +90,7 @@ pub(super) fn stuck(fleet: &Fleet) -> impl Iterator<Item = String> {
 pub(super) fn row(member: &Member, options: &Options) -> Vec<Line> {
     let target = &member.target.value;
     let status = target.status.clone().unwrap_or_default();
-    let standing = standing(target);
+    let summary = summary(target);
     let prefix = prefix_of(target, options.prefix.as_ref());
     let live = member.live.value().and_then(Option::as_ref);
     let container =
@@ -108,12 +108,12 @@ pub(super) fn row(member: &Member, options: &Options) -> Vec<Line> {
     vec![
         target.namespace().unwrap_or_default().into(),
         target.name_any().into(),
-        Line::new().with(standing.icon().paint(), standing.word.clone()),
+        Line::new().with(summary.icon().paint(), summary.word.clone()),
         short(&running).to_owned().into(),
         wanted.tag.unwrap_or_default().into(),
         or_unknown(live.map(ready)),
         or_unknown(live.zip(container).map(|(live, container)| owner(live, container))),
-        standing.since.map(|since| options.age(since)).unwrap_or_default().into(),
+        summary.since.map(|since| options.age(since)).unwrap_or_default().into(),
         live.map(|live| live.resource.clone())
             .or_else(|| {
                 let told = status.workload.as_ref()?;
@@ -127,7 +127,7 @@ pub(super) fn row(member: &Member, options: &Options) -> Vec<Line> {
             let release = live.annotations.get(crate::facts::helm::RELEASE_NAME);
             release.cloned().unwrap_or_default().into()
         })),
-        message(&standing).into(),
+        message(&summary).into(),
     ]
 }
 
@@ -155,11 +155,11 @@ fn owner(live: &Live, container: &LiveContainer) -> Line {
     }
 }
 
-pub(super) fn message(standing: &Summary) -> String {
-    match (&standing.stalled, &standing.progressing) {
+pub(super) fn message(summary: &Summary) -> String {
+    match (&summary.stalled, &summary.progressing) {
         (Some(cause), _) => cause.sentence(),
         (None, Some(cause)) => cause.sentence(),
-        (None, None) => standing.message.clone(),
+        (None, None) => summary.message.clone(),
     }
 }
 

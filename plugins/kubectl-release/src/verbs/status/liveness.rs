@@ -23,10 +23,10 @@ use crate::{
 
 /// The default Lease duration, the maximum interval between reads, and the delay before a missing
 /// or forbidden Lease is reported.
-const PATIENCE: Duration = Duration::from_secs(15);
+const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The clock skew to allow for.
-const MARGIN: Duration = Duration::from_mins(1);
+const MAX_CLOCK_SKEW: Duration = Duration::from_mins(1);
 
 /// The state of the operators' Leases.
 #[derive(Debug, Default)]
@@ -36,25 +36,25 @@ pub(super) struct OperatorLiveness {
 
 #[derive(Debug)]
 struct Watched {
-    begun: Instant,
+    started: Instant,
     due: Instant,
     /// The last version that was read, and since when it has been unchanged.
-    seen: Option<(Seen, Instant)>,
-    silence: Option<Silence>,
+    seen: Option<(LeaseVersion, Instant)>,
+    outage: Option<Outage>,
 }
 
 /// The fields of a Lease that a renewal changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Seen {
+struct LeaseVersion {
     version: Option<String>,
     is_held: bool,
     renewed: Option<Timestamp>,
-    holds: Duration,
+    duration: Duration,
 }
 
 /// Why an operator may not be running, and a suggested command.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Silence {
+struct Outage {
     fact: String,
     command: Option<String>,
 }
@@ -62,7 +62,7 @@ struct Silence {
 impl OperatorLiveness {
     /// Reads the Leases (`NAMESPACE/NAME`) that are due. Returns notes about changes, so that each
     /// outage is reported once.
-    pub(super) async fn look(
+    pub(super) async fn check(
         &mut self,
         cluster: &Cluster,
         instances: BTreeSet<String>,
@@ -74,10 +74,10 @@ impl OperatorLiveness {
         for instance in instances {
             let Some((namespace, name)) = instance.split_once('/') else { continue };
             let watched = self.leases.entry(instance.clone()).or_insert_with(|| Watched {
-                begun: now,
+                started: now,
                 due: now,
                 seen: None,
-                silence: None,
+                outage: None,
             });
             if now < watched.due {
                 continue;
@@ -85,9 +85,9 @@ impl OperatorLiveness {
             let api = cluster.namespaced::<Lease>(namespace);
             let attempt = format!("get leases.coordination.k8s.io \"{name}\"");
             let read = cluster.within(&attempt, api.get_opt(name)).await;
-            news.extend(watched.hear(
+            news.extend(watched.record(
                 &instance,
-                read.map(|lease| lease.as_ref().map(Seen::of)),
+                read.map(|lease| lease.as_ref().map(LeaseVersion::of)),
                 now,
                 clock,
             ));
@@ -97,58 +97,61 @@ impl OperatorLiveness {
 
     /// Returns the current warnings, for a frame on a terminal.
     pub(super) fn lines(&self, options: &Options) -> Vec<Line> {
-        let silences = self.leases.values().filter_map(|watched| watched.silence.as_ref());
-        let line = |silence: &Silence| {
-            let fact = Line::new().with(Paint::Warn, silence.fact.clone());
+        let outages = self.leases.values().filter_map(|watched| watched.outage.as_ref());
+        let line = |outage: &Outage| {
+            let fact = Line::new().with(Paint::Warn, outage.fact.clone());
             let fact = options.line("Operator", fact, Line::new());
-            let command = silence.command.clone();
+            let command = outage.command.clone();
             let command = command.map(|command| options.line("See", command.into(), Line::new()));
             std::iter::once(fact).chain(command)
         };
-        silences.flat_map(line).collect()
+        outages.flat_map(line).collect()
     }
 }
 
 impl Watched {
-    fn hear(
+    fn record(
         &mut self,
         instance: &str,
-        read: Result<Option<Seen>, Error>,
+        read: Result<Option<LeaseVersion>, Error>,
         now: Instant,
         clock: Timestamp,
     ) -> Vec<String> {
         let namespace = quote(instance.split('/').next().unwrap_or_default());
         let command = format!("kubectl get pods -n {namespace} -l app.kubernetes.io/name=belay");
-        let before = self.silence.take();
-        self.due = now + PATIENCE;
-        self.silence = match read {
+        let before = self.outage.take();
+        self.due = now + CHECK_INTERVAL;
+        self.outage = match read {
             Ok(Some(seen)) => {
-                let pause = seen.holds.min(PATIENCE);
+                let pause = seen.duration.min(CHECK_INTERVAL);
                 self.due = now + pause;
                 let since = match &self.seen {
                     Some((last, since)) if *last == seen => *since,
                     _ => now,
                 };
                 let same = now - since;
-                let is_silent = same >= pause && (seen.has_ended(clock) || same >= seen.holds);
-                let fact = seen.silence(instance);
+                let is_down = same >= pause && (seen.has_ended(clock) || same >= seen.duration);
+                let fact = seen.outage(instance);
                 self.seen = Some((seen, since));
-                is_silent.then_some(Silence { fact, command: Some(command) })
+                is_down.then_some(Outage { fact, command: Some(command) })
             }
             Ok(None) => {
                 let fact = format!("the operator's Lease {instance} does not exist");
-                (now - self.begun >= PATIENCE).then_some(Silence { fact, command: Some(command) })
+                (now - self.started >= CHECK_INTERVAL)
+                    .then_some(Outage { fact, command: Some(command) })
             }
-            Err(error) if error.class == Class::Forbidden && now - self.begun >= PATIENCE => {
+            Err(error)
+                if error.class == Class::Forbidden && now - self.started >= CHECK_INTERVAL =>
+            {
                 let fact = format!("whether the operator runs is unknown: {}", error.message);
-                Some(Silence { fact, command: None })
+                Some(Outage { fact, command: None })
             }
             // Keep the previous state until the next read.
             Err(_) => before.clone(),
         };
-        match (&before, &self.silence) {
-            (None, Some(silence)) => silence.notes(),
-            (Some(Silence { command: Some(_), .. }), None) => {
+        match (&before, &self.outage) {
+            (None, Some(outage)) => outage.notes(),
+            (Some(Outage { command: Some(_), .. }), None) => {
                 vec![format!("note: the operator's Lease {instance} is renewed again")]
             }
             _ => Vec::new(),
@@ -156,7 +159,7 @@ impl Watched {
     }
 }
 
-impl Silence {
+impl Outage {
     fn notes(&self) -> Vec<String> {
         let fact = format!("note: {}: nothing moves while no operator runs", self.fact);
         match &self.command {
@@ -166,27 +169,27 @@ impl Silence {
     }
 }
 
-impl Seen {
+impl LeaseVersion {
     fn of(lease: &Lease) -> Self {
         let spec = lease.spec.clone().unwrap_or_default();
         let seconds_held = spec.lease_duration_seconds.and_then(|count| u64::try_from(count).ok());
-        let holds = seconds_held.map_or(PATIENCE, Duration::from_secs);
+        let duration = seconds_held.map_or(CHECK_INTERVAL, Duration::from_secs);
         Self {
             version: lease.resource_version(),
             is_held: spec.holder_identity.is_some_and(|holder| !holder.is_empty()),
             renewed: spec.renew_time.map(|time| time.0),
-            holds: holds.max(Duration::from_secs(1)),
+            duration: duration.max(Duration::from_secs(1)),
         }
     }
 
     /// Whether the Lease has no holder, or expired longer ago than clock skew can explain.
     fn has_ended(&self, clock: Timestamp) -> bool {
         let age = |renewed: Timestamp| Duration::try_from(clock.duration_since(renewed)).ok();
-        let is_old = |age: Duration| age > self.holds.saturating_add(MARGIN);
+        let is_old = |age: Duration| age > self.duration.saturating_add(MAX_CLOCK_SKEW);
         !self.is_held || self.renewed.and_then(age).is_some_and(is_old)
     }
 
-    fn silence(&self, instance: &str) -> String {
+    fn outage(&self, instance: &str) -> String {
         match (self.is_held, self.renewed) {
             (false, _) => format!("nobody holds the operator's Lease {instance}"),
             (true, Some(time)) => {
@@ -202,27 +205,32 @@ impl Seen {
 mod tests {
     use super::*;
 
-    type Read = Result<Option<Seen>, Error>;
+    type Read = Result<Option<LeaseVersion>, Error>;
 
     #[expect(clippy::unnecessary_wraps, reason = "a read is one of three answers")]
     fn seen(version: &str, is_held: bool) -> Read {
-        Ok(Some(Seen {
+        Ok(Some(LeaseVersion {
             version: Some(version.to_owned()),
             is_held,
             renewed: Some(RENEWED.parse().unwrap()),
-            holds: Duration::from_mins(5),
+            duration: Duration::from_mins(5),
         }))
     }
 
     /// Returns the notes for these reads, each made the given number of seconds after the first.
-    fn told(reads: Vec<(u64, Read)>, late: Duration) -> Vec<String> {
-        let begun = Instant::now();
-        let mut watched = Watched { begun, due: begun, seen: None, silence: None };
+    fn notes_for(reads: Vec<(u64, Read)>, late: Duration) -> Vec<String> {
+        let started = Instant::now();
+        let mut watched = Watched { started, due: started, seen: None, outage: None };
         let mut all = Vec::new();
         let clock: Timestamp = RENEWED.parse().unwrap();
         for (second, read) in reads {
             let passed = Duration::from_secs(second);
-            all.extend(watched.hear("belay/operator", read, begun + passed, clock + late + passed));
+            all.extend(watched.record(
+                "belay/operator",
+                read,
+                started + passed,
+                clock + late + passed,
+            ));
         }
         all
     }
@@ -237,10 +245,10 @@ mod tests {
     #[test]
     fn a_lease_that_is_renewed_says_nothing() {
         let reads = || vec![(0, seen("1", true)), (15, seen("1", true)), (299, seen("1", true))];
-        assert!(told(reads(), Duration::ZERO).is_empty());
+        assert!(notes_for(reads(), Duration::ZERO).is_empty());
         // The local clock is an hour ahead.
         let renewed = vec![(0, seen("1", true)), (15, seen("2", true)), (30, seen("3", true))];
-        assert!(told(renewed, Duration::from_hours(1)).is_empty());
+        assert!(notes_for(renewed, Duration::from_hours(1)).is_empty());
     }
 
     #[test]
@@ -253,21 +261,21 @@ mod tests {
             (330, seen("2", true)),
         ];
         let back = "note: the operator's Lease belay/operator is renewed again";
-        assert_eq!(told(reads, Duration::ZERO), [LOST, HINT, back]);
+        assert_eq!(notes_for(reads, Duration::ZERO), [LOST, HINT, back]);
     }
 
     #[test]
     fn a_lease_that_ended_long_ago_is_told_at_the_second_look() {
         let reads = || vec![(0, seen("1", true)), (14, seen("1", true)), (15, seen("1", true))];
-        assert_eq!(told(reads(), Duration::from_mins(7)), [LOST, HINT]);
-        assert!(told(reads(), Duration::from_mins(5)).is_empty());
+        assert_eq!(notes_for(reads(), Duration::from_mins(7)), [LOST, HINT]);
+        assert!(notes_for(reads(), Duration::from_mins(5)).is_empty());
     }
 
     #[test]
     fn a_lease_without_a_holder_or_without_anything_is_told_too() {
-        let all = told(vec![(0, seen("1", false)), (15, seen("1", false))], Duration::ZERO);
+        let all = notes_for(vec![(0, seen("1", false)), (15, seen("1", false))], Duration::ZERO);
         assert!(all[0].starts_with("note: nobody holds the operator's Lease"), "{all:?}");
-        let all = told(vec![(0, Ok(None)), (15, Ok(None))], Duration::ZERO);
+        let all = notes_for(vec![(0, Ok(None)), (15, Ok(None))], Duration::ZERO);
         assert!(all[0].contains("Lease belay/operator does not exist"), "{all:?}");
         assert_eq!(all[1], HINT);
     }
@@ -276,12 +284,13 @@ mod tests {
     fn what_cannot_be_read_is_unknown_and_not_gone() {
         let forbidden = || Err(Error::new(Class::Forbidden, "leases are not yours"));
         assert_eq!(
-            told(vec![(0, forbidden()), (15, forbidden()), (30, forbidden())], Duration::ZERO),
+            notes_for(vec![(0, forbidden()), (15, forbidden()), (30, forbidden())], Duration::ZERO),
             ["note: whether the operator runs is unknown: leases are not yours"]
         );
         let silent = || Err(Error::new(Class::Unreachable, "no answer"));
         assert!(
-            told(vec![(0, silent()), (15, silent()), (30, silent())], Duration::ZERO).is_empty()
+            notes_for(vec![(0, silent()), (15, silent()), (30, silent())], Duration::ZERO)
+                .is_empty()
         );
     }
 }

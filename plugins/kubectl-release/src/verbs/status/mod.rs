@@ -15,7 +15,7 @@ mod tree;
 mod view;
 mod watch;
 
-pub use self::view::{Options, Seen, seconds};
+pub use self::view::{Options, TargetView, seconds};
 
 use std::collections::BTreeSet;
 
@@ -83,11 +83,11 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
         return pipelines::one(args, &snapshot, session);
     }
     cluster.require_target(&snapshot, session.global.annotation_prefix.as_ref()).await?;
-    let seen = Seen::of(&snapshot, session.global.annotation_prefix.as_ref());
+    let view = TargetView::of(&snapshot, session.global.annotation_prefix.as_ref());
     if let Some(format) = args.output.for_programs() {
         object::print_one(raw_target(&snapshot), format, session.out)?;
     } else {
-        for line in seen.lines(&options(args, session)) {
+        for line in view.lines(&options(args, session)) {
             session.out.line(line)?;
         }
         rows::print(&automation::rows(&snapshot), &snapshot, session)?;
@@ -96,7 +96,7 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
         session.out.note(format!("note: skipped an object that cannot be parsed: {why}"))?;
     }
     warn_of_skew(&snapshot, session)?;
-    let is_bad = seen.standing.is_bad() || (args.exit_code && !seen.standing.is_ready());
+    let is_bad = view.summary.is_bad() || (args.exit_code && !view.summary.is_ready());
     Ok(if is_bad { Exit::Bad } else { Exit::Done })
 }
 
@@ -110,7 +110,7 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
     let mut fleet =
         cluster.fleet(scope, labels, depth, prefix.as_ref()).await.map_err(installed)?;
     if let Some(selector) = &selector {
-        fleet.members.retain(|member| selector.shows(&list::standing(&member.target.value).word));
+        fleet.members.retain(|member| selector.shows(&list::summary(&member.target.value).word));
     }
     let pipelines = pipelines::table(args, &cluster, session).await?;
     if let Some(format) = args.output.for_programs() {
@@ -137,7 +137,7 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
             session.out.note(format!("note: {}/{}: {}", one.namespace, one.name, one.message))?;
         }
     }
-    let is_bad = |member: &Member| !list::standing(&member.target.value).is_ready();
+    let is_bad = |member: &Member| !list::summary(&member.target.value).is_ready();
     let is_bad = args.exit_code && fleet.members.iter().any(is_bad);
     Ok(if is_bad { Exit::Bad } else { Exit::Done })
 }
@@ -153,7 +153,7 @@ fn nothing(namespace: Option<&str>) -> String {
 /// Prints what could not be read, each cause once.
 fn notes(fleet: &Fleet, session: &mut Session<'_>) -> Result<(), Error> {
     let whys = fleet.members.iter().filter_map(|member| member.live.why());
-    let whys: BTreeSet<&str> = whys.filter(|why| why.is_worth_telling()).map(Why::words).collect();
+    let whys: BTreeSet<&str> = whys.filter(|why| why.should_report()).map(Why::words).collect();
     for why in whys {
         session.out.note(format!("note: READY and OWNER are unknown (?): {why}"))?;
     }

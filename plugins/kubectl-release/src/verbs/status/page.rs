@@ -2,16 +2,16 @@
 
 use super::{
     helm, tree,
-    view::{Options, Seen},
+    view::{Options, TargetView},
 };
 use crate::print::Line;
 
-impl Seen<'_> {
+impl TargetView<'_> {
     pub fn lines(&self, options: &Options) -> Vec<Line> {
         let mut lines = vec![self.header(options), self.target(options)];
         lines.extend(self.images(options));
         lines.extend(self.pause(options));
-        let is_at_rest = !self.standing.is_bad() && self.standing.progressing.is_none();
+        let is_at_rest = !self.summary.is_bad() && self.summary.progressing.is_none();
         if is_at_rest {
             lines.extend(self.source(options));
         }

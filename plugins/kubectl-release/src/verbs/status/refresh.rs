@@ -24,7 +24,7 @@ pub(super) enum Signal {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tick {
     /// Stop, because the timeout has expired.
-    Over,
+    Timeout,
     /// Read again.
     Read,
     /// Update the ages.
@@ -79,7 +79,7 @@ impl Refresh {
         };
         tokio::select! {
             biased;
-            () = over => Tick::Over,
+            () = over => Tick::Timeout,
             signal = self.signals.next() => {
                 self.polls |= signal != Some(Signal::Changed);
                 Tick::Read
@@ -94,7 +94,7 @@ impl Refresh {
 
     /// Waits out the minimum interval after the read that started at `read`. Drains pending
     /// signals, because the next read covers them.
-    pub(super) async fn keep_pace(&mut self, read: Instant) {
+    pub(super) async fn throttle(&mut self, read: Instant) {
         sleep_until(read + self.rate.pace).await;
         while let Some(Some(signal)) = self.signals.next().now_or_never() {
             self.polls |= signal != Signal::Changed;

@@ -4,7 +4,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
 use kube::ResourceExt;
 
-use super::view::{Options, Seen};
+use super::view::{Options, TargetView};
 use crate::{
     facts::{
         obstacle::{TroubledPod, is_of},
@@ -25,18 +25,18 @@ struct Row {
 }
 
 /// Returns the pods of the newest revision that have a problem.
-pub(super) fn trouble(seen: &Seen<'_>) -> Vec<PodLine> {
-    TroubledPod::all(seen.snapshot).into_iter().map(|pod| pod.line).collect()
+pub(super) fn trouble(view: &TargetView<'_>) -> Vec<PodLine> {
+    TroubledPod::all(view.snapshot).into_iter().map(|pod| pod.line).collect()
 }
 
 /// Returns the table. It is empty for a healthy, idle target unless older revisions were requested.
-pub(super) fn lines(seen: &Seen<'_>, options: &Options) -> Vec<Line> {
-    let moves = seen.standing.progressing.is_some();
-    if seen.live.is_none() || !(moves || options.all_revisions || !trouble(seen).is_empty()) {
+pub(super) fn lines(view: &TargetView<'_>, options: &Options) -> Vec<Line> {
+    let moves = view.summary.progressing.is_some();
+    if view.live.is_none() || !(moves || options.all_revisions || !trouble(view).is_empty()) {
         return Vec::new();
     }
     let mut table = Table::of(&["NAME", "KIND", "STATUS", "AGE", "INFO"]);
-    for row in rows(seen, options) {
+    for row in rows(view, options) {
         table.row([
             Line::new().dim(row.prefix).plain(row.name),
             row.kind.into(),
@@ -48,21 +48,21 @@ pub(super) fn lines(seen: &Seen<'_>, options: &Options) -> Vec<Line> {
     table.lines(options.style, &table.widths(options.style), true)
 }
 
-fn rows(seen: &Seen<'_>, options: &Options) -> Vec<Row> {
-    let Some(live) = &seen.live else { return Vec::new() };
-    let standing = &seen.standing;
-    let created = seen.snapshot.workload().and_then(ResourceExt::creation_timestamp);
+fn rows(view: &TargetView<'_>, options: &Options) -> Vec<Row> {
+    let Some(live) = &view.live else { return Vec::new() };
+    let summary = &view.summary;
+    let created = view.snapshot.workload().and_then(ResourceExt::creation_timestamp);
     let mut rows = vec![Row {
         prefix: String::new(),
         name: live.name.clone(),
         kind: live.layout().as_str(),
-        icon: standing.icon(),
-        status: standing.word.clone(),
+        icon: summary.icon(),
+        status: summary.word.clone(),
         created: created.map(|time| time.0),
         info: String::new(),
     }];
-    let pods = seen.snapshot.pods.items();
-    let sets = shown(seen, options);
+    let pods = view.snapshot.pods.items();
+    let sets = shown(view, options);
     if sets.is_empty() {
         rows.extend(pod_rows(pods.iter(), ""));
         return rows;
@@ -80,8 +80,8 @@ fn rows(seen: &Seen<'_>, options: &Options) -> Vec<Row> {
 }
 
 /// Returns the newest revision and those that still have pods, or all with `--all-revisions`.
-fn shown<'s>(seen: &Seen<'s>, options: &Options) -> Vec<&'s ReplicaSet> {
-    let all = seen.snapshot.replica_sets.items();
+fn shown<'s>(view: &TargetView<'s>, options: &Options) -> Vec<&'s ReplicaSet> {
+    let all = view.snapshot.replica_sets.items();
     let is_shown = |(index, set): &(usize, &ReplicaSet)| {
         *index == 0 || options.all_revisions || replicas(set).0 > 0
     };

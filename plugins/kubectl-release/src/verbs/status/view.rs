@@ -24,9 +24,9 @@ use crate::{
 };
 
 /// The column of a line's second part, if the first part leaves room.
-const SECOND: usize = 44;
+const SECOND_COLUMN: usize = 44;
 /// The column of the value after a label.
-const VALUE: usize = 13;
+const VALUE_COLUMN: usize = 13;
 
 /// Display options for a target.
 #[derive(Debug, Clone)]
@@ -58,11 +58,11 @@ impl Options {
     pub(super) fn line(&self, label: &str, first: Line, second: Line) -> Line {
         // A line without a label continues the previous one.
         let label = if label.is_empty() { String::new() } else { format!("{label}:") };
-        let missing = VALUE.saturating_sub(width(&label)).max(1);
+        let missing = VALUE_COLUMN.saturating_sub(width(&label)).max(1);
         let mut line = Line::new().dim(label).plain(" ".repeat(missing)).and(first);
         if !second.is_empty() {
-            let at = width(&line.bare(self.style));
-            line = line.plain(" ".repeat(SECOND.saturating_sub(at).max(3))).and(second);
+            let at = width(&line.plain_text(self.style));
+            line = line.plain(" ".repeat(SECOND_COLUMN.saturating_sub(at).max(3))).and(second);
         }
         line
     }
@@ -74,21 +74,21 @@ pub fn seconds(time: Timestamp) -> String {
 }
 
 /// A snapshot, with the derived values that all lines share.
-pub struct Seen<'s> {
+pub struct TargetView<'s> {
     pub(super) snapshot: &'s Snapshot,
-    pub(super) standing: Summary,
+    pub(super) summary: Summary,
     pub(super) live: Option<Live>,
     pub(super) status: TargetStatus,
     pub(super) prefix: AnnotationPrefix,
 }
 
-impl<'s> Seen<'s> {
+impl<'s> TargetView<'s> {
     /// The snapshot should contain a ReleaseTarget.
     pub fn of(snapshot: &'s Snapshot, prefix: Option<&AnnotationPrefix>) -> Self {
         let status = snapshot.status().cloned();
         let prefix = snapshot.prefix(prefix);
         Self {
-            standing: Summary::of(status.as_ref()),
+            summary: Summary::of(status.as_ref()),
             live: snapshot.workload().map(|workload| Live::of(workload, &prefix)),
             status: status.unwrap_or_default(),
             snapshot,
@@ -118,13 +118,13 @@ impl<'s> Seen<'s> {
     }
 
     pub(super) fn header(&self, options: &Options) -> Line {
-        let standing = &self.standing;
+        let summary = &self.summary;
         let reverted = self.reverted();
         let icon =
-            if reverted.is_some() && standing.is_ready() { Icon::Warn } else { standing.icon() };
-        let word = Line::new().with(icon.paint(), format!("{} {}", standing.word, icon.as_str()));
+            if reverted.is_some() && summary.is_ready() { Icon::Warn } else { summary.icon() };
+        let word = Line::new().with(icon.paint(), format!("{} {}", summary.word, icon.as_str()));
         let detail = match reverted {
-            Some(reverted) if standing.is_ready() => reverted.line,
+            Some(reverted) if summary.is_ready() => reverted.line,
             Some(reverted) => format!("{}  {}", self.detail(options), reverted.line),
             None => self.detail(options),
         };
@@ -138,21 +138,21 @@ impl<'s> Seen<'s> {
     }
 
     fn detail(&self, options: &Options) -> String {
-        let standing = &self.standing;
-        let since = standing.since.map(|since| options.age(since));
+        let summary = &self.summary;
+        let since = summary.since.map(|since| options.age(since));
         let since = |words: &str| match &since {
             Some(since) if options.absolute_time => format!("{words}(since {since})"),
             Some(since) => format!("{words}({since})"),
             None => words.trim_end().to_owned(),
         };
-        match standing.reason {
-            Some(TargetReadyReason::Ready) => match standing.since {
+        match summary.reason {
+            Some(TargetReadyReason::Ready) => match summary.since {
                 Some(time) => format!("(since {})", options.age(time)),
                 None => String::new(),
             },
-            Some(TargetReadyReason::Progressing) => self.course(options),
+            Some(TargetReadyReason::Progressing) => self.progress(options),
             Some(TargetReadyReason::Stalled) => {
-                let word = standing.stalled.as_ref().map(|cause| cause.word.as_str());
+                let word = summary.stalled.as_ref().map(|cause| cause.word.as_str());
                 since(&format!("{}  ", word.unwrap_or_default()))
             }
             Some(TargetReadyReason::Held) => {
@@ -160,25 +160,25 @@ impl<'s> Seen<'s> {
                     None | Some("true") => String::new(),
                     Some(tag) => format!("at {tag}  "),
                 };
-                let course = if standing.progressing.is_some() {
-                    format!(", {}", self.course(options))
+                let progress = if summary.progressing.is_some() {
+                    format!(", {}", self.progress(options))
                 } else {
                     String::new()
                 };
-                format!("{}{course}", since(&at))
+                format!("{}{progress}", since(&at))
             }
             _ => since(""),
         }
     }
 
     /// Describes a rollout's progress: `2 of 4 updated, 41s of 10m`.
-    pub(super) fn course(&self, options: &Options) -> String {
+    pub(super) fn progress(&self, options: &Options) -> String {
         let updated = self.live.as_ref().map(|live| {
             let replicas = live.replicas;
             let updated = if replicas.is_observed { replicas.updated } else { 0 };
             format!("{updated} of {} updated", replicas.wanted)
         });
-        let cause = self.standing.progressing.as_ref();
+        let cause = self.summary.progressing.as_ref();
         let word = cause.map(|cause| cause.word.clone());
         let first = match cause.and_then(|cause| cause.reason) {
             Some(ProgressingReason::Rolling) => updated.or(word),
@@ -251,7 +251,9 @@ impl<'s> Seen<'s> {
     }
 
     pub(super) fn images(&self, options: &Options) -> Vec<Line> {
-        let Some(live) = &self.live else { return self.told_image(options).into_iter().collect() };
+        let Some(live) = &self.live else {
+            return self.status_image(options).into_iter().collect();
+        };
         let followed = self.followed();
         if followed.is_empty() {
             let text = "no container is named to follow";
@@ -267,7 +269,7 @@ impl<'s> Seen<'s> {
     }
 
     /// Shows the image from the ReleaseTarget's status, if the workload cannot be read.
-    fn told_image(&self, options: &Options) -> Option<Line> {
+    fn status_image(&self, options: &Options) -> Option<Line> {
         if matches!(self.snapshot.workload, Fact::Known(_)) {
             return None;
         }
@@ -285,7 +287,7 @@ impl<'s> Seen<'s> {
         let name = format!("{}  ", container.name);
         let running = container.tag();
         let wanted = self.status.wanted.as_ref().and_then(|wanted| wanted.tag.clone());
-        let is_moving = self.standing.progressing.is_some();
+        let is_moving = self.summary.progressing.is_some();
         if let Some(wanted) = wanted.filter(|wanted| *wanted != running) {
             return Line::from(if is_moving {
                 format!("{name}{running} → {wanted}")
@@ -311,7 +313,7 @@ impl<'s> Seen<'s> {
 
     /// Formats the first container's change of tags, for logs: `1.9.2 -> 2.0.0`.
     pub(super) fn change(&self) -> Option<String> {
-        self.standing.progressing.as_ref()?;
+        self.summary.progressing.as_ref()?;
         let container = self.first_followed()?;
         let running = container.tag();
         let wanted = self.status.wanted.as_ref().and_then(|wanted| wanted.tag.clone());

@@ -15,7 +15,7 @@ use super::{
     options, raw_target,
     refresh::{Rate, Refresh, Signal, Tick, changes},
     screen::Screen,
-    view::Seen,
+    view::TargetView,
 };
 use crate::{
     Cluster, Error, Exit, Session,
@@ -56,16 +56,17 @@ pub(super) async fn run(
         None => Show::Lines(line::Lines::default()),
     };
     let signals = signals(&cluster, &namespace, name, &snapshot);
-    let mut pulse = Refresh::new(signals, RATE, args.timeout);
-    pulse.poll_if(snapshot.workload().is_none());
+    let mut refresh = Refresh::new(signals, RATE, args.timeout);
+    refresh.poll_if(snapshot.workload().is_none());
     let mut read = Instant::now();
-    let mut vigil = OperatorLiveness::default();
+    let mut liveness = OperatorLiveness::default();
     loop {
         let instance = snapshot.status().and_then(|status| status.instance.clone());
-        let news = vigil.look(&cluster, instance.into_iter().collect(), session.out.now()).await;
-        let seen = Seen::of(&snapshot, session.global.annotation_prefix.as_ref());
+        let news =
+            liveness.check(&cluster, instance.into_iter().collect(), session.out.now()).await;
+        let view = TargetView::of(&snapshot, session.global.annotation_prefix.as_ref());
         // Do not end on a status that describes a previous image.
-        let verdict = verdict(&seen.standing, args.until).filter(|_| seen.behind().is_none());
+        let verdict = verdict(&view.summary, args.until).filter(|_| view.stale_note().is_none());
         if verdict.is_some() && matches!(show, Show::Frames(_)) {
             // The final frame includes the parts that earlier frames skip.
             let whole = cluster.snapshot(&namespace, name, PARTS).await;
@@ -73,31 +74,31 @@ pub(super) async fn run(
                 snapshot = whole;
             }
         }
-        display(&mut show, &snapshot, &vigil, verdict.is_some(), args, session)?;
+        display(&mut show, &snapshot, &liveness, verdict.is_some(), args, session)?;
         if verdict.is_none() && !matches!(show, Show::Frames(_)) {
             news.into_iter().try_for_each(|line| session.out.note(line))?;
         }
         if let Some(exit) = verdict {
             return Ok(exit);
         }
-        match pulse.next().await {
-            Tick::Over => return Err(timed_out(args, &snapshot)),
+        match refresh.next().await {
+            Tick::Timeout => return Err(timed_out(args, &snapshot)),
             Tick::Interval => continue,
             Tick::Read => {}
         }
-        pulse.keep_pace(read).await;
+        refresh.throttle(read).await;
         read = Instant::now();
         let next = cluster.snapshot(&namespace, name, parts).await;
         match &next.target {
             Fact::Known(Some(_)) => {
-                pulse.poll_if(next.workload().is_none());
+                refresh.poll_if(next.workload().is_none());
                 snapshot = next;
             }
             Fact::Known(None) => {
                 return Err(Error::new(Class::NotFound, format!("{namespace}/{name} was deleted")));
             }
             // Keep the last snapshot until a read succeeds again.
-            Fact::Unknown(_) => pulse.poll_if(true),
+            Fact::Unknown(_) => refresh.poll_if(true),
         }
     }
 }
@@ -105,26 +106,26 @@ pub(super) async fn run(
 fn display(
     show: &mut Show,
     snapshot: &Snapshot,
-    vigil: &OperatorLiveness,
+    liveness: &OperatorLiveness,
     is_last: bool,
     args: &StatusArgs,
     session: &mut Session<'_>,
 ) -> Result<(), Error> {
-    let seen = Seen::of(snapshot, session.global.annotation_prefix.as_ref());
+    let view = TargetView::of(snapshot, session.global.annotation_prefix.as_ref());
     let options = options(args, session);
     match show {
         Show::Frames(screen) => {
-            let mut lines = seen.lines(&options);
+            let mut lines = view.lines(&options);
             if is_last {
                 screen.finish(&lines, session.out)?;
             } else {
                 // Put it below the header, where a small terminal still shows it.
-                lines.splice(1..1, vigil.lines(&options));
+                lines.splice(1..1, liveness.lines(&options));
                 screen.draw(&lines, session.out)?;
             }
         }
         Show::Lines(lines) => {
-            if let Some(line) = lines.next(&seen, &options) {
+            if let Some(line) = lines.next(&view, &options) {
                 session.out.line(line)?;
                 session.out.flush()?;
             }
@@ -142,27 +143,27 @@ fn display(
 }
 
 /// Returns the exit code if the watch should end.
-pub(super) fn verdict(standing: &Summary, until: Option<Until>) -> Option<Exit> {
-    let bad = (standing.is_final() && standing.is_bad()).then_some(Exit::Bad);
-    let is_held = standing.word == "Held" && standing.progressing.is_none();
+pub(super) fn verdict(summary: &Summary, until: Option<Until>) -> Option<Exit> {
+    let bad = (summary.is_final() && summary.is_bad()).then_some(Exit::Bad);
+    let is_held = summary.word == "Held" && summary.progressing.is_none();
     match until {
-        None => bad.or_else(|| standing.is_final().then_some(Exit::Done)),
-        Some(Until::Ready) if standing.is_ready() => Some(Exit::Done),
+        None => bad.or_else(|| summary.is_final().then_some(Exit::Done)),
+        Some(Until::Ready) if summary.is_ready() => Some(Exit::Done),
         // A held target does not become ready by itself.
         Some(Until::Ready) => bad.or_else(|| is_held.then_some(Exit::Bad)),
         Some(Until::Held) if is_held => Some(Exit::Done),
-        Some(Until::RolledOut) if standing.is_rolled_out() => Some(Exit::Done),
+        Some(Until::RolledOut) if summary.is_rolled_out() => Some(Exit::Done),
         Some(Until::Held | Until::RolledOut) => bad,
     }
 }
 
 fn timed_out(args: &StatusArgs, snapshot: &Snapshot) -> Error {
     let limit = args.timeout.unwrap_or_default();
-    let standing = Summary::of(snapshot.status());
+    let summary = Summary::of(snapshot.status());
     let (namespace, name) = (&snapshot.namespace, &snapshot.name);
     Error::new(
         Class::Timeout,
-        format!("{namespace}/{name} is still {} after {}s", standing.word, limit.as_secs()),
+        format!("{namespace}/{name} is still {} after {}s", summary.word, limit.as_secs()),
     )
 }
 
@@ -196,7 +197,7 @@ mod tests {
 
     use super::*;
 
-    fn standing(word: &str, progressing: Option<&str>) -> Summary {
+    fn summary(word: &str, progressing: Option<&str>) -> Summary {
         let condition = |kind: &str, status: &str, reason: &str| -> Value {
             json!({
                 "type": kind, "status": status, "reason": reason, "message": "",
@@ -229,6 +230,6 @@ mod tests {
         #[case] until: Option<Until>,
         #[case] expected: Option<Exit>,
     ) {
-        assert_eq!(verdict(&standing(word, progressing), until), expected);
+        assert_eq!(verdict(&summary(word, progressing), until), expected);
     }
 }

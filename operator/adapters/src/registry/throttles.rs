@@ -9,38 +9,38 @@ use jiff::Timestamp;
 type Bucket = (String, Option<[u8; 32]>);
 
 /// The maximum number of entries. Each expires within a day.
-const LIMIT: usize = 10_000;
+const MAX_ENTRIES: usize = 10_000;
 
 /// When each throttled host may be called again.
 #[derive(Debug, Default)]
-pub(crate) struct Patience {
+pub(crate) struct Throttles {
     until: HashMap<Bucket, Timestamp>,
 }
 
-impl Patience {
+impl Throttles {
     /// Returns the end of the delay, if the host must not be called now.
     pub(crate) fn closed(
         &self,
         host: &str,
-        who: Option<[u8; 32]>,
+        credential_id: Option<[u8; 32]>,
         now: Timestamp,
     ) -> Option<Timestamp> {
-        self.until.get(&(host.to_owned(), who)).copied().filter(|until| now < *until)
+        self.until.get(&(host.to_owned(), credential_id)).copied().filter(|until| now < *until)
     }
 
     /// Records a delay that a host asked for.
     pub(crate) fn note(
         &mut self,
         host: &str,
-        who: Option<[u8; 32]>,
+        credential_id: Option<[u8; 32]>,
         until: Timestamp,
         now: Timestamp,
     ) {
-        if self.until.len() >= LIMIT {
+        if self.until.len() >= MAX_ENTRIES {
             self.until.retain(|_, until| now < *until);
         }
-        if self.until.len() < LIMIT {
-            let entry = self.until.entry((host.to_owned(), who)).or_insert(until);
+        if self.until.len() < MAX_ENTRIES {
+            let entry = self.until.entry((host.to_owned(), credential_id)).or_insert(until);
             *entry = until.max(*entry);
         }
     }
