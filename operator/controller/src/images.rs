@@ -24,12 +24,12 @@ pub(crate) struct Images {
     pub(crate) config: RegistryConfig,
     /// The limits on what tenants can request.
     pub(crate) allow: Allow,
-    /// See [`Images::line`].
-    pub(crate) lines: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
+    /// See [`Images::lock_for`].
+    pub(crate) locks: Mutex<HashMap<String, Arc<tokio::sync::Mutex<()>>>>,
 }
 
 /// The inputs of one image check.
-pub(crate) struct Question {
+pub(crate) struct ImageCheck {
     pub(crate) workload: Arc<Workload>,
     pub(crate) image: String,
     /// The images that Belay applied, where an admission webhook rewrote them to the live ones.
@@ -64,16 +64,16 @@ pub(crate) fn refused_host(host: &str, why: &Refusal) {
 impl Images {
     /// Returns the lock that serializes checks of running tags, which are all due at once after a
     /// start. Each registry has its own, so one that hangs delays no other.
-    pub(crate) fn line(&self, image: &str) -> Arc<tokio::sync::Mutex<()>> {
+    pub(crate) fn lock_for(&self, image: &str) -> Arc<tokio::sync::Mutex<()>> {
         let registry = Image::parse(image).map(|image| image.registry().to_owned());
-        let mut lines = self.lines.lock().unwrap_or_else(PoisonError::into_inner);
-        lines.retain(|_, line| Arc::strong_count(line) > 1);
-        lines.entry(registry.unwrap_or_default()).or_default().clone()
+        let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
+        locks.retain(|_, lock| Arc::strong_count(lock) > 1);
+        locks.entry(registry.unwrap_or_default()).or_default().clone()
     }
 
     /// Checks the image. An error gives an unknown fact.
-    pub(crate) async fn ask(&self, question: &Question, clock: &ServerClock) -> Fact<ImageAnswer> {
-        let answer = self.answer(question).await;
+    pub(crate) async fn ask(&self, check: &ImageCheck, clock: &ServerClock) -> Fact<ImageAnswer> {
+        let answer = self.answer(check).await;
         let now = clock.now();
         match answer {
             Ok(answer) => Fact::known(answer, now),
@@ -85,11 +85,11 @@ impl Images {
     }
 
     /// Whether the allow-list permits contacting the registry about this image or repository.
-    pub(crate) fn permits(&self, question: &Question) -> bool {
-        let containers = &question.workload.facts.containers;
-        let live = containers.iter().map(|one| &one.live.image).chain(&question.asked_before);
+    pub(crate) fn permits(&self, check: &ImageCheck) -> bool {
+        let containers = &check.workload.facts.containers;
+        let live = containers.iter().map(|one| &one.live.image).chain(&check.asked_before);
         let live: Vec<Image> = live.filter_map(|one| Image::parse(one).ok()).collect();
-        Image::parse(&question.image).is_ok_and(|image| {
+        Image::parse(&check.image).is_ok_and(|image| {
             self.allow.may_ask(
                 image.registry(),
                 image.repository(),
@@ -114,21 +114,21 @@ impl Images {
         Ok(Credentials { pod, as_operator: self.allow.shares_credentials(namespace, asked) })
     }
 
-    async fn answer(&self, question: &Question) -> Result<ImageAnswer, String> {
-        let image = Image::parse(&question.image).map_err(|error| error_chain(&error))?;
-        if !self.permits(question) {
+    async fn answer(&self, check: &ImageCheck) -> Result<ImageAnswer, String> {
+        let image = Image::parse(&check.image).map_err(|error| error_chain(&error))?;
+        if !self.permits(check) {
             tracing::warn!(
-                image = question.image,
+                image = check.image,
                 "the registry is not asked: registry.allow does not list it"
             );
             return Ok(ImageAnswer::NotAllowed);
         }
         let asked = self.config.asked(&image);
-        let credentials = self.credentials(&PullIdentity::of(&question.workload), &asked).await?;
+        let credentials = self.credentials(&PullIdentity::of(&check.workload), &asked).await?;
         let checked = self.registry.check_with(&asked, credentials).await?;
         let answer = match checked.head {
             Ok(Head::Found { digest, access, .. }) => {
-                let missing = self.missing(question, &asked, &digest, &access).await;
+                let missing = self.missing(check, &asked, &digest, &access).await;
                 missing.map(|missing_platforms| ImageAnswer::Present {
                     digest: Some(digest),
                     missing_platforms,
@@ -152,12 +152,12 @@ impl Images {
     /// Returns the nodes' platforms that the image does not support.
     async fn missing(
         &self,
-        question: &Question,
+        check: &ImageCheck,
         image: &Image,
         digest: &str,
         access: &Access,
     ) -> Result<Vec<String>, RegistryError> {
-        if !self.config.check_platforms || question.platforms.is_empty() {
+        if !self.config.check_platforms || check.platforms.is_empty() {
             return Ok(Vec::new());
         }
         let found = self.registry.platforms(image, digest, access).await?;
@@ -167,7 +167,7 @@ impl Images {
                     .iter()
                     .any(|one: &Platform| one.os == *os && one.architecture == *architecture)
         };
-        let missing = question.platforms.iter().filter(lacks);
+        let missing = check.platforms.iter().filter(lacks);
         Ok(missing.map(|(os, architecture)| format!("{os}/{architecture}")).collect())
     }
 }

@@ -244,7 +244,7 @@ async fn follow(
         client: client.clone(),
         registry,
         config: options.registry,
-        lines: Mutex::default(),
+        locks: Mutex::default(),
         allow: options.allow.clone(),
     };
     let background = Arc::default();

@@ -8,7 +8,7 @@ use jiff::SignedDuration;
 
 use super::{observe::Prefetched, source::SourceRequest};
 use crate::{
-    images::{self, Question},
+    images::{self, ImageCheck},
     key::Key,
     memory::wait_until,
     operator::Operator,
@@ -93,8 +93,8 @@ impl Operator {
     }
 
     fn look_up_image(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
-        let Some(mut question) = question(snapshot, image) else { return };
-        question.platforms = self.stores.platforms(&question.workload.placement);
+        let Some(mut check) = image_check(snapshot, image) else { return };
+        check.platforms = self.stores.platforms(&check.workload.placement);
         let now = self.clock.now();
         self.memory.of(key, |state| {
             state.images.retain_answers(|of, answer| {
@@ -102,7 +102,7 @@ impl Operator {
             });
         });
         let read = move |this: Arc<Self>, _| async move {
-            let answer = this.images.ask(&question, &this.clock).await;
+            let answer = this.images.ask(&check, &this.clock).await;
             this.metrics.registry_asked(images::category(&answer));
             answer
         };
@@ -110,13 +110,13 @@ impl Operator {
     }
 
     fn look_up_running_tag(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
-        let Some(question) = question(snapshot, image) else { return };
+        let Some(check) = image_check(snapshot, image) else { return };
         let image = image.to_owned();
         self.memory.of(key, |state| state.running_tag.cancel_others(&image));
         let read = move |this: Arc<Self>, _| async move {
-            let _turn = this.images.line(&question.image).lock_owned().await;
+            let _turn = this.images.lock_for(&check.image).lock_owned().await;
             // Boxed, so that the many tasks that wait for their turn stay small.
-            let answer = Box::pin(this.images.ask(&question, &this.clock)).await;
+            let answer = Box::pin(this.images.ask(&check, &this.clock)).await;
             this.metrics.registry_asked(images::category(&answer));
             answer
         };
@@ -124,8 +124,8 @@ impl Operator {
     }
 }
 
-/// A question without platforms, which a HEAD request can answer.
-pub(super) fn question(snapshot: &Snapshot, image: &str) -> Option<Question> {
+/// Builds a check without platforms, which needs only a HEAD request.
+pub(super) fn image_check(snapshot: &Snapshot, image: &str) -> Option<ImageCheck> {
     let workload = snapshot.workload.clone()?;
     // Admission may have moved the live images to another registry than the one that Belay wrote.
     let is_live = |stored: &String| {
@@ -137,5 +137,5 @@ pub(super) fn question(snapshot: &Snapshot, image: &str) -> Option<Question> {
         .filter(|image| image.stored.as_ref().is_some_and(is_live))
         .map(|image| image.asked.clone())
         .collect();
-    Some(Question { workload, image: image.to_owned(), asked_before, platforms: BTreeSet::new() })
+    Some(ImageCheck { workload, image: image.to_owned(), asked_before, platforms: BTreeSet::new() })
 }

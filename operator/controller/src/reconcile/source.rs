@@ -5,7 +5,7 @@ use belay_engine::{
     selection::{Query, ReleaseQuery},
 };
 
-use super::schedule::question;
+use super::schedule::image_check;
 use crate::{
     forge::{self, RepoAccess},
     images::PullIdentity,
@@ -40,8 +40,8 @@ impl Operator {
                     (access.public || access.private)
                         .then_some(SourceRequest::Releases(query, access))
                 }
-                Some(Query::Tags(query)) => question(snapshot, query.repository.spelled())
-                    .filter(|question| self.images.permits(question))
+                Some(Query::Tags(query)) => image_check(snapshot, query.repository.spelled())
+                    .filter(|check| self.images.permits(check))
                     .map(|_| TagRequest { query, identity: PullIdentity::of(workload) })
                     .map(|request| SourceRequest::Tags(Box::new(request))),
             };

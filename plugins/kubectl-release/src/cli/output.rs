@@ -50,7 +50,7 @@ impl OutputArgs {
     }
 
     /// Returns the requested format, if it is machine-readable.
-    pub fn for_programs(&self) -> Option<&Format> {
+    pub fn machine_format(&self) -> Option<&Format> {
         self.output.as_ref().filter(|_| !self.is_wide())
     }
 }

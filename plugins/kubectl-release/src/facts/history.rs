@@ -96,7 +96,7 @@ pub fn before<'r>(releases: &[&'r Release], release: &Release) -> Option<&'r Rel
 }
 
 /// Describes the failure that led back to `active`: `2.0.0 failed: no such image`.
-pub fn fallen(releases: &[&Release], active: &Release) -> Option<String> {
+pub fn previous_failure(releases: &[&Release], active: &Release) -> Option<String> {
     let before = before(releases, active)?;
     let verdict = history::verdict(last_activation(before)?);
     let entry = Entry::of(before, [].into_iter());

@@ -215,7 +215,7 @@ fn observe(
     let workload = match &snapshot.workload {
         Fact::Known(Some(workload)) => workload,
         Fact::Known(None) => return Err("the workload is gone".to_owned()),
-        Fact::Unknown(why) => return Err(why.words().to_owned()),
+        Fact::Unknown(why) => return Err(why.describe().to_owned()),
     };
     let key = prefix.key(belay_api::annotations::OwnAnnotation::Release);
     let facts = WorkloadFacts::of(&super::live::workload(workload), &key);
@@ -223,7 +223,7 @@ fn observe(
         uid: target.metadata.uid.clone().unwrap_or_default(),
         status: target.status.clone().unwrap_or_default(),
     });
-    let values = |why: &Why| why.words().to_owned();
+    let values = |why: &Why| why.describe().to_owned();
     let releases = snapshot.releases.get().map_err(values)?;
     let unasked = || "it was not asked for".to_owned();
     Ok(Observed {

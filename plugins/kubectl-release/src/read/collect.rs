@@ -118,7 +118,9 @@ impl Cluster {
         let found = match &workload {
             Fact::Known(Some(found)) => Ok(found),
             Fact::Known(None) => Err("there is no workload".to_owned()),
-            Fact::Unknown(why) => Err(format!("the workload could not be read: {}", why.words())),
+            Fact::Unknown(why) => {
+                Err(format!("the workload could not be read: {}", why.describe()))
+            }
         };
         let found = || found.clone().map_err(Why::Depends);
         (behind.replica_sets, behind.pods, behind.helm) = join!(

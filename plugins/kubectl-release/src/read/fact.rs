@@ -32,7 +32,7 @@ impl Why {
     }
 
     /// Returns the text to print after `unknown: `.
-    pub fn words(&self) -> &str {
+    pub fn describe(&self) -> &str {
         match self {
             Self::NotAsked => "it was not asked for",
             Self::Forbidden(words)

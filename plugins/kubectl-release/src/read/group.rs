@@ -46,7 +46,10 @@ impl Group {
         let members = match self.members.get() {
             Ok(members) => members,
             Err(why) => {
-                return Some(format!("the rest of the group {group} (unknown: {})", why.words()));
+                return Some(format!(
+                    "the rest of the group {group} (unknown: {})",
+                    why.describe()
+                ));
             }
         };
         let names = members.iter().map(|member| member.target.value.name_any());

@@ -159,7 +159,7 @@ impl Cluster {
                 Ok(drift) => drift,
                 // The error may quote the Secret's values.
                 Err(_) if is_secret(kind) => Err("its dry run, which needs patch, failed".into()),
-                Err(why) => Err(format!("its dry run failed: {}", why.words())),
+                Err(why) => Err(format!("its dry run failed: {}", why.describe())),
             };
         }
         if let (Ok(drift), Ok(hidden)) = (&mut drift, restored) {
@@ -191,7 +191,7 @@ impl Cluster {
                 Ok(all) => Ok(all.iter().map(|one| json!(one)).collect()),
                 Err(Why::NotServed(_)) => Ok(Vec::new()),
                 Err(Why::Forbidden(why)) => Err(Unread::Forbidden(why)),
-                Err(why) => Err(Unread::Failed(why.words().to_owned())),
+                Err(why) => Err(Unread::Failed(why.describe().to_owned())),
             });
         }
         lists

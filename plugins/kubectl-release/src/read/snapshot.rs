@@ -102,7 +102,7 @@ impl Snapshot {
                     Error::new(Class::Forbidden, words.as_str()).reason("Forbidden")
                 }
                 Why::Unreachable(error) => error.clone(),
-                _ => Error::other(why.words()),
+                _ => Error::other(why.describe()),
             }),
         }
     }

@@ -57,7 +57,7 @@ impl Target {
                 return Err(Error::other(format!(
                     "the workload of {} cannot be read: {}",
                     snapshot.name,
-                    why.words()
+                    why.describe()
                 )));
             }
         };
@@ -165,7 +165,7 @@ pub(super) fn confirm_plan(
     session: &mut Session<'_>,
 ) -> Result<bool, Error> {
     let asks = asks && change.dry_run == DryRun::None;
-    let is_prose = change.output.for_programs().is_none();
+    let is_prose = change.output.machine_format().is_none();
     for line in plan {
         if is_prose {
             session.out.line(line)?;
@@ -189,7 +189,7 @@ pub(super) fn print_result(
 ) -> Result<Exit, Error> {
     let object = json!(object);
     let named = object::name_of(&object);
-    match change.output.for_programs() {
+    match change.output.machine_format() {
         None => session.out.line(format!("{named} {verb}{}", suffix(change.dry_run)))?,
         Some(format) => object::print_one(object, format, session.out)?,
     }

@@ -37,7 +37,7 @@ pub(super) fn print(
         [("policies", snapshot.policies.why()), ("Rollbacks", snapshot.rollbacks.why())]
     {
         if let Some(why) = why.filter(|why| why.should_report()) {
-            session.out.note(format!("note: {what} are unknown: {}", why.words()))?;
+            session.out.note(format!("note: {what} are unknown: {}", why.describe()))?;
         }
     }
     Ok(())

@@ -22,7 +22,7 @@ pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, 
         let cluster = session.cluster()?;
         futures::join!(cluster.operators(), cluster.server_version())
     };
-    if let Some(format) = args.output.for_programs() {
+    if let Some(format) = args.output.machine_format() {
         let report = json!({
             "apiVersion": "cli.belay.dev/v1",
             "kind": "Version",
@@ -44,11 +44,13 @@ pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, 
     match &operators {
         Fact::Known(all) if all.is_empty() => session.out.line("Operator:    not found")?,
         Fact::Known(all) => print(all, session)?,
-        Fact::Unknown(why) => session.out.line(format!("Operator:    unknown: {}", why.words()))?,
+        Fact::Unknown(why) => {
+            session.out.line(format!("Operator:    unknown: {}", why.describe()))?
+        }
     }
     let server = match &server {
         Fact::Known(version) => version.clone(),
-        Fact::Unknown(why) => format!("unknown: {}", why.words()),
+        Fact::Unknown(why) => format!("unknown: {}", why.describe()),
     };
     session.out.line(format!("Kubernetes:  {server}"))?;
     Ok(Exit::Done)

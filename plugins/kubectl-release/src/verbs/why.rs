@@ -13,7 +13,7 @@ use crate::{
     cli::why::WhyArgs,
     facts::{
         automation::{self, Row},
-        chain::{Chain, Ground, chain},
+        chain::{Chain, ChainInputs, chain},
         helm::{SkippedHook, Source},
         history,
         live::Live,
@@ -62,7 +62,7 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
         chain.links.iter().map(|link| (link.step.name().to_owned(), link.icon, &*link.text));
     let links: Vec<_> =
         links.chain(rows.iter().map(|row| (name(row), row.icon, &*row.text))).collect();
-    match args.output.for_programs() {
+    match args.output.machine_format() {
         Some(format) => {
             let name = object::name("belay.dev/v1alpha1", "ReleaseTarget", &args.name);
             object::print(&report(&snapshot, &chain, &links), &[name], format, session.out)?;
@@ -84,7 +84,7 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
     let source = source(live.as_ref(), &status, &prefix);
     let troubled = TroubledPod::all(snapshot);
     let all: Vec<_> = releases.iter().map(|one| &one.value).collect();
-    let fallen = active.and_then(|active| history::fallen(&all, &active.value));
+    let previous_failure = active.and_then(|active| history::previous_failure(&all, &active.value));
     let tried = all.iter().copied().filter(|one| last_activation(one).is_some());
     let tried: Vec<_> = tried.map(tag).collect();
     let is_observed = live.as_ref().is_some_and(|live| live.is_observed(&prefix));
@@ -93,7 +93,7 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
         let kind = workload.kind.to_lowercase();
         format!("kubectl annotate -n {} {kind}/{} {key}-", snapshot.namespace, workload.name)
     });
-    let ground = Ground {
+    let inputs = ChainInputs {
         namespace: &snapshot.namespace,
         name: &snapshot.name,
         status: &status,
@@ -102,13 +102,13 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
         active: active.map(|one| &one.value),
         source: &source,
         trouble: troubled.first(),
-        fallen: fallen.as_deref(),
+        previous_failure: previous_failure.as_deref(),
         tried: &tried,
         end_observing: end_observing.as_deref(),
         now: session.out.now(),
     };
     let namespace = session.global.cluster.namespace.as_deref().filter(|name| !name.is_empty());
-    let mut chain = chain(&ground, namespace);
+    let mut chain = chain(&inputs, namespace);
     // Do not suggest the command that the user has just run.
     chain.next.retain(|command| !command.starts_with("kubectl release why "));
     chain
@@ -176,7 +176,7 @@ fn print(
         ("its policies", snapshot.policies.why()),
     ] {
         if let Some(why) = why {
-            out.note(format!("note: {what} could not be read: {}", why.words()))?;
+            out.note(format!("note: {what} could not be read: {}", why.describe()))?;
         }
     }
     Ok(())

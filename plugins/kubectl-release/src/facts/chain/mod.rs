@@ -80,7 +80,7 @@ pub struct Chain {
 
 /// The inputs of the chain.
 #[derive(Debug, Clone, Copy)]
-pub struct Ground<'a> {
+pub struct ChainInputs<'a> {
     pub namespace: &'a str,
     pub name: &'a str,
     /// The ReleaseTarget's status.
@@ -95,7 +95,7 @@ pub struct Ground<'a> {
     /// The first pod that has a problem.
     pub trouble: Option<&'a TroubledPod>,
     /// The failure that led back to the active Release.
-    pub fallen: Option<&'a str>,
+    pub previous_failure: Option<&'a str>,
     /// The tags of the Releases that have been active.
     pub tried: &'a [&'a str],
     /// The command that ends `observe` mode, if the target is in it.
@@ -121,18 +121,18 @@ fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
 }
 
 /// Builds the chain. `namespace` is set if suggested commands need `-n`.
-pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
-    let (status, now) = (ground.status, ground.now);
+pub fn chain(inputs: &ChainInputs<'_>, namespace: Option<&str>) -> Chain {
+    let (status, now) = (inputs.status, inputs.now);
     let summary = Summary::of(Some(status));
     let selected = selected(status).map(|one| one.tag.as_str());
     let wanted = selected.or_else(|| status.wanted.as_ref()?.tag.as_deref());
-    let broken = first_break(ground, &summary);
+    let broken = first_break(inputs, &summary);
     // Prefer the pod's problem: unlike the status, it stays the same throughout a crash loop.
-    let is_pods = ground.trouble.is_some() && yields_to_pod(broken.as_ref(), &summary);
-    let broken = ground.trouble.filter(|_| is_pods).map(of_pod).or(broken);
-    let pod = ground.trouble;
-    let ground = &Ground { trouble: pod.filter(|_| !is_pods), ..*ground };
-    let end_observing = ground.end_observing.filter(|_| broken.is_none());
+    let is_pods = inputs.trouble.is_some() && yields_to_pod(broken.as_ref(), &summary);
+    let broken = inputs.trouble.filter(|_| is_pods).map(of_pod).or(broken);
+    let pod = inputs.trouble;
+    let inputs = &ChainInputs { trouble: pod.filter(|_| !is_pods), ..*inputs };
+    let end_observing = inputs.end_observing.filter(|_| broken.is_none());
     let broken = broken.or_else(|| end_observing.map(|_| observing()));
     let links = Step::ALL
         .into_iter()
@@ -142,22 +142,22 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
                 icon: broken.icon,
                 text: describe_reason(&broken.word, &broken.message, broken.explanation)
                     + &if step == Step::Rollout {
-                        pod_suffix(ground, &broken.message)
+                        pod_suffix(inputs, &broken.message)
                     } else {
                         String::new()
                     },
             },
             Some(broken) if step > broken.step => {
-                Link { step, icon: Icon::None, text: not_reached(step, ground) }
+                Link { step, icon: Icon::None, text: not_reached(step, inputs) }
             }
-            _ => Link { step, icon: Icon::Good, text: good(step, ground, selected) },
+            _ => Link { step, icon: Icon::Good, text: good(step, inputs, selected) },
         })
         .collect();
     let tag = wanted.unwrap_or("TAG");
     let commands = broken.as_ref().and_then(|broken| broken.explanation);
-    let commands = commands.map(|explanation| explanation.commands(ground.name, namespace));
+    let commands = commands.map(|explanation| explanation.commands(inputs.name, namespace));
     let mut chain = Chain {
-        title: title(ground, &summary, wanted, broken.as_ref()),
+        title: title(inputs, &summary, wanted, broken.as_ref()),
         links,
         cause: broken.as_ref().map(|broken| cause(broken, status, now)),
         next: commands
@@ -169,13 +169,13 @@ pub fn chain(ground: &Ground<'_>, namespace: Option<&str>) -> Chain {
             })
             .collect(),
     };
-    let unstick = Stuck::of(status).and_then(|stuck| stuck.command(ground.name, namespace));
+    let unstick = Stuck::of(status).and_then(|stuck| stuck.command(inputs.name, namespace));
     chain.next.extend(unstick.filter(|command| !chain.next.contains(command)));
     if let Some(command) = end_observing {
         let update = selected.map_or("no update".to_owned(), |tag| format!("an update to {tag}"));
         chain.title = format!(
             "{}/{} is only observed; Belay would start {update}.",
-            ground.namespace, ground.name
+            inputs.namespace, inputs.name
         );
         chain.cause = Some("the workload is in observe mode.".to_owned());
         chain.next.push(command.to_owned());
@@ -215,21 +215,21 @@ fn of_pod(pod: &TroubledPod) -> Break {
 }
 
 /// Describes the pod's problem, unless the message already names that pod.
-fn pod_suffix(ground: &Ground<'_>, message: &str) -> String {
-    let pod = ground.trouble.filter(|pod| !message.contains(&pod.line.name));
+fn pod_suffix(inputs: &ChainInputs<'_>, message: &str) -> String {
+    let pod = inputs.trouble.filter(|pod| !message.contains(&pod.line.name));
     pod.map(|pod| format!("; {}", pod.line.sentence())).unwrap_or_default()
 }
 
-fn waits_for_another_cause(ground: &Ground<'_>) -> bool {
-    let Some(CandidateStatus { tag, gate: Some(gate), .. }) = selected(ground.status) else {
+fn waits_for_another_cause(inputs: &ChainInputs<'_>) -> bool {
+    let Some(CandidateStatus { tag, gate: Some(gate), .. }) = selected(inputs.status) else {
         return false;
     };
-    let is_untried = !ground.tried.is_empty() && !ground.tried.contains(&tag.as_str());
+    let is_untried = !inputs.tried.is_empty() && !inputs.tried.contains(&tag.as_str());
     is_untried || gate.as_str().parse::<ExtraGate>().is_ok()
 }
 
-fn first_break(ground: &Ground<'_>, summary: &Summary) -> Option<Break> {
-    let status = ground.status;
+fn first_break(inputs: &ChainInputs<'_>, summary: &Summary) -> Option<Break> {
+    let status = inputs.status;
     if let Some(cause) = &summary.stalled {
         let step = cause.word.parse().map_or(Step::Apply, of_stalled);
         return Some(Break {
@@ -243,7 +243,7 @@ fn first_break(ground: &Ground<'_>, summary: &Summary) -> Option<Break> {
     if let Some(cause) = &summary.progressing
         && let Some(step) = cause.reason.and_then(of_progressing)
     {
-        let trouble = trouble(summary, ground.trouble).map(|(_, explanation)| explanation);
+        let trouble = trouble(summary, inputs.trouble).map(|(_, explanation)| explanation);
         return Some(Break {
             step,
             icon: if trouble.is_some() { Icon::Bad } else { Icon::Busy },
@@ -263,17 +263,19 @@ fn first_break(ground: &Ground<'_>, summary: &Summary) -> Option<Break> {
     }
     match summary.reason {
         // The rollback is over, and something else holds the selected release back.
-        Some(TargetReadyReason::RolledBack) if waits_for_another_cause(ground) => {}
+        Some(TargetReadyReason::RolledBack) if waits_for_another_cause(inputs) => {}
         Some(reason @ (TargetReadyReason::Failed | TargetReadyReason::RolledBack)) => {
-            let fallen = ground.fallen.filter(|_| reason == TargetReadyReason::RolledBack);
-            let available = ground.active.and_then(|active| condition(active, AVAILABLE));
+            let previous_failure =
+                inputs.previous_failure.filter(|_| reason == TargetReadyReason::RolledBack);
+            let available = inputs.active.and_then(|active| condition(active, AVAILABLE));
             let is_down = reason == TargetReadyReason::Failed
                 && available.is_some_and(|available| available.status == "False");
             return Some(Break {
                 step: if is_down { Step::Health } else { Step::Rollout },
                 icon: Icon::Bad,
                 word: summary.word.clone(),
-                message: fallen.map_or_else(|| summary.message.clone(), ToOwned::to_owned),
+                message: previous_failure
+                    .map_or_else(|| summary.message.clone(), ToOwned::to_owned),
                 explanation: Some(Explanation::of(reason)),
             });
         }
@@ -337,16 +339,16 @@ fn cause(broken: &Break, status: &TargetStatus, now: Timestamp) -> String {
 }
 
 fn title(
-    ground: &Ground<'_>,
+    inputs: &ChainInputs<'_>,
     summary: &Summary,
     wanted: Option<&str>,
     broken: Option<&Break>,
 ) -> String {
-    let place = format!("{}/{}", ground.namespace, ground.name);
-    let status = ground.status;
+    let place = format!("{}/{}", inputs.namespace, inputs.name);
+    let status = inputs.status;
     let runs = status.current.as_ref().and_then(|one| one.tag.clone().or(one.image.clone()));
     let runs = runs.unwrap_or_else(|| "an unknown image".to_owned());
-    let since = summary.since.map(|since| super::age::between(since, ground.now));
+    let since = summary.since.map(|since| super::age::between(since, inputs.now));
     let since = since.map(|since| format!(" for {since}")).unwrap_or_default();
     let busy = broken.is_some_and(|broken| broken.icon == Icon::Busy);
     match (broken, wanted) {
@@ -365,8 +367,8 @@ pub fn is_same(one: &str, other: &str) -> bool {
 }
 
 /// Describes a step that passed.
-fn good(step: Step, ground: &Ground<'_>, selected: Option<&str>) -> String {
-    let status = ground.status;
+fn good(step: Step, inputs: &ChainInputs<'_>, selected: Option<&str>) -> String {
+    let status = inputs.status;
     match step {
         Step::Policy => {
             let ignored: Vec<String> = status
@@ -387,8 +389,8 @@ fn good(step: Step, ground: &Ground<'_>, selected: Option<&str>) -> String {
             let form = selection_note(status, SelectionNote::TagFormDerived);
             let form = form.map(|form| format!(", image tag {form}")).unwrap_or_default();
             match selected {
-                Some(tag) => format!("selected {tag} ({}{form}{ignored})", ground.source),
-                None => format!("no newer release ({}{form}{ignored})", ground.source),
+                Some(tag) => format!("selected {tag} ({}{form}{ignored})", inputs.source),
+                None => format!("no newer release ({}{form}{ignored})", inputs.source),
             }
         }
         Step::Release => match status.wanted.as_ref() {
@@ -405,25 +407,25 @@ fn good(step: Step, ground: &Ground<'_>, selected: Option<&str>) -> String {
                 None => "no known problem".to_owned(),
             }
         }
-        Step::Apply => owners(ground),
-        Step::Rollout => replicas(ground),
-        Step::Health => health(ground, true),
+        Step::Apply => owners(inputs),
+        Step::Rollout => replicas(inputs),
+        Step::Health => health(inputs, true),
     }
 }
 
 /// Describes a step that was not reached.
-fn not_reached(step: Step, ground: &Ground<'_>) -> String {
+fn not_reached(step: Step, inputs: &ChainInputs<'_>) -> String {
     match step {
-        Step::Apply => owners(ground),
-        Step::Rollout => replicas(ground),
+        Step::Apply => owners(inputs),
+        Step::Rollout => replicas(inputs),
         // An earlier step already says why health cannot be judged.
-        Step::Health => health(ground, false),
+        Step::Health => health(inputs, false),
         Step::Policy | Step::Release | Step::Image => "not reached".to_owned(),
     }
 }
 
-fn owners(ground: &Ground<'_>) -> String {
-    if ground.live.is_none() {
+fn owners(inputs: &ChainInputs<'_>) -> String {
+    if inputs.live.is_none() {
         return "unknown: the workload could not be read".to_owned();
     }
     let one = |container: &&LiveContainer| {
@@ -431,20 +433,20 @@ fn owners(ground: &Ground<'_>) -> String {
         let owners = if owners.is_empty() { "nobody".to_owned() } else { owners.join(", ") };
         format!("{} {} owned by {owners}", container.name, container.tag())
     };
-    let all: Vec<String> = ground.followed.iter().map(one).collect();
+    let all: Vec<String> = inputs.followed.iter().map(one).collect();
     if all.is_empty() { "no followed container".to_owned() } else { all.join("; ") }
 }
 
-fn replicas(ground: &Ground<'_>) -> String {
-    let Some(live) = ground.live else {
+fn replicas(inputs: &ChainInputs<'_>) -> String {
+    let Some(live) = inputs.live else {
         return "unknown: the workload could not be read".to_owned();
     };
     if !live.has_replicas() {
         return "none: the next Job runs the image".to_owned();
     }
     let numbers = &live.replicas;
-    let trouble = pod_suffix(ground, "");
-    let pause = super::pause::sentence(ground.status, ground.now);
+    let trouble = pod_suffix(inputs, "");
+    let pause = super::pause::sentence(inputs.status, inputs.now);
     let pause = pause.map(|pause| format!("; {pause}")).unwrap_or_default();
     format!(
         "{} of {} updated, {} available{trouble}{pause}",
@@ -452,8 +454,8 @@ fn replicas(ground: &Ground<'_>) -> String {
     )
 }
 
-fn health(ground: &Ground<'_>, is_told: bool) -> String {
-    let Some(release) = ground.active else { return "no active Release is known".to_owned() };
+fn health(inputs: &ChainInputs<'_>, is_told: bool) -> String {
+    let Some(release) = inputs.active else { return "no active Release is known".to_owned() };
     let Some(healthy) = condition(release, "Healthy") else {
         return "not judged".to_owned();
     };

@@ -50,7 +50,7 @@ fn with_release(
     trouble: Option<&TroubledPod>,
     active: Option<&Release>,
 ) -> Chain {
-    let ground = Ground {
+    let inputs = ChainInputs {
         namespace: "shop",
         name: "cart",
         status,
@@ -59,12 +59,12 @@ fn with_release(
         active,
         source: "GitHub acme/cart, range ^0.5",
         trouble,
-        fallen: None,
+        previous_failure: None,
         tried: &["v0.4.0", "v0.5.0"],
         end_observing: None,
         now: at(1020),
     };
-    chain(&ground, None)
+    chain(&inputs, None)
 }
 
 fn broken(chain: &Chain) -> Option<(Step, Icon)> {

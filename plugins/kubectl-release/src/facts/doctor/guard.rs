@@ -41,7 +41,7 @@ impl Guard {
     }
 
     /// The description for users.
-    pub const fn words(&self) -> &'static str {
+    pub const fn describe(&self) -> &'static str {
         match self {
             Self::Deny => "guarded: the cluster refuses a `helm upgrade` that would change it",
             Self::Warn => "not guarded: helmGuard only warns",
@@ -126,7 +126,7 @@ impl Guards {
                     finding.message = format!("{} {} {path}", live.kind, live.name);
                     (finding.level, finding.fix) = (Level::Ok, None);
                 }
-                finding.message = format!("{}; {}", finding.message, guard.words());
+                finding.message = format!("{}; {}", finding.message, guard.describe());
                 finding.guard = Some(guard);
             }
         }

@@ -155,7 +155,7 @@ impl Finding {
             "fix": self.fix,
         });
         if let Some(forecast) = &self.forecast {
-            let one = |outcome: &super::helm::Outcome| json!({ "outcome": outcome.as_str(), "message": outcome.words(&forecast.live) });
+            let one = |outcome: &super::helm::Outcome| json!({ "outcome": outcome.as_str(), "message": outcome.describe(&forecast.live) });
             value["forecast"] = json!({
                 "container": forecast.container,
                 "image": forecast.live,

@@ -79,7 +79,7 @@ pub fn check_target(target: &TargetInputs<'_>, now: Timestamp) -> Vec<Finding> {
             return findings;
         }
         Fact::Unknown(why) => {
-            let message = format!("its workload cannot be read: {}", why.words());
+            let message = format!("its workload cannot be read: {}", why.describe());
             findings.push(target.finding(Check::Workload, Level::Warning, message));
             return findings;
         }
@@ -271,7 +271,7 @@ fn helm(
             }
         }
     }
-    lines.push(guard.words().to_owned());
+    lines.push(guard.describe().to_owned());
     lines.extend(rendered_lines);
     let plain = [&forecast.three, &forecast.four];
     let rendered = [&forecast.three_rendered, &forecast.four_rendered];

@@ -52,7 +52,7 @@ impl Source {
         let unread = |why: String| Self::Unread { name: name.clone(), why };
         let secrets = match secrets {
             Fact::Known(secrets) => secrets,
-            Fact::Unknown(why) => return unread(why.words().to_owned()),
+            Fact::Unknown(why) => return unread(why.describe().to_owned()),
         };
         let Some(newest) = secrets.first() else {
             return unread(format!("the release {name} has no record"));
@@ -123,8 +123,8 @@ impl Forecast {
     /// Formats the forecast, merging equal outcomes into one line.
     pub fn lines(&self) -> Vec<String> {
         let shown = crate::facts::live::tag(&self.live);
-        let plain = [&self.three, &self.four].map(|one| one.words(&shown));
-        let rendered = [&self.three_rendered, &self.four_rendered].map(|one| one.words(&shown));
+        let plain = [&self.three, &self.four].map(|one| one.describe(&shown));
+        let rendered = [&self.three_rendered, &self.four_rendered].map(|one| one.describe(&shown));
         let mut lines = pair("", &plain);
         if lines.len() > 1 || plain != rendered {
             lines.extend(pair(" --post-renderer belay", &rendered));

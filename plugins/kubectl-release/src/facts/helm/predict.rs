@@ -193,7 +193,7 @@ fn rendered(question: &Question<'_>, major: Major) -> Outcome {
 
 impl Outcome {
     /// Describes the outcome as the rest of a sentence that begins with `helm upgrade`.
-    pub fn words(&self, live: &str) -> String {
+    pub fn describe(&self, live: &str) -> String {
         match self {
             Self::Keeps => format!("keeps {live}"),
             Self::Shares => format!("keeps {live}, and helm becomes an owner beside the others"),

@@ -86,7 +86,7 @@ async fn served(cluster: &Cluster) -> Finding {
             Err(Why::NotServed(_)) => missing.push(name),
             // The permissions check reports what the user may not list.
             Ok(_) | Err(Why::Forbidden(_)) => {}
-            Err(why) => unknown.push(format!("{name}: {}", why.words())),
+            Err(why) => unknown.push(format!("{name}: {}", why.describe())),
         }
     }
     if !missing.is_empty() {
@@ -129,7 +129,7 @@ async fn schema(cluster: &Cluster, prefix: &AnnotationPrefix) -> Option<Finding>
         // The check for served kinds has already reported these.
         Some(Why::Failed(_) | Why::NotServed(_)) => None,
         Some(why) => {
-            let message = format!("schemas of the CRDs: unknown: {}", why.words());
+            let message = format!("schemas of the CRDs: unknown: {}", why.describe());
             Some(warning(Check::Schema, message))
         }
         None => {
@@ -150,7 +150,7 @@ fn operator(operators: &Fact<Vec<Deployment>>) -> Vec<Finding> {
         }
         Fact::Known(all) => all,
         Fact::Unknown(why) => {
-            let message = format!("operator: unknown: {}", why.words());
+            let message = format!("operator: unknown: {}", why.describe());
             return vec![warning(Check::Operator, message)];
         }
     };

@@ -101,7 +101,7 @@ fn conclude(
 ) -> Result<Exit, Error> {
     let errors = findings.iter().filter(|one| one.level == Level::Error).count();
     let warnings = findings.iter().filter(|one| one.level == Level::Warning).count();
-    if let Some(format) = args.output.for_programs() {
+    if let Some(format) = args.output.machine_format() {
         let value = findings.iter().map(Finding::report).collect::<Value>();
         let names: Vec<String> =
             findings.iter().map(|one| format!("{} {}", one.check.id(), one.object)).collect();

@@ -34,7 +34,7 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
         Err(why) => {
             // If the ReleaseTarget is unreadable too, its error explains more.
             snapshot.required_target()?;
-            return Err(Error::other(why.words()));
+            return Err(Error::other(why.describe()));
         }
     };
     if releases.is_empty() {
@@ -52,7 +52,7 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
     }
     let shown = all.len().min(args.limit.unwrap_or(usize::MAX));
     let all = all.get(..shown).unwrap_or_default();
-    if let Some(format) = args.output.for_programs() {
+    if let Some(format) = args.output.machine_format() {
         let find = |entry: &Entry| releases.iter().find(|one| one.value.name_any() == entry.name);
         let items: Vec<_> = all.iter().filter_map(find).map(|one| &one.raw).collect();
         object::print_list(&items, format, session.out)?;
@@ -60,7 +60,7 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
         print_table(args, all, session)?;
     }
     if let Some(why) = snapshot.rollbacks.why().filter(|why| why.should_report()) {
-        session.out.note(format!("note: Rollbacks are unknown: {}", why.words()))?;
+        session.out.note(format!("note: Rollbacks are unknown: {}", why.describe()))?;
     }
     for why in &snapshot.unread {
         session.out.note(format!("note: skipped an object that cannot be parsed: {why}"))?;

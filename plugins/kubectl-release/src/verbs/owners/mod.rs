@@ -125,7 +125,7 @@ fn hide_secrets(value: &mut Value) {
 }
 
 pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    if args.blame && args.output.for_programs().is_some() {
+    if args.blame && args.output.machine_format().is_some() {
         return Err(Error::usage("--blame cannot be used with -o; use --path instead"));
     }
     let expected = args.expect.as_deref().map(expected).transpose()?;
@@ -136,7 +136,7 @@ pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, E
         for warning in subject.warnings() {
             session.out.note(Line::from((Paint::Warn, "warning: ")).plain(warning))?;
         }
-        if args.output.for_programs().is_none() && index > 0 {
+        if args.output.machine_format().is_none() && index > 0 {
             session.out.line("")?;
         }
         if args.blame {
@@ -144,14 +144,14 @@ pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, E
             continue;
         }
         let Some(path) = &args.path else {
-            match args.output.for_programs() {
+            match args.output.machine_format() {
                 Some(_) => reports.push(summary::report(subject)),
                 None => summary::print(subject, !args.no_headers, session)?,
             }
             continue;
         };
         let answers = field::answers(subject, path)?;
-        match args.output.for_programs() {
+        match args.output.machine_format() {
             Some(_) => reports.push(field::report(subject, &answers)),
             None => field::print(subject, &answers, !args.no_headers, session)?,
         }
@@ -160,7 +160,7 @@ pub async fn run(args: &OwnersArgs, session: &mut Session<'_>) -> Result<Exit, E
             exit = if met { exit } else { Exit::Bad };
         }
     }
-    if let Some(format) = args.output.for_programs() {
+    if let Some(format) = args.output.machine_format() {
         let names: Vec<String> = subjects.iter().map(Subject::name).collect();
         let value = match <[Value; 1]>::try_from(reports) {
             Ok([only]) => only,

@@ -216,7 +216,7 @@ async fn finish(
 
 /// Prints a result line, on standard error if the output is machine-readable.
 fn print_line(line: String, args: &RollbackArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    match args.change.output.for_programs() {
+    match args.change.output.machine_format() {
         None => session.out.line(line)?,
         Some(_) => session.out.note(line)?,
     }

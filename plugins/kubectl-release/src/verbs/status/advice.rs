@@ -43,8 +43,8 @@ impl TargetView<'_> {
                 ),
             ) => {
                 let is_back = reason == TargetReadyReason::RolledBack;
-                let fallen = self.fallen().filter(|_| is_back);
-                say("Cause", fallen.as_ref().unwrap_or(&summary.message));
+                let previous_failure = self.previous_failure().filter(|_| is_back);
+                say("Cause", previous_failure.as_ref().unwrap_or(&summary.message));
                 Some(Explanation::of(reason))
             }
             (None, Some(TargetReadyReason::Progressing)) => {
@@ -123,7 +123,7 @@ impl TargetView<'_> {
             ("ReplicaSets", self.snapshot.replica_sets.why()),
         ] {
             if let Some(why) = why.filter(|why| why.should_report()) {
-                notes.push(Line::from(format!("{what}: ")).and(unknown(why.words())));
+                notes.push(Line::from(format!("{what}: ")).and(unknown(why.describe())));
             }
         }
         notes.into_iter().map(|note| options.line("Note", note, Line::new())).collect()

@@ -34,7 +34,7 @@ const RATE: Rate = Rate { pace: Duration::from_millis(500), poll: 5 };
 const LONGEST_STATUS: &str = "Progressing";
 
 pub(super) async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
-    let is_json = match args.output.for_programs() {
+    let is_json = match args.output.machine_format() {
         None => false,
         Some(Format::Json) => true,
         Some(_) => return Err(Error::usage("-w supports only -o json and -o wide")),

@@ -22,7 +22,7 @@ impl Seen<'_> {
         let heading = |detail| options.line("Group", group.name.as_str().into(), detail);
         let members = match group.members.get() {
             Ok(members) => members,
-            Err(why) => return vec![heading(unknown(why.words()))],
+            Err(why) => return vec![heading(unknown(why.describe()))],
         };
         let mut table = Table::of(&["NAME", "KIND", "STATUS", "IMAGE", "MESSAGE"]);
         let mut tags = Vec::new();

@@ -65,7 +65,7 @@ fn next_upgrade(view: &TargetView<'_>, source: &Source, record: &Record) -> Opti
     let words = match plain {
         Outcome::Unknown(why) => return Some(unknown(why)),
         Outcome::Resets(Some(image)) => format!("resets it to {}", tag(image)),
-        _ => plain.words(&tag(&container.image)),
+        _ => plain.describe(&tag(&container.image)),
     };
     Some(warning(&format!("helm upgrade {words}")).plain("  (use --post-renderer belay)"))
 }

@@ -73,7 +73,7 @@ pub fn options(args: &StatusArgs, session: &Session<'_>) -> Options {
 
 async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;
-    let parts = if args.output.for_programs().is_some() {
+    let parts = if args.output.machine_format().is_some() {
         Parts::default()
     } else {
         Parts { operator: true, policies: true, ..PARTS }
@@ -84,7 +84,7 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
     }
     cluster.require_target(&snapshot, session.global.annotation_prefix.as_ref()).await?;
     let view = TargetView::of(&snapshot, session.global.annotation_prefix.as_ref());
-    if let Some(format) = args.output.for_programs() {
+    if let Some(format) = args.output.machine_format() {
         object::print_one(raw_target(&snapshot), format, session.out)?;
     } else {
         for line in view.lines(&options(args, session)) {
@@ -104,7 +104,8 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
     let selector = args.status_selector.as_deref().map(StatusSelector::parse).transpose()?;
     let cluster = session.cluster()?;
     let scope = cluster.scope(args.all_namespaces);
-    let depth = if args.output.for_programs().is_some() { Depth::Target } else { Depth::Workload };
+    let depth =
+        if args.output.machine_format().is_some() { Depth::Target } else { Depth::Workload };
     let prefix = session.global.annotation_prefix.clone();
     let labels = args.selector.as_deref();
     let mut fleet =
@@ -113,7 +114,7 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
         fleet.members.retain(|member| selector.shows(&list::summary(&member.target.value).word));
     }
     let pipelines = pipelines::table(args, &cluster, session).await?;
-    if let Some(format) = args.output.for_programs() {
+    if let Some(format) = args.output.machine_format() {
         let items: Vec<_> = fleet.members.iter().map(|member| &member.target.raw).collect();
         object::print_list(&items, format, session.out)?;
     } else if fleet.members.is_empty() && pipelines.is_empty() {
@@ -153,7 +154,7 @@ fn nothing(namespace: Option<&str>) -> String {
 /// Prints what could not be read, each cause once.
 fn notes(fleet: &Fleet, session: &mut Session<'_>) -> Result<(), Error> {
     let whys = fleet.members.iter().filter_map(|member| member.live.why());
-    let whys: BTreeSet<&str> = whys.filter(|why| why.should_report()).map(Why::words).collect();
+    let whys: BTreeSet<&str> = whys.filter(|why| why.should_report()).map(Why::describe).collect();
     for why in whys {
         session.out.note(format!("note: READY and OWNER are unknown (?): {why}"))?;
     }

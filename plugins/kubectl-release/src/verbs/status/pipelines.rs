@@ -20,7 +20,7 @@ pub(super) fn one(
     session: &mut Session<'_>,
 ) -> Result<Exit, Error> {
     let rows = pipeline::rows(snapshot, session.global.annotation_prefix.as_ref());
-    if let Some(format) = args.output.for_programs() {
+    if let Some(format) = args.output.machine_format() {
         let active = automation::active(snapshot)
             .ok_or_else(|| Error::other(format!("no Release of {} is active", snapshot.name)))?;
         object::print_one(serde_json::json!(active), format, session.out)?;
@@ -43,7 +43,7 @@ pub(super) async fn table(
     let first = usize::from(!args.all_namespaces);
     let mut table = Table::of(&["NAMESPACE", "PIPELINE", "STATUS", "REVISION", "RELEASE"][first..]);
     if args.no_headers
-        || args.output.for_programs().is_some()
+        || args.output.machine_format().is_some()
         || args.selector.is_some()
         || args.status_selector.is_some()
     {

@@ -244,7 +244,7 @@ impl<'s> TargetView<'s> {
             }
             (None, workload) => {
                 let gone = Line::from((Paint::Bad, "does not exist"));
-                let state = workload.why().map_or(gone, |why| unknown(why.words()));
+                let state = workload.why().map_or(gone, |why| unknown(why.describe()));
                 options.line("Workload", name.unwrap_or_default().into(), state)
             }
         }
@@ -334,8 +334,8 @@ impl<'s> TargetView<'s> {
     }
 
     /// Describes the failure that led back to the active Release.
-    pub(super) fn fallen(&self) -> Option<String> {
-        history::fallen(&self.releases(), self.active()?)
+    pub(super) fn previous_failure(&self) -> Option<String> {
+        history::previous_failure(&self.releases(), self.active()?)
     }
 
     pub(super) fn remedy(&self) -> Option<&'static str> {

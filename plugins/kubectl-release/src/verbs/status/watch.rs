@@ -49,7 +49,7 @@ pub(super) async fn run(
     let parts = Parts { helm: false, group: false, ..PARTS };
     let mut snapshot = cluster.snapshot(&namespace, name, parts).await;
     snapshot.required_target()?;
-    let mut show = match args.output.for_programs() {
+    let mut show = match args.output.machine_format() {
         Some(Format::Json) => Show::Json { last: None },
         Some(_) => return Err(Error::usage("-w supports only -o json and -o wide")),
         None if session.out.terminal.stdout => Show::Frames(Screen::default()),
