@@ -33,7 +33,7 @@ pub struct ChangeArgs {
     pub output: OutputArgs,
 }
 
-pub(super) fn pair(text: &str) -> Result<(String, String), &'static str> {
+pub(crate) fn pair(text: &str) -> Result<(String, String), &'static str> {
     let pair = text.split_once('=').filter(|(key, value)| !key.is_empty() && !value.is_empty());
     pair.map(|(key, value)| (key.to_owned(), value.to_owned()))
         .ok_or("expected KEY=VALUE, neither of them empty")

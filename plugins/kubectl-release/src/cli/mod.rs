@@ -1,20 +1,9 @@
-//! The command line.
+//! The command line: the list of verbs and the flags that they share. Each verb defines its own
+//! arguments.
 
-pub mod adopt;
 pub mod change;
 pub mod cluster;
-pub mod completion;
-pub mod doctor;
-pub mod history;
-pub mod hold;
-pub mod leave;
 pub mod output;
-pub mod owners;
-pub mod record;
-pub mod rollback;
-pub mod status;
-pub mod version;
-pub mod why;
 
 use std::time::Duration;
 
@@ -22,7 +11,24 @@ use belay_api::AnnotationPrefix;
 use clap::{ArgAction, CommandFactory as _, Parser, Subcommand};
 
 use self::{cluster::ClusterArgs, output::StyleArgs};
-use crate::exit::Exit;
+use crate::{
+    exit::Exit,
+    verbs::{
+        adopt::AdoptArgs,
+        completion::args::{CompleteArgs, CompletionArgs},
+        doctor::args::DoctorArgs,
+        history::args::HistoryArgs,
+        hold::HoldArgs,
+        leave::LeaveArgs,
+        owners::args::OwnersArgs,
+        record::RecordArgs,
+        resume::ResumeArgs,
+        rollback::args::RollbackArgs,
+        status::args::StatusArgs,
+        version::VersionArgs,
+        why::WhyArgs,
+    },
+};
 
 const EXAMPLES: &str = "\
 Read:
@@ -104,37 +110,37 @@ pub struct GlobalArgs {
 pub enum Verb {
     /// Show the running and desired versions, and any problem
     #[command(aliases = ["get", "ls"])]
-    Status(status::StatusArgs),
+    Status(StatusArgs),
     /// List the Releases of a target, newest first
     #[command(alias = "hist")]
-    History(history::HistoryArgs),
+    History(HistoryArgs),
     /// Roll back to an earlier Release; shows the plan and asks for confirmation
     #[command(alias = "undo")]
-    Rollback(rollback::RollbackArgs),
+    Rollback(RollbackArgs),
     /// Stop updates of a target
-    Hold(hold::HoldArgs),
+    Hold(HoldArgs),
     /// Follow new releases again
-    Resume(hold::ResumeArgs),
+    Resume(ResumeArgs),
     /// Let Belay take the image over, once, from its current field manager
-    Adopt(adopt::AdoptArgs),
+    Adopt(AdoptArgs),
     /// Hand the image back to Helm, without a rollout
-    Leave(leave::LeaveArgs),
+    Leave(LeaveArgs),
     /// Record what a pipeline has deployed, as the active Release
-    Record(record::RecordArgs),
+    Record(RecordArgs),
     /// Show who owns the fields of an object
     #[command(alias = "who")]
-    Owners(owners::OwnersArgs),
+    Owners(OwnersArgs),
     /// Show each step of a target's update, and where it stops
-    Why(why::WhyArgs),
+    Why(WhyArgs),
     /// Check the installation and every target
-    Doctor(doctor::DoctorArgs),
+    Doctor(DoctorArgs),
     /// Show the versions of plugin and operator
-    Version(version::VersionArgs),
+    Version(VersionArgs),
     /// Print completion for kubectl or a shell
-    Completion(completion::CompletionArgs),
+    Completion(CompletionArgs),
     /// Print completion candidates for kubectl
     #[command(name = "__complete", hide = true)]
-    Complete(completion::CompleteArgs),
+    Complete(CompleteArgs),
 }
 
 /// Puts usage, verbs and examples before kubectl's many options.

@@ -2,12 +2,13 @@
 
 use belay_api::{ReleaseTarget, annotations::TargetAnnotation};
 use belay_engine::{annotations::is_gitops, post_render::is_helm};
+use clap::Args;
 use kube::runtime::wait::await_condition;
 
 use super::change::{OPERATOR_TIMEOUT, Target, confirm_plan, print_result};
 use crate::{
     Error, Exit, Session,
-    cli::{adopt::AdoptArgs, change::DryRun},
+    cli::change::{ChangeArgs, DryRun},
     error::Class,
     facts::{
         helm::{Forecast, Source},
@@ -21,6 +22,17 @@ use crate::{
 
 /// The manager name in the annotation if the image has no owner.
 const NO_OWNER: &str = "unknown";
+
+#[derive(Debug, Clone, Args)]
+pub struct AdoptArgs {
+    /// Name of the target
+    pub name: String,
+    /// Skip the confirmation
+    #[arg(short, long)]
+    pub yes: bool,
+    #[command(flatten)]
+    pub change: ChangeArgs,
+}
 
 pub async fn run(args: &AdoptArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let parts = Parts { helm: true, ..Parts::default() };

@@ -1,12 +1,23 @@
 //! `hold`: stops updates of a target.
 
 use belay_api::{annotations::TargetAnnotation, shell::quote};
+use clap::Args;
 
 use super::change::{Target, print_result};
-use crate::{Error, Exit, Session, cli::hold::HoldArgs, read::Parts};
+use crate::{Error, Exit, Session, cli::change::ChangeArgs, read::Parts};
 
 /// The annotation's value for a hold without a tag.
 const NO_TAG: &str = "true";
+
+#[derive(Debug, Clone, Args)]
+pub struct HoldArgs {
+    /// Name of the target
+    pub name: String,
+    /// The tag to stay at; default: the running version
+    pub tag: Option<String>,
+    #[command(flatten)]
+    pub change: ChangeArgs,
+}
 
 pub async fn run(args: &HoldArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let value = args.tag.as_deref().unwrap_or(NO_TAG);

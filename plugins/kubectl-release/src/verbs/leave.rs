@@ -11,6 +11,7 @@ use belay_api::{
 };
 use belay_engine::{annotations::user_annotations, history::has_ended, post_render::is_helm};
 use belay_ownership::{FieldPath, Ownership};
+use clap::Args;
 use json_patch::{PatchOperation, RemoveOperation, TestOperation, jsonptr::PointerBuf};
 use kube::{
     ResourceExt as _,
@@ -24,7 +25,7 @@ use super::{
 };
 use crate::{
     Error, Exit, Session,
-    cli::{change::DryRun, leave::LeaveArgs},
+    cli::change::{ChangeArgs, DryRun},
     error::Class,
     facts::{
         helm::{Forecast, Source},
@@ -37,6 +38,24 @@ use crate::{
 
 /// The maximum number of attempts when the workload keeps changing.
 const MAX_ATTEMPTS: usize = 5;
+
+#[derive(Debug, Clone, Args)]
+pub struct LeaveArgs {
+    /// Name of the target
+    #[arg(required_unless_present = "all", conflicts_with = "all")]
+    pub name: Option<String>,
+    /// All targets in the namespace
+    #[arg(long)]
+    pub all: bool,
+    /// With --all: in all namespaces
+    #[arg(short = 'A', long, requires = "all")]
+    pub all_namespaces: bool,
+    /// Skip the confirmation
+    #[arg(short, long)]
+    pub yes: bool,
+    #[command(flatten)]
+    pub change: ChangeArgs,
+}
 
 pub async fn run(args: &LeaveArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let names = names(args, session).await?;

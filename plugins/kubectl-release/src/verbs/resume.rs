@@ -11,6 +11,7 @@ use belay_api::{
     target::CandidateStatus,
 };
 use belay_engine::block::Block;
+use clap::Args;
 use futures::TryStreamExt as _;
 use kube::{
     ResourceExt,
@@ -23,12 +24,26 @@ use super::{
 };
 use crate::{
     Error, Exit, Session,
-    cli::{change::DryRun, hold::ResumeArgs},
+    cli::change::{ChangeArgs, DryRun},
     error::Class,
     facts::{chain::is_same, summary::Summary},
     print::Line,
     read::Parts,
 };
+
+#[derive(Debug, Clone, Args)]
+pub struct ResumeArgs {
+    /// Name of the target
+    pub name: String,
+    /// Retry this blocked tag once
+    #[arg(long, value_name = "TAG")]
+    pub allow: Option<String>,
+    /// Skip the confirmation
+    #[arg(short, long)]
+    pub yes: bool,
+    #[command(flatten)]
+    pub change: ChangeArgs,
+}
 
 pub async fn run(args: &ResumeArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let parts = Parts { releases: true, ..Parts::default() };

@@ -1,18 +1,28 @@
 //! `version`: shows the versions of the plugin, the operator and Kubernetes, and warns about skew.
 
+use clap::Args;
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::ResourceExt as _;
 use serde_json::json;
 
 use crate::{
     Error, Exit, Session,
-    cli::version::VersionArgs,
+    cli::output::OutputArgs,
     facts::version::{Skew, of_operator, skew},
     print::object,
     read::Fact,
 };
 
 pub const PLUGIN: &str = env!("CARGO_PKG_VERSION");
+
+#[derive(Debug, Clone, Args)]
+pub struct VersionArgs {
+    /// Show only the plugin's version, without contacting the cluster
+    #[arg(long)]
+    pub client: bool,
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
 
 /// A version that cannot be read is printed as unknown, and is not an error.
 pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, Error> {

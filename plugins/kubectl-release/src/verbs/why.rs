@@ -5,12 +5,13 @@ use belay_engine::{
     annotations,
     history::{last_activation, tag},
 };
+use clap::Args;
 use serde_json::{Value, json};
 
 use super::{owners::REPORT_VERSION, rows};
 use crate::{
     Error, Exit, Session,
-    cli::why::WhyArgs,
+    cli::output::OutputArgs,
     facts::{
         automation::{self, Row},
         chain::{Chain, ChainInputs, chain},
@@ -24,6 +25,14 @@ use crate::{
     print::{Icon, Line, Paint, object},
     read::{Parts, Snapshot},
 };
+
+#[derive(Debug, Clone, Args)]
+pub struct WhyArgs {
+    /// Name of the target
+    pub name: String,
+    #[command(flatten)]
+    pub output: OutputArgs,
+}
 
 pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
     let cluster = session.cluster()?;

@@ -2,6 +2,7 @@
 //! optionally with a tab and a description, and then `:4`. After any error or timeout it prints no
 //! candidates and no message.
 
+pub mod args;
 mod names;
 
 use std::{ffi::OsString, io, time::Duration};
@@ -9,12 +10,10 @@ use std::{ffi::OsString, io, time::Duration};
 use clap::{CommandFactory as _, Parser as _};
 use clap_complete::engine;
 
+use self::args::{CompleteArgs, CompletionArgs, Shell};
 use crate::{
     Error, Exit, Session,
-    cli::{
-        Cli,
-        completion::{CompleteArgs, CompletionArgs, Shell},
-    },
+    cli::Cli,
     connect::{self, connect},
 };
 

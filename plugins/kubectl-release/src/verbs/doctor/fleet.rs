@@ -9,9 +9,9 @@ use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::Deployment;
 use kube::{ResourceExt as _, api::ListParams};
 
+use super::args::DoctorArgs;
 use crate::{
     Cluster, Error,
-    cli::doctor::DoctorArgs,
     error::Class,
     facts::{
         doctor::{Check, Finding, Guards, Level, TargetInputs, check_target},

@@ -1,5 +1,6 @@
 //! `doctor`: checks the installation, every target and every Helm release.
 
+pub mod args;
 mod fleet;
 mod install;
 mod releases;
@@ -12,10 +13,10 @@ use k8s_openapi::api::admissionregistration::v1::{
 use kube::api::ListParams;
 use serde_json::Value;
 
+use self::args::DoctorArgs;
 use super::version::PLUGIN;
 use crate::{
     Cluster, Error, Exit, Session,
-    cli::doctor::DoctorArgs,
     facts::{
         doctor::{Check, Finding, Guards, Level},
         version::of_operator,

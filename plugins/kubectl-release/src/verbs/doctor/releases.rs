@@ -5,10 +5,9 @@ use std::collections::BTreeSet;
 use belay_api::{AnnotationPrefix, shell::quote};
 use futures::{StreamExt as _, stream};
 
-use super::fleet::Fleet;
+use super::{args::DoctorArgs, fleet::Fleet};
 use crate::{
     Cluster, Error,
-    cli::doctor::DoctorArgs,
     error::Class,
     facts::{
         doctor::{Check, Finding, Guards, Level, Upgrade},

@@ -9,9 +9,9 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use similar::{ChangeTag, TextDiff};
 
+use super::args::HistoryArgs;
 use crate::{
     Error, Exit, Session,
-    cli::history::HistoryArgs,
     error::Class,
     facts::history::Entry,
     print::{Line, Paint, object},

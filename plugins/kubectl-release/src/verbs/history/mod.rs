@@ -1,12 +1,13 @@
 //! `history`: the Releases of a target, newest first.
 
+pub mod args;
 mod diff;
 
 use kube::ResourceExt as _;
 
+use self::args::HistoryArgs;
 use crate::{
     Error, Exit, Session,
-    cli::history::HistoryArgs,
     facts::{
         age,
         history::{Entry, entries, removed},

@@ -6,10 +6,9 @@ use belay_api::ReleaseTarget;
 use belay_connect::file::{self, FileError};
 use serde_json::{Value, json};
 
-use super::{Subject, discover};
+use super::{Subject, args::OwnersArgs, discover};
 use crate::{
     Error, Session,
-    cli::owners::OwnersArgs,
     error::Class,
     read::api::{kind_of, resource},
 };

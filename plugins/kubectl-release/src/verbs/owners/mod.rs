@@ -1,5 +1,6 @@
 //! `owners`: who owns the fields of any object, live or from a file.
 
+pub mod args;
 mod blame;
 mod discover;
 mod field;
@@ -10,10 +11,10 @@ use belay_api::AnnotationPrefix;
 use belay_ownership::{ExpectedOwner, Ownership};
 use serde_json::{Value, json};
 
+use self::args::OwnersArgs;
 pub use self::discover::{Kind, discover};
 use crate::{
     Error, Exit, Session,
-    cli::owners::OwnersArgs,
     print::{
         Line, Paint,
         object::{self, name_of},

@@ -6,12 +6,9 @@ use kube::api::{DynamicObject, PostParams};
 use serde::Deserialize as _;
 use serde_json::{Value, json};
 
-use super::{super::change::Subject, who};
+use super::{super::change::Subject, args::RollbackArgs, who};
 use crate::{
-    Error, FIELD_MANAGER, Session,
-    cli::{change::DryRun, rollback::RollbackArgs},
-    facts::plan::Plan,
-    read::api::kind_of,
+    Error, FIELD_MANAGER, Session, cli::change::DryRun, facts::plan::Plan, read::api::kind_of,
 };
 
 /// A Rollback that this run created or joined.

@@ -1,5 +1,6 @@
 //! `rollback`: shows the plan, asks for confirmation, and creates a Rollback for the operator.
 
+pub mod args;
 mod create;
 mod follow;
 mod who;
@@ -13,14 +14,14 @@ use belay_api::{
 use kube::api::ListParams;
 use serde_json::Value;
 
-use self::create::Started;
+use self::{args::RollbackArgs, create::Started};
 use super::{
     adopt::row,
     change::{self, Subject, Target, confirm_plan, suffix},
 };
 use crate::{
     Error, Exit, Session,
-    cli::{change::DryRun, rollback::RollbackArgs},
+    cli::change::DryRun,
     facts::{
         explanation::Explanation,
         pipeline,

@@ -10,6 +10,7 @@ use kube::{ResourceExt as _, runtime::watcher};
 use tokio::time::Instant;
 
 use super::{
+    args::StatusArgs,
     list::{self, StatusSelector},
     liveness::OperatorLiveness,
     notes, nothing, options,
@@ -18,7 +19,7 @@ use super::{
 };
 use crate::{
     Error, Exit, Session,
-    cli::{output::Format, status::StatusArgs},
+    cli::output::Format,
     print::{Line, object},
     read::{
         api::kind_of,

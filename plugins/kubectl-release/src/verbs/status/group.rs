@@ -5,7 +5,7 @@ use kube::ResourceExt as _;
 
 use super::{
     list,
-    view::{Options, Seen, unknown},
+    view::{Options, TargetView, unknown},
 };
 use crate::{
     facts::{
@@ -16,7 +16,7 @@ use crate::{
     print::{Line, Paint, Table},
 };
 
-impl Seen<'_> {
+impl TargetView<'_> {
     pub(super) fn group(&self, options: &Options) -> Vec<Line> {
         let Some(group) = &self.snapshot.group else { return Vec::new() };
         let heading = |detail| options.line("Group", group.name.as_str().into(), detail);

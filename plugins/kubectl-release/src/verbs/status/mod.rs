@@ -1,6 +1,7 @@
 //! `status`: shows one target in detail, or a list of targets.
 
 mod advice;
+pub mod args;
 mod follow;
 mod group;
 mod helm;
@@ -19,11 +20,10 @@ pub use self::view::{Options, TargetView, seconds};
 
 use std::collections::BTreeSet;
 
-use self::list::StatusSelector;
+use self::{args::StatusArgs, list::StatusSelector};
 use super::rows;
 use crate::{
     Error, Exit, Session,
-    cli::status::StatusArgs,
     facts::{automation, version::of_operator},
     print::object,
     read::{

@@ -4,9 +4,9 @@ use belay_api::Release;
 use belay_engine::plan::pipeline_label;
 use kube::{ResourceExt as _, api::ListParams};
 
+use super::args::StatusArgs;
 use crate::{
     Cluster, Error, Exit, Session,
-    cli::status::StatusArgs,
     facts::{automation, history::Entry, pipeline},
     print::{Icon, Line, Table, object},
     read::{Snapshot, api::kind_of},

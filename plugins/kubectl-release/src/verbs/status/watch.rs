@@ -10,7 +10,9 @@ use kube::runtime::watcher;
 use tokio::time::Instant;
 
 use super::{
-    PARTS, line,
+    PARTS,
+    args::{StatusArgs, Until},
+    line,
     liveness::OperatorLiveness,
     options, raw_target,
     refresh::{Rate, Refresh, Signal, Tick, changes},
@@ -19,10 +21,7 @@ use super::{
 };
 use crate::{
     Cluster, Error, Exit, Session,
-    cli::{
-        output::Format,
-        status::{StatusArgs, Until},
-    },
+    cli::output::Format,
     error::Class,
     facts::summary::Summary,
     print::object,

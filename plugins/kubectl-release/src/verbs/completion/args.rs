@@ -1,4 +1,4 @@
-//! `completion`, and what the shim asks.
+//! The arguments of `completion`.
 
 use std::ffi::OsString;
 

@@ -1,10 +1,10 @@
-//! `owners`.
+//! The arguments of `owners`.
 
 use std::path::PathBuf;
 
 use clap::Args;
 
-use super::output::OutputArgs;
+use crate::cli::output::OutputArgs;
 
 #[derive(Debug, Clone, Args)]
 pub struct OwnersArgs {

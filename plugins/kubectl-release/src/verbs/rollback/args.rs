@@ -1,4 +1,4 @@
-//! `rollback`.
+//! The arguments of `rollback`.
 
 use std::time::Duration;
 
@@ -6,7 +6,7 @@ use belay_api::rollback::Driver;
 use clap::Args;
 use serde_json::Value;
 
-use super::change::{ChangeArgs, pair};
+use crate::cli::change::{ChangeArgs, pair};
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\

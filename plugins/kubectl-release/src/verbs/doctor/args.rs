@@ -1,8 +1,8 @@
-//! `doctor`.
+//! The arguments of `doctor`.
 
 use clap::Args;
 
-use super::output::OutputArgs;
+use crate::cli::output::OutputArgs;
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = crate::facts::doctor::HELP)]

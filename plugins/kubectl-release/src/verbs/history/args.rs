@@ -1,8 +1,8 @@
-//! `history`.
+//! The arguments of `history`.
 
 use clap::Args;
 
-use super::output::OutputArgs;
+use crate::cli::output::OutputArgs;
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\

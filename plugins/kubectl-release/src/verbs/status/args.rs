@@ -1,10 +1,10 @@
-//! `status`.
+//! The arguments of `status`.
 
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 
-use super::output::OutputArgs;
+use crate::cli::output::OutputArgs;
 
 #[derive(Debug, Clone, Args)]
 #[command(after_help = "\
