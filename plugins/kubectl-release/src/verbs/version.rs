@@ -55,7 +55,7 @@ pub async fn run(args: &VersionArgs, session: &mut Session<'_>) -> Result<Exit, 
         Fact::Known(all) if all.is_empty() => session.out.line("Operator:    not found")?,
         Fact::Known(all) => print(all, session)?,
         Fact::Unknown(why) => {
-            session.out.line(format!("Operator:    unknown: {}", why.describe()))?
+            session.out.line(format!("Operator:    unknown: {}", why.describe()))?;
         }
     }
     let server = match &server {
