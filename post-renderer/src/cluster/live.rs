@@ -22,7 +22,7 @@ use serde::Deserialize;
 use crate::{
     cluster::{
         Cluster,
-        objects::{JSON, Located, together},
+        objects::{JSON, Located, first_then_rest},
         path::{collection, rule, segment},
         status::absent,
     },
@@ -82,11 +82,7 @@ struct Metadata {
 impl Cluster {
     /// Reads each workload with one GET. Results are in the order of `keys`.
     pub async fn workloads(&self, keys: &[ObjectKey], prefix: &AnnotationPrefix) -> Vec<Fetched> {
-        let Some((first, others)) = keys.split_first() else { return Vec::new() };
-        // Send the first request alone, so that the others can share its connection.
-        let mut fetched = vec![self.workload(first, prefix).await];
-        fetched.extend(together(others.iter().map(|key| self.workload(key, prefix))).await);
-        fetched
+        first_then_rest(keys.iter().map(|key| self.workload(key, prefix))).await
     }
 
     async fn workload(&self, key: &ObjectKey, prefix: &AnnotationPrefix) -> Fetched {

@@ -56,6 +56,17 @@ pub(crate) async fn together<T>(all: impl IntoIterator<Item = impl Future<Output
     stream::iter(all).buffered(IN_FLIGHT).collect().await
 }
 
+/// Runs the first request alone, so that the others can share its connection.
+pub(super) async fn first_then_rest<T>(
+    requests: impl IntoIterator<Item = impl Future<Output = T>>,
+) -> Vec<T> {
+    let mut requests = requests.into_iter();
+    let Some(first) = requests.next() else { return Vec::new() };
+    let mut results = vec![first.await];
+    results.extend(together(requests).await);
+    results
+}
+
 impl Cluster {
     /// Reads each object with one GET, plus one discovery request per API version that has a custom
     /// kind.
@@ -84,11 +95,7 @@ impl Cluster {
                 None => Ok(None),
             }
         };
-        let Some((first, others)) = wanted.split_first() else { return Vec::new() };
-        // Send the first request alone, so that the others can share its connection.
-        let mut all = vec![read(first).await];
-        all.extend(together(others.iter().map(read)).await);
-        all
+        first_then_rest(wanted.iter().map(read)).await
     }
 
     async fn discover(&self, api_version: &str) -> Result<Vec<Value>, Unread> {

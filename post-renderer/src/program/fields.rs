@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_engine::post_render::{
-    Comparison, FieldDecision, FieldVerdict, Settings, Unread, is_secret,
+    Comparison, FieldDecision, FieldVerdict, Settings, SharedFields, Unread, is_secret,
     jobs::{self, KeptImage},
     replicas::{self, AUTOSCALERS, Replicas, Search},
 };
@@ -92,6 +92,7 @@ struct Shared<'m> {
     /// The API path for a dry run, if one could find a conflict.
     path: Option<&'m str>,
     comparison: Comparison,
+    fields: SharedFields,
     conflicts: Option<Vec<ReportedConflict>>,
 }
 
@@ -210,9 +211,10 @@ impl<'m> Facts<'m> {
             let Reference { kind, name, .. } = observed.reference(object);
             let comparison = Comparison::new(&object.value, live.value.clone())
                 .map_err(|why| format!("read the live {kind} {name}: {why}; {READS_ALL}"))?;
-            if comparison.has_shared_field(settings) {
-                let path = live.path.as_deref().filter(|_| comparison.may_conflict(settings));
-                self.shared.push(Shared { object, path, comparison, conflicts: None });
+            let fields = comparison.shared(settings);
+            if !fields.is_empty() {
+                let path = live.path.as_deref().filter(|_| fields.may_conflict());
+                self.shared.push(Shared { object, path, comparison, fields, conflicts: None });
             }
         }
         let Some((cluster, runtime)) = &observed.connection else { return Ok(()) };
@@ -255,9 +257,9 @@ impl<'m> Facts<'m> {
             let verdict = replicas::decide(workload, replicas, autoscaler, previous, settings);
             all.extend(verdict.map(|verdict| Decided::new(*reference, at, verdict)));
         }
-        for Shared { object, comparison, conflicts, .. } in &self.shared {
+        for Shared { object, comparison, fields, conflicts, .. } in &self.shared {
             let previous = || observed.previous(setting, &object.value);
-            for verdict in comparison.decide(conflicts.as_deref(), previous, settings) {
+            for verdict in comparison.decide(fields, conflicts.as_deref(), previous, settings) {
                 let new = Decided::within(object, Reference::of(&comparison.live, ""), verdict);
                 match all.iter_mut().find(|known| known.at == new.at) {
                     Some(known)

@@ -4,6 +4,7 @@ use belay_connect::{
     dialect::{Keep, respelled},
     file,
 };
+use belay_engine::post_render::item_index;
 use belay_ownership::{Element, FieldPath};
 use serde_json::Value;
 
@@ -26,9 +27,11 @@ impl Object {
     pub fn in_document(&self, path: &FieldPath) -> FieldPath {
         let mut value = &self.value;
         path.elements().iter().fold(self.root.clone(), |path, element| {
-            let items = value.as_array();
-            value = FieldPath::new(vec![element.clone()]).value_in(value).unwrap_or(&Value::Null);
-            let at = items.and_then(|all| all.iter().position(|item| std::ptr::eq(item, value)));
+            let at = item_index(value, element);
+            value = match element {
+                Element::Field(key) => &value[&**key],
+                _ => at.map_or(&Value::Null, |at| &value[at]),
+            };
             path.join(at.map_or_else(|| element.clone(), index))
         })
     }

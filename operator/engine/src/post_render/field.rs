@@ -1,6 +1,6 @@
 //! Decisions about a field of any object, and the formatting of its values.
 
-use belay_ownership::{FieldPath, Identity};
+use belay_ownership::{Element, FieldPath, Identity};
 use serde_json::Value;
 
 use super::{Apply, Mode, Settings, history::NoMemory, is_helm, memo::Memo, one_line};
@@ -84,6 +84,13 @@ impl FieldVerdict {
         let reason = &self.reason;
         one_line(&format!("{word} {kind} {namespace}{slash}{name} {field} {values} ({reason})"))
     }
+}
+
+/// Returns the index of the item that `element` selects, if `list` is a list and has one.
+pub fn item_index(list: &Value, element: &Element) -> Option<usize> {
+    let items = list.as_array()?;
+    let selected = FieldPath::new(vec![element.clone()]).value_in(list)?;
+    items.iter().position(|item| std::ptr::eq(item, selected))
 }
 
 pub(super) fn kind_and_name(object: &Value) -> (&str, &str) {

@@ -9,6 +9,7 @@ use super::{
     Apply, Comparison, Settings,
     comparison::{leaves, ownership},
     history::{Present, Previous},
+    item_index,
 };
 
 /// The built-in API groups under `.k8s.io` whose types Helm knows, without that suffix.
@@ -193,8 +194,7 @@ fn put(object: &mut Value, path: &[Element], value: Value) -> Option<()> {
         }
         [Element::Field(key), rest @ ..] => put(object.get_mut(&**key)?, rest, value),
         [item, rest @ ..] => {
-            let found = FieldPath::new(vec![item.clone()]).value_in(object)?;
-            let at = object.as_array()?.iter().position(|one| std::ptr::eq(one, found))?;
+            let at = item_index(object, item)?;
             put(&mut object[at], rest, value)
         }
         [] => None,

@@ -22,7 +22,8 @@ mod report;
 
 pub use self::{
     comparison::Comparison,
-    field::{FieldDecision, FieldVerdict, Unread, is_secret, shown},
+    field::{FieldDecision, FieldVerdict, Unread, is_secret, item_index, shown},
+    owned::SharedFields,
     question::{
         Apply, Followed, Live, LiveContainer, LiveObject, Mode, Owner, Question, Role, Settings,
     },

@@ -20,24 +20,30 @@ use super::{
 };
 
 /// A rendered field that is owned by a manager that `--keep-owner` selects.
-struct Shared<'c> {
-    manager: &'c str,
-    chart: &'c Value,
-    live: &'c Value,
+#[derive(Debug)]
+struct Shared {
+    manager: String,
+    chart: Value,
+    live: Value,
+}
+
+/// The shared fields of one object. They do not depend on how Helm applies.
+#[derive(Debug)]
+pub struct SharedFields(BTreeMap<FieldPath, Shared>);
+
+impl SharedFields {
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Whether a conflict is possible, so that a dry run is worthwhile.
+    pub fn may_conflict(&self) -> bool {
+        self.0.values().any(|field| field.chart != field.live)
+    }
 }
 
 impl Comparison {
-    /// Whether there is anything to decide.
-    pub fn has_shared_field(&self, settings: &Settings) -> bool {
-        !self.shared(settings).is_empty()
-    }
-
-    /// Whether a conflict is possible, so that a dry run and reading Helm's record are worthwhile.
-    pub fn may_conflict(&self, settings: &Settings) -> bool {
-        self.shared(settings).values().any(|field| field.chart != field.live)
-    }
-
-    fn shared(&self, settings: &Settings) -> BTreeMap<FieldPath, Shared<'_>> {
+    pub fn shared(&self, settings: &Settings) -> SharedFields {
         let mut shared = BTreeMap::new();
         let is_kept =
             |entry: &Entry<'_>| entry.subresource() != "status" && settings.keeps(entry.identity());
@@ -59,11 +65,15 @@ impl Comparison {
                     !is_image || settings.names(entry.identity())
                 };
                 if counts {
-                    shared.entry(path).or_insert(Shared { manager: entry.manager(), chart, live });
+                    shared.entry(path).or_insert_with(|| Shared {
+                        manager: entry.manager().to_owned(),
+                        chart: chart.clone(),
+                        live: live.clone(),
+                    });
                 }
             }
         }
-        shared
+        SharedFields(shared)
     }
 
     /// Returns the map that contains a field, if the chart renders that map as null (a bare
@@ -84,33 +94,35 @@ impl Comparison {
     /// decides every shared field whose rendered and live values differ.
     pub fn decide<'h>(
         &self,
+        shared: &SharedFields,
         reported: Option<&[ReportedConflict]>,
         previous: impl Fn() -> Result<Previous<'h>, NoMemory>,
         settings: &Settings,
     ) -> Vec<FieldVerdict> {
         let mut verdicts = Vec::new();
-        for (path, field) in self.shared(settings) {
+        for (path, field) in &shared.0 {
             // Match from the owner's entry, because the API server's notation is ambiguous for keys
             // with dots.
             let conflicts = match reported {
                 Some(reported) => reported.iter().any(|one| one.field == path.api_spelling()),
-                None => self.is_whole(&path),
+                None => self.is_whole(path),
             };
             // Server-side apply ignores a null map, but a client-side patch empties it.
             let empties = field.chart.is_null()
                 && field.live.is_object()
                 && settings.apply == Apply::ClientSide;
             if field.chart != field.live && (conflicts || empties) {
-                verdicts.push(self.as_rendered(self.field(path, &field, previous(), settings)));
+                let verdict = self.field(path.clone(), field, previous(), settings);
+                verdicts.push(self.as_rendered(verdict));
             } else if field.chart == field.live
                 && settings.apply == Apply::ClientSide
-                && self.is_whole(&path)
+                && self.is_whole(path)
             {
                 // Without a comment, the next upgrade could mistake the value for a preserved one.
-                let memo = Some(Memo::of(&self.body, &path, field.chart));
+                let memo = Some(Memo::of(&self.body, path, &field.chart));
                 verdicts.push(FieldVerdict {
                     memo,
-                    ..field.verdict(FieldDecision::Preserve, path, "")
+                    ..field.verdict(FieldDecision::Preserve, path.clone(), "")
                 });
             }
         }
@@ -122,7 +134,7 @@ impl Comparison {
     fn field(
         &self,
         path: FieldPath,
-        field: &Shared<'_>,
+        field: &Shared,
         previous: Result<Previous<'_>, NoMemory>,
         settings: &Settings,
     ) -> FieldVerdict {
@@ -135,7 +147,7 @@ impl Comparison {
             .keep_fields
             .iter()
             .any(|one| one.covers(kind, name, &path) || one.covers(kind, name, &rendered_path));
-        let (chart, live, owners) = (field.chart, field.live, &self.owners(&path));
+        let (chart, live, owners) = (&field.chart, &field.live, &self.owners(&path));
         let present = Present { path: &path, chart, live, owners };
         let is_same = previous.clone().and_then(|it| Ok(it.rendered(present, settings)?.is(chart)));
         if is_same == Ok(false) && !always {
@@ -164,7 +176,7 @@ impl Comparison {
     fn needed(
         &self,
         path: &FieldPath,
-        field: &Shared<'_>,
+        field: &Shared,
         previous: Option<Previous<'_>>,
         settings: &Settings,
     ) -> Value {
@@ -181,7 +193,7 @@ impl Comparison {
         if ignores_live && previous.is_some_and(is_unpatched) {
             return field.chart.clone();
         }
-        within(field.live, field.chart, previous.map_or(&Value::Null, |it| it.stored(path)))
+        within(&field.live, &field.chart, previous.map_or(&Value::Null, |it| it.stored(path)))
     }
 
     /// Fails on a conflict whose field is not in the manifest. Either the object changed after it
@@ -223,7 +235,7 @@ impl Comparison {
     }
 }
 
-impl Shared<'_> {
+impl Shared {
     fn verdict(&self, decision: FieldDecision, path: FieldPath, detail: &str) -> FieldVerdict {
         let values = (self.chart.clone(), self.live.clone());
         FieldVerdict::new(decision, path, values, format!("{}{detail}", self.manager))
