@@ -21,11 +21,11 @@ pub enum Command {
 /// for the previous revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum ServerSide {
-    /// Find out.
+    /// Detect it.
     Auto,
-    /// On the server side.
+    /// Server-side apply.
     True,
-    /// On the client side.
+    /// Client-side apply.
     False,
 }
 

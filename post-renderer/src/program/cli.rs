@@ -26,16 +26,17 @@ const KEEP: &str = "What to keep";
 const PLACE: &str = "Where Helm applies (read from Helm's command line if not given)";
 const RUN: &str = "The run and its report";
 
-/// Keeps Helm's hands off the image that an operator owns and the replicas that an autoscaler sets.
-/// Reads manifests on standard input, writes them on standard output, and edits only the fields that
-/// it keeps.
+/// Stops Helm from resetting an image that an operator owns, or replicas that an autoscaler sets.
+/// Reads manifests from standard input and writes them to standard output, changing only the fields
+/// that it keeps.
 ///
 /// Helm 3 and Helm 4: helm upgrade web ./chart --post-renderer belay
 ///
 /// Helm 4 needs a plugin first: run `belay install-plugin` once.
 ///
-/// Each option has an environment variable, shown beside it. Exit codes: 0; 1 refused or failed; 2
-/// usage. A failure writes a line that is not YAML, so Helm stops even if a script loses the exit code.
+/// Each option has an environment variable, shown beside it. Exit codes: 0 success, 1 refused or
+/// failed, 2 wrong usage. On failure belay writes a line that is not YAML, so that Helm stops even
+/// if a script loses the exit code.
 #[derive(Debug, Parser)]
 #[command(name = "belay", version, max_term_width = 100, override_usage = USAGE)]
 pub struct Cli {
@@ -43,7 +44,7 @@ pub struct Cli {
     #[arg(long, value_enum, default_value_t = Mode::Auto, env = "BELAY_MODE", help_heading = KEEP)]
     pub mode: Mode,
 
-    /// A field manager that may keep its image; repeatable
+    /// A field manager whose images are kept; repeatable
     #[arg(
         long,
         value_name = "NAME",
@@ -77,27 +78,28 @@ pub struct Cli {
     #[arg(long, value_name = "P", default_value_t, env = "BELAY_ANNOTATION_PREFIX", help_heading = KEEP)]
     pub annotation_prefix: AnnotationPrefix,
 
-    /// The Helm release; without it, Helm's command line tells it, or the live objects must agree on
-    /// one
+    /// The Helm release; by default, the one on Helm's command line or the one that the live
+    /// objects belong to
     #[arg(long, value_name = "NAME", env = "BELAY_RELEASE", help_heading = PLACE)]
     pub release: Option<String>,
 
     #[command(flatten, next_help_heading = PLACE)]
     kube: KubeFlags,
 
-    /// How Helm will apply; auto: as its input, its command line or its newest release record tell
+    /// Whether Helm uses server-side apply; auto detects it from the input, Helm's command line or
+    /// the newest release record
     #[arg(long, value_enum, default_value_t = ServerSide::Auto, env = "BELAY_SERVER_SIDE", help_heading = PLACE)]
     pub server_side: ServerSide,
 
-    /// Refuse any other API server
+    /// Fail if the API server is not this one
     #[arg(long, value_name = "URL", env = "BELAY_EXPECT_SERVER", help_heading = PLACE)]
     pub expect_server: Option<String>,
 
-    /// Let the chart change the image's repository, this once
+    /// Allow the chart to change the image's repository in this run
     #[arg(long, env = "BELAY_ACCEPT_REPOSITORY", help_heading = KEEP, value_parser = BoolishValueParser::new())]
     pub accept_repository: bool,
 
-    /// Contact no cluster and pass everything
+    /// Contact no cluster and change nothing
     #[arg(long, env = "BELAY_OFFLINE", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub offline: bool,
 
@@ -106,15 +108,15 @@ pub struct Cli {
     #[arg(long, value_name = "FILE", env = "BELAY_LIVE", help_heading = RUN)]
     pub live: Option<PathBuf>,
 
-    /// For the whole run
+    /// Time limit for the whole run
     #[arg(long, value_name = "D", default_value = "10s", value_parser = duration, env = "BELAY_TIMEOUT", help_heading = RUN)]
     pub timeout: Duration,
 
-    /// Where to keep the report instead of the state folder
+    /// Save the report to this file instead of the state folder
     #[arg(long, value_name = "FILE", env = "BELAY_LOG_FILE", help_heading = RUN)]
     pub log_file: Option<PathBuf>,
 
-    /// How the report is written
+    /// The format of the report
     #[arg(long, value_enum, default_value_t = Format::Text, env = "BELAY_REPORT", help_heading = RUN)]
     pub report: Format,
 
@@ -122,7 +124,7 @@ pub struct Cli {
     #[arg(long, env = "BELAY_EXPLAIN", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub explain: bool,
 
-    /// Do not repeat failures and warnings on the terminal when standard error goes elsewhere
+    /// Do not repeat failures and warnings on the terminal when standard error is redirected
     #[arg(long, env = "BELAY_QUIET", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub quiet: bool,
 
@@ -145,17 +147,17 @@ pub enum Fields {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Mode {
-    /// Strip where that is safe, otherwise preserve.
+    /// Strip the image if that is safe, otherwise preserve it.
     Auto,
-    /// Write the live image where an operator owns it.
+    /// Write the live image into the manifest.
     Preserve,
-    /// Take the image out where an operator owns it; refused where Helm would then delete it.
+    /// Remove the image from the manifest; fails if Helm would then delete it.
     Strip,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// Lines.
+    /// Plain text.
     Text,
     /// One JSON object.
     Json,

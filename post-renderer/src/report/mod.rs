@@ -10,26 +10,26 @@ use serde_json::Value;
 
 use crate::{locate::Sourced, splice::Outcome};
 
-/// The report of one run: what `--report json` prints.
+/// The report of one run, as `--report json` prints it.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Report {
     /// The version of belay.
     pub version: &'static str,
-    /// Whether the manifests were, or would have been, written.
+    /// Whether the manifests were written, or would have been without `--explain`.
     pub succeeded: bool,
-    /// Why not, with what to do.
+    /// Why the run failed, and what to do.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
-    /// What came in.
+    /// The size of the input.
     pub input: Input,
-    /// The API server that was asked.
+    /// The API server that was read from.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub server: Option<Fact>,
-    /// The context of the kubeconfig.
+    /// The kubeconfig context.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub context: Option<Fact>,
-    /// The namespace for documents that name none.
+    /// The namespace for documents that do not set one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<Fact>,
     /// The Helm release.
@@ -38,25 +38,25 @@ pub struct Report {
     /// How Helm will apply: `client-side`, `server-side` or `unknown`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub apply: Option<Fact>,
-    /// One for each container of each workload, in their order.
+    /// One decision per container of each workload, in order.
     pub decisions: Vec<Line>,
-    /// One for each other field that was decided about: see `--fields`.
+    /// One decision per other field; see `--fields`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub fields: Vec<FieldLine>,
-    /// What a person should know besides.
+    /// Warnings and other notes.
     pub notes: Vec<String>,
     /// Terminal warnings that a change in the chart may not be applied, although the run succeeds.
     #[serde(skip)]
     pub alerts: Vec<String>,
 }
 
-/// What came in.
+/// The size of the input.
 #[derive(Debug, Clone, Default, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Input {
-    /// Bytes.
+    /// The number of bytes.
     pub bytes: usize,
-    /// Documents that hold more than comments.
+    /// The number of documents that contain more than comments.
     pub documents: usize,
     /// Workloads: Deployments, StatefulSets and DaemonSets, and CronJobs that the chart puts in a group.
     pub workloads: usize,
@@ -67,7 +67,7 @@ pub struct Input {
 pub struct Fact {
     /// The value.
     pub value: String,
-    /// Where it comes from.
+    /// Where the value comes from.
     pub from: String,
 }
 
@@ -83,7 +83,7 @@ impl From<&Sourced<String>> for Fact {
     }
 }
 
-/// What was decided about one container.
+/// The decision about one container's image.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Line {
@@ -91,11 +91,11 @@ pub struct Line {
     pub decision: Word,
     /// The kind of the workload.
     pub kind: String,
-    /// Its namespace.
+    /// The workload's namespace.
     pub namespace: String,
-    /// Its name.
+    /// The workload's name.
     pub name: String,
-    /// The container.
+    /// The container's name.
     pub container: String,
     /// `containers` or `initContainers`.
     pub list: &'static str,
@@ -109,7 +109,7 @@ pub struct Line {
     pub sentence: String,
 }
 
-/// What was decided about another field.
+/// The decision about another field.
 #[derive(Debug, Clone, Serialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct FieldLine {
@@ -117,16 +117,16 @@ pub struct FieldLine {
     pub decision: Word,
     /// The kind of the object.
     pub kind: String,
-    /// Its namespace; empty for a kind that has none.
+    /// The object's namespace; empty for a cluster-scoped kind.
     pub namespace: String,
-    /// Its name.
+    /// The object's name.
     pub name: String,
     /// The field, such as `.spec.replicas`.
     pub path: String,
-    /// The value in the manifest; never that of a Secret.
+    /// The value in the manifest. Omitted for a Secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub chart_value: Option<Value>,
-    /// The live value; never that of a Secret.
+    /// The live value. Omitted for a Secret.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub live_value: Option<Value>,
     /// The owner of the live value (a field manager, an autoscaler or a workload), or why it is not kept.
@@ -141,11 +141,11 @@ pub struct FieldLine {
 pub enum Word {
     /// The live value is written into the manifest.
     Preserve,
-    /// The field is taken out of the manifest.
+    /// The field is removed from the manifest.
     Strip,
-    /// The manifest stays as it is.
+    /// The manifest is left unchanged.
     Pass,
-    /// The run ends.
+    /// The run fails.
     Fail,
 }
 
