@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// More edits per input would only slow the fuzzer down.
-const MOST_EDITS: usize = 32;
+const MAX_EDITS: usize = 32;
 
 /// Splits, scans, edits and verifies `data` as a manifest.
 ///
@@ -24,7 +24,7 @@ pub fn fuzz(data: &[u8]) {
     let Ok(manifest) = scan::read(data, "belay.dev") else { return };
     check_untouched(&manifest);
     // Editing other fields (a number and two collections) may fail, but must not panic.
-    for target in manifest.targets.iter().take(MOST_EDITS) {
+    for target in manifest.targets.iter().take(MAX_EDITS) {
         for key in ["replicas", "selector", "template"] {
             let path = target.in_document(&FieldPath::of_fields(["spec", key]));
             let field = manifest.field(target.document, path, String::new());
@@ -38,7 +38,7 @@ pub fn fuzz(data: &[u8]) {
     let places = manifest.targets.iter().enumerate().flat_map(|(target, found)| {
         (0..found.containers.len()).map(move |container| (target, container))
     });
-    let places: Vec<(usize, usize)> = places.take(MOST_EDITS).collect();
+    let places: Vec<(usize, usize)> = places.take(MAX_EDITS).collect();
     for image in ["ghcr.io/acme/web:1.4.2", "1.10", "it's \"odd\", {#}: *x"] {
         for action in [Action::Preserve(image), Action::Strip(image)] {
             let edits: Vec<Edit> = places
@@ -117,7 +117,7 @@ fn check_verified(manifest: &Manifest<'_>, edits: &[Edit], spliced: &splice::Spl
                 assert_eq!(found.text(), edit.action.value().as_str());
             }
             Outcome::Unchanged => {
-                assert!(layout.hindrance.is_some() || found.text() == layout.text());
+                assert!(layout.obstacle.is_some() || found.text() == layout.text());
             }
         }
     }

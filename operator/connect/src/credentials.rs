@@ -13,8 +13,8 @@ use crate::plugin::Plugin;
 
 /// Rewrites `login` so that kube authenticates as client-go would. Runs the credential plugin, if
 /// it is needed.
-pub(crate) fn settle(login: &mut AuthInfo) -> Result<Option<Plugin>, BoxError> {
-    settle_token(login)?;
+pub(crate) fn prepare(login: &mut AuthInfo) -> Result<Option<Plugin>, BoxError> {
+    prepare_token(login)?;
     let exec = login.exec.take().filter(|_| !has_credential(login));
     exec.map(|exec| Plugin::start(exec, login)).transpose()
 }
@@ -31,7 +31,7 @@ fn has_credential(login: &AuthInfo) -> bool {
         || login.password.is_some()
 }
 
-fn settle_token(login: &mut AuthInfo) -> Result<(), BoxError> {
+fn prepare_token(login: &mut AuthInfo) -> Result<(), BoxError> {
     // client-go prefers the token file to the token, and trims it. kube does neither, but reloads a
     // rotated file.
     if let Some(text) = login.token_file.as_ref().and_then(|path| fs::read_to_string(path).ok()) {
@@ -71,7 +71,7 @@ mod tests {
 
     fn token(user: Value) -> Result<String, BoxError> {
         let mut login = serde_json::from_value(user).unwrap();
-        settle_token(&mut login).map(|()| login.token.unwrap().expose_secret().to_owned())
+        prepare_token(&mut login).map(|()| login.token.unwrap().expose_secret().to_owned())
     }
 
     #[test]

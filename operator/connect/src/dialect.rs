@@ -6,8 +6,8 @@ use granit_parser::{ErrorKind, Parser, ScalarStyle, ScanError, Scanner, StrInput
 
 /// Each rewrite parses the text again, so both the number of rewrites and the bytes parsed are
 /// limited.
-const MOST_RESPELLINGS: usize = 256;
-const MOST_BYTES: usize = 16 << 20;
+const MAX_REWRITES: usize = 256;
+const MAX_PARSED_BYTES: usize = 16 << 20;
 
 const AFTER_AN_ITEM: [char; 3] = [',', ']', '}'];
 
@@ -22,17 +22,17 @@ pub enum Keep {
 }
 
 /// Rewrites the text as standard YAML.
-pub fn respelled(text: &str, keep: Keep) -> Cow<'_, str> {
+pub fn to_standard_yaml(text: &str, keep: Keep) -> Cow<'_, str> {
     let mut text = Cow::Borrowed(text);
-    for _ in 0..MOST_RESPELLINGS.min(MOST_BYTES / text.len().max(1)) {
-        let Some((old, new)) = respelling(&text, keep) else { break };
+    for _ in 0..MAX_REWRITES.min(MAX_PARSED_BYTES / text.len().max(1)) {
+        let Some((old, new)) = next_rewrite(&text, keep) else { break };
         text.to_mut().replace_range(old, &new);
     }
     text
 }
 
 /// Finds the next range to replace, and its replacement.
-fn respelling(text: &str, keep: Keep) -> Option<(Range<usize>, String)> {
+fn next_rewrite(text: &str, keep: Keep) -> Option<(Range<usize>, String)> {
     let plain = |old: Range<usize>| {
         let new = match keep {
             Keep::Values => format!("'{}'", text[old.clone()].replace('\'', "''")),

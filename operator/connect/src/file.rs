@@ -114,7 +114,7 @@ pub fn documents(text: &str) -> Result<Vec<Value>, FileError> {
             // Concatenated files keep their byte order marks. kubectl accepts that, since it parses
             // each document separately.
             let text = text.replace("---\n\u{feff}", "---\n").replace("---\r\n\u{feff}", "---\r\n");
-            standard(&dialect::respelled(&text, Keep::Values))
+            standard(&dialect::to_standard_yaml(&text, Keep::Values))
         }
         refused => refused,
     }

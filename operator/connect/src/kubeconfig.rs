@@ -59,15 +59,16 @@ fn merge(merged: Kubeconfig, path: &Path) -> Result<Kubeconfig, String> {
     };
     // client-go reads only the first document.
     let Some(mut document) = documents.into_iter().next() else { return Ok(merged) };
-    complete(&mut document, path.parent().unwrap_or(path));
-    let mut next: Kubeconfig = serde_json::from_value(document).map_err(|_| wrong_at(&bytes))?;
+    normalize(&mut document, path.parent().unwrap_or(path));
+    let mut next: Kubeconfig =
+        serde_json::from_value(document).map_err(|_| describe_type_error(&bytes))?;
     next.current_context.take_if(|name| name.is_empty());
     merged.merge(next).map_err(|error| error_chain(&error))
 }
 
 /// Drops empty strings, gives each context a cluster name, and resolves paths against the file's
 /// folder.
-fn complete(document: &mut Value, folder: &Path) {
+fn normalize(document: &mut Value, folder: &Path) {
     for kind in ["cluster", "user", "context"] {
         let entries = document
             .get_mut(format!("{kind}s"))
@@ -100,7 +101,7 @@ fn complete(document: &mut Value, folder: &Path) {
 
 /// Says where a value has the wrong type. The parser's own message would quote the value, which may
 /// be secret.
-fn wrong_at(bytes: &[u8]) -> String {
+fn describe_type_error(bytes: &[u8]) -> String {
     if let Err(KubeconfigError::Parse(error)) =
         Kubeconfig::from_yaml(&String::from_utf8_lossy(bytes))
         && let Some(at) = error.location()

@@ -54,7 +54,10 @@ impl Plugin {
     }
 
     /// Adds the token to a request. Runs the plugin again only if the token has expired.
-    pub(crate) async fn sign(self, mut request: Request<Body>) -> Result<Request<Body>, BoxError> {
+    pub(crate) async fn authorize(
+        self,
+        mut request: Request<Body>,
+    ) -> Result<Request<Body>, BoxError> {
         let mut credential = self.credential.lock().await;
         if credential.token.is_some()
             && credential.expiration_timestamp.is_some_and(|end| end <= Timestamp::now())
@@ -160,8 +163,8 @@ mod tests {
         ]);
         let mut login =
             AuthInfo::deserialize(json!({ "exec": { "command": "sh", "args": args } })).unwrap();
-        let plugin = crate::credentials::settle(&mut login).unwrap().unwrap();
-        let request = plugin.sign(Request::new(Body::empty())).await.unwrap();
+        let plugin = crate::credentials::prepare(&mut login).unwrap().unwrap();
+        let request = plugin.authorize(Request::new(Body::empty())).await.unwrap();
         let has_token = status["token"].is_string();
         assert_eq!(
             request.headers().get(AUTHORIZATION).is_some_and(|one| one == "Bearer t"),

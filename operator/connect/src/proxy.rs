@@ -27,7 +27,7 @@ use tower::{BoxError, Service, ServiceExt as _, service_fn};
 use crate::{Environment, Overrides, error_chain, nonempty, redact};
 
 /// A connection to the API server or its proxy.
-pub(crate) type Wire = MaybeHttpsStream<TokioIo<TcpStream>>;
+pub(crate) type Stream = MaybeHttpsStream<TokioIo<TcpStream>>;
 
 /// A proxy, and the setting that configured it.
 #[derive(Clone)]
@@ -162,8 +162,9 @@ impl Route {
             let mut trust = trust.clone();
             // The application protocol is negotiated inside the tunnel.
             trust.alpn_protocols = Vec::new();
-            let door = HttpsConnectorBuilder::new().with_tls_config(trust).https_or_http();
-            (proxy, door.enable_http1().wrap_connector(tcp.clone()))
+            let proxy_connector =
+                HttpsConnectorBuilder::new().with_tls_config(trust).https_or_http();
+            (proxy, proxy_connector.enable_http1().wrap_connector(tcp.clone()))
         });
         Self { tcp, through }
     }
@@ -171,8 +172,8 @@ impl Route {
 
 impl Service<Uri> for Route {
     type Error = BoxError;
-    type Future = Pin<Box<dyn Future<Output = Result<Wire, BoxError>> + Send>>;
-    type Response = Wire;
+    type Future = Pin<Box<dyn Future<Output = Result<Stream, BoxError>> + Send>>;
+    type Response = Stream;
 
     fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), BoxError>> {
         Poll::Ready(Ok(()))
@@ -182,7 +183,9 @@ impl Service<Uri> for Route {
         let tcp = self.tcp.clone();
         match self.through.clone() {
             None => Box::pin(async move { Ok(tcp.oneshot(server).await?.into()) }),
-            Some((proxy, door)) => Box::pin(through(proxy, tcp, door, server)),
+            Some((proxy, proxy_connector)) => {
+                Box::pin(through(proxy, tcp, proxy_connector, server))
+            }
         }
     }
 }
@@ -190,25 +193,29 @@ impl Service<Uri> for Route {
 async fn through(
     proxy: Proxy,
     tcp: HttpConnector,
-    door: HttpsConnector<HttpConnector>,
+    proxy_connector: HttpsConnector<HttpConnector>,
     server: Uri,
-) -> Result<Wire, BoxError> {
+) -> Result<Stream, BoxError> {
     let unreachable = |error: &(dyn std::error::Error + 'static)| {
         proxy.error(&format!("cannot be connected to: {}", error_chain(error)))
     };
     let is_socks = proxy.uri.scheme_str().is_some_and(|scheme| scheme.starts_with("socks"));
-    let wire: Wire = if is_socks {
+    let stream: Stream = if is_socks {
         tcp.oneshot(proxy.uri.clone()).await.map_err(|error| unreachable(&error))?.into()
     } else {
-        door.oneshot(proxy.uri.clone()).await.map_err(|error| unreachable(error.as_ref()))?
+        proxy_connector
+            .oneshot(proxy.uri.clone())
+            .await
+            .map_err(|error| unreachable(error.as_ref()))?
     };
     let server = with_port(&server, if server.scheme_str() == Some("http") { 80 } else { 443 })
         .unwrap_or(server);
     // Both handshakes expect to open the connection themselves, so hand them the open one.
-    let mut wire = Some(wire);
+    let mut stream = Some(stream);
     let open = service_fn(move |_: Uri| {
-        let wire = wire.take().ok_or_else(|| std::io::Error::other("the connection is used up"));
-        std::future::ready(wire)
+        let stream =
+            stream.take().ok_or_else(|| std::io::Error::other("the connection is used up"));
+        std::future::ready(stream)
     });
     let refused = |error: &dyn std::error::Error| proxy.refused(&server, error);
     if is_socks {

@@ -13,22 +13,22 @@ use kube::client::Body;
 use tower::{BoxError, retry::Policy};
 
 /// Limit on retries when the server sends `Retry-After`. client-go has the same limit.
-const MOST_INVITED: usize = 10;
+const MAX_RETRIES_AFTER: usize = 10;
 /// Delays between retries when there is no `Retry-After`, in milliseconds.
 const BACKOFF: [u64; 3] = [100, 200, 400];
 
 /// The retry state of one request.
 #[derive(Debug, Clone)]
 pub(crate) struct Retries {
-    patience: Duration,
+    retry_for: Duration,
     first_sent: Option<Instant>,
     made: usize,
 }
 
 impl Retries {
     /// No retry starts later than `retry_for` after the first attempt.
-    pub(crate) fn within(patience: Duration) -> Self {
-        Self { patience, first_sent: None, made: 0 }
+    pub(crate) fn within(retry_for: Duration) -> Self {
+        Self { retry_for, first_sent: None, made: 0 }
     }
 
     fn delay<B>(&self, result: &Result<Response<B>, BoxError>) -> Option<Duration> {
@@ -46,10 +46,12 @@ impl Retries {
             _ => return None,
         };
         let delay = match retry_after {
-            Some(seconds) => (self.made < MOST_INVITED).then(|| Duration::from_secs(seconds))?,
+            Some(seconds) => {
+                (self.made < MAX_RETRIES_AFTER).then(|| Duration::from_secs(seconds))?
+            }
             None => Duration::from_millis(*BACKOFF.get(self.made)?),
         };
-        (self.first_sent?.elapsed().saturating_add(delay) < self.patience).then_some(delay)
+        (self.first_sent?.elapsed().saturating_add(delay) < self.retry_for).then_some(delay)
     }
 }
 

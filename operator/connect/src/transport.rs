@@ -51,7 +51,7 @@ pub struct TransportOptions<'a> {
 pub fn transport(config: &Config, options: TransportOptions<'_>) -> Result<Transport, BoxError> {
     let TransportOptions { agent, proxy, patience, multiplex } = options;
     let mut config = config.clone();
-    let plugin = credentials::settle(&mut config.auth_info)?;
+    let plugin = credentials::prepare(&mut config.auth_info)?;
     let mut tls = config.rustls_client_config()?;
     if let Some(trust) = Trust::of(&config)? {
         tls.dangerous().set_certificate_verifier(Arc::new(trust));
@@ -74,16 +74,17 @@ pub fn transport(config: &Config, options: TransportOptions<'_>) -> Result<Trans
         .http2_keep_alive_interval(KEEP_ALIVE)
         .build(connector);
     config.headers.push((header::USER_AGENT, HeaderValue::from_str(agent)?));
-    let service = ServiceBuilder::new()
-        .layer(config.base_uri_layer())
-        .option_layer(config.auth_layer()?)
-        .option_layer(
-            plugin.map(|plugin| AsyncFilterLayer::new(move |request| plugin.clone().sign(request))),
-        )
-        .layer(config.extra_headers_layer()?)
-        .retry(Retries::within(patience))
-        .map_err(BoxError::from)
-        .service(hyper);
+    let service =
+        ServiceBuilder::new()
+            .layer(config.base_uri_layer())
+            .option_layer(config.auth_layer()?)
+            .option_layer(plugin.map(|plugin| {
+                AsyncFilterLayer::new(move |request| plugin.clone().authorize(request))
+            }))
+            .layer(config.extra_headers_layer()?)
+            .retry(Retries::within(patience))
+            .map_err(BoxError::from)
+            .service(hyper);
     Ok(BoxCloneService::new(service))
 }
 

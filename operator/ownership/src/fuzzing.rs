@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// How many of an input's paths are looked up again. More would only slow the fuzzer down.
-const MOST_PATHS: usize = 64;
+const MAX_PATHS: usize = 64;
 
 /// Separates `managedFields` from the live object.
 const SEPARATOR: &[u8] = b"\n---\n";
@@ -71,7 +71,7 @@ fn check_lookup(ownership: &Ownership, lookup: &Lookup<'_>) {
     for answer in &lookup.answers {
         assert!(paths.insert(&answer.path), "two answers for {}", answer.path);
     }
-    for answer in lookup.answers.iter().take(MOST_PATHS) {
+    for answer in lookup.answers.iter().take(MAX_PATHS) {
         check_answer(answer);
         for (entry, set) in &sets {
             check_claim(answer, *entry, set);
@@ -129,7 +129,7 @@ fn check_entries(ownership: &Ownership) {
         let paths = entry.paths();
         assert_eq!(paths.len(), entry.len(), "the count is not that of the paths");
         assert!(entry.compare(&paths).is_empty(), "an entry differs from itself");
-        for path in paths.iter().take(MOST_PATHS) {
+        for path in paths.iter().take(MAX_PATHS) {
             assert!(entry.has(path), "{path} is not in its entry");
             let answer = ownership.at(path);
             check_answer(&answer);

@@ -159,7 +159,7 @@ impl Ownership {
             Segment::One(Element::Field(next)) if is_plain(next) => Some(next.as_ref()),
             _ => None,
         }));
-        if parts.len() > 1 && is_plain(name) && !self.leads_on(&cursor, &element, parts[1]) {
+        if parts.len() > 1 && is_plain(name) && !self.has_grandchild(&cursor, &element, parts[1]) {
             let longest = (2..=parts.len().min(MAX_JOINED)).rev();
             let mut joined = longest.map(|count| (count, parts[..count].join(".")));
             let found = joined.find(|(_, name)| self.has_field(&cursor, &Element::field(name)));
@@ -177,7 +177,7 @@ impl Ownership {
             || cursor.live.is_some_and(|live| step(live, element).is_some())
     }
 
-    fn leads_on(&self, cursor: &Cursor<'_>, element: &Element, next: &str) -> bool {
+    fn has_grandchild(&self, cursor: &Cursor<'_>, element: &Element, next: &str) -> bool {
         let next = Element::field(next);
         let node = cursor.node.and_then(|node| self.tree.child(node, element));
         node.is_some_and(|node| self.tree.child(node, &next).is_some())

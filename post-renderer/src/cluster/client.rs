@@ -17,7 +17,7 @@ const USER_AGENT: &str = concat!("belay/", env!("CARGO_PKG_VERSION"));
 
 /// Size limit of a response, in bytes. By default etcd stores objects of at most 1.5 MiB, and their
 /// JSON is not much larger.
-const MAX_ANSWER: usize = 8 << 20;
+const MAX_RESPONSE_BYTES: usize = 8 << 20;
 
 /// A client for one API server and one identity.
 #[derive(Clone)]
@@ -64,10 +64,10 @@ impl Cluster {
         let answer = self.service.clone().oneshot(request).await;
         let answer = answer.map_err(|error| self.unreachable(error.as_ref()))?;
         let status = answer.status();
-        let body = Limited::new(answer.into_body(), MAX_ANSWER);
+        let body = Limited::new(answer.into_body(), MAX_RESPONSE_BYTES);
         let body = body.collect().await.map_err(|error| {
             if error.is::<LengthLimitError>() {
-                let limit = MAX_ANSWER >> 20;
+                let limit = MAX_RESPONSE_BYTES >> 20;
                 return self.failed(&format!(
                     "gave an answer that is larger than {limit} MiB, as no object is"
                 ));

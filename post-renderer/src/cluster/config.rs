@@ -32,21 +32,21 @@ pub fn resolve(place: &Place, expected: Option<&str>) -> Result<Destination, Con
     let mut default = destination.namespace.value.clone();
     if let Some(helm) = &place.helm_access {
         let helms = load(helm)?;
-        same("the API server", &destination.server.value, &helms.server.value)?;
+        ensure_same("the API server", &destination.server.value, &helms.server.value)?;
         if place.namespace.is_none() {
-            same("the namespace", &default, &helms.namespace.value)?;
+            ensure_same("the namespace", &default, &helms.namespace.value)?;
         }
         default = helms.namespace.value;
     }
     if let Some(namespace) = &place.namespace {
         if place.namespace_must_be_default {
-            same("the namespace", &namespace.value, &default)?;
+            ensure_same("the namespace", &namespace.value, &default)?;
         }
         destination.namespace = namespace.clone();
     }
     if let Some(expected) = expected {
         let server = &destination.server.value;
-        if normal(server) != normal(expected) {
+        if normalize_url(server) != normalize_url(expected) {
             let (server, expected) = (server.clone(), expected.to_owned());
             return Err(ConfigError::UnexpectedServer { server, expected });
         }
@@ -54,15 +54,15 @@ pub fn resolve(place: &Place, expected: Option<&str>) -> Result<Destination, Con
     Ok(destination)
 }
 
-fn same(what: &'static str, ours: &str, helms: &str) -> Result<(), ConfigError> {
-    if normal(ours) == normal(helms) {
+fn ensure_same(what: &'static str, ours: &str, helms: &str) -> Result<(), ConfigError> {
+    if normalize_url(ours) == normalize_url(helms) {
         return Ok(());
     }
-    Err(ConfigError::Elsewhere { what, ours: ours.to_owned(), helms: helms.to_owned() })
+    Err(ConfigError::DiffersFromHelm { what, ours: ours.to_owned(), helms: helms.to_owned() })
 }
 
 /// Normalizes a URL for comparison, so that `https://Host:443/` equals `https://host`.
-fn normal(url: &str) -> String {
+fn normalize_url(url: &str) -> String {
     let Ok(uri) = url.trim().parse::<Uri>() else { return url.trim().to_owned() };
     let (Some(scheme), Some(host)) = (uri.scheme_str(), uri.host()) else {
         return url.trim().trim_end_matches('/').to_owned();

@@ -23,7 +23,7 @@ pub enum ConfigError {
         "use {what} {ours}: Helm, which has no such option on its command line, applies to \
          {helms}; leave the option out, or give it to Helm too"
     )]
-    Elsewhere {
+    DiffersFromHelm {
         /// "the API server" or "the namespace".
         what: &'static str,
         ours: String,
@@ -63,7 +63,7 @@ impl Cluster {
         ))
     }
 
-    pub(super) fn garbage(&self, wanted: &str, why: &str) -> Unread {
+    pub(super) fn invalid_response(&self, wanted: &str, why: &str) -> Unread {
         self.failed(&format!("gave an answer that is not {wanted}: {why}"))
     }
 

@@ -24,7 +24,7 @@ use crate::{
         Cluster,
         objects::{JSON, Located, first_then_rest},
         path::{collection, rule, segment},
-        status::absent,
+        status::check_not_found,
     },
     scan::{ContainerList, WorkloadKind},
 };
@@ -95,10 +95,10 @@ impl Cluster {
         let answer = match status {
             StatusCode::OK => parse(key, &body, prefix)
                 .map(|found| Some(Found { answer: Some((body, path)), ..found })),
-            StatusCode::NOT_FOUND => absent(name, &body).map(|()| None),
+            StatusCode::NOT_FOUND => check_not_found(name, &body).map(|()| None),
             _ => return Err(self.refused(status, &body, &rule)),
         };
-        answer.map_err(|why| self.garbage(&key.to_string(), &why))
+        answer.map_err(|why| self.invalid_response(&key.to_string(), &why))
     }
 }
 

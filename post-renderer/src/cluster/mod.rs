@@ -19,6 +19,6 @@ pub use self::{
     live::{Fetched, Found, ObjectKey},
 };
 pub(crate) use self::{
-    objects::{Located, Reference, together},
+    objects::{Located, Reference, concurrently},
     saved::read_saved,
 };

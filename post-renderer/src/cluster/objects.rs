@@ -12,13 +12,13 @@ use serde_json::Value;
 use crate::cluster::{
     Cluster, built_in,
     path::{base, collection, rule, segment},
-    status::absent,
+    status::check_not_found,
 };
 
 pub(super) const JSON: &str = "application/json";
 
 /// Limit on concurrent requests.
-const IN_FLIGHT: usize = 16;
+const MAX_IN_FLIGHT: usize = 16;
 
 /// Identifies an object of any kind.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,8 +52,10 @@ pub(crate) struct Located {
 }
 
 /// Runs requests concurrently and returns the results in order.
-pub(crate) async fn together<T>(all: impl IntoIterator<Item = impl Future<Output = T>>) -> Vec<T> {
-    stream::iter(all).buffered(IN_FLIGHT).collect().await
+pub(crate) async fn concurrently<T>(
+    all: impl IntoIterator<Item = impl Future<Output = T>>,
+) -> Vec<T> {
+    stream::iter(all).buffered(MAX_IN_FLIGHT).collect().await
 }
 
 /// Runs the first request alone, so that the others can share its connection.
@@ -63,7 +65,7 @@ pub(super) async fn first_then_rest<T>(
     let mut requests = requests.into_iter();
     let Some(first) = requests.next() else { return Vec::new() };
     let mut results = vec![first.await];
-    results.extend(together(requests).await);
+    results.extend(concurrently(requests).await);
     results
 }
 
@@ -78,7 +80,7 @@ impl Cluster {
         let custom = wanted.iter().filter(|one| known(one).is_none());
         let versions: BTreeSet<_> = custom.map(|one| one.api_version).collect();
         let discover = async |version| (version, self.discover(version).await);
-        let served = BTreeMap::from_iter(together(versions.into_iter().map(discover)).await);
+        let served = BTreeMap::from_iter(concurrently(versions.into_iter().map(discover)).await);
         let read = async |one: &Reference<'_>| {
             let resource = match known(one) {
                 None => {
@@ -118,10 +120,10 @@ impl Cluster {
             StatusCode::OK if value["kind"] == kind && value["metadata"]["name"] == name => {
                 Ok(Some(Located { value, path: Some(path) }))
             }
-            StatusCode::OK => Err(self.garbage(&path, "it is another object")),
-            StatusCode::NOT_FOUND => {
-                absent(name, &body).map(|()| None).map_err(|why| self.garbage(&path, &why))
-            }
+            StatusCode::OK => Err(self.invalid_response(&path, "it is another object")),
+            StatusCode::NOT_FOUND => check_not_found(name, &body)
+                .map(|()| None)
+                .map_err(|why| self.invalid_response(&path, &why)),
             _ => Err(self.refused(status, &body, &rule(api_version, resource, "get", namespace))),
         }
     }
@@ -166,7 +168,7 @@ impl Cluster {
                 let token = list["metadata"]["continue"].as_str().filter(|token| !token.is_empty());
                 Ok((items, token.map(str::to_owned)))
             }
-            (StatusCode::OK, _) => Err(self.garbage(path, &format!("it has no {key}"))),
+            (StatusCode::OK, _) => Err(self.invalid_response(path, &format!("it has no {key}"))),
             (StatusCode::NOT_FOUND, _) if is_unserved => Ok((Vec::new(), None)),
             _ => Err(self.refused(status, &body, rule)),
         }

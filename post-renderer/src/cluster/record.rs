@@ -56,21 +56,22 @@ impl Cluster {
             Err(self.refused(status, &body, &rule("v1", driver.resource(), verb, Some(namespace))))
         };
         let wanted = format!("the records of the release {namespace}/{release}");
-        let garbage = |why: String| self.garbage(&wanted, &why);
+        let invalid_response = |why: String| self.invalid_response(&wanted, &why);
         let all = collection("v1", driver.resource(), Some(namespace))?;
         let selector = format!("owner=helm,name={release}");
         let query = utf8_percent_encode(&selector, NON_ALPHANUMERIC);
         let body = get(format!("{all}?labelSelector={query}"), METADATA_LIST, "list").await?;
-        let list: List = serde_json::from_slice(&body).map_err(|e| garbage(e.to_string()))?;
+        let list: List =
+            serde_json::from_slice(&body).map_err(|e| invalid_response(e.to_string()))?;
         if !list.kind.ends_with("List") {
-            return Err(garbage(format!("it is a {}", list.kind)));
+            return Err(invalid_response(format!("it is a {}", list.kind)));
         }
         let items =
             list.items.iter().flatten().map(|one| (&one.metadata.name, &one.metadata.labels));
         let mut records = Vec::new();
         for name in helm_record::newest_and_deployed(items) {
             let body = get(format!("{all}/{}", segment(name)?), JSON, "get").await?;
-            records.push((name.clone(), decode(driver, &body).map_err(garbage)?));
+            records.push((name.clone(), decode(driver, &body).map_err(invalid_response)?));
         }
         Ok(records)
     }

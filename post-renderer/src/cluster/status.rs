@@ -33,7 +33,7 @@ impl Status {
 
 /// Checks that a 404 is the API server's `NotFound` for this object. Otherwise a proxy's 404 page
 /// would look like a first install.
-pub(super) fn absent(name: &str, body: &[u8]) -> Result<(), String> {
+pub(super) fn check_not_found(name: &str, body: &[u8]) -> Result<(), String> {
     let said = Status::of(body);
     let of_it = said.details.as_ref().is_some_and(|details| details.name == name);
     if said.kind == "Status" && said.reason == "NotFound" && of_it {

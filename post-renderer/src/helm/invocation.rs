@@ -46,7 +46,7 @@ pub enum DryRun {
 /// It holds positions, counts and known flag names, but never an argument, which might be a token.
 /// Positions start at 1, after `helm` itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub enum Doubt {
+pub enum ParseProblem {
     /// A flag that is not known for Helm 3 or Helm 4.
     #[error("argument {argument} is a flag that is not known here")]
     UnknownFlag { argument: usize },
@@ -69,7 +69,7 @@ pub enum Doubt {
     Command,
 }
 
-impl Doubt {
+impl ParseProblem {
     /// Whether the positional arguments can no longer be identified.
     pub(super) fn hides_names(self) -> bool {
         !matches!(self, Self::Value { .. } | Self::Encoding)
@@ -86,9 +86,9 @@ pub struct Invocation {
     pub command: Command,
     /// Set if an argument was not understood. The other fields are still correct, but may be
     /// incomplete.
-    pub doubt: Option<Doubt>,
+    pub problem: Option<ParseProblem>,
     /// The release name. `None` with `--generate-name` or `--name-template`, for
-    /// `helm template CHART`, and if a [`Doubt`] makes the positional arguments ambiguous.
+    /// `helm template CHART`, and if a [`ParseProblem`] makes the positional arguments ambiguous.
     pub release: Option<String>,
     /// The connection flags, without duplicate groups. Paths are absolute after
     /// [`Invocation::resolve`].
@@ -128,11 +128,11 @@ impl Invocation {
     }
 
     /// Records a doubt. Only the first one is reported.
-    pub(super) fn doubted(mut self, doubt: Doubt) -> Self {
-        if doubt.hides_names() {
+    pub(super) fn with_problem(mut self, problem: ParseProblem) -> Self {
+        if problem.hides_names() {
             self.release = None;
         }
-        self.doubt.get_or_insert(doubt);
+        self.problem.get_or_insert(problem);
         self
     }
 }

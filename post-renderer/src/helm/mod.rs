@@ -19,7 +19,7 @@ mod secret;
 
 pub use self::{
     environment::Environment,
-    invocation::{Command, Doubt, DryRun, Invocation, ServerSide},
+    invocation::{Command, DryRun, Invocation, ParseProblem, ServerSide},
     kube_flags::KubeFlags,
     parent::Parent,
     secret::Secret,

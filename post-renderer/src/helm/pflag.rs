@@ -6,7 +6,7 @@
 
 use super::{
     flags::{self, Arity, Flag, Scope},
-    invocation::Doubt,
+    invocation::ParseProblem,
 };
 
 /// A flag's value is invalid.
@@ -17,10 +17,10 @@ pub(super) type Take<'t, 'a> =
     dyn FnMut(&'static Flag, Option<&'a str>) -> Result<(), BadValue> + 't;
 
 #[derive(Default)]
-pub(super) struct Reading<'a> {
+pub(super) struct Parsed<'a> {
     /// The positional arguments.
     pub(super) names: Vec<&'a str>,
-    pub(super) doubt: Option<Doubt>,
+    pub(super) problem: Option<ParseProblem>,
 }
 
 /// Parses all arguments but the one at index `skip`, as the command of this scope does.
@@ -32,19 +32,18 @@ pub(super) fn read<'a>(
     skip: Option<usize>,
     scope: Scope,
     take: &mut Take<'_, 'a>,
-) -> Reading<'a> {
-    let mut reader =
-        Reader { args, skip, next: 0, at: 0, scope, take, reading: Reading::default() };
+) -> Parsed<'a> {
+    let mut reader = Reader { args, skip, next: 0, at: 0, scope, take, parsed: Parsed::default() };
     while let Some(word) = reader.word() {
         reader.at = reader.next;
         let step = match word.strip_prefix('-') {
             None | Some("") => {
-                reader.reading.names.push(word);
+                reader.parsed.names.push(word);
                 Ok(())
             }
             Some("-") => {
                 while let Some(word) = reader.word() {
-                    reader.reading.names.push(word);
+                    reader.parsed.names.push(word);
                 }
                 Ok(())
             }
@@ -56,12 +55,12 @@ pub(super) fn read<'a>(
         match step {
             Ok(()) => {}
             Err(_) if scope == Scope::Root => break,
-            Err(doubt) => {
-                reader.reading.doubt.get_or_insert(doubt);
+            Err(problem) => {
+                reader.parsed.problem.get_or_insert(problem);
             }
         }
     }
-    reader.reading
+    reader.parsed
 }
 
 struct Reader<'r, 'a> {
@@ -73,7 +72,7 @@ struct Reader<'r, 'a> {
     at: usize,
     scope: Scope,
     take: &'r mut Take<'r, 'a>,
-    reading: Reading<'a>,
+    parsed: Parsed<'a>,
 }
 
 impl<'a> Reader<'_, 'a> {
@@ -90,20 +89,20 @@ impl<'a> Reader<'_, 'a> {
         Some(word)
     }
 
-    fn give(&mut self, flag: &'static Flag, value: Option<&'a str>) -> Result<(), Doubt> {
-        (self.take)(flag, value).map_err(|BadValue| Doubt::Value { flag: flag.name })
+    fn give(&mut self, flag: &'static Flag, value: Option<&'a str>) -> Result<(), ParseProblem> {
+        (self.take)(flag, value).map_err(|BadValue| ParseProblem::Value { flag: flag.name })
     }
 
     /// Uses the next argument as the flag's value.
-    fn give_next(&mut self, flag: &'static Flag) -> Result<(), Doubt> {
-        let value = self.word().ok_or(Doubt::MissingValue { flag: flag.name })?;
+    fn give_next(&mut self, flag: &'static Flag) -> Result<(), ParseProblem> {
+        let value = self.word().ok_or(ParseProblem::MissingValue { flag: flag.name })?;
         self.give(flag, Some(value))
     }
 
     /// Handles an unknown flag, whose value may be the next argument.
-    fn unknown(&mut self) -> Result<(), Doubt> {
+    fn unknown(&mut self) -> Result<(), ParseProblem> {
         if self.scope != Scope::Root {
-            return Err(Doubt::UnknownFlag { argument: self.at });
+            return Err(ParseProblem::UnknownFlag { argument: self.at });
         }
         if self.peek().is_some_and(|word| !word.starts_with('-')) {
             self.next += 1;
@@ -112,9 +111,9 @@ impl<'a> Reader<'_, 'a> {
     }
 
     /// Parses `--flag…`. `text` has no leading dashes.
-    fn long(&mut self, text: &'a str) -> Result<(), Doubt> {
+    fn long(&mut self, text: &'a str) -> Result<(), ParseProblem> {
         if text.starts_with(['-', '=']) {
-            return Err(Doubt::Syntax { argument: self.at });
+            return Err(ParseProblem::Syntax { argument: self.at });
         }
         let (name, value) = match text.split_once('=') {
             Some((name, value)) => (name, Some(value)),
@@ -123,7 +122,7 @@ impl<'a> Reader<'_, 'a> {
         let Some(flag) = flags::long(name, self.scope) else {
             return match value {
                 _ if self.scope == Scope::Root && name == "help" => {
-                    Err(Doubt::UnknownFlag { argument: self.at })
+                    Err(ParseProblem::UnknownFlag { argument: self.at })
                 }
                 // With `=`, the value cannot be mistaken for a positional argument.
                 Some(_) => Ok(()),
@@ -137,7 +136,7 @@ impl<'a> Reader<'_, 'a> {
     }
 
     /// Parses `-abc…`. `text` has no leading dash.
-    fn group(&mut self, text: &'a str) -> Result<(), Doubt> {
+    fn group(&mut self, text: &'a str) -> Result<(), ParseProblem> {
         let after = self.next;
         for (at, letter) in text.bytes().enumerate() {
             // Each letter sees the same next argument, even if the previous letter consumed it.
@@ -149,7 +148,7 @@ impl<'a> Reader<'_, 'a> {
             let with_value = rest.len() > 2 && rest[1] == b'=';
             let Some(flag) = flags::short(letter, self.scope) else {
                 if self.scope == Scope::Root && letter == b'h' {
-                    return Err(Doubt::UnknownFlag { argument: self.at });
+                    return Err(ParseProblem::UnknownFlag { argument: self.at });
                 }
                 if with_value {
                     return Ok(());

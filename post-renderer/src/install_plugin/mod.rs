@@ -36,7 +36,7 @@ pub struct Cli {
 /// the output as manifests.
 pub fn is_requested() -> bool {
     env::args_os().nth(1).is_some_and(|word| word == "install-plugin")
-        && !matches!(parent::look(), Parent::Helm(_))
+        && !matches!(parent::detect(), Parent::Helm(_))
 }
 
 pub fn main() -> ExitCode {

@@ -130,7 +130,7 @@ pub fn locate(
     let helm = parent.helm();
     let mut access = access(&Sources { given, environment, helm })?;
     let namespace = namespace(given, environment, parent)?;
-    if let Some(why) = silence(parent) {
+    if let Some(why) = why_defaults_are_unknown(parent) {
         if access.kubeconfig.is_none() && access.context.is_none() && access.server.is_none() {
             let add = "--kube-context NAME";
             return Err(LocateError::Unknown { what: "the cluster", why, add });
@@ -169,10 +169,10 @@ pub(crate) fn release(
 }
 
 /// Returns the reason why Helm's defaults cannot be assumed, if there is one.
-fn silence(parent: &Parent) -> Option<String> {
+fn why_defaults_are_unknown(parent: &Parent) -> Option<String> {
     Some(match parent {
         Parent::Helm(helm) => {
-            format!("Helm's command line could not be understood in full: {}", helm.doubt?)
+            format!("Helm's command line could not be understood in full: {}", helm.problem?)
         }
         Parent::Other { program } => {
             format!("the parent process is {program}, not Helm, so its command line tells nothing")

@@ -128,7 +128,7 @@ fn a_token_is_compared_but_never_shown() {
     "cannot be read: this platform does not show it; add `--kube-context NAME`"
 )]
 #[case::no_namespace(shell(), with_context(Options::default(), "prod"), "the namespace is unknown")]
-#[case::an_uncertain_helm(helm(|helm| helm.doubt = Some(crate::helm::Doubt::Encoding)), Options::default(), "could not be understood in full")]
+#[case::an_uncertain_helm(helm(|helm| helm.problem = Some(crate::helm::ParseProblem::Encoding)), Options::default(), "could not be understood in full")]
 fn where_nothing_tells_the_run_fails(
     #[case] parent: Parent,
     #[case] given: Options,

@@ -5,14 +5,14 @@ use belay_engine::post_render::Apply;
 use crate::{
     helm::ServerSide,
     locate::Source,
-    program::{Setting, observe::Observed},
+    program::{Context, observe::Observed},
     report::Fact,
     scan::{FILENAME_ANNOTATION, Manifest},
 };
 
 /// Returns the apply method and its source, if they are known without contacting the cluster.
-pub(super) fn stated(
-    setting: &Setting,
+pub(super) fn known_method(
+    context: &Context,
     manifest: &Manifest<'_>,
 ) -> Result<Option<(Apply, String)>, String> {
     // Helm 4 annotates each document with its template's name, so input without that annotation is
@@ -22,8 +22,8 @@ pub(super) fn stated(
         [] => memchr::memmem::find(manifest.input, FILENAME_ANNOTATION.as_bytes()).is_some(),
         targets => targets.iter().any(|target| target.filename.is_some()),
     };
-    let helm_3 = !setting.cli.explain && !is_marked;
-    let helm = setting.parent.helm();
+    let helm_3 = !context.cli.explain && !is_marked;
+    let helm = context.parent.helm();
     let told = |server_side| match server_side {
         ServerSide::Auto => None,
         ServerSide::True => Some(Apply::ServerSide),
@@ -35,7 +35,7 @@ pub(super) fn stated(
              applies, so make them agree or leave --server-side out"
         ))
     };
-    match (told(setting.cli.server_side), helm.and_then(|helm| told(helm.server_side?))) {
+    match (told(context.cli.server_side), helm.and_then(|helm| told(helm.server_side?))) {
         (Some(Apply::ServerSide), _) if helm_3 && helm.is_some() => {
             contradiction("true", "this is Helm 3, which applies on the client side")
         }
@@ -52,8 +52,8 @@ pub(super) fn stated(
 }
 
 /// Returns the apply method in the release's newest record, and a description of that source.
-pub(super) fn recorded(setting: &Setting, observed: &Observed) -> (Apply, String) {
-    match observed.newest_record(setting) {
+pub(super) fn recorded_method(context: &Context, observed: &Observed) -> (Apply, String) {
+    match observed.newest_record(context) {
         Ok((name, apply)) => (apply, format!("the record {name}")),
         Err(why) => (Apply::Unknown, why),
     }

@@ -12,9 +12,9 @@ use memchr::memmem::Finder;
 use serde_json::{Value, json};
 
 use crate::{
-    cluster::{Reference, together},
+    cluster::{Reference, concurrently},
     program::{
-        Setting,
+        Context,
         cli::Fields,
         observe::{Observed, READS_ALL},
     },
@@ -57,7 +57,7 @@ impl Decided {
     /// Warns that a change in the chart may not be applied.
     pub(super) fn warning(&self) -> Option<String> {
         let (FieldLine { path, kind, name, .. }, why) =
-            (&self.line, self.verdict.no_memory.as_ref()?);
+            (&self.line, self.verdict.unknown_previous.as_ref()?);
         Some(format!(
             "{path} of {kind} {name} keeps its live value, because the chart's earlier one is \
              unknown: {why}. belay remembers it from now on; if you have just changed it in the chart, \
@@ -109,18 +109,18 @@ pub(super) struct Facts<'m> {
 impl<'m> Facts<'m> {
     /// Reads only what the rules selected by `--fields` need.
     pub(super) fn read(
-        setting: &Setting,
+        context: &Context,
         manifest: &'m Manifest<'_>,
         observed: &'m Observed,
         kept: &[KeptImage],
         settings: &Settings,
     ) -> Result<Self, String> {
-        let (cli, mut facts) = (&setting.cli, Self::default());
+        let (cli, mut facts) = (&context.cli, Self::default());
         if cli.keeps(Fields::Jobs) && !kept.is_empty() {
             facts.read_jobs(manifest, observed, kept);
         }
         if cli.keeps(Fields::Replicas) {
-            facts.read_autoscalers(setting, manifest, observed, settings)?;
+            facts.read_autoscalers(context, manifest, observed, settings)?;
         }
         if cli.live.is_some() && facts.scaled.iter().any(|one| one.autoscaler == Ok(None)) {
             let note = "an autoscaler that the file lacks counts as absent; save \
@@ -162,7 +162,7 @@ impl<'m> Facts<'m> {
 
     fn read_autoscalers(
         &mut self,
-        setting: &Setting,
+        context: &Context,
         manifest: &'m Manifest<'_>,
         observed: &'m Observed,
         settings: &Settings,
@@ -176,7 +176,7 @@ impl<'m> Facts<'m> {
             let name = target.name.as_deref().unwrap_or_default();
             let reference = Reference { api_version: "apps/v1", kind, namespace, name };
             let had_none = || {
-                let previous = observed.previous(setting, &named(reference));
+                let previous = observed.previous(context, &named(reference));
                 previous.is_ok_and(|it| it.stored(&replicas::path()).is_null())
             };
             if replicas.is_untouched(settings, had_none) {
@@ -222,7 +222,9 @@ impl<'m> Facts<'m> {
             let manager = comparison.helm_manager(settings);
             Some(cluster.dry_run((*path)?, &comparison.body, manager).await)
         });
-        for (answer, shared) in runtime.block_on(together(runs)).into_iter().zip(&mut self.shared) {
+        for (answer, shared) in
+            runtime.block_on(concurrently(runs)).into_iter().zip(&mut self.shared)
+        {
             let Reference { kind, name, .. } = observed.reference(shared.object);
             match answer {
                 None => {}
@@ -243,7 +245,7 @@ impl<'m> Facts<'m> {
     /// Returns at most one verdict per field. The rule of `--fields all` runs last.
     pub(super) fn decide(
         &self,
-        setting: &Setting,
+        context: &Context,
         observed: &Observed,
         settings: &Settings,
     ) -> Vec<Decided> {
@@ -252,13 +254,13 @@ impl<'m> Facts<'m> {
             let at = (target.document, target.in_document(&replicas::path()));
             left_over
                 .extend(replicas::is_left_over(&replicas.owners, autoscaler).then(|| at.clone()));
-            let previous = || observed.previous(setting, &named(*reference));
+            let previous = || observed.previous(context, &named(*reference));
             let workload = (reference.kind, reference.name);
             let verdict = replicas::decide(workload, replicas, autoscaler, previous, settings);
             all.extend(verdict.map(|verdict| Decided::new(*reference, at, verdict)));
         }
         for Shared { object, comparison, fields, conflicts, .. } in &self.shared {
-            let previous = || observed.previous(setting, &object.value);
+            let previous = || observed.previous(context, &object.value);
             for verdict in comparison.decide(fields, conflicts.as_deref(), previous, settings) {
                 let new = Decided::within(object, Reference::of(&comparison.live, ""), verdict);
                 match all.iter_mut().find(|known| known.at == new.at) {

@@ -30,7 +30,7 @@ use crate::{
 
 /// Everything that is known before the input is read.
 #[derive(Debug)]
-pub(crate) struct Setting {
+pub(crate) struct Context {
     cli: Cli,
     environment: Environment,
     parent: Parent,
@@ -40,7 +40,7 @@ pub(crate) struct Setting {
 pub fn main() -> ExitCode {
     let (parent_id, signals) = (parent::id(), Signals::catch());
     let environment = environment::read(&|name| env::var(name).ok());
-    let parent = parent::look();
+    let parent = parent::detect();
     let under_helm = parent.helm().is_some() || environment.plugin_name.is_some();
     let cli = match Cli::parse_from(env::args_os()) {
         Ok(cli) => cli,
@@ -49,16 +49,16 @@ pub fn main() -> ExitCode {
     let reporter = Reporter::new(cli.reporting(), under_helm);
     reporter.catch_panics();
     let guard = Guard::start(cli.timeout, parent_id, signals, reporter.clone());
-    let setting = Setting { cli, environment, parent, reporter };
+    let context = Context { cli, environment, parent, reporter };
     let mut report = Report::new();
-    let result = run(&setting, &mut report);
+    let result = run(&context, &mut report);
     guard.stop();
     if let Err(why) = result {
-        setting.reporter.fail(report, why);
+        context.reporter.fail(report, why);
         return Exit::Failed.into();
     }
-    let text = setting.reporter.succeed(&report);
-    if setting.cli.explain {
+    let text = context.reporter.succeed(&report);
+    if context.cli.explain {
         return if output::write(text.as_bytes()).is_ok() { Exit::Done } else { Exit::Failed }
             .into();
     }
@@ -80,23 +80,23 @@ fn usage(error: &clap::Error, under_helm: bool) -> Exit {
     if error.print().is_ok() { exit } else { Exit::Failed }
 }
 
-fn run(setting: &Setting, report: &mut Report) -> Result<(), String> {
+fn run(context: &Context, report: &mut Report) -> Result<(), String> {
     // Under Helm 3, a wrapper script may redirect the report, so `--explain` is allowed there.
-    let is_direct = setting.parent.helm().is_some_and(|helm| !helm.behind_script);
-    if setting.cli.explain && (is_direct || setting.environment.plugin_name.is_some()) {
+    let is_direct = context.parent.helm().is_some_and(|helm| !helm.behind_script);
+    if context.cli.explain && (is_direct || context.environment.plugin_name.is_some()) {
         return Err("--explain writes no manifests, and Helm would take the report for them; run \
                     `helm template … | belay --explain --namespace NAME --kube-context NAME`"
             .to_owned());
     }
     let input = input::read(io::stdin().lock())?;
     report.input.bytes = input.len();
-    setting.reporter.save_progress(report);
-    let manifests = render::render(setting, &input, report)?;
+    context.reporter.save_progress(report);
+    let manifests = render::render(context, &input, report)?;
     report.succeeded = true;
-    if setting.cli.explain {
+    if context.cli.explain {
         return Ok(());
     }
-    setting.reporter.save_progress(report);
+    context.reporter.save_progress(report);
     output::write(&manifests)
         .map_err(|error| format!("write the manifests to standard output: {error}"))
 }

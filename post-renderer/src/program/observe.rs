@@ -10,7 +10,7 @@ use belay_api::{NamedValue as _, annotations::GroupAnnotation};
 use belay_connect::{error_chain, file};
 use belay_engine::post_render::{
     Apply, Live, Unread,
-    history::{History, NoMemory, Previous},
+    history::{History, Previous, UnknownPrevious},
     jobs,
     record::Record,
     replicas::Replicas,
@@ -21,7 +21,7 @@ use tokio::runtime::Runtime;
 use crate::{
     cluster::{self, Cluster, Fetched, Located, ObjectKey, Reference},
     locate::{self, Source, Sourced},
-    program::{Setting, cli::Fields},
+    program::{Context, cli::Fields},
     report::{Fact, Report},
     scan::{Container, Manifest, Object, Target, WorkloadKind},
 };
@@ -107,12 +107,12 @@ impl Observed {
     }
 
     /// Returns the newest and the deployed release record, reading them on first use.
-    fn records(&self, setting: &Setting) -> Result<&[(String, Record)], String> {
+    fn records(&self, context: &Context) -> Result<&[(String, Record)], String> {
         let records = self.records.get_or_init(|| {
             let (cluster, runtime) =
                 self.connection.as_ref().ok_or("--live has no release record")?;
             let release = self.release.as_ref().ok_or("the release is unknown")?;
-            let read = cluster.records(setting.environment.driver?, &self.namespace, release);
+            let read = cluster.records(context.environment.driver?, &self.namespace, release);
             match runtime.block_on(read) {
                 Ok(none) if none.is_empty() => Err(format!("the release {release} has no record")),
                 read => read.map_err(|error| format!("its record could not be read: {error}")),
@@ -122,8 +122,8 @@ impl Observed {
     }
 
     /// Returns the newest record's name and the apply method stored in it.
-    pub(super) fn newest_record(&self, setting: &Setting) -> Result<(&str, Apply), String> {
-        let (name, record) = self.records(setting)?.first().ok_or_else(String::new)?;
+    pub(super) fn newest_record(&self, context: &Context) -> Result<(&str, Apply), String> {
+        let (name, record) = self.records(context)?.first().ok_or_else(String::new)?;
         Ok((name, record.apply))
     }
 
@@ -131,13 +131,13 @@ impl Observed {
     /// failed upgrade created is taken from the newest revision.
     pub(super) fn previous(
         &self,
-        setting: &Setting,
+        context: &Context,
         object: &Value,
-    ) -> Result<Previous<'_>, NoMemory> {
-        let records = self.records(setting).map_err(NoMemory::NoRecord)?;
+    ) -> Result<Previous<'_>, UnknownPrevious> {
+        let records = self.records(context).map_err(UnknownPrevious::NoRecord)?;
         let history = self.history.get_or_init(|| {
             let read = |document: &str| {
-                let is_needed = setting.cli.keeps(Fields::All) || document.contains("apps/v1");
+                let is_needed = context.cli.keeps(Fields::All) || document.contains("apps/v1");
                 let objects = is_needed.then(|| file::objects(document.as_bytes()).ok());
                 objects.flatten().unwrap_or_default()
             };
@@ -218,18 +218,18 @@ impl Observed {
 
 /// Reads the live workloads and, with `--fields all`, every other object.
 pub(super) fn observe(
-    setting: &Setting,
+    context: &Context,
     manifest: &Manifest<'_>,
     targets: &[&Target],
     report: &mut Report,
 ) -> Result<Observed, String> {
     let told =
-        locate::release(setting.cli.place(), &setting.parent).map_err(|error| error.to_string())?;
-    let mut observed = match &setting.cli.live {
-        Some(path) => from_file(setting, path, targets, report)?,
-        None => from_cluster(setting, targets, report)?,
+        locate::release(context.cli.place(), &context.parent).map_err(|error| error.to_string())?;
+    let mut observed = match &context.cli.live {
+        Some(path) => from_file(context, path, targets, report)?,
+        None => from_cluster(context, targets, report)?,
     };
-    if setting.cli.keeps(Fields::All) {
+    if context.cli.keeps(Fields::All) {
         observed.read_all(manifest)?;
     }
     let release = release(told, &observed)?;
@@ -237,8 +237,8 @@ pub(super) fn observe(
     Ok(Observed { release: release.map(|told| told.value), ..observed })
 }
 
-fn all_name_their_namespace(setting: &Setting, targets: &[&Target]) -> bool {
-    !setting.cli.keeps(Fields::All)
+fn all_name_their_namespace(context: &Context, targets: &[&Target]) -> bool {
+    !context.cli.keeps(Fields::All)
         && targets
             .iter()
             .filter(|target| is_always_read(target))
@@ -246,16 +246,16 @@ fn all_name_their_namespace(setting: &Setting, targets: &[&Target]) -> bool {
 }
 
 fn from_cluster(
-    setting: &Setting,
+    context: &Context,
     targets: &[&Target],
     report: &mut Report,
 ) -> Result<Observed, String> {
-    let Setting { cli, environment, parent, reporter } = setting;
+    let Context { cli, environment, parent, reporter } = context;
     let place = locate::locate(
         cli.place(),
         environment,
         parent,
-        all_name_their_namespace(setting, targets),
+        all_name_their_namespace(context, targets),
     )
     .map_err(|error| error_chain(&error))?;
     let expected = cli.expect_server.as_deref().filter(|url| !url.is_empty());
@@ -277,12 +277,12 @@ fn from_cluster(
 }
 
 fn from_file(
-    setting: &Setting,
+    context: &Context,
     path: &Path,
     targets: &[&Target],
     report: &mut Report,
 ) -> Result<Observed, String> {
-    let (Setting { cli, environment, parent, .. }, file) = (setting, path.display());
+    let (Context { cli, environment, parent, .. }, file) = (context, path.display());
     let (mut saved, all) = cluster::read_saved(path, &cli.annotation_prefix)?;
     let is_bare = |object: &Value| object["metadata"]["managedFields"].is_null();
     if cli.keeps(Fields::All) && !all.is_empty() && all.iter().all(is_bare) {
@@ -300,7 +300,7 @@ fn from_file(
     let namespace = match (told, &Vec::from_iter(namespaces)[..]) {
         (Some(told), _) => told,
         (None, [only]) => Sourced::new(only.clone(), Source::LiveObjects),
-        (None, several @ [_, _, ..]) if !all_name_their_namespace(setting, targets) => {
+        (None, several @ [_, _, ..]) if !all_name_their_namespace(context, targets) => {
             return Err(format!(
                 "the namespace is unknown: {file} has workloads of {}; add `--namespace NAME` to belay's arguments",
                 several.join(" and ")

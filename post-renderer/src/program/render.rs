@@ -10,7 +10,7 @@ use belay_engine::post_render::{
 use crate::{
     helm::{Command, DryRun, Invocation, Parent},
     program::{
-        Setting, apply,
+        Context, apply,
         cli::Fields,
         fields::{Decided, Facts},
         observe::{Observed, is_always_read, observe},
@@ -25,21 +25,21 @@ use crate::{
 const NO_DOCUMENT: &[u8] = b"# belay: the chart renders no document\n";
 
 pub(super) fn render<'i>(
-    setting: &Setting,
+    context: &Context,
     input: &'i [u8],
     report: &mut Report,
 ) -> Result<Cow<'i, [u8]>, String> {
-    let manifest = scan::read(input, setting.cli.annotation_prefix.as_str().to_owned())
+    let manifest = scan::read(input, context.cli.annotation_prefix.as_str().to_owned())
         .map_err(|error| error_chain(&error))?;
     report.input.documents = split::count(&manifest.documents);
     report.input.workloads = manifest.targets.iter().filter(|one| is_always_read(one)).count();
-    if input.trim_ascii().is_empty() && is_fed_by_helm_4(setting) {
+    if input.trim_ascii().is_empty() && is_fed_by_helm_4(context) {
         // This is safe only because the chart has no documents. Output that is just a comment
         // deletes the whole release.
         return Ok(Cow::Borrowed(NO_DOCUMENT));
     }
-    refuse_without_cluster(setting)?;
-    let (verdicts, fields) = verdicts(setting, &manifest, report)?;
+    refuse_without_cluster(context)?;
+    let (verdicts, fields) = verdicts(context, &manifest, report)?;
     if let Some(failures) = failures(&verdicts, &fields) {
         return Err(failures);
     }
@@ -63,22 +63,22 @@ pub(super) fn render<'i>(
     }
     // Borrowed output is the unchanged input.
     if let Cow::Owned(output) = &output {
-        counted(&manifest, output)?;
+        check_document_count(&manifest, output)?;
     }
     Ok(output)
 }
 
 /// Whether Helm 4 pipes its output directly to this process. In a script, empty input may come from
 /// a failed step, and must stay empty so that Helm rejects it.
-fn is_fed_by_helm_4(setting: &Setting) -> bool {
+fn is_fed_by_helm_4(context: &Context) -> bool {
     let is_redirected = fs::metadata("/dev/stdin").is_ok_and(|stdin| stdin.is_file());
-    let behind_script = setting.parent.helm().is_some_and(|helm| helm.behind_script);
-    setting.environment.plugin_name.is_some() && !behind_script && !is_redirected
+    let behind_script = context.parent.helm().is_some_and(|helm| helm.behind_script);
+    context.environment.plugin_name.is_some() && !behind_script && !is_redirected
 }
 
 /// Joins the messages of all failed verdicts. Containers that fail for the same cause share one
 /// message.
-fn failures(verdicts: &[(At, Verdict)], fields: &[Decided]) -> Option<String> {
+fn failures(verdicts: &[(ContainerIndex, Verdict)], fields: &[Decided]) -> Option<String> {
     let mut lines: Vec<(&str, &str, usize)> = Vec::new();
     for (_, verdict) in verdicts {
         let Decision::Fail { why } = &verdict.decision else { continue };
@@ -100,7 +100,7 @@ fn failures(verdicts: &[(At, Verdict)], fields: &[Decided]) -> Option<String> {
 
 /// Checks the number of documents. `verify` already has, but losing all documents deletes the
 /// release, which is the worst thing this program could do.
-fn counted(manifest: &Manifest<'_>, output: &[u8]) -> Result<(), String> {
+fn check_document_count(manifest: &Manifest<'_>, output: &[u8]) -> Result<(), String> {
     let (before, after) = (split::count(&manifest.documents), split::count(&split::split(output)));
     if before == after && before > 0 {
         return Ok(());
@@ -109,9 +109,9 @@ fn counted(manifest: &Manifest<'_>, output: &[u8]) -> Result<(), String> {
 }
 
 /// The index of a target, and of a container in it.
-type At = (usize, usize);
+type ContainerIndex = (usize, usize);
 
-type Images = Vec<(At, Verdict)>;
+type Images = Vec<(ContainerIndex, Verdict)>;
 
 fn action(verdict: &Verdict) -> Option<Action<&str>> {
     match &verdict.decision {
@@ -123,8 +123,8 @@ fn action(verdict: &Verdict) -> Option<Action<&str>> {
 
 /// Rejects `--offline` and `--live` if Helm is about to write to a cluster, since it then needs the
 /// current images.
-fn refuse_without_cluster(setting: &Setting) -> Result<(), String> {
-    let (option, harm) = match (setting.cli.offline, &setting.cli.live) {
+fn refuse_without_cluster(context: &Context) -> Result<(), String> {
+    let (option, harm) = match (context.cli.offline, &context.cli.live) {
         (false, None) => return Ok(()),
         (true, None) => ("--offline", "would put the chart's image back"),
         (false, Some(_)) => ("--live", "the file's images may be out of date"),
@@ -132,7 +132,7 @@ fn refuse_without_cluster(setting: &Setting) -> Result<(), String> {
             return Err("--offline ignores the objects of --live; leave one of them out".to_owned());
         }
     };
-    match &setting.parent {
+    match &context.parent {
         Parent::Helm(helm)
             if matches!(helm.command, Command::Upgrade | Command::Install)
                 && helm.dry_run != Some(DryRun::Client) =>
@@ -148,12 +148,12 @@ fn refuse_without_cluster(setting: &Setting) -> Result<(), String> {
 
 /// Returns one verdict per container of each workload, and the verdicts for other fields.
 fn verdicts(
-    setting: &Setting,
+    context: &Context,
     manifest: &Manifest<'_>,
     report: &mut Report,
 ) -> Result<(Images, Vec<Decided>), String> {
-    let cli = &setting.cli;
-    let mut settings = settings(setting);
+    let cli = &context.cli;
+    let mut settings = settings(context);
     let wanted = |target: &Target| !target.hook && !target.containers.is_empty();
     let named: Vec<&Target> =
         manifest.targets.iter().filter(|t| wanted(t) && t.name.is_some()).collect();
@@ -161,13 +161,17 @@ fn verdicts(
     let reads_all = cli.keeps(Fields::All) && report.input.documents > 0;
     let reads = !cli.offline && (reads_all || named.iter().any(|target| is_always_read(target)));
     if reads {
-        method = apply::stated(setting, manifest)?;
-        live = observe(setting, manifest, &named, report)?;
+        method = apply::known_method(context, manifest)?;
+        live = observe(context, manifest, &named, report)?;
         settings.release.clone_from(&live.release);
-        settings.release_namespace = setting.parent.helm().map(|_| live.namespace.clone());
+        settings.release_namespace = context.parent.helm().map(|_| live.namespace.clone());
     }
     let images = |settings: &Settings| {
-        if cli.keeps(Fields::Image) { each(manifest, &live, settings) } else { Vec::new() }
+        if cli.keeps(Fields::Image) {
+            image_verdicts(manifest, &live, settings)
+        } else {
+            Vec::new()
+        }
     };
     // Which images are kept does not depend on the apply method. Read the release record only if
     // another decision does.
@@ -175,18 +179,18 @@ fn verdicts(
     let trial = images(&server_side);
     let mut facts = Facts::default();
     if reads && failures(&trial, &[]).is_none() {
-        facts = Facts::read(setting, manifest, &live, &kept(manifest, &live, &trial), &settings)?;
+        facts = Facts::read(context, manifest, &live, &kept(manifest, &live, &trial), &settings)?;
     }
-    let decide = |settings: &Settings| facts.decide(setting, &live, settings);
+    let decide = |settings: &Settings| facts.decide(context, &live, settings);
     if method.is_none() && (facts.has_shared_fields() || strips(&trial, &decide(&server_side))) {
-        method = Some(apply::recorded(setting, &live));
+        method = Some(apply::recorded_method(context, &live));
     }
     if let Some((method, from)) = method {
         settings.apply = method;
         report.apply = Some(apply::fact(method, &from));
     }
     let (mut verdicts, mut fields) = (images(&settings), decide(&settings));
-    one_for_each_image(manifest, &mut verdicts, &mut fields);
+    merge_image_verdicts(manifest, &mut verdicts, &mut fields);
     report.fields.extend(fields.iter().map(|one| one.line.clone()));
     report.notes.append(&mut facts.notes);
     let warnings: Vec<_> = fields.iter().filter_map(Decided::warning).collect();
@@ -207,13 +211,13 @@ fn verdicts(
         Some(format!("{subject}: {}", verdict.overridden.as_ref()?))
     });
     report.alerts.extend(overridden);
-    if let (None, Some(missing)) = (setting.parent.helm(), live.missing_workload()) {
+    if let (None, Some(missing)) = (context.parent.helm(), live.missing_workload()) {
         report.notes.push(format!(
             "warning: {missing} was not found, and no Helm is visible to confirm the place; \
              unless this is a first install, this may be the wrong namespace or cluster"
         ));
     }
-    if let Some(helm) = setting.parent.helm() {
+    if let Some(helm) = context.parent.helm() {
         report.notes.extend(helm.strays.iter().map(|flag| {
             format!(
                 "Helm takes --{flag} out of another argument of its command line; write that \
@@ -231,7 +235,7 @@ fn strips(images: &Images, fields: &[Decided]) -> bool {
 }
 
 fn kept(manifest: &Manifest<'_>, observed: &Observed, images: &Images) -> Vec<KeptImage> {
-    let kept = |((target, container), verdict): &(At, Verdict)| {
+    let kept = |((target, container), verdict): &(ContainerIndex, Verdict)| {
         let target = &manifest.targets[*target];
         Some(KeptImage {
             live: verdict.decision.image()?.to_owned(),
@@ -245,7 +249,7 @@ fn kept(manifest: &Manifest<'_>, observed: &Observed, images: &Images) -> Vec<Ke
 
 /// Merges a field verdict about a container's image (a hook's, for example) into that container's
 /// verdict, where it replaces a pass.
-fn one_for_each_image(manifest: &Manifest<'_>, images: &mut Images, fields: &mut Vec<Decided>) {
+fn merge_image_verdicts(manifest: &Manifest<'_>, images: &mut Images, fields: &mut Vec<Decided>) {
     fields.retain(|field| {
         let same = images.iter_mut().find(|((target, container), _)| {
             let target = &manifest.targets[*target];
@@ -266,9 +270,9 @@ fn one_for_each_image(manifest: &Manifest<'_>, images: &mut Images, fields: &mut
     });
 }
 
-fn settings(setting: &Setting) -> Settings {
-    let cli = &setting.cli;
-    let helm = setting.parent.helm();
+fn settings(context: &Context) -> Settings {
+    let cli = &context.cli;
+    let helm = context.parent.helm();
     Settings {
         mode: cli.mode.into(),
         apply: Apply::Unknown,
@@ -276,7 +280,7 @@ fn settings(setting: &Setting) -> Settings {
         owners: cli.owner.clone(),
         keep_owners: cli.keep_owner.clone(),
         keep_fields: cli.keep_field.clone(),
-        helm: match &setting.parent {
+        helm: match &context.parent {
             Parent::Other { program } => program.clone(),
             _ => "helm".to_owned(),
         },
@@ -288,7 +292,7 @@ fn settings(setting: &Setting) -> Settings {
     }
 }
 
-fn each(manifest: &Manifest<'_>, observed: &Observed, settings: &Settings) -> Images {
+fn image_verdicts(manifest: &Manifest<'_>, observed: &Observed, settings: &Settings) -> Images {
     let mut verdicts = Vec::new();
     let targets = manifest.targets.iter().enumerate();
     for (index, target) in targets.filter(|(_, target)| observed.covers(target)) {
@@ -339,7 +343,7 @@ fn line(target: &Target, container: &Container, observed: &Observed, verdict: &V
 fn first_upgrade_note(
     helm: &Invocation,
     settings: &Settings,
-    verdicts: &[(At, Verdict)],
+    verdicts: &[(ContainerIndex, Verdict)],
 ) -> Option<String> {
     let edits = verdicts.iter().any(|(_, verdict)| action(verdict).is_some());
     (helm.rollback_on_failure && edits && settings.apply == Apply::ServerSide).then(|| {

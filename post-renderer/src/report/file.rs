@@ -26,7 +26,7 @@ pub fn default_path(variable: impl Fn(&str) -> Option<PathBuf>) -> Option<PathBu
 /// An error here must not fail the run.
 pub fn write(path: &Path, text: &str) -> io::Result<()> {
     if let Ok(known) = fs::symlink_metadata(path) {
-        if misleads(path) {
+        if is_pipe_or_stdout(path) {
             return Err(io::Error::other("it is a pipe, or standard output"));
         }
         // Write to a special file, such as a terminal, instead of replacing it.
@@ -54,7 +54,7 @@ pub fn write(path: &Path, text: &str) -> io::Result<()> {
 
 /// Whether writing to `path` would mix the report into the manifests, or block on a pipe.
 #[cfg(unix)]
-fn misleads(path: &Path) -> bool {
+fn is_pipe_or_stdout(path: &Path) -> bool {
     use std::os::{
         fd::AsFd as _,
         unix::fs::{FileTypeExt as _, MetadataExt as _},
@@ -67,7 +67,7 @@ fn misleads(path: &Path) -> bool {
 }
 
 #[cfg(not(unix))]
-fn misleads(_: &Path) -> bool {
+fn is_pipe_or_stdout(_: &Path) -> bool {
     false
 }
 

@@ -6,10 +6,10 @@ use belay_ownership::{Element, FieldPath};
 use granit_parser::ScalarStyle;
 
 use crate::scan::{
-    Container, ContainerList, FILENAME_ANNOTATION, Form, HOOK_ANNOTATION, Hindrance, Layout,
-    Target, WorkloadKind,
+    Container, ContainerList, FILENAME_ANNOTATION, Form, HOOK_ANNOTATION, Layout, Obstacle, Target,
+    WorkloadKind,
     layout::{Merge, entries_of, text_of},
-    tree::{Broken, Kind, NodeId, Tree},
+    tree::{Kind, NodeId, ParseError, Tree},
 };
 
 /// Nesting limit for merge keys and Lists.
@@ -60,7 +60,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         )
     }
 
-    pub(crate) fn targets(&self) -> Result<Vec<Target>, Broken> {
+    pub(crate) fn targets(&self) -> Result<Vec<Target>, ParseError> {
         let mut targets = Vec::new();
         if let Some(root) = self.tree.root {
             self.objects(self.resolve(root), None, &mut Vec::new(), &mut targets)?;
@@ -74,7 +74,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         inherited: Option<Inherited<'_>>,
         items: &mut Vec<usize>,
         targets: &mut Vec<Target>,
-    ) -> Result<(), Broken> {
+    ) -> Result<(), ParseError> {
         self.spend(1, object.node)?;
         let own = (self.text(object, "apiVersion")?, self.text(object, "kind")?);
         let (api_version, kind) = match (own, inherited) {
@@ -88,7 +88,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
             && let Some(list) = self.get(object, "items")?
         {
             if items.len() >= MAX_FOLLOWED {
-                return Err(self.broken(list.node, "Lists are nested too deeply"));
+                return Err(self.parse_error(list.node, "Lists are nested too deeply"));
             }
             let lent =
                 (!item_kind.is_empty()).then_some(Inherited { api_version, kind: item_kind });
@@ -101,9 +101,14 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Ok(())
     }
 
-    fn target(&self, object: Found, kind: WorkloadKind, items: &[usize]) -> Result<Target, Broken> {
+    fn target(
+        &self,
+        object: Found,
+        kind: WorkloadKind,
+        items: &[usize],
+    ) -> Result<Target, ParseError> {
         let metadata = self.get(object, "metadata")?;
-        let of_metadata = |key: &str| -> Result<Option<String>, Broken> {
+        let of_metadata = |key: &str| -> Result<Option<String>, ParseError> {
             let Some(metadata) = metadata else { return Ok(None) };
             let text = self.text(metadata, key)?;
             Ok(text.filter(|text| !text.is_empty()).map(str::to_owned))
@@ -138,7 +143,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Ok(target)
     }
 
-    fn annotations(&self, map: Found, depth: usize, target: &mut Target) -> Result<(), Broken> {
+    fn annotations(&self, map: Found, depth: usize, target: &mut Target) -> Result<(), ParseError> {
         let Kind::Mapping { entries, .. } = &self.tree.nodes[map.node].kind else {
             return Ok(());
         };
@@ -171,13 +176,13 @@ impl<'t, 'a> Extractor<'t, 'a> {
         list: ContainerList,
         index: usize,
         found: Found,
-    ) -> Result<Container, Broken> {
+    ) -> Result<Container, ParseError> {
         let mut layout = self.layout(found, "image")?.unwrap_or_default();
         if let Some(entry) = layout.entry()
             && matches!(entry.form, Form::Collection | Form::Unusable)
         {
             let what = "the image is no string that can be replaced";
-            layout.hindrance = Some(Hindrance { at: entry.key.start, what });
+            layout.obstacle = Some(Obstacle { at: entry.key.start, what });
         }
         Ok(Container {
             list,
@@ -201,7 +206,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
     }
 
     /// Returns `None` if `map` is not a mapping.
-    fn layout(&self, map: Found, name: &str) -> Result<Option<Layout>, Broken> {
+    fn layout(&self, map: Found, name: &str) -> Result<Option<Layout>, ParseError> {
         let node = &self.tree.nodes[map.node];
         let Kind::Mapping { entries, flow } = &node.kind else { return Ok(None) };
         self.spend(entries.len(), map.node)?;
@@ -221,11 +226,11 @@ impl<'t, 'a> Extractor<'t, 'a> {
             }
         }
         layout.entries = entries_of(self.tree, entries);
-        layout.hindrance = hindrance(map, &layout);
+        layout.obstacle = obstacle(map, &layout);
         Ok(Some(layout))
     }
 
-    fn path(&self, object: Found, keys: &[&str]) -> Result<Option<Found>, Broken> {
+    fn path(&self, object: Found, keys: &[&str]) -> Result<Option<Found>, ParseError> {
         let mut found = object;
         for key in keys {
             let Some(next) = self.get(found, key)? else { return Ok(None) };
@@ -234,16 +239,16 @@ impl<'t, 'a> Extractor<'t, 'a> {
         Ok(Some(found))
     }
 
-    fn text(&self, map: Found, key: &str) -> Result<Option<&'t str>, Broken> {
+    fn text(&self, map: Found, key: &str) -> Result<Option<&'t str>, ParseError> {
         Ok(self.get(map, key)?.and_then(|found| text_of(&self.tree.nodes[found.node])))
     }
 
     /// Looks up a key. The last explicit entry wins, and merge keys are the fallback.
-    fn get(&self, map: Found, key: &str) -> Result<Option<Found>, Broken> {
+    fn get(&self, map: Found, key: &str) -> Result<Option<Found>, ParseError> {
         self.get_within(map, key, 0)
     }
 
-    fn get_within(&self, map: Found, key: &str, depth: usize) -> Result<Option<Found>, Broken> {
+    fn get_within(&self, map: Found, key: &str, depth: usize) -> Result<Option<Found>, ParseError> {
         let Kind::Mapping { entries, .. } = &self.tree.nodes[map.node].kind else {
             return Ok(None);
         };
@@ -259,7 +264,7 @@ impl<'t, 'a> Extractor<'t, 'a> {
                 continue;
             }
             if depth >= MAX_FOLLOWED {
-                return Err(self.broken(own, "merge keys are nested too deeply"));
+                return Err(self.parse_error(own, "merge keys are nested too deeply"));
             }
             for source in self.sources(value) {
                 if let Some(found) = self.get_within(source, key, depth + 1)? {
@@ -316,21 +321,22 @@ impl<'t, 'a> Extractor<'t, 'a> {
         }
     }
 
-    fn spend(&self, visits: usize, node: NodeId) -> Result<(), Broken> {
+    fn spend(&self, visits: usize, node: NodeId) -> Result<(), ParseError> {
         let left = self.budget.get().checked_sub(visits);
         self.budget.set(left.unwrap_or(0));
-        left.map(drop).ok_or_else(|| self.broken(node, "aliases make it far larger than it is"))
+        left.map(drop)
+            .ok_or_else(|| self.parse_error(node, "aliases make it far larger than it is"))
     }
 
-    fn broken(&self, node: NodeId, what: &str) -> Broken {
-        Broken { at: self.tree.nodes[node].span.start, what: what.to_owned() }
+    fn parse_error(&self, node: NodeId, what: &str) -> ParseError {
+        ParseError { at: self.tree.nodes[node].span.start, what: what.to_owned() }
     }
 }
 
 /// Returns the reason why the field cannot be edited, if there is one.
-fn hindrance(map: Found, layout: &Layout) -> Option<Hindrance> {
+fn obstacle(map: Found, layout: &Layout) -> Option<Obstacle> {
     if let Some(at) = map.shared {
-        return Some(Hindrance { at, what: "its mapping is read through an alias too" });
+        return Some(Obstacle { at, what: "its mapping is read through an alias too" });
     }
     if let (Some(merge), Some(&last)) = (&layout.merge, layout.own.last())
         && merge.entry > last
@@ -338,9 +344,9 @@ fn hindrance(map: Found, layout: &Layout) -> Option<Hindrance> {
         // Parsers disagree here: Go's yaml.v2, which Helm uses, lets the later entry win, and
         // yaml.v3 does not.
         let at = layout.entries[merge.entry].key.start;
-        return Some(Hindrance { at, what: "a merge key after it brings another one" });
+        return Some(Obstacle { at, what: "a merge key after it brings another one" });
     }
-    layout.entry().filter(|entry| entry.form == Form::Unusable).map(|entry| Hindrance {
+    layout.entry().filter(|entry| entry.form == Form::Unusable).map(|entry| Obstacle {
         at: entry.key.start,
         what: "its tag or anchor does not allow another value",
     })

@@ -1,11 +1,11 @@
 //! Locates a field in a document.
 
-use belay_connect::dialect::{Keep, respelled};
+use belay_connect::dialect::{Keep, to_standard_yaml};
 use belay_ownership::{Element, FieldPath};
 
 use crate::scan::{
-    Container, Hindrance, Layout, MOST_ALIASED, Manifest, NOT_STANDARD, TOO_MANY_ALIASES, Target,
-    extract::Extractor, odd_line_break, tree,
+    Container, Layout, MAX_ALIASED_NODES, Manifest, NOT_STANDARD, Obstacle, TOO_MANY_ALIASES,
+    Target, extract::Extractor, tree, unicode_line_break,
 };
 
 /// A mapping entry, which may not exist yet.
@@ -64,7 +64,7 @@ impl Manifest<'_> {
     pub fn field(&self, document: usize, path: FieldPath, subject: String) -> Field {
         let at = self.documents[document].body;
         let layout = self.layout(document, &path).unwrap_or_else(|what| Layout {
-            hindrance: Some(Hindrance { at, what }),
+            obstacle: Some(Obstacle { at, what }),
             ..Layout::default()
         });
         Field { document, path, subject, is_image: false, layout }
@@ -73,12 +73,12 @@ impl Manifest<'_> {
     fn layout(&self, index: usize, path: &FieldPath) -> Result<Layout, &'static str> {
         let document = &self.documents[index];
         let body = document.body(self.input);
-        let text = respelled(str::from_utf8(body).map_err(|_| NOT_STANDARD)?, Keep::Spans);
+        let text = to_standard_yaml(str::from_utf8(body).map_err(|_| NOT_STANDARD)?, Keep::Spans);
         let (tree, read) = tree::build(&text, document.body, tree::Keep::Everything);
-        if read.is_err() || odd_line_break(body).is_some() {
+        if read.is_err() || unicode_line_break(body).is_some() {
             return Err(NOT_STANDARD);
         }
-        if tree.aliased > MOST_ALIASED {
+        if tree.aliased > MAX_ALIASED_NODES {
             return Err(TOO_MANY_ALIASES);
         }
         Extractor::new(&tree, index, &self.prefix).field(path).ok_or("it is no entry of a mapping")

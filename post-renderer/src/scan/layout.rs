@@ -30,7 +30,7 @@ pub enum Form {
 
 /// Why a field cannot be edited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Hindrance {
+pub struct Obstacle {
     /// An offset into the input.
     pub at: usize,
     /// The reason, as part of a sentence.
@@ -71,7 +71,7 @@ pub(crate) struct Layout {
     /// The indices of the entries with the field's key, in order.
     pub(crate) own: Vec<usize>,
     pub(crate) merge: Option<Merge>,
-    pub(crate) hindrance: Option<Hindrance>,
+    pub(crate) obstacle: Option<Obstacle>,
 }
 
 impl Layout {

@@ -3,15 +3,15 @@
 use serde::Deserialize as _;
 
 /// With more aliases than this, a short text could expand to a very long one.
-const MOST_ALIASES: usize = 16;
+const MAX_ALIASES: usize = 16;
 /// libyaml's run time is quadratic in the nesting depth, and it has no limit of its own.
-const MOST_BRACKETS: usize = 2048;
+const MAX_BRACKETS: usize = 2048;
 
 /// Converts the document to JSON, which reveals its workloads but not the offsets of their images.
 /// Returns `None` if the document has a merge key, which JSON cannot express.
 pub(super) fn as_json(text: &str) -> Option<String> {
-    if text.contains('&') && text.matches('*').count() > MOST_ALIASES
-        || text.matches(['[', '{']).count() > MOST_BRACKETS
+    if text.contains('&') && text.matches('*').count() > MAX_ALIASES
+        || text.matches(['[', '{']).count() > MAX_BRACKETS
     {
         return None;
     }

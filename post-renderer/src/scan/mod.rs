@@ -13,24 +13,24 @@ mod tree;
 
 use std::{borrow::Cow, collections::BTreeMap, fmt};
 
-use belay_connect::dialect::{Keep, respelled};
+use belay_connect::dialect::{Keep, to_standard_yaml};
 pub use belay_engine::workload::WorkloadKind;
 use memchr::memmem::Finder;
 
 pub(crate) use self::layout::{Entry, Layout};
 pub use self::{
     field::Field,
-    layout::{Form, Hindrance},
+    layout::{Form, Obstacle},
     objects::Object,
 };
 use crate::{
     MAX_INPUT,
+    parallel::map_chunks,
     scan::{
         extract::Extractor,
         precheck::{Precheck, looks_like_target},
-        tree::Broken,
+        tree::ParseError,
     },
-    shares::in_shares,
     split::{Document, split},
 };
 
@@ -40,7 +40,7 @@ pub const FILENAME_ANNOTATION: &str = "postrenderer.helm.sh/postrender-filename"
 /// Marks an object as a Helm hook.
 pub const HOOK_ANNOTATION: &str = "helm.sh/hook";
 
-const MOST_ALIASED: usize = 400_000;
+const MAX_ALIASED_NODES: usize = 400_000;
 const TOO_MANY_ALIASES: &str = "the aliases of its document expand to more than 400,000 nodes";
 const NOT_STANDARD: &str = "what stands there is not standard YAML, and readers differ about it";
 
@@ -192,11 +192,11 @@ pub fn read<'a>(
     let wanted: Vec<usize> = (0..documents.len())
         .filter(|&index| precheck.can_hold_target(documents[index].body(input)))
         .collect();
-    let shares = in_shares(&wanted, |share| {
+    let chunks = map_chunks(&wanted, |chunk| {
         let read = |&index: &usize| read_document(input, &documents[index], index, &prefix);
-        share.iter().map(read).collect::<Result<Vec<_>, _>>()
+        chunk.iter().map(read).collect::<Result<Vec<_>, _>>()
     })?;
-    let targets = shares.into_iter().flatten().flatten().collect();
+    let targets = chunks.into_iter().flatten().flatten().collect();
     Ok(Manifest { input, documents, targets, prefix })
 }
 
@@ -208,25 +208,25 @@ pub(crate) fn read_document(
     prefix: &str,
 ) -> Result<Vec<Target>, ScanError> {
     let body = document.body(input);
-    let unreadable = |broken: Broken| ScanError::Unreadable {
+    let unreadable = |parse_error: ParseError| ScanError::Unreadable {
         document: index + 1,
-        position: Position::of(input, broken.at),
-        cause: Syntax(broken.what),
+        position: Position::of(input, parse_error.at),
+        cause: Syntax(parse_error.what),
     };
     let text = match std::str::from_utf8(body) {
         Ok(text) => text,
         Err(error) if looks_like_target(body) => {
             let at = document.body + error.valid_up_to();
-            return Err(unreadable(Broken { at, what: "not UTF-8".to_owned() }));
+            return Err(unreadable(ParseError { at, what: "not UTF-8".to_owned() }));
         }
         Err(_) => return Ok(Vec::new()),
     };
-    let odd = odd_line_break(body);
+    let odd = unicode_line_break(body);
     let first = match targets_in(text, document.body, index, prefix) {
         Ok(Some(targets)) if odd.is_none() => return Ok(targets),
         other => other,
     };
-    let text = respelled(text, Keep::Spans);
+    let text = to_standard_yaml(text, Keep::Spans);
     let second = match &text {
         Cow::Borrowed(_) => first,
         Cow::Owned(text) => targets_in(text, document.body, index, prefix),
@@ -237,8 +237,8 @@ pub(crate) fn read_document(
         Ok(targets) => {
             Ok(odd.and_then(|at| by_libyaml(document.body + at)).or(targets).unwrap_or_default())
         }
-        Err(broken) if broken.is_too_deep() => Err(unreadable(broken)),
-        Err(broken) => by_libyaml(broken.at).ok_or_else(|| unreadable(broken)),
+        Err(parse_error) if parse_error.is_too_deep() => Err(unreadable(parse_error)),
+        Err(parse_error) => by_libyaml(parse_error.at).ok_or_else(|| unreadable(parse_error)),
     }
 }
 
@@ -248,24 +248,24 @@ fn targets_in(
     base: usize,
     index: usize,
     prefix: &str,
-) -> Result<Option<Vec<Target>>, Broken> {
+) -> Result<Option<Vec<Target>>, ParseError> {
     let (tree, result) = tree::build(text, base, tree::Keep::Workloads);
     let extractor = Extractor::new(&tree, index, prefix);
-    if let Err(broken) = result {
+    if let Err(parse_error) = result {
         let ours =
             extractor.is_target_so_far().unwrap_or_else(|| looks_like_target(text.as_bytes()));
-        return if ours { Err(broken) } else { Ok(None) };
+        return if ours { Err(parse_error) } else { Ok(None) };
     }
     let mut targets = extractor.targets()?;
     if !targets.is_empty()
-        && let Some(at) = odd_line_break(text.as_bytes())
+        && let Some(at) = unicode_line_break(text.as_bytes())
     {
         let what = "U+0085, U+2028 or U+2029, which some YAML readers take for the end of a line";
-        return Err(Broken { at: base + at, what: what.to_owned() });
+        return Err(ParseError { at: base + at, what: what.to_owned() });
     }
     // Only verifying an edit expands aliases, so only edits are refused.
-    if tree.aliased > MOST_ALIASED {
-        hinder(&mut targets, base, TOO_MANY_ALIASES);
+    if tree.aliased > MAX_ALIASED_NODES {
+        mark_uneditable(&mut targets, base, TOO_MANY_ALIASES);
     }
     Ok(Some(targets))
 }
@@ -275,19 +275,19 @@ fn targets_in(
 fn without_spans(text: &str, at: usize, index: usize, prefix: &str) -> Option<Vec<Target>> {
     let json = libyaml::as_json(text)?.replace(['\u{85}', '\u{2028}', '\u{2029}'], " ");
     let mut targets = targets_in(&json, 0, index, prefix).ok()??;
-    hinder(&mut targets, at, NOT_STANDARD);
+    mark_uneditable(&mut targets, at, NOT_STANDARD);
     Some(targets)
 }
 
-fn hinder(targets: &mut [Target], at: usize, what: &'static str) {
+fn mark_uneditable(targets: &mut [Target], at: usize, what: &'static str) {
     for container in targets.iter_mut().flat_map(|target| &mut target.containers) {
-        container.layout.hindrance = Some(Hindrance { at, what });
+        container.layout.obstacle = Some(Obstacle { at, what });
     }
 }
 
 /// Finds a character that libyaml and its ports treat as a line break and other parsers do not. It
 /// makes the document ambiguous.
-fn odd_line_break(body: &[u8]) -> Option<usize> {
+fn unicode_line_break(body: &[u8]) -> Option<usize> {
     if body.is_ascii() {
         return None;
     }

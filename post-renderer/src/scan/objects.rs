@@ -1,7 +1,7 @@
 //! Parses whole objects, for the rules that need more than a workload's containers.
 
 use belay_connect::{
-    dialect::{Keep, respelled},
+    dialect::{Keep, to_standard_yaml},
     file,
 };
 use belay_engine::post_render::item_index;
@@ -49,7 +49,7 @@ impl Manifest<'_> {
             }
             let text = String::from_utf8_lossy(body);
             let read = file::documents(&text).or_else(|error| {
-                let json = libyaml::as_json(&respelled(&text, Keep::Values));
+                let json = libyaml::as_json(&to_standard_yaml(&text, Keep::Values));
                 json.and_then(|json| file::documents(&json).ok()).ok_or(error)
             });
             match read.map(|values| values.into_iter().next().unwrap_or_default()) {

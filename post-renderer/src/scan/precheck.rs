@@ -25,12 +25,12 @@ impl Precheck {
         {
             return true;
         }
-        spells_letters(body)
+        has_escaped_letters(body)
     }
 }
 
 /// Whether an escape in a double-quoted scalar could encode a letter or join two lines.
-fn spells_letters(body: &[u8]) -> bool {
+fn has_escaped_letters(body: &[u8]) -> bool {
     memchr_iter(b'\\', body).any(|at| {
         let digits = match body.get(at + 1) {
             Some(b'x') => 2,

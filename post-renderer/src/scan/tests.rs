@@ -140,7 +140,7 @@ fn containers_behind_aliases_are_seen_but_not_edited(#[case] spec: &str) {
     let target = &targets(&format!("apiVersion: apps/v1\nkind: Deployment\n{spec}\n"))[0];
     for container in &target.containers {
         assert_eq!(container.image.as_deref(), Some("b"));
-        assert!(container.layout.hindrance.is_some());
+        assert!(container.layout.obstacle.is_some());
     }
     assert!(!target.containers.is_empty());
 }

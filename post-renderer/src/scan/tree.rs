@@ -103,13 +103,13 @@ pub(crate) struct Uses {
 
 /// A parse error.
 #[derive(Debug)]
-pub(crate) struct Broken {
+pub(crate) struct ParseError {
     /// Offset into the input.
     pub(crate) at: usize,
     pub(crate) what: String,
 }
 
-impl Broken {
+impl ParseError {
     pub(super) fn is_too_deep(&self) -> bool {
         self.what == too_deep()
     }
@@ -176,13 +176,13 @@ fn parser(text: &str) -> impl Iterator<Item = Result<(Event<'_>, Span), granit_p
 
 /// Parses the first document in `text`, which starts at offset `base` of the input. After an error,
 /// the tree holds what was parsed until then.
-pub(crate) fn build(text: &str, base: usize, keep: Keep) -> (Tree<'_>, Result<(), Broken>) {
+pub(crate) fn build(text: &str, base: usize, keep: Keep) -> (Tree<'_>, Result<(), ParseError>) {
     let mut builder = Builder { keep, base, ..Builder::default() };
     for event in parser(text) {
         let done = match event {
             Ok((Event::DocumentEnd | Event::StreamEnd, _)) => return (builder.tree, Ok(())),
             Ok((event, span)) => builder.take(event, span),
-            Err(error) => Err(Broken {
+            Err(error) => Err(ParseError {
                 at: base + error.marker().byte_offset().unwrap_or(0).min(text.len()),
                 what: if *error.kind() == ErrorKind::RecursionLimitExceeded {
                     too_deep()
@@ -191,15 +191,15 @@ pub(crate) fn build(text: &str, base: usize, keep: Keep) -> (Tree<'_>, Result<()
                 },
             }),
         };
-        if let Err(broken) = done {
-            return (builder.tree, Err(broken));
+        if let Err(parse_error) = done {
+            return (builder.tree, Err(parse_error));
         }
     }
     (builder.tree, Ok(()))
 }
 
 impl<'a> Builder<'a> {
-    fn take(&mut self, event: Event<'a>, span: Span) -> Result<(), Broken> {
+    fn take(&mut self, event: Event<'a>, span: Span) -> Result<(), ParseError> {
         let bytes = span.byte_range().unwrap_or_default();
         let span = self.base + bytes.start..self.base + bytes.end;
         match event {
@@ -311,9 +311,14 @@ impl<'a> Builder<'a> {
         }
     }
 
-    fn open(&mut self, kind: Kind<'a>, span: Range<usize>, anchor: usize) -> Result<(), Broken> {
+    fn open(
+        &mut self,
+        kind: Kind<'a>,
+        span: Range<usize>,
+        anchor: usize,
+    ) -> Result<(), ParseError> {
         if self.frames.len() >= MAX_NESTING {
-            return Err(Broken { at: span.start, what: too_deep() });
+            return Err(ParseError { at: span.start, what: too_deep() });
         }
         let mapping = matches!(kind, Kind::Mapping { .. });
         let (place, whole) = self.next_place();

@@ -20,7 +20,7 @@ use belay_ownership::Element;
 use serde_json::Value;
 
 pub use self::comment::add_comments;
-use crate::scan::{Entry, Field, Form, Hindrance, Layout, Manifest, Position};
+use crate::scan::{Entry, Field, Form, Layout, Manifest, Obstacle, Position};
 
 /// What to do with a field. Both variants carry the live value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -145,11 +145,11 @@ pub fn apply<'a>(manifest: &Manifest<'a>, edits: &[Edit]) -> Result<Spliced<'a>,
             return Err(SpliceError::Unwritable { subject: subject(), image: image.to_owned() });
         }
         let (outcome, mut own) =
-            change(manifest.input, edit, &replaced, &mut strips).map_err(|hindrance| {
+            change(manifest.input, edit, &replaced, &mut strips).map_err(|obstacle| {
                 SpliceError::Impossible {
                     subject: subject(),
-                    position: Position::of(manifest.input, hindrance.at),
-                    what: hindrance.what,
+                    position: Position::of(manifest.input, obstacle.at),
+                    what: obstacle.what,
                 }
             })?;
         outcomes.push(outcome);
@@ -191,20 +191,20 @@ fn change(
     edit: &Edit,
     replaced: &Replaced,
     strips: &mut Strips,
-) -> Result<(Outcome, Vec<Change>), Hindrance> {
+) -> Result<(Outcome, Vec<Change>), Obstacle> {
     let Field { document, path, layout, is_image, .. } = &edit.field;
-    let is_hindered = layout.hindrance.is_some();
-    let stays_absent = !layout.is_present() && (*is_image || edit.strips() && !is_hindered);
-    if stays_absent || is_hindered && !edit.strips() && edit.is_written() {
+    let has_obstacle = layout.obstacle.is_some();
+    let stays_absent = !layout.is_present() && (*is_image || edit.strips() && !has_obstacle);
+    if stays_absent || has_obstacle && !edit.strips() && edit.is_written() {
         return Ok((Outcome::Unchanged, Vec::new()));
     }
-    if let Some(hindrance) = layout.hindrance {
-        return Err(hindrance);
+    if let Some(obstacle) = layout.obstacle {
+        return Err(obstacle);
     }
     let Some(Element::Field(key)) = path.elements().last() else {
-        return Err(Hindrance { at: layout.at, what: "it has no key" });
+        return Err(Obstacle { at: layout.at, what: "it has no key" });
     };
-    let survivors = |entry: &Entry| {
+    let remaining_aliases = |entry: &Entry| {
         let gone = replaced.get(&(*document, entry.anchor)).copied().unwrap_or_default();
         entry.uses.saturating_sub(gone)
     };
@@ -213,19 +213,24 @@ fn change(
         let so_far = strips.entry(layout.at).or_default();
         let mut together = Layout { own: [&so_far.0[..], &layout.own].concat(), ..layout.clone() };
         together.own.sort_unstable();
-        match strip::strip(input, &together, survivors) {
+        match strip::strip(input, &together, remaining_aliases) {
             Ok(changes) => {
                 *so_far = (together.own, changes);
                 return Ok((Outcome::Stripped, Vec::new()));
             }
-            Err(hindrance) => instead = Some(hindrance.what),
+            Err(obstacle) => instead = Some(obstacle.what),
         }
     }
-    Ok(match (preserve::preserve(input, layout, key, edit.action.value(), survivors)?, instead) {
-        (Some(changes), Some(what)) => (Outcome::PreservedInstead(what), changes),
-        (Some(changes), None) => (Outcome::Preserved, changes),
-        (None, _) => (Outcome::Unchanged, Vec::new()),
-    })
+    Ok(
+        match (
+            preserve::preserve(input, layout, key, edit.action.value(), remaining_aliases)?,
+            instead,
+        ) {
+            (Some(changes), Some(what)) => (Outcome::PreservedInstead(what), changes),
+            (Some(changes), None) => (Outcome::Preserved, changes),
+            (None, _) => (Outcome::Unchanged, Vec::new()),
+        },
+    )
 }
 
 fn replace(input: &[u8], mut changes: Vec<Change>) -> Vec<u8> {

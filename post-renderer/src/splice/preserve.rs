@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use crate::{
-    scan::{Entry, Form, Hindrance, Layout},
+    scan::{Entry, Form, Layout, Obstacle},
     splice::{
         Change,
         scalar::{Style, is_plain, write},
@@ -17,8 +17,8 @@ pub(super) fn preserve(
     layout: &Layout,
     key: &str,
     value: &Value,
-    survivors: impl Fn(&Entry) -> usize,
-) -> Result<Option<Vec<Change>>, Hindrance> {
+    remaining_aliases: impl Fn(&Entry) -> usize,
+) -> Result<Option<Vec<Change>>, Obstacle> {
     let Some(entry) = layout.entry() else {
         return merged(input, layout, key, value);
     };
@@ -26,9 +26,9 @@ pub(super) fn preserve(
     if entry.text.as_deref().is_some_and(|text| value == text && (quoted || is_plain(text))) {
         return Ok(None);
     }
-    if entry.form != Form::Alias && survivors(entry) > 0 {
+    if entry.form != Form::Alias && remaining_aliases(entry) > 0 {
         let what = "an alias elsewhere reads its anchor";
-        return Err(Hindrance { at: entry.value.start, what });
+        return Err(Obstacle { at: entry.value.start, what });
     }
     let is_null = entry.text.is_none();
     let style = match entry.form {
@@ -43,7 +43,7 @@ pub(super) fn preserve(
         Form::Block => block(input, entry, value)?,
         Form::Collection if !is_flow(input, entry) => {
             let colon = text::colon_after(input, entry.key.end);
-            let colon = colon.ok_or(Hindrance { at: entry.key.start, what: "it has no colon" })?;
+            let colon = colon.ok_or(Obstacle { at: entry.key.start, what: "it has no colon" })?;
             vec![Change::new(colon + 1..collection_end(input, entry), format!(" {value}"))]
         }
         Form::Empty => vec![empty(input, layout, entry, &value)?],
@@ -91,7 +91,7 @@ pub(super) fn collection_end(input: &[u8], entry: &Entry) -> usize {
 }
 
 /// Inserts a new first entry.
-fn add(input: &[u8], layout: &Layout, key: &str, value: &Value) -> Result<Change, Hindrance> {
+fn add(input: &[u8], layout: &Layout, key: &str, value: &Value) -> Result<Change, Obstacle> {
     let entry = |style| format!("{}: {}", write(&key.into(), style), write(value, style));
     if layout.flow {
         let (at, comma) = (layout.at + 1, if layout.entries.is_empty() { "" } else { ", " });
@@ -100,27 +100,27 @@ fn add(input: &[u8], layout: &Layout, key: &str, value: &Value) -> Result<Change
     let first = layout.entries.first().map_or(layout.at, |first| first.key.start);
     let start = text::line_start(input, first);
     if input[start..first].contains(&b'-') {
-        return Err(Hindrance { at: first, what: "its mapping starts after a dash" });
+        return Err(Obstacle { at: first, what: "its mapping starts after a dash" });
     }
     let indent = text::skip_blanks(input, start) - start;
     let line = format!("{:indent$}{}{}", "", entry(Style::Plain), text::line_break(input, first));
     Ok(Change::new(start..start, line))
 }
 
-fn block(input: &[u8], entry: &Entry, value: String) -> Result<Vec<Change>, Hindrance> {
-    let hindrance =
-        || Hindrance { at: entry.key.start, what: "the block scalar's start cannot be found" };
-    let indicator = text::block_indicator(input, entry.key.end).ok_or_else(hindrance)?;
+fn block(input: &[u8], entry: &Entry, value: String) -> Result<Vec<Change>, Obstacle> {
+    let obstacle =
+        || Obstacle { at: entry.key.start, what: "the block scalar's start cannot be found" };
+    let indicator = text::block_indicator(input, entry.key.end).ok_or_else(obstacle)?;
     let first_line_end = text::line_end(input, indicator.end);
-    let end = block_end(input, entry).ok_or_else(hindrance)?.max(first_line_end);
+    let end = block_end(input, entry).ok_or_else(obstacle)?.max(first_line_end);
     Ok(vec![Change::new(indicator, value), Change::new(first_line_end..end, String::new())])
 }
 
-fn empty(input: &[u8], layout: &Layout, entry: &Entry, value: &str) -> Result<Change, Hindrance> {
+fn empty(input: &[u8], layout: &Layout, entry: &Entry, value: &str) -> Result<Change, Obstacle> {
     match text::colon_after(input, entry.key.end) {
         Some(colon) => Ok(Change::new(colon + 1..colon + 1, format!(" {value}"))),
         None if layout.flow => Ok(Change::new(entry.key.end..entry.key.end, format!(": {value}"))),
-        None => Err(Hindrance { at: entry.key.start, what: "it has no colon" }),
+        None => Err(Obstacle { at: entry.key.start, what: "it has no colon" }),
     }
 }
 
@@ -131,7 +131,7 @@ fn merged(
     layout: &Layout,
     key: &str,
     value: &Value,
-) -> Result<Option<Vec<Change>>, Hindrance> {
+) -> Result<Option<Vec<Change>>, Obstacle> {
     let Some(merge) = &layout.merge else { return Ok(Some(vec![add(input, layout, key, value)?])) };
     if merge.text.as_deref().is_some_and(|text| value == text && is_plain(text)) {
         return Ok(None);
@@ -144,12 +144,12 @@ fn merged(
     if layout.flow && ends_exactly {
         return Ok(Some(vec![Change::new(end..end, format!(", {key}: {value}"))]));
     }
-    let hindrance = Hindrance {
+    let obstacle = Obstacle {
         at: entry.key.start,
         what: "it comes from a merge key whose end cannot be told",
     };
     let Some(line_end) = text::rest_is_trivia(input, end).filter(|_| ends_exactly) else {
-        return Err(hindrance);
+        return Err(obstacle);
     };
     let prefix = &input[text::line_start(input, entry.key.start)..entry.key.start];
     let indent = prefix.iter().take_while(|byte| matches!(byte, b' ' | b'-')).count();

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use crate::{
-    scan::{Entry, Form, Hindrance, Layout},
+    scan::{Entry, Form, Layout, Obstacle},
     splice::{
         Change,
         preserve::{block_end, collection_end},
@@ -15,19 +15,21 @@ use crate::{
 pub(super) fn strip(
     input: &[u8],
     layout: &Layout,
-    survivors: impl Fn(&Entry) -> usize,
-) -> Result<Vec<Change>, Hindrance> {
+    remaining_aliases: impl Fn(&Entry) -> usize,
+) -> Result<Vec<Change>, Obstacle> {
     if let Some(merge) = &layout.merge {
         let at = layout.entries[merge.entry].key.start;
-        return Err(Hindrance { at, what: "a merge key brings it back" });
+        return Err(Obstacle { at, what: "a merge key brings it back" });
     }
     let own = || layout.own.iter().map(|&index| &layout.entries[index]);
     if let Some(entry) = own().find(|entry| entry.form == Form::Unusable) {
-        return Err(Hindrance { at: entry.key.start, what: "a value has a tag" });
+        return Err(Obstacle { at: entry.key.start, what: "a value has a tag" });
     }
-    if let Some(entry) = own().find(|entry| entry.form != Form::Alias && survivors(entry) > 0) {
+    if let Some(entry) =
+        own().find(|entry| entry.form != Form::Alias && remaining_aliases(entry) > 0)
+    {
         let what = "an alias elsewhere reads its anchor";
-        return Err(Hindrance { at: entry.value.start, what });
+        return Err(Obstacle { at: entry.value.start, what });
     }
     if layout.flow { flow(input, layout) } else { block(input, layout) }
 }
@@ -50,55 +52,58 @@ fn entry_end(input: &[u8], entry: &Entry, flow: bool) -> Option<usize> {
 }
 
 /// The text before a key on its line, in block style.
-struct Lead {
+struct LinePrefix {
     line_start: usize,
     /// The width of the indentation and dashes, which is the mapping's column.
     column: usize,
     dashed: bool,
 }
 
-fn lead(input: &[u8], entry: &Entry) -> Option<Lead> {
+fn line_prefix(input: &[u8], entry: &Entry) -> Option<LinePrefix> {
     let line_start = text::line_start(input, entry.key.start);
     let before = &input[line_start..entry.key.start];
     let column = before.iter().take_while(|byte| matches!(byte, b' ' | b'-')).count();
     // The `?` of an explicit key (`? image`) belongs to the entry. Anything else is unexpected.
     let explicit =
         matches!(before[column..], [b'?', ..] if before[column + 1..].iter().all(|b| *b == b' '));
-    (column == before.len() || explicit).then(|| Lead {
+    (column == before.len() || explicit).then(|| LinePrefix {
         line_start,
         column,
         dashed: before[..column].contains(&b'-'),
     })
 }
 
-fn block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Hindrance> {
+fn block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
     let mut changes = Vec::new();
     let mut dash: Option<Range<usize>> = None;
     for &index in &layout.own {
         let entry = &layout.entries[index];
-        let odd = Hindrance { at: entry.key.start, what: "it shares its line" };
-        let Some(lead) = lead(input, entry) else { return Err(odd) };
+        let odd = Obstacle { at: entry.key.start, what: "it shares its line" };
+        let Some(line_prefix) = line_prefix(input, entry) else { return Err(odd) };
         let Some(line_end) =
             entry_end(input, entry, layout.flow).and_then(|end| text::rest_is_trivia(input, end))
         else {
             return Err(odd);
         };
-        if index == 0 && layout.own.len() == layout.entries.len() && !lead.dashed {
+        if index == 0 && layout.own.len() == layout.entries.len() && !line_prefix.dashed {
             // A block mapping without entries would be null.
-            changes.push(Change::new(lead.line_start + lead.column..line_end, "{}".to_owned()));
+            changes.push(Change::new(
+                line_prefix.line_start + line_prefix.column..line_end,
+                "{}".to_owned(),
+            ));
             continue;
         }
-        if lead.dashed {
-            dash = Some(lead.line_start..lead.line_start + lead.column);
+        if line_prefix.dashed {
+            dash = Some(line_prefix.line_start..line_prefix.line_start + line_prefix.column);
         }
         let end = text::after_break(input, line_end);
         // If the file has no final line break, remove the preceding break to keep it that way,
         // unless that break belongs to a block scalar.
         let after_block = index > 0 && layout.entries[index - 1].form == Form::Block;
-        let start = if end == line_end && !lead.dashed && !after_block {
-            text::before_break(input, lead.line_start)
+        let start = if end == line_end && !line_prefix.dashed && !after_block {
+            text::before_break(input, line_prefix.line_start)
         } else {
-            lead.line_start
+            line_prefix.line_start
         };
         changes.push(Change::new(start..end, String::new()));
     }
@@ -109,20 +114,20 @@ fn block(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Hindrance> {
 }
 
 /// Moves the list item's dash from the removed entry to the first remaining one.
-fn move_dash(input: &[u8], layout: &Layout, dash: &Range<usize>) -> Result<Change, Hindrance> {
-    let hindrance = |at| Hindrance { at, what: "there is no key to move the dash to" };
+fn move_dash(input: &[u8], layout: &Layout, dash: &Range<usize>) -> Result<Change, Obstacle> {
+    let obstacle = |at| Obstacle { at, what: "there is no key to move the dash to" };
     let next = (0..layout.entries.len())
         .find(|&index| !goes(layout, index))
         .map(|index| &layout.entries[index])
-        .ok_or_else(|| hindrance(dash.start))?;
+        .ok_or_else(|| obstacle(dash.start))?;
     let next_start = text::line_start(input, next.key.start);
     let indent = next_start..next_start + dash.len();
     let is_indent = input.get(indent.clone()).is_some_and(|bytes| bytes.iter().all(|b| *b == b' '));
     let prefix = String::from_utf8_lossy(&input[dash.clone()]).into_owned();
-    if is_indent { Ok(Change::new(indent, prefix)) } else { Err(hindrance(next.key.start)) }
+    if is_indent { Ok(Change::new(indent, prefix)) } else { Err(obstacle(next.key.start)) }
 }
 
-fn flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Hindrance> {
+fn flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Obstacle> {
     let mut changes = Vec::new();
     // The entry starts after the opening brace or the preceding comma.
     let mut start = text::skip_trivia(input, layout.at + 1);
@@ -130,7 +135,7 @@ fn flow(input: &[u8], layout: &Layout) -> Result<Vec<Change>, Hindrance> {
     let mut kept_comma = None;
     let last = layout.entries.len().saturating_sub(1);
     for (index, entry) in layout.entries.iter().enumerate() {
-        let odd = Hindrance { at: entry.key.start, what: "the flow mapping is written oddly" };
+        let odd = Obstacle { at: entry.key.start, what: "the flow mapping is written oddly" };
         let Some(end) = entry_end(input, entry, layout.flow) else { return Err(odd) };
         let after = text::skip_trivia(input, end);
         let comma = (input.get(after) == Some(&b',')).then_some(after);

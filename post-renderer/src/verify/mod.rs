@@ -14,8 +14,8 @@ use serde_json::Value;
 
 use self::node::Node;
 use crate::{
+    parallel::map_chunks,
     scan::{self, Form, Manifest, ScanError, Target},
-    shares::in_shares,
     splice::{Edit, Outcome, Spliced},
     split::{self, Document},
 };
@@ -47,11 +47,11 @@ pub enum VerifyError {
     Value { subject: String, reader: &'static str },
     /// An edited document differs in more than the intended fields.
     #[error("compare document {document} of the manifest: more than the edits differs ({reader})")]
-    More { document: usize, reader: &'static str },
+    ExtraChange { document: usize, reader: &'static str },
 }
 
 /// The edited fields of one document, each with its name for errors and its expected value.
-type Intended<'e> = BTreeMap<&'e FieldPath, (&'e str, Option<&'e Value>)>;
+type ExpectedValues<'e> = BTreeMap<&'e FieldPath, (&'e str, Option<&'e Value>)>;
 
 /// Checks the result of [`crate::splice::apply`] against `edits`.
 ///
@@ -67,7 +67,7 @@ pub fn check(
     if spliced.outcomes.len() != edits.len() {
         return Err(VerifyError::OtherBytes);
     }
-    let mut edited = BTreeMap::<usize, Intended<'_>>::new();
+    let mut edited = BTreeMap::<usize, ExpectedValues<'_>>::new();
     for (edit, outcome) in edits.iter().zip(&spliced.outcomes) {
         if *outcome != Outcome::Unchanged {
             let value = (*outcome != Outcome::Stripped).then_some(edit.action.value());
@@ -80,7 +80,7 @@ pub fn check(
     }
     let after = split::split(output);
     check_documents(manifest, &after, output, &edited)?;
-    let check = |&(&index, fields): &(&usize, &Intended<'_>)| {
+    let check = |&(&index, fields): &(&usize, &ExpectedValues<'_>)| {
         if manifest.targets.binary_search_by_key(&index, |target| target.document).is_ok() {
             let targets = scan::read_document(output, &after[index], index, &manifest.prefix)
                 .map_err(|cause| VerifyError::Scan { document: index + 1, cause })?;
@@ -89,7 +89,7 @@ pub fn check(
         let before = manifest.documents[index].body(manifest.input);
         check_values(index, fields, (before, after[index].body(output)))
     };
-    in_shares(&edited.iter().collect::<Vec<_>>(), |share| share.iter().try_for_each(check))
+    map_chunks(&edited.iter().collect::<Vec<_>>(), |chunk| chunk.iter().try_for_each(check))
         .map(drop)
 }
 
@@ -101,14 +101,14 @@ pub fn same_values(input: &[u8], output: &[u8]) -> Result<(), VerifyError> {
     }
     let bodies = before.iter().zip(&after).map(|(old, new)| (old.body(input), new.body(output)));
     let mut changed = bodies.enumerate().filter(|(_, (old, new))| old != new);
-    changed.try_for_each(|(index, bodies)| check_values(index, &Intended::new(), bodies))
+    changed.try_for_each(|(index, bodies)| check_values(index, &ExpectedValues::new(), bodies))
 }
 
 fn check_documents(
     manifest: &Manifest<'_>,
     after: &[Document],
     output: &[u8],
-    edited: &BTreeMap<usize, Intended<'_>>,
+    edited: &BTreeMap<usize, ExpectedValues<'_>>,
 ) -> Result<(), VerifyError> {
     let counts = (split::count(&manifest.documents), split::count(after));
     if counts.0 != counts.1 || manifest.documents.len() != after.len() {
@@ -127,10 +127,10 @@ fn check_documents(
 fn check_targets(
     manifest: &Manifest<'_>,
     document: usize,
-    expected: &Intended<'_>,
+    expected: &ExpectedValues<'_>,
     scanned: &[Target],
 ) -> Result<(), VerifyError> {
-    let more = || VerifyError::More { document: document + 1, reader: "scan" };
+    let more = || VerifyError::ExtraChange { document: document + 1, reader: "scan" };
     // Targets are sorted by document.
     let first = manifest.targets.partition_point(|target| target.document < document);
     let old = manifest.targets[first..].iter().take_while(|old| old.document == document);
@@ -163,7 +163,7 @@ fn same_target(old: &Target, new: &Target) -> bool {
 /// Checks that the second parser sees the intended values, and no other change.
 fn check_values(
     index: usize,
-    fields: &Intended<'_>,
+    fields: &ExpectedValues<'_>,
     (before, after): (&[u8], &[u8]),
 ) -> Result<(), VerifyError> {
     let (document, reader) = (index + 1, "second");
@@ -186,7 +186,7 @@ fn check_values(
             return Err(wrong());
         }
     }
-    if before == after { Ok(()) } else { Err(VerifyError::More { document, reader }) }
+    if before == after { Ok(()) } else { Err(VerifyError::ExtraChange { document, reader }) }
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use std::{
     hash::{DefaultHasher, Hash, Hasher as _},
 };
 
-use belay_connect::dialect::{Keep, respelled};
+use belay_connect::dialect::{Keep, to_standard_yaml};
 use belay_ownership::{Element, FieldPath};
 use serde::de::{
     Deserialize, Deserializer, EnumAccess, MapAccess, SeqAccess, VariantAccess as _, Visitor,
@@ -32,7 +32,7 @@ impl Node {
         };
         // In concatenated files, a byte order mark may follow a separator.
         let text = text.trim_start_matches(['\r', '\n']).strip_prefix('\u{feff}').unwrap_or(text);
-        read(text).or_else(|_| read(&respelled(text, Keep::Spans)))
+        read(text).or_else(|_| read(&to_standard_yaml(text, Keep::Spans)))
     }
 
     pub(super) fn scalar<T: Hash>(value: T) -> Self {

@@ -36,7 +36,7 @@ const VERSION: &str = "v1beta1";
 const NAMESPACE: &str = "belay-testbed";
 const SERVICE: &str = "external-metrics";
 /// The label with which KEDA's HPAs select their ScaledObject's metric.
-const WHOSE: &str = "scaledobject.keda.sh/name=";
+const SELECTOR_PREFIX: &str = "scaledobject.keda.sh/name=";
 
 /// A running server. Dropping it stops it, and HPAs then get no metric.
 #[derive(Debug)]
@@ -186,7 +186,7 @@ fn whose(query: &str) -> Option<String> {
     let mut pairs = form_urlencoded::parse(query.as_bytes());
     let (_, selector) = pairs.find(|(key, _)| key == "labelSelector")?;
     let mut parts = selector.split(',');
-    parts.find_map(|part| part.strip_prefix(WHOSE)).map(str::to_owned)
+    parts.find_map(|part| part.strip_prefix(SELECTOR_PREFIX)).map(str::to_owned)
 }
 
 fn list(shared: &Shared, namespace: &str, scaled_object: &str, metric: &str) -> Value {

@@ -28,7 +28,7 @@ use crate::{
 };
 
 /// Timeout for `up` (after everything is built) and for `down`.
-const PATIENCE: Duration = Duration::from_mins(5);
+const TIMEOUT: Duration = Duration::from_mins(5);
 
 /// What to do with the standing cluster.
 #[derive(Debug, Subcommand)]
@@ -196,7 +196,7 @@ async fn up(components: &Components, files: &Files, wanted: &Up) -> Result<()> {
         .stderr(copy)
         .spawn()
         .context("start the daemon")?;
-    let state = wait::until("the cluster to be ready", PATIENCE, || {
+    let state = wait::until("the cluster to be ready", TIMEOUT, || {
         let look = match (files.state(), daemon.try_wait()) {
             (Ok(Some(state)), Ok(None)) if state.daemon == daemon.id() => Ok(Ok(state)),
             (_, Ok(Some(status))) => Ok(Err(status)),
@@ -313,7 +313,7 @@ async fn down(files: &Files) -> Result<()> {
     let daemon = i32::try_from(state.daemon).ok().and_then(Pid::from_raw);
     let daemon = daemon.with_context(|| format!("{} is no process id", state.daemon))?;
     kill_process(daemon, Signal::TERM).context("stop the daemon")?;
-    wait::until("the cluster to be gone", PATIENCE, || {
+    wait::until("the cluster to be gone", TIMEOUT, || {
         let left = match files.is_up() {
             Ok(false) if !state.folder.exists() => Ok(()),
             Ok(up) => Err(format!("daemon alive: {up}, folder: {}", state.folder.exists())),

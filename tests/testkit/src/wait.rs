@@ -11,7 +11,7 @@ use crate::TestbedError;
 pub const SOON: Duration = Duration::from_mins(1);
 
 const INTERVAL: Duration = Duration::from_millis(25);
-const LONGEST_INTERVAL: Duration = Duration::from_millis(300);
+const MAX_INTERVAL: Duration = Duration::from_millis(300);
 
 /// Polls `look` until it returns `Ok`.
 ///
@@ -35,7 +35,7 @@ where
             return Err(TestbedError::Timeout { what: what.to_owned(), within, last });
         }
         // Back off from a slow server, or polling would take the CPU from what it waits for.
-        pause_for((asked.elapsed() * 10).clamp(INTERVAL, LONGEST_INTERVAL)).await;
+        pause_for((asked.elapsed() * 10).clamp(INTERVAL, MAX_INTERVAL)).await;
     }
 }
 

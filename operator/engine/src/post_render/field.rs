@@ -3,10 +3,10 @@
 use belay_ownership::{Element, FieldPath, Identity};
 use serde_json::Value;
 
-use super::{Apply, Mode, Settings, history::NoMemory, is_helm, memo::Memo, one_line};
+use super::{Apply, Mode, Settings, history::UnknownPrevious, is_helm, memo::Memo, one_line};
 
 /// Values are truncated to this many characters in the report.
-const LONGEST: usize = 120;
+const MAX_SHOWN_CHARS: usize = 120;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldDecision {
@@ -53,7 +53,7 @@ pub struct FieldVerdict {
     /// Records the chart's value for the next upgrade.
     pub memo: Option<Memo>,
     /// Set if the live value is kept although the chart may have changed the field.
-    pub no_memory: Option<NoMemory>,
+    pub unknown_previous: Option<UnknownPrevious>,
 }
 
 impl FieldVerdict {
@@ -63,7 +63,16 @@ impl FieldVerdict {
         (chart, live): (Value, Value),
         reason: String,
     ) -> Self {
-        Self { decision, path, container: None, chart, live, reason, memo: None, no_memory: None }
+        Self {
+            decision,
+            path,
+            container: None,
+            chart,
+            live,
+            reason,
+            memo: None,
+            unknown_previous: None,
+        }
     }
 
     /// Formats the line in the report, such as `preserve Deployment shop/web .spec.replicas 2 -> 5
@@ -113,7 +122,7 @@ pub fn shown(kind: &str, value: &Value) -> String {
         }
         other => other.to_string(),
     };
-    match text.char_indices().nth(LONGEST) {
+    match text.char_indices().nth(MAX_SHOWN_CHARS) {
         Some((end, _)) => format!("{}...", &text[..end]),
         None => text,
     }

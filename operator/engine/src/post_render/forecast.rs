@@ -8,7 +8,7 @@ use serde_json::Value;
 use super::{
     Apply, Comparison, Settings,
     comparison::{leaves, ownership},
-    history::{Present, Previous},
+    history::{CurrentField, Previous},
     item_index,
 };
 
@@ -55,7 +55,7 @@ impl Drift {
     ) -> bool {
         let (path, live, owners) = (&self.path, &self.live, &self.owners);
         // Do not use `self.chart`, which the API server has normalized.
-        let field = Present { path, chart: newest.stored(path), live, owners };
+        let field = CurrentField { path, chart: newest.stored(path), live, owners };
         !newest.memos().contains_key(path)
             && older.rendered(field, settings).is_ok_and(|memo| !memo.is(field.chart))
     }

@@ -45,7 +45,7 @@ pub struct Previous<'h> {
 
 /// Why the chart's previous value is unknown.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum NoMemory {
+pub enum UnknownPrevious {
     /// No record can be read, or none contains the object.
     #[error("{0}")]
     NoRecord(String),
@@ -59,7 +59,7 @@ pub enum NoMemory {
 
 /// A field's current state.
 #[derive(Debug, Clone, Copy)]
-pub struct Present<'a> {
+pub struct CurrentField<'a> {
     pub path: &'a FieldPath,
     /// The value that the chart renders, or null.
     pub chart: &'a Value,
@@ -100,9 +100,10 @@ impl History {
         }
     }
 
-    pub fn of(&self, object: &Value) -> Result<Previous<'_>, NoMemory> {
+    pub fn of(&self, object: &Value) -> Result<Previous<'_>, UnknownPrevious> {
         let key = key(object, &self.namespace);
-        let absent = || NoMemory::NoRecord("the release's record lacks this object".to_owned());
+        let absent =
+            || UnknownPrevious::NoRecord("the release's record lacks this object".to_owned());
         let mut revisions = self.revisions.iter();
         revisions
             .find_map(|revision| Some(Previous { revision, stored: revision.objects.get(&key)? }))
@@ -130,14 +131,18 @@ impl<'h> Previous<'h> {
     }
 
     /// Returns the value that the chart rendered for a field, before any edit.
-    pub fn rendered(self, field: Present<'_>, settings: &Settings) -> Result<Memo, NoMemory> {
+    pub fn rendered(
+        self,
+        field: CurrentField<'_>,
+        settings: &Settings,
+    ) -> Result<Memo, UnknownPrevious> {
         let (revision, stored) = (self.revision.record.revision, self.stored(field.path));
         if let Some(memo) = self.stored.memos.get(field.path) {
             Ok(memo.clone())
         } else if stored != field.chart && self.stored.has_damaged_memo {
-            Err(NoMemory::Damaged(revision))
+            Err(UnknownPrevious::Damaged(revision))
         } else if stored != field.chart && self.may_be_edited(field, settings) {
-            Err(NoMemory::Unmarked(revision))
+            Err(UnknownPrevious::Unmarked(revision))
         } else {
             Ok(Memo::of(&self.stored.object, field.path, stored))
         }
@@ -145,7 +150,7 @@ impl<'h> Previous<'h> {
 
     /// Whether an older `belay`, rather than the chart, may have written a stored value that has no
     /// comment. The chart's templates and values in the record usually settle this.
-    fn may_be_edited(self, field: Present<'_>, settings: &Settings) -> bool {
+    fn may_be_edited(self, field: CurrentField<'_>, settings: &Settings) -> bool {
         let (Revision { record, has_memos, .. }, stored) = (self.revision, self.stored(field.path));
         // A client-side patch makes Helm the owner only of fields that it changes, so never of a
         // preserved value.
@@ -175,7 +180,7 @@ mod tests {
 
     use super::*;
 
-    const UNMARKED: Result<bool, NoMemory> = Err(NoMemory::Unmarked(4));
+    const UNMARKED: Result<bool, UnknownPrevious> = Err(UnknownPrevious::Unmarked(4));
 
     fn comment(name: &str, value: u8) -> String {
         Memo::new("Pool", name, &FieldPath::of_fields(["size"]), &value.into()).comment()
@@ -197,13 +202,13 @@ mod tests {
     #[case::preserved_and_moved_since("csa", json!(4), String::new(), 2, UNMARKED)]
     #[case::stripped_without_a_comment("ssa", json!(null), String::new(), 2, UNMARKED)]
     #[case::applied_by_both("ssa", json!(5), String::new(), 8, Ok(false))]
-    #[case::damaged("csa", json!(5), comment("a", 2).replace(":2", ":1"), 2, Err(NoMemory::Damaged(4)))]
+    #[case::damaged("csa", json!(5), comment("a", 2).replace(":2", ":1"), 2, Err(UnknownPrevious::Damaged(4)))]
     fn a_revision_tells_whether_the_chart_changed_a_field(
         #[case] method: &str,
         #[case] stored: Value,
         #[case] comment: String,
         #[case] chart: u8,
-        #[case] expected: Result<bool, NoMemory>,
+        #[case] expected: Result<bool, UnknownPrevious>,
     ) {
         let object = json!({ "kind": "Pool", "metadata": { "name": "a" }, "size": stored });
         let record = json!({
@@ -213,7 +218,7 @@ mod tests {
         let read = |text: &str| vec![text.lines().last().unwrap().parse().unwrap()];
         let history = History::new("shop", [serde_json::from_value(record).unwrap()], read);
         let (path, chart) = (FieldPath::of_fields(["size"]), json!(chart));
-        let field = Present { path: &path, chart: &chart, live: &json!(5), owners: &[] };
+        let field = CurrentField { path: &path, chart: &chart, live: &json!(5), owners: &[] };
         let rendered = history.of(&object).unwrap().rendered(field, &Settings::default());
         assert_eq!(rendered.map(|memo| memo.is(&chart)), expected);
     }

@@ -72,15 +72,15 @@ pub fn decide(
     kept: &[KeptImage],
 ) -> Vec<FieldVerdict> {
     let verdict = |Image { path, container, image, .. }| {
-        let (leader, reason) = leader(image, namespace, kept)?;
+        let (live_image, reason) = live_image(image, namespace, kept)?;
         let (decision, value, reason) = match live {
-            Ok(None) => (FieldDecision::Preserve, leader.into(), reason),
+            Ok(None) => (FieldDecision::Preserve, live_image.into(), reason),
             Ok(Some(job)) => {
                 let reason = "the Job exists, and its template cannot change".to_owned();
                 (FieldDecision::Preserve, path.value_in(job)?.clone(), reason)
             }
             Err(Unread::Forbidden(why)) => {
-                let reason = format!("warning: it may not run {leader}: {why}");
+                let reason = format!("warning: it may not run {live_image}: {why}");
                 (FieldDecision::Pass, Value::Null, reason)
             }
             Err(Unread::Failed(why)) => {
@@ -96,7 +96,11 @@ pub fn decide(
 /// Returns the live image that replaces a rendered one, and the workload that it comes from.
 /// Workloads in the same namespace are preferred. Among those the lowest version wins, so that a
 /// migration never runs ahead of the code.
-fn leader<'k>(image: &str, namespace: &str, kept: &'k [KeptImage]) -> Option<(&'k str, String)> {
+fn live_image<'k>(
+    image: &str,
+    namespace: &str,
+    kept: &'k [KeptImage],
+) -> Option<(&'k str, String)> {
     let mut same = kept.iter().filter(|one| one.chart == image);
     let version = |image: &str| version_of(reference(image)?.tag()?);
     let first = same.clone().min_by_key(|one| (one.namespace != namespace, version(&one.live)))?;
@@ -141,7 +145,7 @@ mod tests {
                     live: format!("web:{tag}"),
                 }
             });
-        let (image, reason) = leader("web:1.0.0", namespace, &kept).unwrap();
+        let (image, reason) = live_image("web:1.0.0", namespace, &kept).unwrap();
         assert_eq!((image, reason.contains("warning")), (expected, true));
     }
 }

@@ -158,7 +158,7 @@ fn with_container(
     };
     let row = match object.followed {
         Followed::Yes => keep(),
-        Followed::Once if ownership.listed => pass(
+        Followed::Formerly if ownership.listed => pass(
             "Belay follows it no longer",
             (settings.apply != Apply::ClientSide).then_some(
                 "its operator still owns the image, so Helm conflicts until `kubectl release \

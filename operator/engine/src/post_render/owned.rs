@@ -12,7 +12,7 @@ use super::{
     comparison::leaves,
     field::kind_and_name,
     forecast::is_built_in,
-    history::{NoMemory, Present, Previous},
+    history::{CurrentField, Previous, UnknownPrevious},
     jobs,
     memo::Memo,
     owners::KeepField,
@@ -96,7 +96,7 @@ impl Comparison {
         &self,
         shared: &SharedFields,
         reported: Option<&[ReportedConflict]>,
-        previous: impl Fn() -> Result<Previous<'h>, NoMemory>,
+        previous: impl Fn() -> Result<Previous<'h>, UnknownPrevious>,
         settings: &Settings,
     ) -> Vec<FieldVerdict> {
         let mut verdicts = Vec::new();
@@ -135,7 +135,7 @@ impl Comparison {
         &self,
         path: FieldPath,
         field: &Shared,
-        previous: Result<Previous<'_>, NoMemory>,
+        previous: Result<Previous<'_>, UnknownPrevious>,
         settings: &Settings,
     ) -> FieldVerdict {
         if self.is_workload_image(&path) {
@@ -148,7 +148,7 @@ impl Comparison {
             .iter()
             .any(|one| one.covers(kind, name, &path) || one.covers(kind, name, &rendered_path));
         let (chart, live, owners) = (&field.chart, &field.live, &self.owners(&path));
-        let present = Present { path: &path, chart, live, owners };
+        let present = CurrentField { path: &path, chart, live, owners };
         let is_same = previous.clone().and_then(|it| Ok(it.rendered(present, settings)?.is(chart)));
         if is_same == Ok(false) && !always {
             let option = KeepField::new(kind, name, &rendered_path).to_string();
@@ -165,7 +165,7 @@ impl Comparison {
         FieldVerdict {
             live: needed,
             memo: Some(Memo::of(&self.body, &path, chart).always(always)),
-            no_memory: is_same.err().filter(|_| !always),
+            unknown_previous: is_same.err().filter(|_| !always),
             ..field.verdict(settings.keep(), path, if always { ", --keep-field" } else { "" })
         }
     }

@@ -66,7 +66,7 @@ pub enum Followed {
     /// It has both annotations.
     Yes,
     /// It has `release`, but `repo` was removed.
-    Once,
+    Formerly,
     /// It has no `release`.
     No,
 }
@@ -76,7 +76,7 @@ impl Followed {
     pub fn of(release: bool, repo: bool) -> Self {
         match (release, repo) {
             (true, true) => Self::Yes,
-            (true, false) => Self::Once,
+            (true, false) => Self::Formerly,
             (false, _) => Self::No,
         }
     }

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use super::{
     FieldDecision, FieldVerdict, Settings, Unread,
-    history::{NoMemory, Present, Previous},
+    history::{CurrentField, Previous, UnknownPrevious},
     memo::Memo,
 };
 
@@ -69,17 +69,17 @@ impl Replicas {
     fn starts_or_stops(
         &self,
         autoscaler: &Autoscaler,
-        previous: Result<Previous<'_>, NoMemory>,
+        previous: Result<Previous<'_>, UnknownPrevious>,
         settings: &Settings,
-    ) -> Result<bool, NoMemory> {
+    ) -> Result<bool, UnknownPrevious> {
         let (path, live) = (&path(), &self.live.into());
-        let field = Present { path, chart: &self.chart, live, owners: &self.owners };
+        let field = CurrentField { path, chart: &self.chart, live, owners: &self.owners };
         let stops = self.chart == 0;
         match previous?.rendered(field, settings) {
             Ok(memo) => Ok(memo.is(&0.into()) != stops),
             // With a plain HPA, the workload would not be running if the chart had already rendered
             // 0.
-            Err(NoMemory::Unmarked(_)) if stops && !autoscaler.is_keda => Ok(true),
+            Err(UnknownPrevious::Unmarked(_)) if stops && !autoscaler.is_keda => Ok(true),
             Err(why) => Err(why),
         }
     }
@@ -146,7 +146,7 @@ pub fn decide<'h>(
     (kind, name): (&str, &str),
     replicas: &Replicas,
     autoscaler: &Search,
-    previous: impl FnOnce() -> Result<Previous<'h>, NoMemory>,
+    previous: impl FnOnce() -> Result<Previous<'h>, UnknownPrevious>,
     settings: &Settings,
 ) -> Option<FieldVerdict> {
     let live = replicas.live;
@@ -185,7 +185,7 @@ pub fn decide<'h>(
     };
     Some(FieldVerdict {
         memo: decision.keeps().then(|| Memo::new(kind, name, &path(), &replicas.chart)),
-        no_memory: chart_decides.err(),
+        unknown_previous: chart_decides.err(),
         ..FieldVerdict::new(decision, path(), (replicas.chart.clone(), live.into()), reason)
     })
 }

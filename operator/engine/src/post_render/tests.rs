@@ -69,9 +69,9 @@ fn short(verdict: &Verdict) -> &'static str {
 #[case::nobody(Followed::No, &[], ["pass", "pass", "pass"])]
 #[case::a_stranger(Followed::No, &["kubectl-edit"], ["pass+warn", "pass+warn", "pass+warn"])]
 #[case::a_stranger_beside_helm(Followed::No, &["helm", "kubectl-edit"], ["pass+warn", "pass+warn", "pass+warn"])]
-#[case::once_and_still_owned(Followed::Once, &["belay-operator"], ["pass", "pass+warn", "pass+warn"])]
-#[case::once_owned_by_helm(Followed::Once, &["helm"], ["pass", "pass", "pass"])]
-#[case::once_owned_by_a_stranger(Followed::Once, &["kubectl-edit"], ["pass+warn", "pass+warn", "pass+warn"])]
+#[case::once_and_still_owned(Followed::Formerly, &["belay-operator"], ["pass", "pass+warn", "pass+warn"])]
+#[case::once_owned_by_helm(Followed::Formerly, &["helm"], ["pass", "pass", "pass"])]
+#[case::once_owned_by_a_stranger(Followed::Formerly, &["kubectl-edit"], ["pass+warn", "pass+warn", "pass+warn"])]
 fn owners_decide(#[case] followed: Followed, #[case] owners: &[&str], #[case] expected: [&str; 3]) {
     for (apply, expected) in [CSA, SSA, Apply::Unknown].into_iter().zip(expected) {
         let question = ask(N, Live::Found(live(followed, owners)));
@@ -248,12 +248,12 @@ fn force_preserves_what_would_be_kept(
 // Mode, followed, owners, and the decisions under client-side, server-side and unknown apply.
 #[case(Mode::Preserve, Followed::Yes, &["belay-operator"], ["preserve", "preserve", "preserve"])]
 #[case(Mode::Preserve, Followed::Yes, &["kubectl-edit"], ["preserve", "preserve", "preserve"])]
-#[case(Mode::Preserve, Followed::Once, &["belay-operator"], ["preserve", "preserve", "preserve"])]
+#[case(Mode::Preserve, Followed::Formerly, &["belay-operator"], ["preserve", "preserve", "preserve"])]
 #[case(Mode::Preserve, Followed::No, &["helm"], ["pass", "pass", "pass"])]
 #[case(Mode::Preserve, Followed::No, &["kubectl-edit"], ["pass+warn", "pass+warn", "pass+warn"])]
 #[case(Mode::Strip, Followed::Yes, &["belay-operator"], ["fail", "strip", "fail"])]
 #[case(Mode::Strip, Followed::No, &["belay-operator", "helm"], ["fail", "strip", "fail"])]
-#[case(Mode::Strip, Followed::Once, &["belay-operator"], ["fail", "strip", "fail"])]
+#[case(Mode::Strip, Followed::Formerly, &["belay-operator"], ["fail", "strip", "fail"])]
 #[case(Mode::Strip, Followed::Yes, &["helm"], ["preserve", "preserve", "preserve"])]
 #[case(Mode::Strip, Followed::No, &["helm"], ["pass", "pass", "pass"])]
 #[case(Mode::Strip, Followed::No, &["kubectl-edit"], ["pass+warn", "pass+warn", "pass+warn"])]

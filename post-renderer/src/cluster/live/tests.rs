@@ -137,5 +137,5 @@ fn only_the_api_servers_own_404_means_that_there_is_no_object(
     #[case] body: &str,
     #[case] expected: bool,
 ) {
-    assert_eq!(absent("web", body.as_bytes()).is_ok(), expected);
+    assert_eq!(check_not_found("web", body.as_bytes()).is_ok(), expected);
 }

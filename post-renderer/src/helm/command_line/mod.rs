@@ -14,10 +14,10 @@ use std::{collections::HashSet, mem, path::PathBuf};
 use clap::ValueEnum as _;
 
 use super::{
-    Command, Doubt, DryRun, Invocation, Secret, ServerSide,
+    Command, DryRun, Invocation, ParseProblem, Secret, ServerSide,
     flags::{self, Arity, Flag, Meaning, Scope},
     parse_bool,
-    pflag::{self, BadValue, Reading},
+    pflag::{self, BadValue, Parsed},
 };
 
 /// Parses the arguments that follow the program name.
@@ -36,20 +36,20 @@ pub fn parse(args: &[String]) -> Invocation {
     draft.invocation.command = command;
     pflag::read(args, None, Scope::Root, &mut |flag, value| draft.set(flag, value));
     let Some(scope) = scope else {
-        return draft.finish().doubted(Doubt::Command);
+        return draft.finish().with_problem(ParseProblem::Command);
     };
     draft.early = mem::take(&mut draft.invocation.given);
-    let Reading { names, doubt } =
+    let Parsed { names, problem } =
         pflag::read(args, word, scope, &mut |flag, value| draft.set(flag, value));
     let (release, unnamed) = match draft.release(&names, scope) {
         Ok(release) => (release, None),
-        Err(doubt) => (None, Some(doubt)),
+        Err(problem) => (None, Some(problem)),
     };
     let malformed = draft.malformed();
     let mut invocation = draft.finish();
     invocation.release = release;
-    for doubt in [doubt, unnamed, malformed].into_iter().flatten() {
-        invocation = invocation.doubted(doubt);
+    for problem in [problem, unnamed, malformed].into_iter().flatten() {
+        invocation = invocation.with_problem(problem);
     }
     invocation
 }
@@ -154,33 +154,34 @@ impl<'a> Draft<'a> {
     }
 
     /// Picks the release name from the positional arguments.
-    fn release(&self, names: &[&str], scope: Scope) -> Result<Option<String>, Doubt> {
+    fn release(&self, names: &[&str], scope: Scope) -> Result<Option<String>, ParseProblem> {
         let made_up = self.generate_name || self.name_template;
         match names {
-            [_, _] if made_up => Err(Doubt::NamedTwice),
+            [_, _] if made_up => Err(ParseProblem::NamedTwice),
             [release, _] => Ok(Some((*release).to_owned())),
             [_] if scope == Scope::Template || scope == Scope::Install && made_up => Ok(None),
-            _ => Err(Doubt::Names { count: names.len() }),
+            _ => Err(ParseProblem::Names { count: names.len() }),
         }
     }
 
-    fn server_side(&self) -> Result<Option<ServerSide>, Doubt> {
+    fn server_side(&self) -> Result<Option<ServerSide>, ParseProblem> {
         let read = |text| {
-            ServerSide::from_str(text, false).map_err(|_| Doubt::Value { flag: "server-side" })
+            ServerSide::from_str(text, false)
+                .map_err(|_| ParseProblem::Value { flag: "server-side" })
         };
         self.server_side.map(read).transpose()
     }
 
-    fn dry_run(&self) -> Result<Option<DryRun>, Doubt> {
+    fn dry_run(&self) -> Result<Option<DryRun>, ParseProblem> {
         let template = self.invocation.command == Command::Template;
-        let read = |text| dry_run(text, template).ok_or(Doubt::Value { flag: "dry-run" });
+        let read = |text| dry_run(text, template).ok_or(ParseProblem::Value { flag: "dry-run" });
         let dry_run = self.dry_run.map(read).transpose()?;
         // Only `helm template` has `--validate`.
         Ok(if self.validate { Some(DryRun::Server) } else { dry_run })
     }
 
     /// Finds an invalid value that Helm rejects only after parsing all flags.
-    fn malformed(&self) -> Option<Doubt> {
+    fn malformed(&self) -> Option<ParseProblem> {
         self.server_side().err().or(self.dry_run().err())
     }
 
@@ -191,14 +192,15 @@ impl<'a> Draft<'a> {
         let late = mem::take(&mut invocation.given);
         invocation.strays =
             self.early.iter().copied().filter(|flag| !late.contains(flag)).collect();
-        invocation.given = once_each(self.early.into_iter().chain(late).collect());
+        invocation.given = without_duplicates(self.early.into_iter().chain(late).collect());
         // Each pass appends the groups again.
-        invocation.kube.kube_as_group = once_each(mem::take(&mut invocation.kube.kube_as_group));
+        invocation.kube.kube_as_group =
+            without_duplicates(mem::take(&mut invocation.kube.kube_as_group));
         invocation
     }
 }
 
-fn once_each<T: Clone + Eq + std::hash::Hash>(mut items: Vec<T>) -> Vec<T> {
+fn without_duplicates<T: Clone + Eq + std::hash::Hash>(mut items: Vec<T>) -> Vec<T> {
     let mut seen = HashSet::new();
     items.retain(|item| seen.insert(item.clone()));
     items

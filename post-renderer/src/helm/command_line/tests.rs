@@ -37,7 +37,7 @@ fn every_flag_ends_in_its_own_field() {
     );
     let expected = Invocation {
         command: Command::Upgrade,
-        doubt: None,
+        problem: None,
         release: Some("web".to_owned()),
         kube: KubeFlags {
             namespace: Some("shop".to_owned()),
@@ -140,7 +140,7 @@ fn an_empty_value_is_none_but_was_given() {
     assert_eq!(invocation.kube.kube_token, None);
     assert_eq!(invocation.given, ["namespace", "kube-context", "kube-token"]);
     assert_eq!(invocation.release.as_deref(), Some("web"));
-    assert!(invocation.doubt.is_none());
+    assert!(invocation.problem.is_none());
 }
 
 #[rstest]
@@ -163,7 +163,7 @@ fn an_empty_value_is_none_but_was_given() {
 fn the_release_is_the_first_of_two_names(#[case] args: &str, #[case] release: Option<&str>) {
     let invocation = line(args);
     assert_eq!(invocation.release.as_deref(), release);
-    assert_eq!(invocation.doubt.is_none(), release.is_some());
+    assert_eq!(invocation.problem.is_none(), release.is_some());
 }
 
 #[rstest]
@@ -187,28 +187,28 @@ fn a_name_that_helm_makes_up_is_not_known(
 ) {
     let invocation = line(args);
     assert_eq!(invocation.release.as_deref(), release);
-    assert_eq!(invocation.doubt.is_none(), certain);
+    assert_eq!(invocation.problem.is_none(), certain);
 }
 
 #[rstest]
-#[case("upgrade web ./c --new", Doubt::UnknownFlag { argument: 4 })]
-#[case("upgrade --new web ./c", Doubt::UnknownFlag { argument: 2 })]
-#[case("-n shop upgrade web ./c -X", Doubt::UnknownFlag { argument: 6 })]
-#[case("upgrade web ./c -iX", Doubt::UnknownFlag { argument: 4 })]
-#[case("upgrade web ./c -Xn shop", Doubt::UnknownFlag { argument: 4 })]
+#[case("upgrade web ./c --new", ParseProblem::UnknownFlag { argument: 4 })]
+#[case("upgrade --new web ./c", ParseProblem::UnknownFlag { argument: 2 })]
+#[case("-n shop upgrade web ./c -X", ParseProblem::UnknownFlag { argument: 6 })]
+#[case("upgrade web ./c -iX", ParseProblem::UnknownFlag { argument: 4 })]
+#[case("upgrade web ./c -Xn shop", ParseProblem::UnknownFlag { argument: 4 })]
 // Another command's flag, an abbreviation, a missing dash, and the wrong case.
-#[case("template web ./c --install", Doubt::UnknownFlag { argument: 4 })]
-#[case("upgrade web ./c --namesp shop", Doubt::UnknownFlag { argument: 4 })]
-#[case("upgrade web ./c -wait", Doubt::UnknownFlag { argument: 4 })]
-#[case("upgrade web ./c --Wait", Doubt::UnknownFlag { argument: 4 })]
-#[case("upgrade web ./c --kube-context", Doubt::MissingValue { flag: "kube-context" })]
-#[case("upgrade web ./c -n", Doubt::MissingValue { flag: "namespace" })]
-#[case("upgrade web ./c --=x", Doubt::Syntax { argument: 4 })]
-#[case("upgrade web ./c ---x", Doubt::Syntax { argument: 4 })]
-#[case("upgrade web", Doubt::Names { count: 1 })]
-fn what_is_not_understood_hides_the_release(#[case] args: &str, #[case] doubt: Doubt) {
+#[case("template web ./c --install", ParseProblem::UnknownFlag { argument: 4 })]
+#[case("upgrade web ./c --namesp shop", ParseProblem::UnknownFlag { argument: 4 })]
+#[case("upgrade web ./c -wait", ParseProblem::UnknownFlag { argument: 4 })]
+#[case("upgrade web ./c --Wait", ParseProblem::UnknownFlag { argument: 4 })]
+#[case("upgrade web ./c --kube-context", ParseProblem::MissingValue { flag: "kube-context" })]
+#[case("upgrade web ./c -n", ParseProblem::MissingValue { flag: "namespace" })]
+#[case("upgrade web ./c --=x", ParseProblem::Syntax { argument: 4 })]
+#[case("upgrade web ./c ---x", ParseProblem::Syntax { argument: 4 })]
+#[case("upgrade web", ParseProblem::Names { count: 1 })]
+fn what_is_not_understood_hides_the_release(#[case] args: &str, #[case] problem: ParseProblem) {
     let invocation = line(args);
-    assert_eq!(invocation.doubt, Some(doubt));
+    assert_eq!(invocation.problem, Some(problem));
     assert_eq!(invocation.release, None);
 }
 
@@ -218,7 +218,7 @@ fn what_is_not_understood_hides_the_release(#[case] args: &str, #[case] doubt: D
 #[case("upgrade web ./c -X --kube-context=prod -n shop")]
 fn flags_beside_an_unknown_one_still_count(#[case] args: &str) {
     let invocation = line(args);
-    assert!(invocation.doubt.is_some());
+    assert!(invocation.problem.is_some());
     assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
     assert_eq!(invocation.kube.kube_context.as_deref(), Some("prod"));
 }
@@ -226,7 +226,7 @@ fn flags_beside_an_unknown_one_still_count(#[case] args: &str) {
 #[test]
 fn an_unknown_flag_that_holds_its_value_hides_nothing() {
     let invocation = line("upgrade web ./c --new=x -X=y -n shop");
-    assert!(invocation.doubt.is_none());
+    assert!(invocation.problem.is_none());
     assert_eq!(invocation.release.as_deref(), Some("web"));
     assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
 }
@@ -246,7 +246,7 @@ fn a_value_helm_refuses_leaves_a_doubt_but_the_names(
     #[case] flag: &'static str,
 ) {
     let invocation = line(args);
-    assert_eq!(invocation.doubt, Some(Doubt::Value { flag }));
+    assert_eq!(invocation.problem, Some(ParseProblem::Value { flag }));
     assert_eq!((invocation.server_side, invocation.dry_run), (None, None));
     assert!(!invocation.force_replace);
     assert_eq!(invocation.release.as_deref(), Some("web"));
@@ -268,7 +268,7 @@ fn server_side_is_a_switch_but_for_upgrade(
 ) {
     let invocation = line(args);
     assert_eq!(invocation.server_side, expected);
-    assert!(invocation.doubt.is_none());
+    assert!(invocation.problem.is_none());
 }
 
 #[rstest]
@@ -295,7 +295,7 @@ fn server_side_is_a_switch_but_for_upgrade(
 fn a_dry_run_is_what_helm_makes_of_its_value(#[case] args: &str, #[case] expected: Option<DryRun>) {
     let invocation = line(args);
     assert_eq!(invocation.dry_run, expected);
-    assert!(invocation.doubt.is_none());
+    assert!(invocation.problem.is_none());
 }
 
 #[rstest]
@@ -336,7 +336,7 @@ fn helm_takes_its_own_flags_out_of_other_arguments(
     assert_eq!(invocation.strays == ["namespace"], namespace.is_some());
     assert_eq!(invocation.given, invocation.strays);
     assert_eq!(invocation.release.as_deref(), Some("web"));
-    assert!(invocation.doubt.is_none());
+    assert!(invocation.problem.is_none());
 }
 
 #[test]
@@ -361,7 +361,7 @@ fn a_command_that_renders_nothing_still_says_where() {
     let invocation = line("get manifest web -n shop --kube-context=prod -o yaml");
     assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
     assert_eq!(invocation.kube.kube_context.as_deref(), Some("prod"));
-    assert_eq!(invocation.doubt, Some(Doubt::Command));
+    assert_eq!(invocation.problem, Some(ParseProblem::Command));
     assert_eq!(invocation.release, None);
 }
 
@@ -388,9 +388,9 @@ fn a_token_is_nowhere_in_what_is_printed() {
     ] {
         let invocation = line(&args);
         let printed = format!("{invocation:?} {invocation:#?}");
-        let doubt = invocation.doubt.map(|doubt| doubt.to_string()).unwrap_or_default();
+        let problem = invocation.problem.map(|problem| problem.to_string()).unwrap_or_default();
         for part in token.split('.') {
-            assert!(!printed.contains(part) && !doubt.contains(part), "{printed}{doubt}");
+            assert!(!printed.contains(part) && !problem.contains(part), "{printed}{problem}");
         }
     }
     let kept = line(&format!("upgrade web ./c --kube-token={token}")).kube.kube_token.unwrap();
@@ -398,14 +398,14 @@ fn a_token_is_nowhere_in_what_is_printed() {
 }
 
 #[rstest]
-#[case(Doubt::UnknownFlag { argument: 4 }, "argument 4 is a flag that is not known here")]
-#[case(Doubt::MissingValue { flag: "namespace" }, "--namespace lacks its value")]
-#[case(Doubt::Syntax { argument: 4 }, "argument 4 is no flag")]
-#[case(Doubt::Value { flag: "force" }, "--force has a value that Helm would refuse")]
-#[case(Doubt::Names { count: 3 }, "3 of the arguments are neither flags nor values of flags")]
-#[case(Doubt::NamedTwice, "the release is both named and to be named")]
-#[case(Doubt::Encoding, "an argument is no UTF-8 text")]
-#[case(Doubt::Command, "its command runs no post-renderer")]
-fn a_doubt_reads_as_part_of_a_sentence(#[case] doubt: Doubt, #[case] expected: &str) {
-    assert_eq!(doubt.to_string(), expected);
+#[case(ParseProblem::UnknownFlag { argument: 4 }, "argument 4 is a flag that is not known here")]
+#[case(ParseProblem::MissingValue { flag: "namespace" }, "--namespace lacks its value")]
+#[case(ParseProblem::Syntax { argument: 4 }, "argument 4 is no flag")]
+#[case(ParseProblem::Value { flag: "force" }, "--force has a value that Helm would refuse")]
+#[case(ParseProblem::Names { count: 3 }, "3 of the arguments are neither flags nor values of flags")]
+#[case(ParseProblem::NamedTwice, "the release is both named and to be named")]
+#[case(ParseProblem::Encoding, "an argument is no UTF-8 text")]
+#[case(ParseProblem::Command, "its command runs no post-renderer")]
+fn a_doubt_reads_as_part_of_a_sentence(#[case] problem: ParseProblem, #[case] expected: &str) {
+    assert_eq!(problem.to_string(), expected);
 }

@@ -16,7 +16,7 @@ use portable as platform;
 #[cfg(target_os = "linux")]
 use procfs as platform;
 
-use super::{Command, Doubt, Invocation, command_line};
+use super::{Command, Invocation, ParseProblem, command_line};
 
 /// Ends the search if reused process IDs form a loop.
 const MAX_ANCESTORS: usize = 64;
@@ -61,7 +61,7 @@ pub fn id() -> Option<u32> {
 }
 
 /// Searches this process's ancestors for Helm.
-pub fn look() -> Parent {
+pub fn detect() -> Parent {
     let watched = id();
     let found = match watched.or_else(|| platform::process(std::process::id()).ok()?.parent) {
         None => Parent::Hidden { why: "this platform does not show it".to_owned() },
@@ -115,7 +115,7 @@ fn identify(process: &Process) -> Parent {
     let words: Vec<_> = arguments.iter().map(|one| one.to_string_lossy().into_owned()).collect();
     let mut invocation = command_line::parse(&words);
     if arguments.iter().any(|one| one.to_str().is_none()) {
-        invocation = invocation.doubted(Doubt::Encoding);
+        invocation = invocation.with_problem(ParseProblem::Encoding);
     }
     if invocation.command == Command::Foreign {
         return Parent::Other { program: format!("{program} (a plugin's command)") };

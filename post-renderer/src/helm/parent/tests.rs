@@ -165,7 +165,7 @@ fn an_argument_that_is_no_text_leaves_a_doubt_and_the_rest() {
     let mut odd = process(None, &["helm", "upgrade", "web", "./c", "-n", "shop", "--set"]);
     odd.arguments.push(std::os::unix::ffi::OsStringExt::from_vec(b"a=\xff".to_vec()));
     let invocation = helm(identify(&odd));
-    assert_eq!(invocation.doubt, Some(Doubt::Encoding));
+    assert_eq!(invocation.problem, Some(ParseProblem::Encoding));
     assert_eq!(invocation.kube.namespace.as_deref(), Some("shop"));
     assert_eq!(invocation.release.as_deref(), Some("web"));
 }

@@ -220,7 +220,7 @@ fn command_lines_are_read_as_both_helms_read_them() -> Result<()> {
             let seen = seen.map(|place| place.trim_matches('\''));
             assert_eq!(seen, Some(expected.as_str()), "helm {major} {line}: {errors}");
         }
-        assert!(invocation.doubt.is_none(), "{line}: {:?}", invocation.doubt);
+        assert!(invocation.problem.is_none(), "{line}: {:?}", invocation.problem);
     }
     Ok(())
 }
@@ -250,7 +250,7 @@ fn command_lines_that_leave_a_doubt_are_refused_by_both_helms() -> Result<()> {
     ] {
         let args: Vec<&str> = line.split(' ').collect();
         let owned: Vec<String> = args.iter().map(|arg| (*arg).to_owned()).collect();
-        assert!(command_line::parse(&owned).doubt.is_some(), "{line}");
+        assert!(command_line::parse(&owned).problem.is_some(), "{line}");
         for (major, binary) in HELMS {
             let output = helm(binary, home.path(), &args)?;
             let errors = text(&output.stderr);

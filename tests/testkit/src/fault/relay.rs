@@ -29,7 +29,7 @@ use super::{FaultBody, FaultPlan, Faulty, ReqwestService};
 use crate::TestbedError;
 
 /// Hop-by-hop headers.
-const OF_THE_CONNECTION: [HeaderName; 6] =
+const HOP_BY_HOP: [HeaderName; 6] =
     [CONNECTION, HeaderName::from_static("keep-alive"), TE, TRAILER, TRANSFER_ENCODING, UPGRADE];
 
 /// An HTTP server on loopback that passes requests on, with a plan's faults. Dropping it ends it and
@@ -142,7 +142,7 @@ async fn pass(
 }
 
 fn strip(headers: &mut HeaderMap) {
-    for name in OF_THE_CONNECTION {
+    for name in HOP_BY_HOP {
         headers.remove(name);
     }
 }

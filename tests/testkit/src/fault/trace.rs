@@ -37,7 +37,7 @@ pub struct Call {
 }
 
 /// The query parameters that matter and are the same in every run, unlike `resourceVersion`.
-const TELLING: [&str; 8] = [
+const SHOWN_PARAMETERS: [&str; 8] = [
     "fieldManager",
     "force",
     "dryRun",
@@ -85,7 +85,7 @@ impl fmt::Display for Call {
         let mut show = |key: &str, value: &str| write!(f, " {}={}", Plain(key), Plain(value));
         match id.target {
             Target::Path { .. } => query.iter().try_for_each(|(key, value)| show(key, value))?,
-            Target::Resource(_) => TELLING
+            Target::Resource(_) => SHOWN_PARAMETERS
                 .iter()
                 .flat_map(|telling| query.iter().filter(move |(key, _)| key == telling))
                 .try_for_each(|(key, value)| show(key, value))?,

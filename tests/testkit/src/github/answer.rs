@@ -13,7 +13,7 @@ use super::{auth::hex, jwt};
 pub(crate) const DOCS: &str = "https://docs.github.com/rest";
 const LIMIT_DOCS: &str = "https://docs.github.com/rest/overview/rate-limits-for-the-rest-api";
 /// The largest page.
-const MOST_PER_PAGE: usize = 100;
+const MAX_PER_PAGE: usize = 100;
 const PER_PAGE: usize = 30;
 
 /// An answer, before rate-limit headers and the like are added.
@@ -216,7 +216,7 @@ impl Page {
             value.and_then(|value| value.parse::<usize>().ok()).filter(|number| *number > 0)
         };
         Self {
-            size: number("per_page").unwrap_or(PER_PAGE).min(MOST_PER_PAGE),
+            size: number("per_page").unwrap_or(PER_PAGE).min(MAX_PER_PAGE),
             number: number("page").unwrap_or(1),
         }
     }

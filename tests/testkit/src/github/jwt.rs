@@ -7,7 +7,7 @@ use serde::Deserialize;
 use super::app::App;
 
 /// How far ahead `exp` may be, in seconds (GitHub's documentation on JWTs for Apps).
-pub const LONGEST_LIFE: i64 = 600;
+pub const MAX_LIFETIME: i64 = 600;
 /// How far an App's clock may be ahead of the server's, in seconds. GitHub tolerates little and
 /// advises to back-date `iat` by a minute.
 pub const CLOCK_SKEW: i64 = 30;
@@ -81,7 +81,7 @@ pub(crate) fn verify<'a>(apps: &'a [App], jwt: &str, now: Timestamp) -> Result<&
     let now = now.as_second();
     if claims.exp <= now {
         Err(Refused::Expired)
-    } else if claims.exp > now.saturating_add(LONGEST_LIFE) {
+    } else if claims.exp > now.saturating_add(MAX_LIFETIME) {
         Err(Refused::TooLong)
     } else if claims.iat > now.saturating_add(CLOCK_SKEW) {
         Err(Refused::IssuedInFuture)

@@ -55,7 +55,7 @@ pub use self::{
     credentials::INSTALLATION_TOKEN_LIFE,
     deployment::DeploymentState,
     error::GitHubError,
-    jwt::{CLOCK_SKEW, LONGEST_LIFE},
+    jwt::{CLOCK_SKEW, MAX_LIFETIME},
     limits::{LimitSettings, WINDOW},
     log::{Log, Mark, Request},
     repository::{Base, CommitState, DEFAULT_BRANCH, MakeLatest, NewRelease, ReleaseEdit},

@@ -27,7 +27,7 @@ use super::{
 use crate::wait;
 
 /// The largest body a request may have.
-const LARGEST_REQUEST: usize = 1 << 20;
+const MAX_REQUEST_BYTES: usize = 1 << 20;
 
 /// What the server and its handle share.
 #[derive(Debug)]
@@ -115,7 +115,7 @@ type Sent = UnsyncBoxBody<Bytes, io::Error>;
 
 async fn respond(shared: Arc<Shared>, request: Request<Body>) -> io::Result<Response<Sent>> {
     let (head, body) = request.into_parts();
-    let body = Limited::new(body, LARGEST_REQUEST).collect().await.map_err(io::Error::other)?;
+    let body = Limited::new(body, MAX_REQUEST_BYTES).collect().await.map_err(io::Error::other)?;
     let body = body.to_bytes();
     if head.uri.path().starts_with(control::PREFIX) {
         return Ok(whole(control::answer(&shared, &head, &body).await));

@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// Interval for checking the pods and their processes.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Where a pod has the token of its ServiceAccount.
 const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
@@ -95,7 +95,7 @@ async fn serve(
 ) {
     let http = reqwest::Client::builder().timeout(PROBE).build().unwrap_or_default();
     let mut running = BTreeMap::<String, Running>::new();
-    let mut look = interval(LOOK);
+    let mut look = interval(POLL_INTERVAL);
     loop {
         let pods = kubelet.all_pods();
         let there = |uid: &String| pods.iter().any(|pod| pod.uid().as_ref() == Some(uid));

@@ -15,11 +15,11 @@ use crate::{
 };
 
 /// Probe interval while the probe fails. Tests are waiting for the first success.
-const EAGER: Duration = Duration::from_millis(100);
+const FAILING_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Probe interval while the probe succeeds. When a test stops the process, it reports that at once
 /// through [`Readiness::look_at`].
-const CALM: Duration = Duration::from_secs(1);
+const PASSING_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The kubelet of one release's pods, and the thread that tells it what to report.
 #[derive(Debug)]
@@ -89,9 +89,9 @@ async fn serve(
     mut urls: watch::Receiver<Option<String>>,
     mut stopped: watch::Receiver<bool>,
 ) {
-    let http = reqwest::Client::builder().timeout(CALM).build().unwrap_or_default();
-    let mut eager = interval(EAGER);
-    let mut calm = interval(CALM);
+    let http = reqwest::Client::builder().timeout(PASSING_INTERVAL).build().unwrap_or_default();
+    let mut eager = interval(FAILING_INTERVAL);
+    let mut calm = interval(PASSING_INTERVAL);
     eager.set_missed_tick_behavior(MissedTickBehavior::Delay);
     calm.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belay_testkit::github::{
-    AppCredentials, CLOCK_SKEW, Clock, GitHub, INSTALLATION_TOKEN_LIFE, LONGEST_LIFE, Level,
+    AppCredentials, CLOCK_SKEW, Clock, GitHub, INSTALLATION_TOKEN_LIFE, Level, MAX_LIFETIME,
     NewRelease, Rights,
 };
 use rstest::rstest;
@@ -49,9 +49,9 @@ fn secret(answer: &Answer) -> String {
 
 #[rstest]
 #[case::good(0, 540, 200, "")]
-#[case::longest(0, LONGEST_LIFE, 200, "")]
+#[case::longest(0, MAX_LIFETIME, 200, "")]
 #[case::fast_clock(CLOCK_SKEW, 540, 200, "")]
-#[case::too_long(0, LONGEST_LIFE + 60, 401, "'exp') is too far in the future")]
+#[case::too_long(0, MAX_LIFETIME + 60, 401, "'exp') is too far in the future")]
 #[case::expired(-660, -60, 401, "('exp') must be a numeric value")]
 #[case::from_the_future(CLOCK_SKEW + 60, 540, 401, "('iat') must be an Integer")]
 #[tokio::test]

@@ -23,7 +23,7 @@ use crate::{
 const LANES: usize = 2;
 
 /// With more timeouts than this, chance is not the cause, and retrying each would take too long.
-const MOST_RETRIES: usize = 5;
+const MAX_RETRIES: usize = 5;
 
 /// Seconds that each fuzz target gets at least.
 const FUZZ_SECONDS: &str = "20";
@@ -144,7 +144,7 @@ fn retry(
 ) -> Result<()> {
     let timeouts =
         finished.iter().flat_map(|job| &job.failures).filter(|one| one.is_timeout()).count();
-    if timeouts > MOST_RETRIES {
+    if timeouts > MAX_RETRIES {
         println!("{timeouts} tests timed out, too many to be chance: none is run again");
         return Ok(());
     }

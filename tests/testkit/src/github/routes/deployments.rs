@@ -14,7 +14,7 @@ use crate::github::{
 };
 
 /// The longest description of a deployment and of a status.
-pub(super) const LONGEST_DESCRIPTION: usize = 140;
+pub(super) const MAX_DESCRIPTION: usize = 140;
 
 /// The body of a request for a deployment, with GitHub's defaults.
 #[derive(Debug, Deserialize)]
@@ -188,10 +188,10 @@ pub(super) fn parse<T: serde::de::DeserializeOwned>(
 
 /// Refuses descriptions that are too long.
 pub(super) fn limit(resource: &str, description: &str) -> Result<(), Refusal> {
-    if description.chars().count() <= LONGEST_DESCRIPTION {
+    if description.chars().count() <= MAX_DESCRIPTION {
         return Ok(());
     }
-    let message = format!("description is too long (maximum is {LONGEST_DESCRIPTION} characters)");
+    let message = format!("description is too long (maximum is {MAX_DESCRIPTION} characters)");
     Err(Refusal::Invalid {
         message: "Validation Failed".to_owned(),
         errors: Some(json!([{

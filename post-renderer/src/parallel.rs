@@ -3,28 +3,28 @@
 use std::{num::NonZero, thread};
 
 /// With fewer documents, starting threads costs more than it saves.
-const WORTH_THREADS: usize = 16;
+const MIN_PARALLEL_ITEMS: usize = 16;
 
 /// Calls `work` on all of `items`, or on one chunk per core, and returns the results in order.
 ///
 /// # Errors
 ///
 /// Returns the error of the first chunk that failed.
-pub(crate) fn in_shares<T: Sync, R: Send, E: Send>(
+pub(crate) fn map_chunks<T: Sync, R: Send, E: Send>(
     items: &[T],
     work: impl Fn(&[T]) -> Result<R, E> + Sync,
 ) -> Result<Vec<R>, E> {
     // Counting the cores reads cgroup files, which takes about 20 system calls.
     let threads = match items.len() {
-        ..WORTH_THREADS => 1,
+        ..MIN_PARALLEL_ITEMS => 1,
         _ => thread::available_parallelism().map_or(1, NonZero::get),
     };
     if threads < 2 {
         return Ok(vec![work(items)?]);
     }
     thread::scope(|scope| {
-        let shares = items.chunks(items.len().div_ceil(threads));
-        let running: Vec<_> = shares.map(|share| scope.spawn(|| work(share))).collect();
+        let chunks = items.chunks(items.len().div_ceil(threads));
+        let running: Vec<_> = chunks.map(|chunk| scope.spawn(|| work(chunk))).collect();
         let joined = running.into_iter().map(|thread| match thread.join() {
             Ok(result) => result,
             Err(panic) => std::panic::resume_unwind(panic),
@@ -42,17 +42,17 @@ mod tests {
     #[rstest]
     fn what_the_shares_give_comes_in_order(#[values(0, 1, 15, 16, 1_000)] count: usize) {
         let items: Vec<usize> = (0..count).collect();
-        let shares = in_shares(&items, |share| Ok::<_, ()>(share.to_vec())).unwrap();
-        assert_eq!(shares.concat(), items);
+        let chunks = map_chunks(&items, |chunk| Ok::<_, ()>(chunk.to_vec())).unwrap();
+        assert_eq!(chunks.concat(), items);
     }
 
     #[test]
     fn the_first_error_in_order_is_told() {
         let items: Vec<usize> = (0..1_000).collect();
-        let refused = |share: &[usize]| match share.iter().find(|item| **item >= 10) {
+        let refused = |chunk: &[usize]| match chunk.iter().find(|item| **item >= 10) {
             Some(item) => Err(*item),
             None => Ok(()),
         };
-        assert_eq!(in_shares(&items, refused), Err(10));
+        assert_eq!(map_chunks(&items, refused), Err(10));
     }
 }
