@@ -1,4 +1,5 @@
-//! What other Releases say about a target: rollouts under way, and releases that failed elsewhere.
+//! What a target learns from other Releases: which rollouts are in progress, and which releases
+//! failed elsewhere.
 
 use belay_api::{
     AnnotationPrefix, NamedValue as _, Release,
@@ -17,8 +18,8 @@ use crate::{
     judge::is_environmental,
 };
 
-/// Whether a Release is being rolled out: active, not judged and not yet complete. One that bakes
-/// takes no place from others.
+/// Whether a Release is being rolled out: it is active, has no verdict and is not complete. A
+/// baking Release does not count against the limit on concurrent rollouts.
 pub fn is_rolling(release: &Release) -> bool {
     let Some(status) = &release.status else { return false };
     let is_open = status
@@ -35,14 +36,14 @@ pub fn is_rolling(release: &Release) -> bool {
 /// What one target has found out about a version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Trial {
-    /// It failed by its own fault, and ended then.
+    /// The release failed through its own fault. Holds the end of that activation.
     Failed(Option<Timestamp>),
-    /// It was healthy, last in the activation that started then.
+    /// The release was healthy. Holds the start of its last healthy activation.
     Healthy(Timestamp),
 }
 
 impl Trial {
-    /// The repository, the tag and the result of a Release that has one.
+    /// Returns the repository, the tag and the result, if the Release has a result.
     pub fn of<'r>(
         release: &'r Release,
         prefix: &AnnotationPrefix,
@@ -59,7 +60,7 @@ impl Trial {
     }
 }
 
-/// Whether a release failed in one of these trials, and succeeded in none since.
+/// Whether a release failed in one of these trials and has not succeeded in any since.
 pub fn still_fails(trials: impl IntoIterator<Item = Trial>) -> bool {
     let latest = trials.into_iter().max_by_key(|trial| match *trial {
         Trial::Failed(end) => (end, false),
@@ -94,7 +95,7 @@ fn failed_by_itself(release: &Release, prefix: &AnnotationPrefix) -> bool {
         })
 }
 
-/// Whether the conditions of a failed Release name a cause outside it.
+/// Whether the conditions of a failed Release blame the environment.
 pub(crate) fn failed_by_environment(release: &Release, fail_fast: bool) -> bool {
     let not_started = reason(release, CONTAINERS_STARTED);
     reason(release, "Healthy").is_some_and(|cause| is_environmental(cause, not_started, fail_fast))

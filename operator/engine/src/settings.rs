@@ -1,4 +1,4 @@
-//! What the operator's own configuration says, for all targets.
+//! The operator's configuration, which applies to all targets.
 
 use std::collections::BTreeSet;
 
@@ -7,22 +7,21 @@ use serde::{Deserialize, Serialize};
 
 use crate::workload::WorkloadKind;
 
-/// The operator's configuration, as far as decisions depend on it.
+/// The parts of the operator's configuration that affect decisions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Settings {
-    /// The prefix of annotations.
     pub prefix: AnnotationPrefix,
-    /// The operator's Lease, `NAMESPACE/NAME`: who it is.
+    /// The operator's identity: its Lease, as `NAMESPACE/NAME`.
     pub instance: String,
     /// The field manager that writes images.
     pub field_manager: String,
-    /// The field manager of an older operator whose images are replaced (`migrateFrom`).
+    /// The field manager of a previous operator, whose images may be overwritten (`migrateFrom`).
     pub migrate_from: Option<String>,
     /// The field manager that writes pauses.
     #[serde(default = "pause_field_manager")]
     pub pause_field_manager: String,
-    /// Whole keys of annotations by which an earlier operator marked its own pauses on ScaledObjects
+    /// The annotation keys with which a previous operator marked its pauses on ScaledObjects
     /// (`migrateFrom.pauseMarks`).
     #[serde(default)]
     pub pause_marks: Vec<String>,
@@ -39,11 +38,11 @@ pub struct Settings {
     /// Whether a pod that blocks the rollout of a StatefulSet may be deleted.
     #[serde(default)]
     pub delete_stuck_pods: bool,
-    /// For how long after becoming healthy a Release that Helm takes back counts as rolled back.
+    /// If Helm reverts a Release within this time after it became healthy, that counts as a
+    /// rollback.
     pub revert_window: Duration,
-    /// How many rollouts may be under way at once.
+    /// Limit on concurrent rollouts.
     pub max_concurrent_rollouts: u32,
-    /// How long things wait; shorter in tests.
     pub windows: Windows,
 }
 
@@ -55,27 +54,27 @@ fn pause_field_manager() -> String {
     belay_api::names::PAUSE_FIELD_MANAGER.to_owned()
 }
 
-/// How long things wait.
+/// Delays and timeouts. Tests use shorter ones.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Windows {
-    /// How long a pod must have been failing before that ends a rollout early.
+    /// How long a pod must keep failing before the rollout fails early.
     pub fast_failure: Duration,
-    /// The first wait before an image that was put back is applied again; doubles each time.
+    /// The initial delay before reapplying an image that was reverted. It doubles each time.
     pub reassert: Duration,
-    /// The first wait between two attempts of a Rollback; doubles up to 2 minutes. Also how often a
-    /// driver is asked how its deployment goes.
+    /// The initial delay between a Rollback's attempts, which doubles up to 2 minutes. Also the
+    /// interval for polling a driver.
     pub attempt: Duration,
-    /// The first wait for an image that the registry does not have; grows up to 5 minutes.
+    /// The initial delay before checking a missing image again. It grows up to 5 minutes.
     pub image: Duration,
     /// How long a temporary block lasts.
     pub temporary_block: Duration,
-    /// For how long an answer of the registry may be used.
+    /// How long a registry's answer stays valid.
     pub image_answer: Duration,
-    /// How often the registry is asked whether the tag that runs has moved; never if absent.
+    /// The interval for checking whether the running tag has moved. `None` disables the check.
     #[serde(default)]
     pub running_tag: Option<Duration>,
-    /// How long a proof that a pause took hold, or that autoscaling resumed, is waited for.
+    /// How long to wait for proof that a pause took effect, or that autoscaling resumed.
     #[serde(default = "pause_proof")]
     pub pause_proof: Duration,
 }

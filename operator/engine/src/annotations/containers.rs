@@ -1,4 +1,4 @@
-//! Which containers of a workload are moved.
+//! Finds the containers of a workload whose images Belay updates.
 
 use std::{fmt, str::FromStr};
 
@@ -12,9 +12,7 @@ const INIT: &str = "init:";
 /// A container of a pod template: `NAME`, or `init:NAME` for an init container.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ContainerName {
-    /// Whether it is an init container.
     pub is_init: bool,
-    /// Its name.
     pub name: String,
 }
 
@@ -22,14 +20,12 @@ pub struct ContainerName {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct LiveContainer {
-    /// Which one.
     pub name: ContainerName,
-    /// Its image string.
     pub image: String,
 }
 
 impl ContainerName {
-    /// The list of the pod template that it is in.
+    /// The field of the pod spec that lists this container.
     pub fn list(&self) -> &'static str {
         if self.is_init { "initContainers" } else { "containers" }
     }
@@ -75,14 +71,15 @@ impl<'de> Deserialize<'de> for ContainerName {
     }
 }
 
-/// The followed containers, and those of the same repository that are left out.
+/// The followed containers, and those that use the same repository but are not followed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Followed {
     pub(super) containers: Vec<ContainerName>,
     pub(super) left_out: Vec<ContainerName>,
 }
 
-/// Finds the containers that the annotation names, or the only one there is.
+/// Finds the containers that the annotation names. Without it, the pod's only container is
+/// followed.
 pub(super) fn follow(value: Option<&str>, live: &[LiveContainer]) -> Result<Followed, String> {
     let containers = followed_containers(value, live)?;
     let parsed = |one: &LiveContainer| one.image.parse::<ImageRef>().ok();

@@ -1,18 +1,17 @@
-//! What is wrong with one container, and how to say it.
+//! Classifies and describes the problem of one container.
 
 use jiff::SignedDuration;
 
 use super::{ContainerFacts, Exit};
 
-/// Exit codes of a process that the kubelet stopped: it obeyed SIGTERM, was killed, or died of it.
+/// The exit codes of a process that the kubelet stopped: it exited on SIGTERM, was killed by
+/// SIGKILL, or was killed by SIGTERM.
 const STOPPED: [i32; 3] = [0, 137, 143];
 
 /// Why a container does not run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Problem {
-    /// Its image reference is invalid.
     InvalidImageName,
-    /// Its image cannot be pulled.
     ImagePull,
     /// A Secret or ConfigMap is missing.
     Config,
@@ -25,8 +24,8 @@ pub enum Problem {
 }
 
 impl ContainerFacts {
-    /// Why it does not run. A crash loop cycles through `running`, `terminated` and `waiting`, and is
-    /// a crash in all three until the container is ready.
+    /// Why it does not run. A crash loop cycles through `running`, `terminated` and `waiting`. All
+    /// three count as a crash until the container is ready.
     pub fn problem(&self) -> Option<Problem> {
         let says = |phrases: &[&str]| {
             let message = self.message.as_deref().unwrap_or_default();
@@ -55,8 +54,8 @@ impl ContainerFacts {
         })
     }
 
-    /// kubectl's word for its problem, and the details. Both stay the same through a round of a
-    /// crash loop, and between two tries of a pull.
+    /// The status that kubectl shows for its problem, and the details. Both stay the same during
+    /// one cycle of a crash loop, and between two attempts to pull.
     pub fn summary(&self) -> Option<(&str, String)> {
         let waiting = self.waiting.as_deref().unwrap_or_default();
         let message = self.message.as_deref().unwrap_or_default();
@@ -71,7 +70,7 @@ impl ContainerFacts {
         })
     }
 
-    /// How it last exited and how often it was restarted, then the kubelet's message.
+    /// Describes its last exit and its restart count, followed by the kubelet's message.
     pub fn restart_details(&self) -> String {
         let mut parts = Vec::new();
         if let Some(exit) = &self.exit {
@@ -82,7 +81,7 @@ impl ContainerFacts {
         }
         let plural = if self.restarts == 1 { "" } else { "s" };
         parts.push(format!("{} restart{plural}", self.restarts));
-        // The message of a back-off only gives its length.
+        // The message of a back-off only says how long the back-off lasts.
         let is_back_off = self.waiting.as_deref() == Some("CrashLoopBackOff");
         let waiting = self.message.as_ref().filter(|_| !is_back_off);
         match self.exit.as_ref().and_then(|exit| exit.message.as_ref()).or(waiting) {
@@ -91,8 +90,9 @@ impl ContainerFacts {
         }
     }
 
-    /// How long its problem must last before it fails a rollout early. A crash needs about 45 seconds
-    /// to reach its third restart. `CreateContainerError` has no restarts, and gets the same time.
+    /// How long its problem must last before it fails a rollout early. A crash needs about 45
+    /// seconds to reach its third restart. `CreateContainerError` causes no restarts, so it gets
+    /// the same time.
     pub(super) fn grace_period(&self, usual: SignedDuration) -> SignedDuration {
         if self.waiting.as_deref() == Some("CreateContainerError") {
             usual.saturating_add(usual / 2)
@@ -101,7 +101,7 @@ impl ContainerFacts {
         }
     }
 
-    /// Whether it is an init container that has done its work.
+    /// Whether it is an init container that has exited successfully.
     pub(super) fn has_completed(&self) -> bool {
         self.name.is_init
             && !self.running

@@ -1,4 +1,4 @@
-//! What is seen of a rollout.
+//! The observed state of a rollout.
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -9,33 +9,31 @@ use crate::annotations::ContainerName;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Facts {
-    /// `metadata.generation`.
     pub generation: i64,
-    /// `status.observedGeneration`.
     pub observed_generation: i64,
-    /// Whether the template's images are those that were stored.
+    /// Whether the pod template still has the images that the API server stored when Belay applied
+    /// them.
     pub images_are_stored: bool,
     /// `spec.paused`, or an update strategy of a StatefulSet that holds the rollout.
     pub paused: bool,
-    /// `spec.replicas`: how many are wanted.
+    /// `spec.replicas`.
     pub wanted: i32,
-    /// `status.replicas`: how many there are, old ones included.
+    /// `status.replicas`, which includes old pods.
     pub replicas: i32,
-    /// `status.updatedReplicas`: how many are of the current template.
+    /// `status.updatedReplicas`.
     pub updated: i32,
-    /// `status.availableReplicas`, old ones included.
+    /// `status.availableReplicas`, which includes old pods.
     pub available: i32,
-    /// How many of the wanted pods the strategy lets be unavailable; none for `Recreate`.
+    /// How many of the desired pods the strategy allows to be unavailable. It is 0 for `Recreate`.
     pub max_unavailable: i32,
-    /// The condition `Progressing`.
     pub progressing: Option<ProgressingFacts>,
     /// `spec.progressDeadlineSeconds`.
     pub progress_deadline: Option<i32>,
     /// The condition `ReplicaFailure`, while it is True.
     pub replica_failure: Option<ReplicaFailure>,
-    /// Whether the workload is available; `None` until its controller has said so.
+    /// `None` until the workload's controller has reported it.
     pub availability: Option<Availability>,
-    /// The pods; `None` if they are not known.
+    /// `None` if the pods are unknown.
     pub pods: Option<Vec<PodFacts>>,
     /// Whether the pods are unknown only because their first list has not arrived.
     pub pods_pending: bool,
@@ -82,13 +80,13 @@ pub struct StatefulSetFacts {
     pub unsupported: Option<String>,
 }
 
-/// Whether a workload has a pod available, and as many as its strategy promises.
+/// Whether a workload has at least one available pod, and as many as its strategy promises. A
+/// workload with no replicas counts as available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Availability {
-    /// Also true without replicas.
     pub available: bool,
-    /// It has been so at least since this time.
+    /// The state has not changed since at least this time.
     pub since: Option<Timestamp>,
 }
 
@@ -96,77 +94,63 @@ pub struct Availability {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ProgressingFacts {
-    /// Its reason.
     pub reason: String,
-    /// Its `lastUpdateTime`.
     pub last_update: Option<Timestamp>,
 }
 
-/// Why pods cannot be made.
+/// The reason why the controller cannot create pods.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ReplicaFailure {
-    /// Its reason.
     pub reason: String,
-    /// Its message.
     pub message: String,
 }
 
-/// A pod.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct PodFacts {
-    /// Its name.
     pub name: String,
     /// A StatefulSet reuses the names of its pods.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub uid: String,
-    /// Whether it is of the current template.
+    /// Whether it was created from the current pod template.
     pub is_new: bool,
-    /// When it was created.
     pub created: Timestamp,
-    /// When the kubelet took it; absent if that has not happened.
+    /// `status.startTime`, which is absent until a kubelet has accepted the pod.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub started: Option<Timestamp>,
-    /// Whether it is ready.
     pub ready: bool,
-    /// Whether it is being deleted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deleting: bool,
     /// Whether it was evicted or preempted, or its node is lost.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disrupted: bool,
-    /// Why the scheduler finds no node for it.
+    /// Why the scheduler cannot place it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unschedulable: Option<String>,
-    /// Its containers, init containers included.
+    /// Includes the init containers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub containers: Vec<ContainerFacts>,
-    /// Volumes that can keep it from starting, such as `data (PersistentVolumeClaim web)`. The kubelet
-    /// names the one that does only in an event.
+    /// The volumes that can keep it from starting, such as `data (PersistentVolumeClaim web)`. The
+    /// kubelet names the actual culprit only in an event.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub volumes: Vec<String>,
 }
 
-/// A container of a pod.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ContainerFacts {
-    /// Which one.
     pub name: ContainerName,
-    /// Why it waits: `ImagePullBackOff`.
+    /// The reason of the state `waiting`, such as `ImagePullBackOff`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<String>,
-    /// More about that.
+    /// The message of the state `waiting`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub message: Option<String>,
-    /// How often it was restarted.
     #[serde(default)]
     pub restarts: i32,
-    /// Whether its image has been pulled.
     #[serde(default)]
     pub pulled: bool,
-    /// Whether it is ready.
     #[serde(default)]
     pub ready: bool,
     /// Whether its state is `running`.
@@ -205,12 +189,11 @@ impl ContainerFacts {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Exit {
-    /// The exit code.
     pub code: i32,
     /// Such as `OOMKilled`, `Error` or `StartError`.
     pub reason: Option<String>,
     /// The termination message, or the runtime's error.
     pub message: Option<String>,
-    /// When, by the node's clock.
+    /// When it exited, by the node's clock.
     pub finished: Option<Timestamp>,
 }

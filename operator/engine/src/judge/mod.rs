@@ -1,8 +1,8 @@
-//! Judging a rollout: is it under way, has it succeeded, has it failed?
+//! Decides whether a rollout is in progress, has succeeded or has failed.
 //!
-//! A Deployment's conditions are no evidence by themselves: `Available`, `NewReplicaSetAvailable`
-//! and even `ProgressDeadlineExceeded` are true of other rollouts than the one that is judged, some
-//! for milliseconds, some for ever. What counts are numbers that belong to our generation.
+//! A Deployment's conditions prove nothing by themselves. `Available`, `NewReplicaSetAvailable` and
+//! even `ProgressDeadlineExceeded` can describe an earlier rollout, some for milliseconds and some
+//! indefinitely. The verdict therefore rests on the replica counts of the current generation.
 
 mod container;
 mod facts;
@@ -29,93 +29,84 @@ pub use self::{
 };
 use crate::annotations::ContainerName;
 
-/// What a rollout is judged by, beside what is seen of it.
+/// The parameters that a rollout is judged by.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Terms {
-    /// When the API server accepted the image; its clock where that is known.
+    /// When the API server accepted the image, by the server's clock if that is known.
     pub applied: Timestamp,
-    /// The longest time without progress.
+    /// The longest time that the rollout may go without progress.
     pub deadline: Duration,
-    /// How long success must hold.
+    /// How long the pods must stay available after the rollout has succeeded.
     pub bake: Duration,
-    /// How long a pod must have been failing before that ends a rollout early.
+    /// How long a pod must keep failing before the rollout fails early.
     pub fast: Duration,
-    /// Whether it does so even while the workload is as available as it promises.
+    /// Whether the rollout fails early even while the workload is as available as its strategy
+    /// promises.
     pub fail_fast: bool,
-    /// The followed containers.
     pub followed: Vec<ContainerName>,
     /// Whether a Rollback began this rollout.
     pub is_rollback: bool,
-    /// Whether the bake does not start yet, because autoscaling has not been seen to resume.
+    /// Whether the bake must wait because autoscaling has not resumed yet.
     pub awaits_resume: bool,
-    /// For how long that may be so.
+    /// The longest time that the bake waits for autoscaling.
     pub resume: Duration,
 }
 
-/// What is to be said of a rollout now.
+/// The result of judging a rollout at one moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Judgement {
-    /// Where it stands.
     pub state: RolloutState,
-    /// The marks to remember. They change only when something happens, never with time alone.
+    /// The progress to store. It changes only when something happens, never because time passes.
     pub progress: Progress,
-    /// When to look again, if nothing happens before.
+    /// When to judge again if nothing changes first.
     pub wake: Option<Timestamp>,
 }
 
-/// Where a rollout stands.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RolloutState {
-    /// New pods come up.
+    /// The new pods are starting.
     Rolling {
-        /// What hinders them, for a cause that may pass.
+        /// A possibly temporary problem that keeps them from starting.
         trouble: Option<Trouble>,
-        /// When it counts as failed, unless there is progress before.
+        /// When the rollout fails unless it makes progress first.
         deadline: Option<Timestamp>,
     },
-    /// `spec.paused` is set: the clock stands still.
+    /// `spec.paused` is set, so no deadline runs.
     Paused,
     /// The workload has no replicas, so nothing shows whether the image works.
     ScaledToZero,
-    /// It succeeded, and success must hold.
+    /// The rollout has succeeded, and the pods must now stay available.
     Baking {
-        /// When it is healthy if success holds; absent while success is broken.
+        /// When the bake ends. It is absent while the bake is interrupted.
         until: Option<Timestamp>,
     },
-    /// It succeeded, and success has held.
+    /// The rollout has succeeded and the bake has ended.
     Healthy,
-    /// It failed.
     Failed(Failure),
 }
 
-/// What hinders new pods.
+/// A possibly temporary problem that keeps new pods from starting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Trouble {
-    /// Which.
     pub kind: TroubleKind,
-    /// In words for people.
     pub message: String,
 }
 
-/// Causes that may pass.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TroubleKind {
-    /// A pull error.
     ImagePull,
     /// A container cannot be created, for example because a Secret is missing.
     Config,
-    /// A container crashes.
     Crash,
-    /// No node takes the pod.
     Unschedulable,
-    /// A quota refuses the pod.
+    /// A quota rejects the pod.
     Quota,
-    /// Admission refuses the pod.
+    /// Admission control rejects the pod.
     Admission,
 }
 
 impl TroubleKind {
-    /// The reason of a Release's `Healthy` when the deadline passes meanwhile.
+    /// The reason of the Release's `Healthy` condition if the problem lasts until the deadline.
     pub fn healthy_reason(self) -> HealthyReason {
         match self {
             Self::ImagePull => HealthyReason::ImagePullTimedOut,
@@ -127,7 +118,7 @@ impl TroubleKind {
         }
     }
 
-    /// The reason of a ReleaseTarget's `Progressing` until then.
+    /// The reason of the ReleaseTarget's `Progressing` condition before the deadline.
     pub fn progressing_reason(self) -> ProgressingReason {
         match self {
             Self::ImagePull => ProgressingReason::ImagePullFailed,
@@ -139,19 +130,19 @@ impl TroubleKind {
     }
 }
 
-/// Why a rollout failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
-    /// The reason of a Release's `Healthy`.
+    /// The reason of the Release's `Healthy` condition.
     pub reason: HealthyReason,
-    /// The cause, in words for people. It outlives the pods.
+    /// Describes the cause in full, because the message is kept after the pods are gone.
     pub message: String,
-    /// Whose fault it was that no container started, where `reason` does not say.
+    /// Whether the image or the environment kept the containers from starting, if `reason` does not
+    /// say.
     pub not_started: Option<ContainersStartedReason>,
 }
 
 impl Failure {
-    /// A failure whose reason says whose fault it was.
+    /// A failure whose `reason` already says whether the image or the environment is at fault.
     pub fn new(reason: HealthyReason, message: String) -> Self {
         Self { reason, message, not_started: None }
     }

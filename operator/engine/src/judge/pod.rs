@@ -1,4 +1,4 @@
-//! What a pod says of itself.
+//! Extracts the facts from a Pod.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{
@@ -8,16 +8,16 @@ use k8s_openapi::api::core::v1::{
 use super::{ContainerFacts, Exit, PodFacts};
 use crate::{annotations::ContainerName, text::one_line};
 
-/// The longest message that is kept: others write it.
+/// The longest message that is kept, because other programs write these messages.
 const MAX_MESSAGE: usize = 1024;
 const MAX_REASON: usize = 64;
 const MAX_VOLUMES: usize = 10;
-/// Reasons of a pod's status that mean that it was ended from outside.
+/// The values of a pod's `status.reason` that mean that something outside the pod ended it.
 const DISRUPTIONS: [&str; 6] =
     ["Evicted", "Preempted", "Preempting", "NodeLost", "NodeShutdown", "Terminated"];
 
 impl PodFacts {
-    /// What a pod says; `is_new` is whether it is of the workload's current template.
+    /// `is_new` says whether the pod was created from the workload's current template.
     pub fn of(pod: &Pod, is_new: bool) -> Self {
         let metadata = &pod.metadata;
         let status = pod.status.as_ref();
@@ -48,8 +48,9 @@ impl PodFacts {
         }
     }
 
-    /// Takes exits from an earlier status of the same pod. The kubelet sometimes reports a restart
-    /// with an empty `lastState`, and the exit before it is then the best evidence of the cause.
+    /// Copies missing exits from an earlier status of the same pod. The kubelet sometimes reports a
+    /// restart with an empty `lastState`, and the previous exit is then the best evidence of the
+    /// cause.
     pub fn keep_exits(&mut self, earlier: &Self) {
         if self.uid != earlier.uid {
             return;
@@ -58,7 +59,7 @@ impl PodFacts {
             let before = earlier.containers.iter().find(|one| one.name == container.name);
             if let (None, Some(exit)) = (&container.exit, before.and_then(|one| one.exit.as_ref()))
             {
-                // Its time is not that of the latest restart.
+                // The earlier exit's time is not the time of the latest restart.
                 container.exit = Some(Exit { finished: None, ..exit.clone() });
             }
         }
@@ -73,8 +74,8 @@ fn is(conditions: &[PodCondition], kind: &str, status: &str) -> bool {
     find(conditions, kind).is_some_and(|condition| condition.status == status)
 }
 
-/// Whether the pod's node no longer reports. Kubernetes then sets `Ready` to False in the kubelet's
-/// place and leaves everything else as it was last seen; a kubelet would say why.
+/// Whether the pod's node has stopped reporting. Kubernetes then sets `Ready` to False without a
+/// reason and leaves the rest of the status unchanged. A kubelet would give a reason.
 fn is_cut_off(conditions: &[PodCondition]) -> bool {
     let says_why =
         |one: &PodCondition| one.reason.as_deref().is_some_and(|reason| !reason.is_empty());

@@ -1,4 +1,4 @@
-//! What pods say about a rollout.
+//! Finds the evidence about a rollout in its pods.
 
 use belay_api::{
     limits,
@@ -9,19 +9,20 @@ use jiff::Timestamp;
 use super::{ContainerFacts, Facts, Failure, PodFacts, Problem, Terms, Trouble, TroubleKind};
 use crate::time;
 
-/// From so many restarts on a crash loop is certain.
+/// The number of restarts that proves a crash loop.
 const CRASHES: i32 = 3;
-/// The longest part of a message of others that is repeated.
+/// The longest quotation from another program's message.
 const MAX_MESSAGE: usize = 500;
 
-/// A cause that can end a rollout before its deadline.
+/// A problem that can fail a rollout before its deadline.
 pub(super) struct Certain {
-    /// When it has lasted long enough.
+    /// When the problem will have lasted long enough.
     pub(super) due: Timestamp,
     pub(super) failure: Failure,
 }
 
-/// The cause that is due first. While the workload is degraded, every pull error is one.
+/// Finds the problem that fails the rollout soonest. While the workload is degraded, every pull
+/// error qualifies.
 pub(super) fn certain(pods: &[PodFacts], terms: &Terms, is_degraded: bool) -> Option<Certain> {
     containers(pods)
         .filter_map(|(pod, container)| {
@@ -45,7 +46,7 @@ pub(super) fn certain(pods: &[PodFacts], terms: &Terms, is_degraded: bool) -> Op
                 }
                 Problem::ImagePull | Problem::Crash => return None,
             };
-            // A pod that waited for a node has not tried anything yet.
+            // The time that a pod spent waiting for a node does not count.
             let since = pod.started.unwrap_or(pod.created).max(terms.applied);
             let due = time::plus(since, container.grace_period(time::signed(terms.fast)));
             let failure = Failure { reason, message: describe(pod, container)?, not_started };
@@ -55,8 +56,8 @@ pub(super) fn certain(pods: &[PodFacts], terms: &Terms, is_degraded: bool) -> Op
         .map(|(certain, _)| certain)
 }
 
-/// The run after the last tolerated restart may still become ready. Only pods that were made since
-/// our apply count: restarts of older ones may have had other causes.
+/// The run after the last tolerated restart may still become ready. Only pods created since Belay's
+/// apply count, because the restarts of older pods may have had other causes.
 fn crash_loops(pod: &PodFacts, container: &ContainerFacts, terms: &Terms) -> bool {
     container.problem() == Some(Problem::Crash)
         && container.restarts >= CRASHES + i32::from(container.running)
@@ -76,8 +77,8 @@ fn has_no_image(pods: &[PodFacts], container: &ContainerFacts) -> bool {
     container.message.as_deref().is_some_and(says_there_is_no_image) && !was_pulled(pods, container)
 }
 
-/// Whether a pull error says that there is no such image for us, rather than that it could not be
-/// fetched just now. A plain 401 is not among them: token services give it in passing.
+/// Whether a pull error says that the image does not exist or is forbidden, and not that the pull
+/// failed temporarily. A plain 401 does not count, because token services return it intermittently.
 fn says_there_is_no_image(message: &str) -> bool {
     let message = message.to_ascii_lowercase();
     [
@@ -101,7 +102,7 @@ fn was_pulled(pods: &[PodFacts], container: &ContainerFacts) -> bool {
         .any(|other| other.name == container.name && other.pulled)
 }
 
-/// A cause that may pass, the one that is most worth telling.
+/// Finds the most informative of the problems that may be temporary.
 pub(super) fn trouble(facts: &Facts) -> Option<Trouble> {
     if let Some(failure) = &facts.replica_failure {
         let text = failure.message.to_ascii_lowercase();
@@ -138,8 +139,8 @@ pub(super) fn is_down(pods: &[PodFacts]) -> bool {
     containers(pods).any(|(_, one)| one.problem() == Some(Problem::Crash) && !one.running)
 }
 
-/// Why new pods are not ready although the kubelet reports no error, and whether that is because the
-/// release never got to run.
+/// Explains why new pods are not ready although the kubelet reports no error. The flag is true if
+/// the release never started to run.
 pub(super) fn stuck(pods: &[PodFacts], terms: &Terms) -> Option<(String, bool)> {
     let has_started = |pod: &PodFacts| {
         let mut ran = pod.containers.iter().filter(|one| one.has_run());
@@ -177,9 +178,10 @@ fn not_started(pod: &PodFacts) -> String {
     join(&text, &cause)
 }
 
-/// Whether a pod shows that the image does not work although it once succeeded: one that was there
-/// at `succeeded` is unready, for a cause of its own; or a followed container crashes again and
-/// again. Pods that came since (replacements, a scale-out) show nothing by not being ready yet.
+/// Finds a pod which shows that the image does not work, although the rollout succeeded earlier.
+/// Either a pod that existed at `succeeded` is unready through its own fault, or a followed
+/// container is in a crash loop. A later pod, from a replacement or a scale-out, proves nothing by
+/// not being ready yet.
 pub(super) fn evidence_against(
     pods: &[PodFacts],
     succeeded: Timestamp,
@@ -197,13 +199,13 @@ pub(super) fn evidence_against(
     })
 }
 
-/// Both times are whole seconds, so a pod of the same second may be a replacement.
+/// Both times are whole seconds, so a pod created in the same second may be a replacement.
 fn was_there(pod: &PodFacts, succeeded: Timestamp) -> bool {
     pod.created < succeeded
 }
 
-/// A Ready pod that has been restarted too often, the last time after `succeeded`. Without a
-/// readiness probe, restarts never show in the Deployment's status.
+/// Finds a Ready pod that has restarted too often, most recently after `succeeded`. Without a
+/// readiness probe, restarts never show in the workload's status.
 pub(super) fn keeps_restarting(
     pods: &[PodFacts],
     succeeded: Timestamp,
@@ -236,8 +238,8 @@ fn restarts(pod: &PodFacts, container: &ContainerFacts) -> String {
     join(&text, &container.restart_details())
 }
 
-/// The pods of the current template that say something about it. An evicted pod stays, with its
-/// containers terminated.
+/// The pods of the current template that count as evidence. Evicted pods do not, although they
+/// remain with their containers terminated.
 fn new(pods: &[PodFacts]) -> impl Iterator<Item = &PodFacts> + Clone {
     pods.iter().filter(|pod| pod.is_new && !pod.deleting && !pod.disrupted)
 }

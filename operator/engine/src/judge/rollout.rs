@@ -1,4 +1,4 @@
-//! The predicates and the clocks.
+//! The criteria for success and failure, and their deadlines.
 
 use belay_api::{
     Duration,
@@ -13,13 +13,13 @@ use super::{
 };
 use crate::time;
 
-/// Kubernetes stamps its conditions with whole seconds.
+/// The timestamps of Kubernetes conditions are whole seconds.
 const RESOLUTION: SignedDuration = SignedDuration::from_secs(1);
-/// How far a node's clock may be ahead. A restart that is dated later is ignored until then.
+/// How far ahead a node's clock may be. A restart with a later timestamp is ignored until then.
 const CLOCK_SKEW: SignedDuration = SignedDuration::from_mins(1);
 
-/// Says where the rollout of our image stands at `now`. `progress` is what the last judgement of
-/// this activation asked to be remembered; a new activation starts with none.
+/// Judges the rollout of Belay's image at `now`. `progress` comes from the previous judgement of
+/// this activation, and is empty for a new activation.
 pub fn judge(facts: &Facts, terms: &Terms, progress: &Progress, now: Timestamp) -> Judgement {
     let judge = Judge { facts, terms, now };
     if facts.kind == KindFacts::CronJob {
@@ -48,17 +48,17 @@ struct Judge<'a> {
 }
 
 impl Judge<'_> {
-    /// Whether the numbers in the status belong to our image.
+    /// Whether the replica counts in the status describe Belay's image.
     ///
-    /// The present generation is asked for, which is never below that of our apply: another's
-    /// change in between only means that there is no evidence for a moment.
+    /// This compares with the current generation, which is never below that of Belay's apply. If
+    /// somebody else changes the workload, the evidence is only missing for a moment.
     fn is_current(&self) -> bool {
         let facts = self.facts;
         facts.observed_generation >= facts.generation && facts.images_are_stored
     }
 
-    /// How many must be there and available: what was wanted at first, or less if less is wanted
-    /// now; a scale-out must not hold up the verdict.
+    /// How many new pods must be available: the replicas at the start, or fewer if the workload was
+    /// scaled in since. A scale-out must not delay the verdict.
     fn needed(&self, progress: &Progress) -> i32 {
         let first = progress.wanted.unwrap_or(self.facts.wanted);
         self.facts.wanted.min(first).max(1)
@@ -67,7 +67,7 @@ impl Judge<'_> {
     fn is_success(&self, progress: &Progress) -> bool {
         let facts = self.facts;
         let needed = self.needed(progress);
-        // Old pods count as available too: only where all there are is new do the numbers tell.
+        // `availableReplicas` includes old pods, so it means something only once all pods are new.
         self.is_current()
             && facts.wanted > 0
             && facts.replicas == facts.updated
@@ -75,8 +75,8 @@ impl Judge<'_> {
             && facts.available >= needed
     }
 
-    /// Without replicas nothing is learnt and no clock runs; what was baked before is kept. Pods that
-    /// are still there only wait for their end.
+    /// Without replicas there is no evidence and no deadline runs, but the time already baked is
+    /// kept. Any remaining pods are only waiting to terminate.
     fn scaled_to_zero(&self, progress: &Progress) -> Judgement {
         let baked = self.baked(progress);
         let kept =
@@ -113,7 +113,8 @@ impl Judge<'_> {
         let is_late = self.now >= deadline || self.kubernetes_gave_up();
         let mut wake = deadline;
         if let Some(certain) = certain {
-            // Registries replicate, Secrets arrive and migrations end, but a name stays invalid.
+            // Registries replicate, Secrets arrive and migrations end, but an invalid name stays
+            // invalid.
             let is_urgent = is_degraded
                 || self.terms.fail_fast
                 || certain.failure.reason == HealthyReason::InvalidImageName;
@@ -132,9 +133,9 @@ impl Judge<'_> {
         Judgement { state, progress, wake: Some(wake) }
     }
 
-    /// Whether Kubernetes' own deadline has passed for *this* rollout. The condition stays from an
-    /// earlier one until the controller has seen progress; but one that belongs to us cannot be
-    /// younger than our apply and the deadline. It says nothing where ours is longer.
+    /// Whether `progressDeadlineSeconds` has passed for *this* rollout. The condition of an earlier
+    /// rollout remains until the controller sees progress, so it counts only if it was set at least
+    /// one deadline after Belay's apply. It is ignored if Belay's own deadline is longer.
     fn kubernetes_gave_up(&self) -> bool {
         let Some(condition) = &self.facts.progressing else { return false };
         let own = self.facts.progress_deadline.and_then(|seconds| u64::try_from(seconds).ok());
@@ -152,7 +153,7 @@ impl Judge<'_> {
     fn out_of_time(&self, trouble: Option<Trouble>, progress: &Progress) -> Failure {
         let Facts { updated, wanted, available, .. } = self.facts;
         let known = self.facts.pods.as_deref().unwrap_or_default();
-        // A container that runs again after a restart or two is only not ready.
+        // A container that is running again after one or two restarts only counts as not ready.
         let trouble = trouble.filter(|one| one.kind != TroubleKind::Crash || pods::is_down(known));
         if let Some(trouble) = trouble {
             return Failure::new(trouble.kind.healthy_reason(), trouble.message);
@@ -176,20 +177,20 @@ impl Judge<'_> {
         }
     }
 
-    /// Notes progress: more new pods, more new pods available, fewer old ones. Numbers of another
-    /// generation are none of ours.
+    /// Records progress: more new pods, more available new pods, or fewer old pods. The counts of
+    /// another generation are ignored.
     fn mark(&self, progress: &mut Progress) {
         if !self.is_current() {
             return;
         }
         let facts = self.facts;
         let old = facts.replicas.saturating_sub(facts.updated).max(0);
-        // At least so many of the available ones are new.
+        // At least this many of the available pods are new.
         let available = facts.available.saturating_sub(old).max(0);
         let mut moved = false;
         let mut raise = |mark: &mut Option<i32>, value: i32| {
             if mark.is_none_or(|mark| value > mark) {
-                // The first look is where the clock starts anyway.
+                // The first observation is not progress. It starts the deadline anyway.
                 moved |= mark.is_some();
                 *mark = Some(value);
             }
@@ -208,7 +209,7 @@ impl Judge<'_> {
     fn after_success(&self, progress: &Progress, succeeded: Timestamp) -> Judgement {
         let mut progress = progress.clone();
         if !self.is_current() {
-            // Somebody scaled or annotated the workload: for a moment nothing is known.
+            // Somebody scaled or annotated the workload, so its status is out of date for a moment.
             return self.baking(progress, succeeded);
         }
         let known = self.facts.pods.as_deref().unwrap_or_default();
@@ -230,7 +231,8 @@ impl Judge<'_> {
                 }
                 evidence
             }
-            // What is not known neither starts nor ends the count, and fails nothing.
+            // While the pods are unknown, `broken_since` is neither set nor cleared, and nothing
+            // fails.
             None => None,
         };
         if let Some(message) = evidence {
@@ -242,7 +244,7 @@ impl Judge<'_> {
         self.baking(progress, succeeded)
     }
 
-    /// Starts the bake, and starts it over at each restart of a container.
+    /// Starts the bake, and restarts it whenever a container restarts.
     fn start_bake(&self, progress: &mut Progress) {
         if self.terms.awaits_resume {
             return;
@@ -258,7 +260,7 @@ impl Judge<'_> {
         pods::last_restart(self.facts.pods.as_deref()?, time::plus(self.now, CLOCK_SKEW))
     }
 
-    /// Baking, healthy, or unstable for too long.
+    /// Decides whether the rollout is still baking, is healthy, or has been unstable for too long.
     fn baking(&self, progress: Progress, succeeded: Timestamp) -> Judgement {
         let bake = self.terms.bake;
         let until = progress.bake_since.as_ref().map(|since| {
@@ -277,8 +279,9 @@ impl Judge<'_> {
             .saturating_add(time::signed(self.terms.deadline))
             .saturating_add(time::signed(self.terms.resume));
         let unstable = time::plus(succeeded, window);
-        // A bake that begins when that is over was not seen to come and go: nobody looked. Neither
-        // does it count against the workload that its controller has not looked yet.
+        // If the bake only began after this window, the operator was not watching and saw no
+        // instability. A status that the controller has not updated yet does not count against the
+        // workload either.
         let is_late_bake = progress.bake_since.as_ref().is_some_and(|since| since.0 >= unstable);
         let restart = self.last_restart().filter(|(time, _)| *time > succeeded);
         if self.now >= unstable && self.is_current() && !is_late_bake {
@@ -290,7 +293,7 @@ impl Judge<'_> {
         }
         let broken =
             progress.broken_since.as_ref().map(|since| time::after(since.0, self.terms.fast));
-        // A broken count that cannot go on does not end by itself.
+        // This time is already past if the pods are unknown. Waking for it would decide nothing.
         let broken = broken.filter(|ends| *ends > self.now);
         let wake = [until.filter(|until| *until > self.now), broken].into_iter().flatten().min();
         let unstable = (unstable > self.now).then_some(unstable);
@@ -298,7 +301,7 @@ impl Judge<'_> {
         Judgement { state: RolloutState::Baking { until }, progress, wake }
     }
 
-    /// What has been baked in all, up to now.
+    /// The total time baked so far.
     fn baked(&self, progress: &Progress) -> Duration {
         let now = match &progress.bake_since {
             Some(since) => time::unsigned(time::between(since.0, self.now)),

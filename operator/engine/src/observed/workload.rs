@@ -1,4 +1,4 @@
-//! A workload as it was observed.
+//! The observed state of a workload.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,6 @@ use crate::{
     workload::WorkloadObject,
 };
 
-/// A workload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct WorkloadFacts {
@@ -21,25 +20,21 @@ pub struct WorkloadFacts {
     pub api_version: String,
     /// Such as `Deployment`.
     pub kind: String,
-    /// Its name.
     pub name: String,
-    /// Its uid.
     pub uid: String,
-    /// Its resourceVersion, the precondition of a write.
+    /// The precondition of a write.
     pub resource_version: String,
-    /// When it was created.
     pub created: Timestamp,
-    /// Whether it is being deleted.
     #[serde(default)]
     pub deleting: bool,
-    /// All of its annotations but kubectl's copy of the manifest, which may be large.
+    /// All annotations except kubectl's copy of the manifest, which may be large.
     pub annotations: BTreeMap<String, String>,
     /// The managers that own its `release` annotation.
     #[serde(default)]
     pub annotation_held_by: Vec<HeldBy>,
     /// The containers of its pod template, init containers first.
     pub containers: Vec<ContainerState>,
-    /// Its numbers. Whether images are the stored ones, and the pods, are filled in later.
+    /// The caller fills in `images_are_stored` and the pods later.
     pub rollout: Facts,
 }
 
@@ -47,7 +42,6 @@ pub struct WorkloadFacts {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ContainerState {
-    /// Which one, and its image.
     #[serde(flatten)]
     pub live: LiveContainer,
     /// The managers that own the image.
@@ -58,11 +52,10 @@ pub struct ContainerState {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct HeldBy {
-    /// Its name.
     pub manager: String,
-    /// Whether it applies (server-side), rather than updates.
+    /// Whether its operation is `Apply` and not `Update`.
     pub applies: bool,
-    /// When its entry was written last: the field's value is at most as old as this from it.
+    /// When its `managedFields` entry last changed. The manager set the field no later than this.
     #[serde(default)]
     pub time: Option<Timestamp>,
 }
@@ -96,7 +89,7 @@ impl WorkloadFacts {
         }
     }
 
-    /// What its annotations say.
+    /// Parses its annotations.
     pub fn reading(&self, settings: &Settings) -> Reading {
         let live: Vec<_> = self.containers.iter().map(|one| one.live.clone()).collect();
         let subject = Subject {
@@ -118,7 +111,6 @@ impl WorkloadFacts {
         self.container(name).map(|container| container.live.image.as_str())
     }
 
-    /// A container.
     pub fn container(&self, name: &ContainerName) -> Option<&ContainerState> {
         self.containers.iter().find(|container| container.live.name == *name)
     }

@@ -1,4 +1,5 @@
-//! The form of the running image tag, which later image tags keep: its `v`, its variant.
+//! Derives the form of the running image tag, such as its `v` and its variant. Later image tags
+//! keep that form.
 
 use super::Versions;
 use crate::{
@@ -9,7 +10,8 @@ use crate::{
     },
 };
 
-/// Words of tags that stand for some build of the plain image, unlike `alpine` or `gpu`.
+/// Words in a tag that name some build of the plain image, and not a variant such as `alpine` or
+/// `gpu`.
 const PLAIN: &[&str] = &[
     "latest", "stable", "lts", "release", "main", "master", "edge", "nightly", "dev", "develop",
     "sha", "git", "commit", "pr", "build", "hotfix",
@@ -23,14 +25,14 @@ pub struct TagForm {
     strips_prefix: bool,
 }
 
-/// Why the running tag does not tell what the next one is.
+/// The reason why the next image tag cannot be derived from the running one.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Doubt {
-    /// It fits no release, and may name a variant.
+    /// The tag matches no release, and may name a variant.
     Unknown,
-    /// It has a commit, which the next tag cannot keep.
+    /// The tag contains a commit, which the next tag cannot keep.
     Commit,
-    /// It fits these two releases of different products.
+    /// The tag matches these two releases of different products.
     Product(String, String),
 }
 
@@ -71,7 +73,7 @@ impl TagForm {
         Self { template: Err(doubt), strips_prefix: false }
     }
 
-    /// The template that was written or derived; `None` if it is in doubt.
+    /// The configured or derived template, or `None` if none could be derived.
     pub fn template(&self) -> Option<&TagTemplate> {
         self.template.as_ref().ok()
     }
@@ -103,7 +105,7 @@ fn without_prefix(text: &str) -> &str {
     TagParts::of(text).map_or(text, |parts| &text[parts.prefix.len()..])
 }
 
-/// Where a release's version stands in an image tag.
+/// The position of a release's version in an image tag.
 pub(super) struct Located<'t> {
     before: &'t str,
     placeholder: Placeholder,
@@ -164,18 +166,18 @@ fn is_whole(before: &str, version: &str, after: &str) -> bool {
 
 /// The part of an image tag that its release's tag would have.
 pub(super) struct OwnVersion {
-    /// Spelled as the release would spell it.
+    /// The version as the release's tag would spell it.
     pub(super) text: String,
     pub(super) has_suffix: bool,
-    /// The length of what follows it in the image tag.
+    /// The length of the rest of the image tag.
     pub(super) rest: usize,
-    /// Whether the release that has such a suffix is marked as a prerelease.
+    /// Whether the release with a suffix like this is marked as a prerelease.
     pub(super) is_marked: bool,
 }
 
-/// Reads the version of an image tag without knowing its release. A suffix belongs to the version if
-/// it reads like a prerelease, or a release has one like it. With `any_suffix` off, only prereleases
-/// and builds count for that.
+/// Reads the version of an image tag without knowing its release. A suffix belongs to the version
+/// if it looks like a prerelease, or if some release has a similar suffix. Unless `any_suffix` is
+/// set, that release must be a prerelease or a build.
 pub(super) fn own_version(
     image_tag: &str,
     releases: &Versions,
@@ -199,7 +201,7 @@ pub(super) fn own_version(
         let head = heads.iter().find(|head| is_alike(bare(head), bare(one.suffix)))?;
         let counts =
             any_suffix || *is_marked || one.version().as_ref().is_some_and(Version::is_final);
-        // The image tag cannot have the release's `+`.
+        // An image tag cannot contain the release's `+`.
         let mut text = (*head).to_owned();
         if let Some(plus) = one.suffix.find('+') {
             let before = one.suffix[..plus].matches(SEPARATORS).count();
@@ -219,7 +221,7 @@ pub(super) fn own_version(
     })
 }
 
-/// The shortest of `heads` that reads like a prerelease, with the numbers that follow it.
+/// The shortest of `heads` that looks like a prerelease, extended by the numbers that follow it.
 fn prerelease(numbers: &str, heads: &[&str]) -> Option<String> {
     let is_prerelease = |head: &str| {
         Version::parse(&format!("{numbers}{head}")).is_some_and(|one| one.is_prerelease())

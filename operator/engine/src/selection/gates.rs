@@ -1,4 +1,4 @@
-//! The gates, in the order in which their reasons are worth knowing.
+//! The gates that a candidate must pass. They are checked in order of how useful their reasons are.
 
 use std::cmp::Ordering;
 
@@ -20,7 +20,7 @@ use crate::{
     version::{Rank, Version, suffix},
 };
 
-/// How long an image may be missing before, with a range, the next lower candidate is taken.
+/// With a range, the next lower candidate is taken once an image has been missing for this long.
 const YIELD_AFTER: SignedDuration = SignedDuration::from_hours(1);
 
 pub(super) struct Ranked<'a> {
@@ -47,14 +47,14 @@ impl<'a> Ranked<'a> {
     }
 }
 
-/// Why a candidate is not taken.
+/// The reason why a candidate is not taken.
 pub(super) struct Refusal {
     pub(super) gate: Gate,
     pub(super) message: String,
     pub(super) concern: Option<Concern>,
 }
 
-/// Why a refusal must not pass for "up to date".
+/// The reason why a refused candidate must not be reported as "up to date".
 #[derive(Clone, Copy)]
 pub(super) enum Concern {
     Order,
@@ -80,7 +80,7 @@ pub(super) struct Gates<'a> {
 }
 
 impl Gates<'_> {
-    /// What keeps a candidate back; `None` if nothing does.
+    /// Returns the first gate that stops the candidate.
     pub(super) fn judge(&self, one: &Ranked<'_>, out: &mut Selection) -> Option<Refusal> {
         let gated = |gate, message: Option<String>| Some(Refusal::new(gate, message?));
         let draft = one.release.draft.then(|| "the release is a draft".to_owned());
@@ -132,7 +132,7 @@ impl Gates<'_> {
             |rank: &Rank| rank.version.as_ref().is_some_and(|one| !one.product().is_empty());
         let may_be_newer = match mismatch {
             Mismatch::Pattern | Mismatch::NoVersion => false,
-            // The project may have begun or ceased to prefix its tags.
+            // The project may have started or stopped prefixing its tags.
             Mismatch::Product => {
                 is_latest && !(has_prefix(&one.rank) && has_prefix(&self.running.rank))
             }
@@ -204,11 +204,12 @@ impl Gates<'_> {
         image_tag.split(suffix::SEPARATORS).any(suffix::is_commit)
     }
 
-    /// The candidate has the running version, and its suffix and its publication disagree.
+    /// Handles a candidate of the running version whose suffix and publication time suggest
+    /// opposite orders.
     fn contradiction(&self, one: &Ranked<'_>) -> Option<Refusal> {
         let is_later = one.rank.published > self.running.rank.published;
         let is_plain = one.rank.version.as_ref().is_some_and(|version| !version.has_suffix());
-        // npm's prerelease `1.6.0-1` reads like a build.
+        // npm's prerelease `1.6.0-1` looks like a build.
         if is_later && is_plain && self.running.is_marked && !one.is_prerelease() {
             return None;
         }
@@ -224,8 +225,8 @@ impl Gates<'_> {
         Some(Refusal::new(Gate::Lower, message).with(may_be_newer.then_some(Concern::MayBeNewer)))
     }
 
-    /// A project that restarted its numbering has old releases with high versions. Only `range` says
-    /// that one of those is wanted.
+    /// A project that restarted its numbering has old releases with high versions. Belay takes one
+    /// of those only if `range` asks for it.
     fn older_line(&self, one: &Ranked<'_>) -> Option<Refusal> {
         let running = &self.running.rank;
         let is_listed = matches!(self.scope, Scope::Recent | Scope::BeforeLatest);
@@ -288,7 +289,7 @@ impl Gates<'_> {
             block.counts_at(self.context.now) && block.covers(tag, &one.rank, pattern)
         };
         let blocks = self.context.blocks.iter().filter(covers);
-        // It is free when the last of its blocks has ended.
+        // The candidate is unblocked when the last of its blocks ends.
         let block = blocks
             .max_by_key(|block| (block.until.unwrap_or(Timestamp::MAX), block.from.tag == *tag))?;
         if let Some(until) = block.until {
@@ -325,7 +326,7 @@ impl Gates<'_> {
         Some(format!("it is younger than {min_age}"))
     }
 
-    /// With a range, an image that is missing for long yields to the next lower candidate.
+    /// With a range, a candidate whose image has long been missing gives way to the next lower one.
     fn given_up(&self, one: &Ranked<'_>) -> Option<String> {
         self.settings.range.as_ref()?;
         let missing = self.context.missing.get(&one.release.tag)?;
@@ -334,7 +335,7 @@ impl Gates<'_> {
     }
 }
 
-/// What happened to the release that a block is about.
+/// Describes what happened to a blocked release.
 fn story(block: &Block) -> String {
     let to = block.to.as_ref().map(|to| format!(" to {}", to.tag)).unwrap_or_default();
     let back = if block.to.is_some() { format!("; rolled back{to}") } else { String::new() };

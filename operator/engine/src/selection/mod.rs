@@ -27,24 +27,18 @@ use crate::version::Rank;
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ListedVersion {
-    /// Its tag.
     pub tag: String,
-    /// Not published yet.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub draft: bool,
-    /// Marked as a prerelease.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub prerelease: bool,
-    /// When it was published.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub published: Option<Timestamp>,
-    /// Who published it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub author: Option<String>,
-    /// Its page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
-    /// The commit of its tag; read only if `tag-template` needs it.
+    /// The commit of its tag. It is read only if `tag-template` needs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
 }
@@ -58,13 +52,12 @@ pub struct Versions {
     /// The tag that the source marks as the latest.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub latest: Option<String>,
-    /// Whether there are more than were read.
+    /// Whether the repository has more versions than were read.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub truncated: bool,
 }
 
 impl Versions {
-    /// The release of a tag, if it was read.
     pub fn get(&self, tag: &str) -> Option<&ListedVersion> {
         self.items.iter().find(|one| one.tag == tag)
     }
@@ -73,53 +66,50 @@ impl Versions {
 /// A version that might become the next Release.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
-    /// Its tag as published.
     pub tag: String,
-    /// What it is ordered by.
     pub rank: Rank,
-    /// The image tag that belongs to it; empty behind the gates `Pattern` and `InvalidTag`.
+    /// It is empty if the gate is `Pattern` or `InvalidTag`.
     pub image_tag: String,
-    /// What keeps it back.
+    /// The gate that stops it.
     pub gate: Option<Gate>,
-    /// Why, in words for people; empty for the one that is free.
+    /// Explains the gate. It is empty for the chosen candidate.
     pub message: String,
 }
 
-/// What selection comes to.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Selection {
-    /// The candidates, best first, at most as many as a status lists.
+    /// The candidates, best first, limited to as many as a status lists.
     pub candidates: Vec<Candidate>,
-    /// The index of the one to take.
+    /// The index of the chosen candidate.
     pub choice: Option<usize>,
-    /// The image tags that were given up for now and are worth another look.
+    /// The image tags that have been missing for too long to wait for, but should still be checked.
     pub overdue: Vec<String>,
-    /// What only a person can settle, if nothing is chosen.
+    /// What a user must decide, if nothing is chosen.
     pub question: Option<Question>,
-    /// Why Belay stays although a release may be newer, if nothing is chosen.
+    /// Why nothing is chosen although a release may be newer.
     pub unclear: Option<String>,
-    /// What keeps a candidate back only for a time, and when the first of them becomes free.
+    /// The earliest time at which a temporary gate opens, and the reason for the wait.
     pub free: Option<(WaitReason, Timestamp)>,
 }
 
-/// What keeps every update back until a person acts.
+/// A problem that stops all updates until a user acts.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Question {
-    /// This candidate cannot be compared with what runs.
+    /// This candidate cannot be compared with the running version.
     Order(Candidate),
-    /// The running tag does not tell what follows it. The message names the annotation to set.
+    /// The next image tag cannot be derived from the running one. The message names the annotation
+    /// to set.
     Form(String),
 }
 
 impl Selection {
-    /// Notes when a candidate becomes free by itself; the earliest counts.
+    /// Records when a temporary gate opens, keeping the earliest time.
     fn frees(&mut self, reason: WaitReason, time: Timestamp) {
         if self.free.is_none_or(|(_, earliest)| time < earliest) {
             self.free = Some((reason, time));
         }
     }
 
-    /// The candidate to take.
     pub fn chosen(&self) -> Option<&Candidate> {
         self.candidates.get(self.choice?)
     }

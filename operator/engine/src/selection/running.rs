@@ -1,4 +1,4 @@
-//! Which release runs, and which other releases can follow it.
+//! Identifies the running release, and the releases that can follow it.
 
 use super::{
     ListedVersion, Versions,
@@ -10,7 +10,7 @@ use crate::{
     version::{Rank, TagParts, Version, suffix},
 };
 
-/// What is known of the image that runs.
+/// What is known about the running image.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Running<'a> {
     /// The release tag of the active Release, unless that was recorded from an image alone.
@@ -19,30 +19,28 @@ pub struct Running<'a> {
     pub image_tag: Option<&'a str>,
 }
 
-/// The version that runs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RunningVersion {
     /// The tag of its release, if that is known.
     pub tag: Option<String>,
-    /// What candidates are compared with.
+    /// Candidates are compared with this rank.
     pub rank: Rank,
     /// Whether the source marks it as a prerelease.
     pub(super) is_marked: bool,
-    /// How image tags are made from release tags.
     pub form: TagForm,
     /// The shape that candidates need, if they are image tags themselves.
     pub(super) shape: Option<Shape>,
 }
 
-/// Why a release cannot follow the running one, whatever its version.
+/// The reason why a release cannot follow the running one, whatever its version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mismatch {
     Pattern,
-    /// `cli-v3.0.0` beside `v1.0.0`.
+    /// For example `cli-v3.0.0` while `v1.0.0` runs.
     Product,
-    /// `stable` beside `v1.0.0`.
+    /// For example `stable` while `v1.0.0` runs.
     NoVersion,
-    /// `v1.1.0-gpu` beside `v1.0.0`.
+    /// For example `v1.1.0-gpu` while `v1.0.0` runs.
     Variant,
     /// The image tag `1.7` or `1.7.0-slim` beside `1.6.0`.
     Shape,
@@ -111,7 +109,8 @@ impl RunningVersion {
         if product.is_some_and(|product| product != own.product()) {
             return Some(Mismatch::Product);
         }
-        // An unknown word is that of a prerelease if the source marks the release as one.
+        // An unknown suffix names a prerelease, not a variant, if the source marks the release as a
+        // prerelease.
         let variant = |version: &Version, is_marked: bool| {
             if is_marked && !version.is_prerelease() { String::new() } else { version.variant() }
         };
@@ -122,7 +121,7 @@ impl RunningVersion {
     }
 }
 
-/// The release that an image tag was made from.
+/// Finds the release that an image tag was made from.
 fn identify<'r>(
     image_tag: &str,
     releases: &'r Versions,

@@ -1,5 +1,5 @@
-//! Which releases are candidates. Without `range` and `tag-pattern` it is the latest alone, unless
-//! that one would leave the workload stuck.
+//! Decides which releases are candidates. Without `range` and `tag-pattern`, only the latest
+//! release is, unless that would leave the workload stuck.
 
 use jiff::Timestamp;
 
@@ -13,12 +13,13 @@ use crate::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scope {
     Latest,
-    /// The latest is younger than `min-age`, and may always be if releases are frequent.
+    /// The latest release is younger than `min-age`. With frequent releases it may always be.
     UpToLatest,
-    /// The latest is a backport, but not below the running release. Higher releases that were
-    /// published after it do not count: the project chose not to mark them as the latest.
+    /// The latest release is a backport, but not below the running release. Higher releases that
+    /// were published after it do not count, because the project chose not to mark them as the
+    /// latest.
     BeforeLatest,
-    /// The latest is below the running release, or of another product or variant.
+    /// The latest release is below the running one, or belongs to another product or variant.
     Recent,
     All,
 }
@@ -63,7 +64,7 @@ pub fn is_backport(latest: &ListedVersion, releases: &[ListedVersion]) -> bool {
         is_alike.then_some((version, one.published?))
     });
     let others: Vec<_> = others.collect();
-    // Higher versions from before this major version began are of an abandoned numbering.
+    // Higher versions from before this major version began belong to an abandoned numbering.
     let same_major = others.iter().filter(|(version, _)| version.major() == own.major());
     let began = same_major.map(|(_, published)| *published).min();
     others.iter().any(|(version, published)| {

@@ -13,33 +13,31 @@ use super::{
 };
 use crate::{annotations::TargetSettings, block::Block, text, version::Version};
 
-/// What selection depends on, beside the settings.
+/// The inputs of selection, apart from the settings.
 #[derive(Debug, Clone, Copy)]
 pub struct Context<'a> {
-    /// The repository's releases.
     pub releases: &'a Versions,
     /// For messages that name an annotation.
     pub prefix: &'a AnnotationPrefix,
-    /// What runs.
     pub running: Running<'a>,
-    /// What is refused, expired blocks included.
+    /// Includes expired blocks.
     pub blocks: &'a [Block],
-    /// The tag that `allow` frees now: not yet used up.
+    /// The tag that `allow` unblocks, unless the annotation has been used already.
     pub allowed: Option<&'a str>,
     /// Release tags whose image the registry does not have.
     pub missing: &'a BTreeMap<String, Missing>,
-    /// The present.
     pub now: Timestamp,
 }
 
 /// An image that the registry does not have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Missing {
-    /// Since when it is waited for.
+    /// When the wait for it began.
     pub since: Timestamp,
 }
 
-/// Orders the releases, says of each what keeps it back, and chooses the best of the others.
+/// Orders the releases, finds the gate that stops each one, and chooses the best of those that
+/// pass.
 pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
     let releases = context.releases;
     let running = RunningVersion::of(context.running, releases, settings);
@@ -123,7 +121,8 @@ fn considered<'a>(
     .collect()
 }
 
-/// Takes the first free candidate, unless a free one of the same version was published after it.
+/// Takes the first candidate that passes all gates, unless another that passes has the same version
+/// and was published later.
 fn choose(all: &[Ranked<'_>], refusals: &mut [Option<Refusal>]) -> Option<usize> {
     let free: Vec<_> = all.iter().enumerate().filter(|(at, _)| refusals[*at].is_none()).collect();
     let is_overtaken = |one: &Ranked<'_>| {
@@ -155,7 +154,7 @@ fn candidate(one: &Ranked<'_>, refusal: Option<Refusal>) -> Candidate {
     }
 }
 
-/// Keeps as many candidates as a status lists, the chosen one among them.
+/// Truncates the list to the length that a status allows, keeping the chosen candidate.
 fn shorten(all: &mut Vec<Candidate>, choice: &mut Option<usize>) {
     if let Some(index) = choice.filter(|index| *index >= limits::CANDIDATES) {
         let chosen = all.swap_remove(index);

@@ -44,7 +44,6 @@ pub struct Shortlist<'f> {
 }
 
 impl<'f> Shortlist<'f> {
-    /// An empty one.
     pub fn new(filter: &'f TagFilter) -> Self {
         let empty = BTreeSet::new;
         Self { filter, eligible: empty(), excluded: empty(), similar: empty() }

@@ -1,4 +1,4 @@
-//! Reads the version in a tag.
+//! Parses the version in a tag.
 
 use std::fmt;
 
@@ -6,25 +6,25 @@ use belay_api::limits;
 
 use super::suffix::{self, SEPARATORS, Stage, Token};
 
-/// What can stand between a product's name and its version.
+/// Separators between a product's name and its version.
 const AFTER_PRODUCT: [char; 5] = ['-', '_', '/', '@', '.'];
-/// Letters that make a plain number a build number: `b4600`.
+/// Prefixes that mark a plain number as a build number, as in `b4600`.
 const BUILD_PREFIXES: [&str; 4] = ["b", "r", "build", "rev"];
 
-/// A version as projects write them, which is often not a semantic one. Numbers are ordered as
-/// numbers wherever they stand. A prerelease is below its version, and a build is above it.
+/// A version as real projects write it, which is often not semver. Digits are compared numerically
+/// wherever they appear. A prerelease sorts below its version, and a build above it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Version {
     /// Without trailing zeros, so that `1.4` equals `1.4.0`.
     numbers: Vec<u64>,
     stage: Stage,
     suffix: Vec<Token>,
-    /// What follows a `+`.
+    /// The part after `+`.
     build: Vec<Token>,
     product: String,
 }
 
-/// A tag in three parts: `app@v`, `2.9.2` and `-rc.1`.
+/// A tag split into three parts, such as `app@v`, `2.9.2` and `-rc.1`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct TagParts<'t> {
     pub(crate) prefix: &'t str,
@@ -33,7 +33,7 @@ pub(crate) struct TagParts<'t> {
 }
 
 impl<'t> TagParts<'t> {
-    /// Finds the version in a tag; `None` if it has none.
+    /// Splits a tag at its version, if it has one.
     pub(crate) fn of(tag: &'t str) -> Option<Self> {
         if tag.len() > limits::TAG {
             return None;
@@ -68,18 +68,18 @@ impl<'t> TagParts<'t> {
         !is_inside && (self.is_apart() || self.is_dotted() || is_build)
     }
 
-    /// Whether the version is a word of its own, as in `web-v1.2` and not in `python3.12`.
+    /// Whether the version is a separate word, as in `web-v1.2` but not `python3.12`.
     pub(crate) fn is_apart(&self) -> bool {
         let name = self.prefix.strip_suffix(['v', 'V']).unwrap_or(self.prefix);
         name.is_empty() || name.ends_with(AFTER_PRODUCT)
     }
 
-    /// Whether it has more than one number.
+    /// Whether the version has more than one number.
     pub(crate) fn is_dotted(&self) -> bool {
         self.numbers.contains(['.', '-'])
     }
 
-    /// The name before the version: `cli` in `cli-v3.0.0`, nothing in `v3.0.0`.
+    /// The name before the version: `cli` in `cli-v3.0.0`, and empty in `v3.0.0`.
     pub(crate) fn product(&self) -> &'t str {
         let name = self.prefix.strip_suffix(['v', 'V']).filter(|_| self.is_apart());
         name.unwrap_or(self.prefix).trim_end_matches(AFTER_PRODUCT)
@@ -106,7 +106,7 @@ impl<'t> TagParts<'t> {
             text => suffix::tokens(text.strip_prefix(SEPARATORS).unwrap_or(text))?,
         };
         match suffix.as_mut_slice() {
-            // Python's spelling: `2.0b1`.
+            // Python's spelling, as in `2.0b1`.
             [Token::Word(word), Token::Number(_), ..] if is_attached && word.len() == 1 => {
                 match word.as_str() {
                     "a" => "alpha".clone_into(word),
@@ -114,7 +114,7 @@ impl<'t> TagParts<'t> {
                     _ => {}
                 }
             }
-            // A lettered patch: `3.3a`.
+            // A lettered patch, as in `3.3a`.
             [Token::Word(word)] if is_attached && word.len() == 1 => build.append(&mut suffix),
             _ => {}
         }
@@ -124,27 +124,27 @@ impl<'t> TagParts<'t> {
 }
 
 impl Version {
-    /// Reads a version without a product's name: `v1.2.3-rc.1`, `1.2`, `1.2.3.4-r2`, `2026-01-02`.
+    /// Parses a version without a product name: `v1.2.3-rc.1`, `1.2`, `1.2.3.4-r2`, `2026-01-02`.
     pub fn parse(text: &str) -> Option<Self> {
         TagParts::at(text.strip_prefix(['v', 'V']).unwrap_or(text), 0).version()
     }
 
-    /// The version in a tag that may begin with a product's name: `app@2.9.2`, `b4600`.
+    /// Finds the version in a tag that may start with a product name: `app@2.9.2`, `b4600`.
     pub fn find(tag: &str) -> Option<Self> {
         TagParts::of(tag)?.version()
     }
 
-    /// The name before the version; empty if there is none.
+    /// The name before the version, or empty.
     pub fn product(&self) -> &str {
         &self.product
     }
 
-    /// Whether its suffix reads like a prerelease.
+    /// Whether the suffix looks like a prerelease.
     pub fn is_prerelease(&self) -> bool {
         self.stage == Stage::Prerelease
     }
 
-    /// Whether it has no suffix, or only that of a build.
+    /// Whether the version has no suffix, or only a build suffix.
     pub(crate) fn is_final(&self) -> bool {
         self.stage == Stage::Final
     }
@@ -153,7 +153,7 @@ impl Version {
         !self.suffix.is_empty() || !self.build.is_empty()
     }
 
-    /// The variant that its suffix names: `alpine` for `1.6.0-rc.1-alpine`; empty for none.
+    /// The variant in the suffix, such as `alpine` in `1.6.0-rc.1-alpine`. Empty if there is none.
     pub(crate) fn variant(&self) -> String {
         join(suffix::variant(&self.suffix))
     }
@@ -184,23 +184,23 @@ impl Version {
         self.numbers.get(index).copied().unwrap_or_default()
     }
 
-    /// Whether it is one long number, as a commit hash without letters is.
+    /// Whether the version is one long number, which could be a commit hash without letters.
     pub(crate) fn may_be_commit(&self) -> bool {
         matches!(self.numbers[..], [number] if number >= 1_000_000)
     }
 
-    /// Whether the two differ at most in their suffixes, or may both be commits. The order of such
-    /// tags is only a guess, which the time of publication has to confirm.
+    /// Whether the two differ only in their suffixes, or could both be commits. Their order is then
+    /// a guess that the publication times must confirm.
     pub(crate) fn is_sibling_of(&self, other: &Self) -> bool {
         self.numbers == other.numbers || (self.may_be_commit() && other.may_be_commit())
     }
 
-    /// Its first three numbers, which are all that a range compares.
+    /// The first three numbers, which are all that a range compares.
     pub(crate) fn semantic(&self) -> semver::Version {
         semver::Version::new(self.number(0), self.number(1), self.number(2))
     }
 
-    /// Its suffix in a spelling that semver orders the same way: `rc.10` for `-rc10`.
+    /// The suffix in a form that semver orders the same way, such as `rc.10` for `-rc10`.
     pub(super) fn dotted_suffix(&self) -> String {
         join(&self.suffix)
     }

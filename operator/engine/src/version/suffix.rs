@@ -6,22 +6,23 @@ pub(crate) const SEPARATORS: [char; 4] = ['-', '.', '_', '+'];
 
 const PRERELEASES: &[&str] =
     &["alpha", "beta", "rc", "cr", "pre", "prerelease", "preview", "milestone", "snapshot"];
-/// Prereleases only with a number: `-dev.3` is one, but `-dev` is often an image with a shell.
+/// These mean a prerelease only if a number follows: `-dev.3` is one, but `-dev` is often an image
+/// with a shell.
 const CHANNELS: &[&str] =
     &["dev", "nightly", "canary", "next", "edge", "test", "unstable", "experimental", "ea"];
-/// Words that do not change what an image is. `t` and `z` are those of a timestamp.
+/// Words that mark a build rather than a variant. `t` and `z` occur in timestamps.
 const BUILDS: &[&str] = &[
     "r", "rev", "p", "patch", "post", "fix", "hotfix", "security", "build", "ls", "sp", "update",
     "stable", "lts", "final", "ga", "release", "t", "z",
 ];
-/// Words whose number is part of the variant: `-pg16` is not a later build of `-pg15`.
+/// Words whose number is part of the variant. `-pg16` is not a later build of `-pg15`.
 const PLATFORMS: &[&str] = &[
     "alpine", "debian", "ubuntu", "ubi", "el", "rhel", "ltsc", "arm", "armv", "amd", "x", "cpuv",
     "cu", "cuda", "rocm", "java", "jdk", "jre", "node", "php", "py", "python", "ruby", "scala",
     "pg", "postgres", "mysql", "mariadb",
 ];
 
-/// A run of digits or letters, so that `r10` sorts above `r9`.
+/// A run of digits or letters. Splitting them makes `r10` sort above `r9`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Token {
     Number(u128),
@@ -29,11 +30,11 @@ pub(super) enum Token {
     Commit(String),
 }
 
-/// What a suffix makes of a version, lowest first.
+/// The kind of suffix, in ascending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
     Prerelease,
-    /// It has a word that Belay does not know as a prerelease or a build.
+    /// The suffix has a word that is not known as a prerelease or a build.
     Variant,
     Final,
 }
@@ -58,7 +59,7 @@ impl fmt::Display for Token {
     }
 }
 
-/// Whether a word reads like a commit hash, also with the `g` of `git describe`.
+/// Whether a word looks like a commit hash, with or without the `g` of `git describe`.
 pub(crate) fn is_commit(word: &str) -> bool {
     let hash = word.strip_prefix('g').unwrap_or(word);
     hash.len() >= 7
@@ -66,7 +67,8 @@ pub(crate) fn is_commit(word: &str) -> bool {
         && hash.bytes().any(|byte| !byte.is_ascii_digit())
 }
 
-/// Splits `rc.1` or `ls255`; `None` if it has an empty part or a character that no version has.
+/// Splits a suffix such as `rc.1` or `ls255`. Returns `None` if it has an empty part or an invalid
+/// character.
 pub(super) fn tokens(text: &str) -> Option<Vec<Token>> {
     let mut tokens = Vec::new();
     for part in text.split(SEPARATORS) {
@@ -104,7 +106,7 @@ pub(super) fn stage(tokens: &[Token]) -> Stage {
     }
 }
 
-/// The tokens that name a variant: `debian`, `12` in `debian-12-r4`.
+/// Returns the tokens that name a variant, such as `debian` and `12` in `debian-12-r4`.
 pub(super) fn variant(tokens: &[Token]) -> Vec<&Token> {
     let mut is_platform = false;
     let mut variant = Vec::new();

@@ -24,7 +24,6 @@ pub enum WorkloadKind {
 }
 
 impl WorkloadKind {
-    /// Every kind.
     pub const ALL: [Self; 4] =
         [Self::Deployment, Self::StatefulSet, Self::DaemonSet, Self::CronJob];
 
