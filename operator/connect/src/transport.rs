@@ -37,7 +37,7 @@ pub struct TransportOptions<'a> {
     pub agent: &'a str,
     pub proxy: Option<Proxy>,
     /// How long to retry a GET after a 429, a 5xx or a connection reset.
-    pub patience: Duration,
+    pub retry_for: Duration,
     /// Whether requests share one HTTP/2 connection. The API server allows 100 concurrent requests
     /// on it, including watches.
     pub multiplex: bool,
@@ -49,7 +49,7 @@ pub struct TransportOptions<'a> {
 ///
 /// Fails if the credentials or certificates are unusable.
 pub fn transport(config: &Config, options: TransportOptions<'_>) -> Result<Transport, BoxError> {
-    let TransportOptions { agent, proxy, patience, multiplex } = options;
+    let TransportOptions { agent, proxy, retry_for, multiplex } = options;
     let mut config = config.clone();
     let plugin = credentials::prepare(&mut config.auth_info)?;
     let mut tls = config.rustls_client_config()?;
@@ -82,7 +82,7 @@ pub fn transport(config: &Config, options: TransportOptions<'_>) -> Result<Trans
                 AsyncFilterLayer::new(move |request| plugin.clone().authorize(request))
             }))
             .layer(config.extra_headers_layer()?)
-            .retry(Retries::within(patience))
+            .retry(Retries::within(retry_for))
             .map_err(BoxError::from)
             .service(hyper);
     Ok(BoxCloneService::new(service))

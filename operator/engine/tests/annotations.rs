@@ -10,7 +10,7 @@ use belay_api::{
     annotations::{ImageCheck, Mode, OnFailure, PauseMode, TargetAnnotation},
 };
 use belay_engine::annotations::{
-    Adopt, Hold, LiveContainer, Problem, Reading, Subject, Support, TargetSettings, read,
+    Adopt, Hold, LiveContainer, ParsedAnnotations, Problem, Subject, Support, TargetSettings, read,
     target_name,
 };
 use proptest::prelude::*;
@@ -23,7 +23,7 @@ fn read_with(
     containers: &[(&str, &str)],
     deadline: Option<i32>,
     support: Support,
-) -> Reading {
+) -> ParsedAnnotations {
     let annotations: BTreeMap<_, _> = annotations
         .iter()
         .map(|(name, value)| (format!("belay.dev/{name}"), (*value).to_owned()))
@@ -48,7 +48,7 @@ fn read_with(
 fn settings(annotations: &[(&str, &str)]) -> TargetSettings {
     let all = [&[("repo", "acme/web")], annotations].concat();
     match read_with(&all, &[("app", "ghcr.io/acme/web:1.0.0")], None, ALL) {
-        Reading::Followed { settings, .. } => *settings,
+        ParsedAnnotations::Followed { settings, .. } => *settings,
         other => panic!("{other}"),
     }
 }
@@ -57,7 +57,7 @@ fn problems(annotations: &[(&str, &str)]) -> Vec<Problem> {
     let has_repo = annotations.iter().any(|(name, _)| *name == "repo");
     let repo: &[_] = if has_repo { &[] } else { &[("repo", "acme/web")] };
     match read_with(&[repo, annotations].concat(), &[("app", "web:1")], None, ALL) {
-        Reading::Problems(problems) => problems,
+        ParsedAnnotations::Problems(problems) => problems,
         other => panic!("{other}"),
     }
 }
@@ -154,7 +154,8 @@ fn the_deadline_is_that_of_the_workload_unless_written(
     let written = written.into().map(|value| ("deadline", value));
     let mut annotations = vec![("repo", "acme/web")];
     annotations.extend(written);
-    let Reading::Followed { settings, .. } = read_with(&annotations, &[("app", "web:1")], own, ALL)
+    let ParsedAnnotations::Followed { settings, .. } =
+        read_with(&annotations, &[("app", "web:1")], own, ALL)
     else {
         panic!("not followed")
     };
@@ -232,20 +233,20 @@ fn what_this_operator_cannot_do_is_refused(
 ) {
     let annotations = [("repo", "acme/web"), (name, value)];
     let reading = read_with(&annotations, &[("app", "web:1")], None, Support::default());
-    let Reading::Problems(problems) = reading else { panic!("{reading}") };
+    let ParsedAnnotations::Problems(problems) = reading else { panic!("{reading}") };
     assert_eq!(problems[0].to_string(), format!("belay.dev/{name}: {value:?}: {expected}"));
 }
 
 #[test]
 fn a_workload_without_repo_is_not_followed_whatever_else_it_says() {
-    assert_eq!(read_with(&[("bake", "nonsense")], &[], None, ALL), Reading::NotFollowed);
+    assert_eq!(read_with(&[("bake", "nonsense")], &[], None, ALL), ParsedAnnotations::NotFollowed);
 }
 
 #[test]
 fn names_that_mean_nothing_are_reported_and_hinder_nothing() {
     let annotations = [("repo", "acme/web"), ("tag-patern", "x"), ("release", "web-c4c1645")];
     let reading = read_with(&annotations, &[("app", "web:1")], None, ALL);
-    let Reading::Followed { unknown, .. } = reading else { panic!("{reading}") };
+    let ParsedAnnotations::Followed { unknown, .. } = reading else { panic!("{reading}") };
     assert_eq!(unknown, ["tag-patern"]);
 }
 
@@ -267,7 +268,7 @@ fn another_prefix_has_annotations_of_its_own() {
         progress_deadline: None,
     };
     let reading = read(&"release.example.com".parse().unwrap(), subject, Support::default());
-    let Reading::Followed { settings, .. } = reading else { panic!("{reading}") };
+    let ParsedAnnotations::Followed { settings, .. } = reading else { panic!("{reading}") };
     assert_eq!(settings.repo.to_string(), "acme/web");
 }
 
@@ -308,7 +309,7 @@ proptest! {
             .collect();
         annotations.extend(named);
         let reading = read_with(&annotations, &[("app", &image), ("side", "envoy:1")], None, ALL);
-        if let Reading::Problems(problems) = reading {
+        if let ParsedAnnotations::Problems(problems) = reading {
             prop_assert!(!problems.is_empty());
             for problem in problems {
                 prop_assert!(problem.to_string().len() < 2_000);

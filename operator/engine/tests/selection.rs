@@ -11,7 +11,7 @@ use belay_api::{
 };
 use belay_engine::{
     Timestamp,
-    annotations::{LiveContainer, Reading, Subject, Support, TargetSettings, read},
+    annotations::{LiveContainer, ParsedAnnotations, Subject, Support, TargetSettings, read},
     block::{Block, Mark},
     selection::{Context, ListedVersion, Missing, Running, Selection, Versions, select},
 };
@@ -40,7 +40,7 @@ fn settings(annotations: &[(&str, &str)]) -> TargetSettings {
         progress_deadline: None,
     };
     match read(&AnnotationPrefix::default(), subject, Support::default()) {
-        Reading::Followed { settings, .. } => *settings,
+        ParsedAnnotations::Followed { settings, .. } => *settings,
         other => panic!("{other}"),
     }
 }

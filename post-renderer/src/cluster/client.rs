@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use belay_connect::{Overrides, Proxy, Transport};
-use belay_engine::post_render::Unread;
+use belay_engine::post_render::FetchError;
 use bytes::Bytes;
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt as _, LengthLimitError, Limited};
@@ -34,14 +34,18 @@ impl Cluster {
     /// # Errors
     ///
     /// Fails if the configured credentials, certificates or proxy are unusable.
-    pub fn new(destination: &Destination, patience: Duration) -> Result<Self, ConfigError> {
+    pub fn new(destination: &Destination, retry_for: Duration) -> Result<Self, ConfigError> {
         let server = destination.server.value.clone();
         let failed = |cause| ConfigError::Client { server: server.clone(), cause };
         let proxy =
             Proxy::of(&destination.config, &Overrides::default(), &belay_connect::environment())
                 .map_err(|error| failed(format!("{error}; {}", error.hint).into()))?;
-        let options =
-            belay_connect::TransportOptions { agent: USER_AGENT, proxy, patience, multiplex: true };
+        let options = belay_connect::TransportOptions {
+            agent: USER_AGENT,
+            proxy,
+            retry_for,
+            multiplex: true,
+        };
         let service = belay_connect::transport(&destination.config, options).map_err(failed)?;
         Ok(Self { service, server, token: destination.config.auth_info.token.clone() })
     }
@@ -51,7 +55,7 @@ impl Cluster {
         &self,
         path: &str,
         accept: &'static str,
-    ) -> Result<(StatusCode, Bytes), Unread> {
+    ) -> Result<(StatusCode, Bytes), FetchError> {
         self.send(Request::get(path).header(header::ACCEPT, accept), Body::empty()).await
     }
 
@@ -59,7 +63,7 @@ impl Cluster {
         &self,
         request: http::request::Builder,
         body: Body,
-    ) -> Result<(StatusCode, Bytes), Unread> {
+    ) -> Result<(StatusCode, Bytes), FetchError> {
         let request = request.body(body).map_err(|error| self.unreachable(&error))?;
         let answer = self.service.clone().oneshot(request).await;
         let answer = answer.map_err(|error| self.unreachable(error.as_ref()))?;

@@ -1,7 +1,7 @@
 //! Errors in reading live objects, worded so that the user can act on them.
 
 use belay_connect::{ProxyError, error_chain};
-use belay_engine::post_render::Unread;
+use belay_engine::post_render::FetchError;
 use http::StatusCode;
 
 use crate::cluster::{Cluster, status::Status};
@@ -48,13 +48,13 @@ fn hint(error: &belay_connect::ConfigError) -> &'static str {
 }
 
 impl Cluster {
-    pub(super) fn failed(&self, what: &str) -> Unread {
-        Unread::Failed(format!("{} {what}", self.server))
+    pub(super) fn failed(&self, what: &str) -> FetchError {
+        FetchError::Failed(format!("{} {what}", self.server))
     }
 
     /// The error for a request that got no response. It includes all causes, because Helm shows the
     /// user nothing else.
-    pub(super) fn unreachable(&self, error: &(dyn std::error::Error + 'static)) -> Unread {
+    pub(super) fn unreachable(&self, error: &(dyn std::error::Error + 'static)) -> FetchError {
         let why = ProxyError::within(error)
             .map_or_else(|| error_chain(error), |proxy| format!("{proxy}; {}", proxy.hint));
         self.failed(&format!(
@@ -63,18 +63,18 @@ impl Cluster {
         ))
     }
 
-    pub(super) fn invalid_response(&self, wanted: &str, why: &str) -> Unread {
+    pub(super) fn invalid_response(&self, wanted: &str, why: &str) -> FetchError {
         self.failed(&format!("gave an answer that is not {wanted}: {why}"))
     }
 
     /// The error for a status other than 200 or 404. `rule` is the RBAC rule to suggest on a 403.
-    pub(super) fn refused(&self, status: StatusCode, body: &[u8], rule: &str) -> Unread {
+    pub(super) fn refused(&self, status: StatusCode, body: &[u8], rule: &str) -> FetchError {
         let message = Status::of(body).message;
         match status.as_u16() {
             401 => self.failed(
                 "did not authenticate the request (401); check the credentials of the kubeconfig",
             ),
-            403 => Unread::Forbidden(format!("{message} (403); the rule to add: {rule}")),
+            403 => FetchError::Forbidden(format!("{message} (403); the rule to add: {rule}")),
             code @ 300..=399 => self.failed(&format!(
                 "redirects ({code}), which is not followed: is it an API server?"
             )),

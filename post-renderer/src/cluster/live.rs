@@ -9,7 +9,7 @@ use belay_api::{
 use belay_engine::{
     annotations::{self, ContainerName},
     post_render::{
-        Followed, Live, LiveContainer, LiveObject, Owner, Unread,
+        FetchError, Followed, Live, LiveContainer, LiveObject, Owner,
         replicas::{self, Replicas},
     },
     workload::{Spec, may_be_followed},
@@ -44,7 +44,7 @@ impl ObjectKey {
 }
 
 /// The result of reading one workload. `Ok(None)` means that it does not exist.
-pub type Fetched = Result<Option<Found>, Unread>;
+pub type Fetched = Result<Option<Found>, FetchError>;
 
 /// A live workload.
 #[derive(Debug)]

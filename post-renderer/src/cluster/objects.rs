@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use belay_engine::post_render::{Unread, is_secret};
+use belay_engine::post_render::{FetchError, is_secret};
 use belay_ownership::conflict::ReportedConflict;
 use futures::{StreamExt as _, stream};
 use http::{Request, StatusCode, header};
@@ -75,7 +75,7 @@ impl Cluster {
     pub(crate) async fn objects(
         &self,
         wanted: &[Reference<'_>],
-    ) -> Vec<Result<Option<Located>, Unread>> {
+    ) -> Vec<Result<Option<Located>, FetchError>> {
         let known = |one: &Reference<'_>| built_in::resource(one.api_version, one.kind);
         let custom = wanted.iter().filter(|one| known(one).is_none());
         let versions: BTreeSet<_> = custom.map(|one| one.api_version).collect();
@@ -84,7 +84,7 @@ impl Cluster {
         let read = async |one: &Reference<'_>| {
             let resource = match known(one) {
                 None => {
-                    let resources = served[one.api_version].as_ref().map_err(Unread::clone)?;
+                    let resources = served[one.api_version].as_ref().map_err(FetchError::clone)?;
                     resources.iter().filter(|it| it["kind"] == one.kind).find_map(|it| {
                         let resource = it["name"].as_str().filter(|name| !name.contains('/'))?;
                         Some((resource, it["namespaced"] == true))
@@ -100,7 +100,7 @@ impl Cluster {
         first_then_rest(wanted.iter().map(read)).await
     }
 
-    async fn discover(&self, api_version: &str) -> Result<Vec<Value>, Unread> {
+    async fn discover(&self, api_version: &str) -> Result<Vec<Value>, FetchError> {
         let path = base(api_version)?;
         let rule = format!("nonResourceURLs: [\"{path}\"], verbs: [\"get\"] in a ClusterRole");
         Ok(self.page(&path, "resources", &rule).await?.0)
@@ -110,7 +110,7 @@ impl Cluster {
         &self,
         wanted: Reference<'_>,
         (resource, is_namespaced): (&str, bool),
-    ) -> Result<Option<Located>, Unread> {
+    ) -> Result<Option<Located>, FetchError> {
         let Reference { api_version, kind, namespace, name } = wanted;
         let namespace = is_namespaced.then_some(namespace);
         let path = format!("{}/{}", collection(api_version, resource, namespace)?, segment(name)?);
@@ -133,7 +133,7 @@ impl Cluster {
         &self,
         (api_version, kind, resource): (&str, &str, &str),
         namespace: &str,
-    ) -> Result<Vec<Value>, Unread> {
+    ) -> Result<Vec<Value>, FetchError> {
         let first = format!("{}?limit=500", collection(api_version, resource, Some(namespace))?);
         let (mut all, mut next) = (Vec::new(), Some(first.clone()));
         while let Some(path) = next {
@@ -157,7 +157,7 @@ impl Cluster {
         path: &str,
         key: &str,
         rule: &str,
-    ) -> Result<(Vec<Value>, Option<String>), Unread> {
+    ) -> Result<(Vec<Value>, Option<String>), FetchError> {
         let (status, body) = self.get(path, JSON).await?;
         let mut list: Value = serde_json::from_slice(&body).unwrap_or_default();
         // The API server reports an unserved kind in one of these two ways. A proxy's 404 matches
@@ -180,7 +180,7 @@ impl Cluster {
         path: &str,
         object: &Value,
         manager: &str,
-    ) -> Result<Vec<ReportedConflict>, Unread> {
+    ) -> Result<Vec<ReportedConflict>, FetchError> {
         let manager = utf8_percent_encode(manager, NON_ALPHANUMERIC);
         let request = Request::patch(format!("{path}?dryRun=All&fieldManager={manager}"))
             .header(header::ACCEPT, JSON)

@@ -1,6 +1,6 @@
 //! API paths of objects, and the RBAC rules needed to access them.
 
-use belay_engine::post_render::Unread;
+use belay_engine::post_render::FetchError;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
 /// Characters to percent-encode in a path segment.
@@ -8,15 +8,15 @@ const SEGMENT: &AsciiSet =
     &CONTROLS.add(b' ').add(b'"').add(b'#').add(b'%').add(b'/').add(b'<').add(b'>').add(b'?');
 
 /// Validates and encodes a name as a path segment.
-pub(super) fn segment(text: &str) -> Result<String, Unread> {
+pub(super) fn segment(text: &str) -> Result<String, FetchError> {
     // The same rule as in client-go.
     if text.is_empty() || text == "." || text == ".." || text.contains(['/', '%']) {
-        return Err(Unread::Failed(format!("{text:?} is no name of an object")));
+        return Err(FetchError::Failed(format!("{text:?} is no name of an object")));
     }
     Ok(utf8_percent_encode(text, SEGMENT).to_string())
 }
 
-pub(super) fn base(api_version: &str) -> Result<String, Unread> {
+pub(super) fn base(api_version: &str) -> Result<String, FetchError> {
     Ok(match api_version.split_once('/') {
         Some((group, version)) => format!("/apis/{}/{}", segment(group)?, segment(version)?),
         None => format!("/api/{}", segment(api_version)?),
@@ -27,7 +27,7 @@ pub(super) fn collection(
     version: &str,
     resource: &str,
     namespace: Option<&str>,
-) -> Result<String, Unread> {
+) -> Result<String, FetchError> {
     let (base, resource) = (base(version)?, segment(resource)?);
     Ok(match namespace {
         Some(namespace) => format!("{base}/namespaces/{}/{resource}", segment(namespace)?),

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use belay_connect::helm_record::{self, Driver};
-use belay_engine::post_render::{Unread, record::Record};
+use belay_engine::post_render::{FetchError, record::Record};
 use bytes::Bytes;
 use http::StatusCode;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -47,8 +47,8 @@ impl Cluster {
         driver: Driver,
         namespace: &str,
         release: &str,
-    ) -> Result<Vec<(String, Record)>, Unread> {
-        let get = async |path: String, accept, verb| -> Result<Bytes, Unread> {
+    ) -> Result<Vec<(String, Record)>, FetchError> {
+        let get = async |path: String, accept, verb| -> Result<Bytes, FetchError> {
             let (status, body) = self.get(&path, accept).await?;
             if status == StatusCode::OK {
                 return Ok(body);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use belay_engine::post_render::{
-    Comparison, FieldDecision, FieldVerdict, Settings, SharedFields, Unread, is_secret,
+    Comparison, FetchError, FieldDecision, FieldVerdict, Settings, SharedFields, is_secret,
     jobs::{self, KeptImage},
     replicas::{self, AUTOSCALERS, Replicas, Search},
 };
@@ -198,7 +198,7 @@ impl<'m> Facts<'m> {
                     .entry((resource, namespace))
                     .or_insert_with(|| observed.list(resource, namespace));
                 let listed = list.as_ref().map(|list| replicas::autoscaler(list, kind, name));
-                autoscaler = replicas::either(autoscaler, listed.map_err(Unread::clone));
+                autoscaler = replicas::either(autoscaler, listed.map_err(FetchError::clone));
             }
             self.scaled.push(Scaled { target, reference, replicas, autoscaler });
         }

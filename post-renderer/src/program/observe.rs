@@ -9,7 +9,7 @@ use std::{
 use belay_api::{NamedValue as _, annotations::GroupAnnotation};
 use belay_connect::{error_chain, file};
 use belay_engine::post_render::{
-    Apply, Live, Unread,
+    Apply, FetchError, Live,
     history::{History, Previous, UnknownPrevious},
     jobs,
     record::Record,
@@ -147,7 +147,10 @@ impl Observed {
     }
 
     /// Reads objects of any kind, reusing those already read.
-    pub(super) fn objects(&self, wanted: &[Reference<'_>]) -> Vec<Result<Option<Located>, Unread>> {
+    pub(super) fn objects(
+        &self,
+        wanted: &[Reference<'_>],
+    ) -> Vec<Result<Option<Located>, FetchError>> {
         let known: Vec<_> = wanted.iter().map(|one| self.known(*one)).collect();
         let unknown = wanted.iter().zip(&known).filter(|(_, known)| known.is_none());
         let unknown: Vec<_> = unknown.map(|(one, _)| *one).collect();
@@ -159,7 +162,7 @@ impl Observed {
         known.into_iter().filter_map(|known| known.or_else(|| read.next())).collect()
     }
 
-    fn known(&self, wanted: Reference<'_>) -> Option<Result<Option<Located>, Unread>> {
+    fn known(&self, wanted: Reference<'_>) -> Option<Result<Option<Located>, FetchError>> {
         if self.connection.is_none() {
             let found = self.saved.iter().find(|it| Reference::of(it, wanted.namespace) == wanted);
             return Some(Ok(found.map(|value| Located { value: value.clone(), path: None })));
@@ -195,7 +198,7 @@ impl Observed {
         &self,
         kind: (&str, &str, &str),
         namespace: &str,
-    ) -> Result<Vec<Value>, Unread> {
+    ) -> Result<Vec<Value>, FetchError> {
         if let Some((cluster, runtime)) = &self.connection {
             return runtime.block_on(cluster.list(kind, namespace));
         }

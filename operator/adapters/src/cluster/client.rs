@@ -38,7 +38,7 @@ pub fn transport(config: &kube::Config) -> kube::Result<Transport> {
     let options = TransportOptions {
         agent: USER_AGENT,
         proxy: None,
-        patience: Duration::ZERO,
+        retry_for: Duration::ZERO,
         multiplex: false,
     };
     belay_connect::transport(&config, options).map_err(kube::Error::Service)

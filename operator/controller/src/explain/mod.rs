@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, bail};
 use belay_adapters::{Clock, forge::PollResult};
 use belay_engine::{
     Timestamp,
-    annotations::{Reading, TargetSettings},
+    annotations::{ParsedAnnotations, TargetSettings},
     selection::{Candidate, Context, ListedVersion, Query, Running, Selection, Versions, select},
 };
 
@@ -24,12 +24,12 @@ use crate::cli;
 pub async fn explain(arguments: &cli::Explain, clock: Clock) -> Result<Explanation> {
     let settings = subject::settings();
     let workload = subject::workload(arguments, &settings);
-    let wanted = match workload.reading(&settings) {
-        Reading::Followed { settings, .. } => *settings,
-        Reading::Problems(problems) => {
+    let wanted = match workload.parse_annotations(&settings) {
+        ParsedAnnotations::Followed { settings, .. } => *settings,
+        ParsedAnnotations::Problems(problems) => {
             bail!("read the annotations: {}", subject::words(&problems, &settings))
         }
-        Reading::NotFollowed => bail!("read the annotations: the repository is missing"),
+        ParsedAnnotations::NotFollowed => bail!("read the annotations: the repository is missing"),
     };
     let query = |latest| Query::of(&workload, [], &settings, |_| latest, clock.now());
     let (repository, versions) =

@@ -49,7 +49,7 @@ pub struct Support {
 
 /// The result of parsing a workload's annotations.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Reading {
+pub enum ParsedAnnotations {
     /// The workload has no `repo` annotation.
     NotFollowed,
     Followed {
@@ -62,19 +62,23 @@ pub enum Reading {
     Problems(Vec<Problem>),
 }
 
-pub fn read(prefix: &AnnotationPrefix, subject: Subject<'_>, support: Support) -> Reading {
+pub fn read(
+    prefix: &AnnotationPrefix,
+    subject: Subject<'_>,
+    support: Support,
+) -> ParsedAnnotations {
     let ours = subject.annotations.iter();
     let ours = ours.filter_map(|(key, value)| Some((prefix.strip(key)?, value.as_str())));
     let mut reader = Reader { prefix, ours: ours.collect(), problems: Vec::new() };
     if reader.value(TargetAnnotation::Repo).is_none() {
-        return Reading::NotFollowed;
+        return ParsedAnnotations::NotFollowed;
     }
     let settings = reader.settings(subject, support);
     match settings {
         Some(settings) if reader.problems.is_empty() => {
-            Reading::Followed { settings: Box::new(settings), unknown: reader.unknown() }
+            ParsedAnnotations::Followed { settings: Box::new(settings), unknown: reader.unknown() }
         }
-        _ => Reading::Problems(reader.problems),
+        _ => ParsedAnnotations::Problems(reader.problems),
     }
 }
 
@@ -385,7 +389,7 @@ fn duration_problem() -> String {
     "expected a duration such as 90s, 30m or 1h30m".to_owned()
 }
 
-impl fmt::Display for Reading {
+impl fmt::Display for ParsedAnnotations {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NotFollowed => f.write_str("not followed"),

@@ -4,7 +4,7 @@ use belay_api::limits::clip;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::{Answer, Journal, Request, State, Wish, text};
+use super::{Answer, Journal, Request, ResolvedRollback, State, text};
 use crate::annotations::RepoSlug;
 
 const NO_STATUS: &str = "no workflow has reported a status; GitHub runs only the workflows that the deployed commit has";
@@ -19,33 +19,33 @@ pub struct Deployment {
 }
 
 impl Deployment {
-    pub(super) fn of(wish: &Wish<'_>, attempt: i32) -> Result<Self, String> {
-        let revision = wish.revision("deployment_revision_name", Some("github"))?;
+    pub(super) fn of(resolved: &ResolvedRollback<'_>, attempt: i32) -> Result<Self, String> {
+        let revision = resolved.revision("deployment_revision_name", Some("github"))?;
         let repo = revision.source.clone().unwrap_or_default();
         repo.parse::<RepoSlug>().map_err(|error| error.to_string())?;
         let (spec, status) =
-            (&wish.rollback.spec, wish.rollback.status.clone().unwrap_or_default());
+            (&resolved.rollback.spec, resolved.rollback.status.clone().unwrap_or_default());
         let mut payload = spec.deployment_options.clone();
         let own = [
             ("target", json!(spec.to_release_ref.target)),
-            ("namespace", json!(wish.namespace)),
+            ("namespace", json!(resolved.namespace)),
             ("creator", json!(spec.initiated_by.principal)),
             ("reason", json!(spec.reason)),
             ("is_rollback", json!(true)),
             ("rollback_from", json!(status.from_release_ref)),
             ("rollback_to", json!(status.to_release_ref)),
-            ("rollback_uid", json!(wish.rollback.metadata.uid)),
+            ("rollback_uid", json!(resolved.rollback.metadata.uid)),
             ("attempt", json!(attempt)),
         ];
         payload.extend(own.map(|(key, value)| (key.to_owned(), value)));
-        let to = wish.to.metadata.name.as_deref().unwrap_or_default();
+        let to = resolved.to.metadata.name.as_deref().unwrap_or_default();
         // An old commit is behind its branch and may have failed checks. Neither should stop a
         // rollback.
         let mut body = json!({
             "ref": revision.id, "auto_merge": false, "required_contexts": [], "payload": payload,
             "description": clip(&format!("Roll back to {to}: {}", spec.reason), 140),
         });
-        if let Some(environment) = wish.option("environment")? {
+        if let Some(environment) = resolved.option("environment")? {
             body["environment"] = environment.into();
         }
         Ok(Self { repo, body })

@@ -147,7 +147,7 @@ impl Answer {
 }
 
 /// A Rollback with the Releases that it moves between.
-pub(crate) struct Wish<'a> {
+pub(crate) struct ResolvedRollback<'a> {
     pub(crate) rollback: &'a Rollback,
     pub(crate) from: Option<&'a Release>,
     pub(crate) to: &'a Release,
@@ -155,7 +155,7 @@ pub(crate) struct Wish<'a> {
     pub(crate) prefix: &'a AnnotationPrefix,
 }
 
-impl Wish<'_> {
+impl ResolvedRollback<'_> {
     /// Builds the first request of the current attempt. Fails if the deployment options are
     /// invalid.
     pub(crate) fn request(&self) -> Result<Request, String> {

@@ -41,7 +41,7 @@ impl PodFacts {
             deleting: metadata.deletion_timestamp.is_some(),
             disrupted: is(conditions, "DisruptionTarget", "True")
                 || reason.is_some_and(|reason| DISRUPTIONS.contains(&reason))
-                || is_cut_off(conditions),
+                || is_node_unreachable(conditions),
             unschedulable: unschedulable(conditions),
             containers,
             volumes: pod.spec.as_ref().map(volumes).unwrap_or_default(),
@@ -76,7 +76,7 @@ fn is(conditions: &[PodCondition], kind: &str, status: &str) -> bool {
 
 /// Whether the pod's node has stopped reporting. Kubernetes then sets `Ready` to False without a
 /// reason and leaves the rest of the status unchanged. A kubelet would give a reason.
-fn is_cut_off(conditions: &[PodCondition]) -> bool {
+fn is_node_unreachable(conditions: &[PodCondition]) -> bool {
     let says_why =
         |one: &PodCondition| one.reason.as_deref().is_some_and(|reason| !reason.is_empty());
     is(conditions, "ContainersReady", "True")

@@ -15,7 +15,7 @@ const CRASHES: i32 = 3;
 const MAX_MESSAGE: usize = 500;
 
 /// A problem that can fail a rollout before its deadline.
-pub(super) struct Certain {
+pub(super) struct EarlyFailure {
     /// When the problem will have lasted long enough.
     pub(super) due: Timestamp,
     pub(super) failure: Failure,
@@ -23,7 +23,11 @@ pub(super) struct Certain {
 
 /// Finds the problem that fails the rollout soonest. While the workload is degraded, every pull
 /// error qualifies.
-pub(super) fn certain(pods: &[PodFacts], terms: &Terms, is_degraded: bool) -> Option<Certain> {
+pub(super) fn early_failure(
+    pods: &[PodFacts],
+    terms: &Terms,
+    is_degraded: bool,
+) -> Option<EarlyFailure> {
     containers(pods)
         .filter_map(|(pod, container)| {
             let (reason, not_started) = match container.problem()? {
@@ -50,10 +54,10 @@ pub(super) fn certain(pods: &[PodFacts], terms: &Terms, is_degraded: bool) -> Op
             let since = pod.started.unwrap_or(pod.created).max(terms.applied);
             let due = time::plus(since, container.grace_period(time::signed(terms.fast)));
             let failure = Failure { reason, message: describe(pod, container)?, not_started };
-            Some((Certain { due, failure }, container.exit.is_none()))
+            Some((EarlyFailure { due, failure }, container.exit.is_none()))
         })
-        .min_by_key(|(certain, lacks_exit)| (certain.due, *lacks_exit))
-        .map(|(certain, _)| certain)
+        .min_by_key(|(early, lacks_exit)| (early.due, *lacks_exit))
+        .map(|(early, _)| early)
 }
 
 /// The run after the last tolerated restart may still become ready. Only pods created since Belay's

@@ -90,10 +90,10 @@ impl Judge<'_> {
         if self.is_success(&progress) {
             progress.succeeded_time = Some(Time(self.now));
             self.start_bake(&mut progress);
-            self.mark(&mut progress);
+            self.record_progress(&mut progress);
             return self.baking(progress, self.now);
         }
-        self.mark(&mut progress);
+        self.record_progress(&mut progress);
         if stuck::is_blocked(self.facts, self.terms) {
             // The deadline starts over once the pods are gone.
             progress.last_progress_time = None;
@@ -104,23 +104,23 @@ impl Judge<'_> {
         let deadline = time::after(since, self.terms.deadline);
         let promised = self.needed(&progress).saturating_sub(self.facts.max_unavailable);
         let is_degraded = self.facts.available < promised.max(1);
-        let certain = self
+        let early = self
             .facts
             .pods
             .as_deref()
             .filter(|_| self.is_current())
-            .and_then(|pods| pods::certain(pods, self.terms, is_degraded));
+            .and_then(|pods| pods::early_failure(pods, self.terms, is_degraded));
         let is_late = self.now >= deadline || self.kubernetes_gave_up();
         let mut wake = deadline;
-        if let Some(certain) = certain {
+        if let Some(early) = early {
             // Registries replicate, Secrets arrive and migrations end, but an invalid name stays
             // invalid.
             let is_urgent = is_degraded
                 || self.terms.fail_fast
-                || certain.failure.reason == HealthyReason::InvalidImageName;
-            let ends = if is_urgent { certain.due } else { deadline };
+                || early.failure.reason == HealthyReason::InvalidImageName;
+            let ends = if is_urgent { early.due } else { deadline };
             if is_late || self.now >= ends {
-                return failed(progress, certain.failure);
+                return failed(progress, early.failure);
             }
             wake = wake.min(ends);
         }
@@ -179,7 +179,7 @@ impl Judge<'_> {
 
     /// Records progress: more new pods, more available new pods, or fewer old pods. The counts of
     /// another generation are ignored.
-    fn mark(&self, progress: &mut Progress) {
+    fn record_progress(&self, progress: &mut Progress) {
         if !self.is_current() {
             return;
         }

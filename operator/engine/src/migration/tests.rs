@@ -3,7 +3,7 @@ use serde_json::json;
 
 use super::*;
 use crate::{
-    annotations::{Reading, Subject, Support, read},
+    annotations::{ParsedAnnotations, Subject, Support, read},
     observed::Fact,
 };
 
@@ -27,7 +27,7 @@ fn with<T>(name: &str, group: &str, facts: &MigrationFacts, ask: impl Fn(Migrati
         containers: &containers(&["web:1"]),
         progress_deadline: None,
     };
-    let Reading::Followed { settings: target, .. } =
+    let ParsedAnnotations::Followed { settings: target, .. } =
         read(&settings.prefix, subject, Support::default())
     else {
         panic!("not followed")

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    annotations::{ContainerName, LiveContainer, Reading, Subject, Support, read},
+    annotations::{ContainerName, LiveContainer, ParsedAnnotations, Subject, Support, read},
     judge::Facts,
     settings::Settings,
     workload::WorkloadObject,
@@ -90,7 +90,7 @@ impl WorkloadFacts {
     }
 
     /// Parses its annotations.
-    pub fn reading(&self, settings: &Settings) -> Reading {
+    pub fn parse_annotations(&self, settings: &Settings) -> ParsedAnnotations {
         let live: Vec<_> = self.containers.iter().map(|one| one.live.clone()).collect();
         let subject = Subject {
             kind: &self.kind,

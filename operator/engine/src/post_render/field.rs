@@ -30,7 +30,7 @@ impl FieldDecision {
 /// Why a read failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub enum Unread {
+pub enum FetchError {
     /// RBAC denied it. The message names the missing permission.
     Forbidden(String),
     Failed(String),

@@ -91,7 +91,7 @@ impl Comparison {
 
     /// Sets fields that the API server rejected to their live values for the next dry run, if other
     /// managers own them. `fields` uses the notation of the error's causes.
-    pub fn excuse(&mut self, fields: &[&str], settings: &Settings) -> Vec<Drift> {
+    pub fn exclude_rejected(&mut self, fields: &[&str], settings: &Settings) -> Vec<Drift> {
         let others = self.ownership.entries().filter(|entry| !settings.is_helm(entry.identity()));
         let paths: BTreeSet<_> = others.flat_map(leaves).collect();
         let mut refused = Vec::new();

@@ -4,7 +4,7 @@
 use belay_ownership::{Element, FieldPath};
 use serde_json::Value;
 
-use super::{FieldDecision, FieldVerdict, Unread, reference, version_of};
+use super::{FetchError, FieldDecision, FieldVerdict, reference, version_of};
 
 /// A workload's live image that is kept instead of the chart's.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,7 +68,7 @@ pub fn images(object: &Value) -> Vec<Image<'_>> {
 pub fn decide(
     object: &Value,
     namespace: &str,
-    live: Result<Option<&Value>, &Unread>,
+    live: Result<Option<&Value>, &FetchError>,
     kept: &[KeptImage],
 ) -> Vec<FieldVerdict> {
     let verdict = |Image { path, container, image, .. }| {
@@ -79,11 +79,11 @@ pub fn decide(
                 let reason = "the Job exists, and its template cannot change".to_owned();
                 (FieldDecision::Preserve, path.value_in(job)?.clone(), reason)
             }
-            Err(Unread::Forbidden(why)) => {
+            Err(FetchError::Forbidden(why)) => {
                 let reason = format!("warning: it may not run {live_image}: {why}");
                 (FieldDecision::Pass, Value::Null, reason)
             }
-            Err(Unread::Failed(why)) => {
+            Err(FetchError::Failed(why)) => {
                 (FieldDecision::Fail, Value::Null, format!("the Job could not be read: {why}"))
             }
         };

@@ -22,7 +22,7 @@ mod report;
 
 pub use self::{
     comparison::Comparison,
-    field::{FieldDecision, FieldVerdict, Unread, is_secret, item_index, shown},
+    field::{FetchError, FieldDecision, FieldVerdict, is_secret, item_index, shown},
     owned::SharedFields,
     question::{
         Apply, Followed, Live, LiveContainer, LiveObject, Mode, Owner, Question, Role, Settings,

@@ -16,7 +16,7 @@ pub enum ApplyMethod {
     ServerSide,
     /// The record does not say, because Helm 3 wrote or rewrote it. Helm 4 treats this as
     /// client-side.
-    Unsaid,
+    Unspecified,
 }
 
 /// One revision of a Helm release. Its manifest and values may be secret and must not be printed.
@@ -176,7 +176,7 @@ impl From<Raw> for Record {
             method: match raw.apply_method.as_deref() {
                 Some("ssa") => ApplyMethod::ServerSide,
                 Some("csa") => ApplyMethod::ClientSide,
-                _ => ApplyMethod::Unsaid,
+                _ => ApplyMethod::Unspecified,
             },
             apply: match raw.apply_method.as_deref() {
                 Some("ssa") => Apply::ServerSide,
@@ -238,8 +238,8 @@ mod tests {
     #[rstest]
     #[case(json!("ssa"), (ApplyMethod::ServerSide, Apply::ServerSide))]
     #[case(json!("csa"), (ApplyMethod::ClientSide, Apply::ClientSide))]
-    #[case(json!(null), (ApplyMethod::Unsaid, Apply::ClientSide))]
-    #[case(json!("later"), (ApplyMethod::Unsaid, Apply::Unknown))]
+    #[case(json!(null), (ApplyMethod::Unspecified, Apply::ClientSide))]
+    #[case(json!("later"), (ApplyMethod::Unspecified, Apply::Unknown))]
     fn a_record_is_read(#[case] method: Value, #[case] expected: (ApplyMethod, Apply)) {
         let read = Record::deserialize(record(&method)).unwrap();
         assert_eq!((read.revision, (read.method, read.apply)), (7, expected));

@@ -8,7 +8,7 @@ use belay_ownership::{FieldPath, Identity};
 use serde_json::Value;
 
 use super::{
-    FieldDecision, FieldVerdict, Settings, Unread,
+    FetchError, FieldDecision, FieldVerdict, Settings,
     history::{CurrentField, Previous, UnknownPrevious},
     memo::Memo,
 };
@@ -33,7 +33,7 @@ pub struct Autoscaler {
     pub is_keda: bool,
 }
 
-pub type Search = Result<Option<Autoscaler>, Unread>;
+pub type Search = Result<Option<Autoscaler>, FetchError>;
 
 /// A workload's rendered and live replica counts.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -132,10 +132,10 @@ pub fn autoscaler<'o>(
 pub fn either(one: Search, other: Search) -> Search {
     match (one, other) {
         (Ok(Some(found)), _) | (_, Ok(Some(found))) => Ok(Some(found)),
-        (Err(Unread::Forbidden(one)), Err(Unread::Forbidden(other))) => {
-            Err(Unread::Forbidden(format!("{one}; {other}")))
+        (Err(FetchError::Forbidden(one)), Err(FetchError::Forbidden(other))) => {
+            Err(FetchError::Forbidden(format!("{one}; {other}")))
         }
-        (_, Err(why @ Unread::Failed(_))) | (Err(why), _) | (Ok(None), Err(why)) => Err(why),
+        (_, Err(why @ FetchError::Failed(_))) | (Err(why), _) | (Ok(None), Err(why)) => Err(why),
         (Ok(None), Ok(None)) => Ok(None),
     }
 }
@@ -175,11 +175,11 @@ pub fn decide<'h>(
         ),
         Ok(None) if replicas.is_helms(settings) => return None,
         Ok(None) => (FieldDecision::Pass, format!("{live} live, but no autoscaler targets it")),
-        Err(Unread::Forbidden(why)) => (
+        Err(FetchError::Forbidden(why)) => (
             FieldDecision::Pass,
             format!("warning: {live} live, and its autoscalers could not be listed: {why}"),
         ),
-        Err(Unread::Failed(why)) => {
+        Err(FetchError::Failed(why)) => {
             (FieldDecision::Fail, format!("its autoscalers could not be listed: {why}"))
         }
     };

@@ -20,14 +20,14 @@ const PLAIN: &[&str] = &[
 /// How image tags are made from release tags.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TagForm {
-    template: Result<TagTemplate, Doubt>,
+    template: Result<TagTemplate, Ambiguity>,
     /// Whether `{version}` leaves out a prefix such as `app@`.
     strips_prefix: bool,
 }
 
 /// The reason why the next image tag cannot be derived from the running one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Doubt {
+pub(super) enum Ambiguity {
     /// The tag matches no release, and may name a variant.
     Unknown,
     /// The tag contains a commit, which the next tag cannot keep.
@@ -53,7 +53,7 @@ impl TagForm {
         if is_plain(image_tag) {
             return Self { template: Ok(TagTemplate::default()), strips_prefix: false };
         }
-        Self::in_doubt(Doubt::Unknown)
+        Self::ambiguous(Ambiguity::Unknown)
     }
 
     /// For a source that lists the image tags themselves.
@@ -62,15 +62,15 @@ impl TagForm {
         let template = match &settings.tag_template {
             Some(template) => Ok(template.clone()),
             None if is_settled || is_plain(image_tag) => {
-                Placeholder::Tag.name().parse().map_err(|_| Doubt::Unknown)
+                Placeholder::Tag.name().parse().map_err(|_| Ambiguity::Unknown)
             }
-            None => Err(Doubt::Unknown),
+            None => Err(Ambiguity::Unknown),
         };
         Self { template, strips_prefix: false }
     }
 
-    pub(super) fn in_doubt(doubt: Doubt) -> Self {
-        Self { template: Err(doubt), strips_prefix: false }
+    pub(super) fn ambiguous(ambiguity: Ambiguity) -> Self {
+        Self { template: Err(ambiguity), strips_prefix: false }
     }
 
     /// The configured or derived template, or `None` if none could be derived.
@@ -78,7 +78,7 @@ impl TagForm {
         self.template.as_ref().ok()
     }
 
-    pub(super) fn doubt(&self) -> Option<&Doubt> {
+    pub(super) fn ambiguity(&self) -> Option<&Ambiguity> {
         self.template.as_ref().err()
     }
 
@@ -130,12 +130,12 @@ impl<'t> Located<'t> {
         })
     }
 
-    fn template(&self) -> Result<TagTemplate, Doubt> {
+    fn template(&self) -> Result<TagTemplate, Ambiguity> {
         let Self { before, placeholder, after, .. } = self;
         if [before, after].iter().any(|text| text.split(SEPARATORS).any(is_commit)) {
-            return Err(Doubt::Commit);
+            return Err(Ambiguity::Commit);
         }
-        format!("{before}{}{after}", placeholder.name()).parse().map_err(|_| Doubt::Unknown)
+        format!("{before}{}{after}", placeholder.name()).parse().map_err(|_| Ambiguity::Unknown)
     }
 }
 

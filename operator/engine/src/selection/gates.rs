@@ -11,7 +11,8 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Context, ListedVersion, RunningVersion, Selection, form::Doubt, running::Mismatch, scope::Scope,
+    Context, ListedVersion, RunningVersion, Selection, form::Ambiguity, running::Mismatch,
+    scope::Scope,
 };
 use crate::{
     annotations::{Hold, TargetSettings},
@@ -92,9 +93,9 @@ impl Gates<'_> {
             .or_else(|| self.older_line(one))
             .or_else(|| self.without_image_tag(one))
             .or_else(|| gated(Gate::Blocked, self.blocked(one, out)))
-            .or_else(|| gated(Gate::Age, self.young(one, out)))
+            .or_else(|| gated(Gate::Age, self.too_young(one, out)))
             .or_else(|| gated(Gate::Hold, self.held()))
-            .or_else(|| gated(Gate::WaitingForImage, self.given_up(one)))
+            .or_else(|| gated(Gate::WaitingForImage, self.image_overdue(one)))
     }
 
     fn key(&self, annotation: TargetAnnotation) -> String {
@@ -191,7 +192,7 @@ impl Gates<'_> {
             Some(Ordering::Greater) => None,
             Some(_) => lower(format!("it is not above {}, which runs", self.running_tag())),
             None if self.runs_commit() && self.settings.tag_template.is_none() => {
-                let refusal = Refusal::new(Gate::InvalidTag, self.doubt(&Doubt::Commit));
+                let refusal = Refusal::new(Gate::InvalidTag, self.ambiguity(&Ambiguity::Commit));
                 Some(refusal.with(Some(Concern::Form)))
             }
             None => lower("it cannot be compared with what runs".to_owned())
@@ -247,7 +248,7 @@ impl Gates<'_> {
             return None;
         }
         let Some(template) = self.running.form.template() else {
-            let message = self.doubt(self.running.form.doubt()?);
+            let message = self.ambiguity(self.running.form.ambiguity()?);
             return Some(Refusal::new(Gate::InvalidTag, message).with(Some(Concern::Form)));
         };
         let message = if template.needs_commit() && one.release.commit.is_none() {
@@ -260,19 +261,19 @@ impl Gates<'_> {
         Some(Refusal::new(Gate::InvalidTag, message).with(Some(Concern::MayBeNewer)))
     }
 
-    fn doubt(&self, doubt: &Doubt) -> String {
+    fn ambiguity(&self, ambiguity: &Ambiguity) -> String {
         let image_tag = self.context.running.image_tag.unwrap_or_default();
         let key = self.key(TargetAnnotation::TagTemplate);
-        match doubt {
-            Doubt::Unknown => format!(
+        match ambiguity {
+            Ambiguity::Unknown => format!(
                 "the running tag {image_tag} fits no release and may name a variant; set {key}, \
                  such as {{version}} or {{version}}-alpine"
             ),
-            Doubt::Commit => format!(
+            Ambiguity::Commit => format!(
                 "the running tag {image_tag} has a commit; set {key}, with {{short-commit}} or \
                  {{commit}} in its place, or {{version}} to go on without"
             ),
-            Doubt::Product(one, other) => format!(
+            Ambiguity::Product(one, other) => format!(
                 "the running tag {image_tag} fits both {one} and {other}; set {} to choose a prefix",
                 self.key(TargetAnnotation::TagPattern)
             ),
@@ -293,13 +294,13 @@ impl Gates<'_> {
         let block = blocks
             .max_by_key(|block| (block.until.unwrap_or(Timestamp::MAX), block.from.tag == *tag))?;
         if let Some(until) = block.until {
-            out.frees(WaitReason::BlockExpires, until);
+            out.record_wait(WaitReason::BlockExpires, until);
         }
-        let story = story(block);
+        let description = describe_block(block);
         Some(if block.from.tag == *tag {
-            story
+            description
         } else {
-            format!("blocked with {} ({story})", block.from.tag)
+            format!("blocked with {} ({description})", block.from.tag)
         })
     }
 
@@ -310,7 +311,7 @@ impl Gates<'_> {
         })
     }
 
-    fn young(&self, one: &Ranked<'_>, out: &mut Selection) -> Option<String> {
+    fn too_young(&self, one: &Ranked<'_>, out: &mut Selection) -> Option<String> {
         let min_age = self.settings.min_age;
         if min_age.as_secs() == 0 {
             return None;
@@ -322,12 +323,12 @@ impl Gates<'_> {
         if self.context.now >= old_enough {
             return None;
         }
-        out.frees(WaitReason::MinAge, old_enough);
+        out.record_wait(WaitReason::MinAge, old_enough);
         Some(format!("it is younger than {min_age}"))
     }
 
     /// With a range, a candidate whose image has long been missing gives way to the next lower one.
-    fn given_up(&self, one: &Ranked<'_>) -> Option<String> {
+    fn image_overdue(&self, one: &Ranked<'_>) -> Option<String> {
         self.settings.range.as_ref()?;
         let missing = self.context.missing.get(&one.release.tag)?;
         let yields = self.context.now >= time::plus(missing.since, YIELD_AFTER);
@@ -336,7 +337,7 @@ impl Gates<'_> {
 }
 
 /// Describes what happened to a blocked release.
-fn story(block: &Block) -> String {
+fn describe_block(block: &Block) -> String {
     let to = block.to.as_ref().map(|to| format!(" to {}", to.tag)).unwrap_or_default();
     let back = if block.to.is_some() { format!("; rolled back{to}") } else { String::new() };
     match block.reason {

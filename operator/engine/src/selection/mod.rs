@@ -104,7 +104,7 @@ pub enum Question {
 
 impl Selection {
     /// Records when a temporary gate opens, keeping the earliest time.
-    fn frees(&mut self, reason: WaitReason, time: Timestamp) {
+    fn record_wait(&mut self, reason: WaitReason, time: Timestamp) {
         if self.free.is_none_or(|(_, earliest)| time < earliest) {
             self.free = Some((reason, time));
         }

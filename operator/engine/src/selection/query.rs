@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use super::{ListedVersion, Running, RunningVersion, TagFilter, Versions, scope::Scope};
 use crate::{
-    annotations::{Reading, RepoSlug, Source, TargetSettings},
+    annotations::{ParsedAnnotations, RepoSlug, Source, TargetSettings},
     image::{ImageRef, Repository},
     observed::WorkloadFacts,
     settings::Settings,
@@ -36,26 +36,27 @@ pub struct TagQuery {
     pub filter: TagFilter,
 }
 
-/// What is read of a repository.
+/// The parts of a repository that must be read.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Wants {
     /// Whether the release that GitHub calls the latest is needed.
     pub latest: bool,
     /// Whether all pages of releases are needed.
     pub list: bool,
-    /// Whether the first page is needed, because the latest release does not settle what is next.
+    /// Whether the first page is needed, because the latest release alone does not decide the next
+    /// version.
     pub recent: bool,
     /// Whether the first page is needed if it shows that the latest release is a backport.
     pub backport: bool,
     /// Whether the commits of the releases are needed.
     pub commits: bool,
-    /// The tags whose releases are needed beside: of what runs or ran last, or of what could have
-    /// made the image that runs. A few; empty where pages are listed.
+    /// A few more tags whose releases are needed: the running or last release, or those that could
+    /// have produced the running image. It is empty if all pages are listed.
     pub tags: BTreeSet<String>,
 }
 
 impl Wants {
-    /// What either wants.
+    /// Adds what `other` needs.
     pub fn join(&mut self, other: &Self) {
         self.latest |= other.latest;
         self.list |= other.list;
@@ -67,9 +68,9 @@ impl Wants {
 }
 
 impl Query {
-    /// What a workload needs to know; `None` if it is not followed, or its configuration cannot be
-    /// followed. `releases` are those of its namespace. `latest` gives a repository's latest release
-    /// once it was read: more is asked for if that one does not settle what is next.
+    /// Returns `None` if the workload is not followed or its annotations are invalid. `releases`
+    /// are those of its namespace. `latest` returns a repository's latest release once it has been
+    /// read. If that release does not decide the next version, the query asks for more.
     pub fn of<'r>(
         workload: &WorkloadFacts,
         releases: impl IntoIterator<Item = &'r Release>,
@@ -77,7 +78,9 @@ impl Query {
         latest: impl FnOnce(&RepoSlug) -> Option<ListedVersion>,
         now: Timestamp,
     ) -> Option<Self> {
-        let Reading::Followed { settings: target, .. } = workload.reading(settings) else {
+        let ParsedAnnotations::Followed { settings: target, .. } =
+            workload.parse_annotations(settings)
+        else {
             return None;
         };
         let live = target.containers.first().and_then(|name| workload.image(name));
@@ -116,7 +119,7 @@ impl Query {
             let tag = Some(latest.tag.clone());
             let known = Versions { items: vec![latest], latest: tag, truncated: false };
             let running = RunningVersion::of(Running { release_tag, image_tag }, &known, &target);
-            // A build's suffix has many spellings, which a guess may miss.
+            // A build suffix has many spellings, so a guess may miss it.
             let has_build = |one: Version| one.has_suffix() && one.is_final();
             let is_hard = |tag| commits || !is_plain || Version::find(tag).is_some_and(has_build);
             wants.recent = unexplained.is_some_and(is_hard)
@@ -139,7 +142,8 @@ fn asked_image<'i, 'r: 'i>(
     applied.max().map_or(live, |(_, asked)| asked)
 }
 
-/// The release tags of what runs or ran last, and that of the `live` image if a Release has it.
+/// Returns the release tags of the running or last Release, and the tag of the Release that has the
+/// `live` image.
 fn recorded_tags<'r>(
     releases: impl IntoIterator<Item = &'r Release>,
     live: &str,
@@ -180,7 +184,7 @@ fn recorded_tags<'r>(
     (tags, live_tag)
 }
 
-/// Up to four release tags that could have made an image tag.
+/// Guesses up to four release tags that could have produced an image tag.
 fn guesses(image_tag: &str, target: &TargetSettings) -> BTreeSet<String> {
     let pattern = &target.tag_pattern;
     let written = target.tag_template.as_ref().filter(|template| !template.needs_commit());
@@ -192,7 +196,7 @@ fn guesses(image_tag: &str, target: &TargetSettings) -> BTreeSet<String> {
         tags.extend(image_tag.split(SEPARATORS).find(|word| is_commit(word)).map(Into::into));
         return tags;
     };
-    // A suffix is either the release's own or a variant.
+    // A suffix either belongs to the release or names a variant.
     let versions = [parts.numbers, &image_tag[parts.prefix.len()..].replacen('_', "+", 1)];
     versions.into_iter().flat_map(|version| [version.to_owned(), format!("v{version}")]).collect()
 }

@@ -2,7 +2,7 @@
 
 use super::{
     ListedVersion, Versions,
-    form::{Doubt, Located, TagForm, own_version},
+    form::{Ambiguity, Located, TagForm, own_version},
     shape::Shape,
 };
 use crate::{
@@ -59,11 +59,11 @@ impl RunningVersion {
                 (running.image_tag.map(Into::into), Rank { version, published: None });
             return Self { tag, rank, is_marked: false, form, shape: Some(shape) };
         }
-        let (tag, doubt) = match running.release_tag {
+        let (tag, ambiguity) = match running.release_tag {
             Some(tag) => (Some(tag), None),
             None => match identify(image_tag, releases, settings) {
                 Ok(release) => (release.map(|one| one.tag.as_str()), None),
-                Err(doubt) => (None, Some(doubt)),
+                Err(ambiguity) => (None, Some(ambiguity)),
             },
         };
         let release = tag.and_then(|tag| releases.get(tag));
@@ -76,8 +76,8 @@ impl RunningVersion {
             is_marked |= own.is_marked;
             Some(own.text)
         });
-        let form = match doubt {
-            Some(doubt) => TagForm::in_doubt(doubt),
+        let form = match ambiguity {
+            Some(ambiguity) => TagForm::ambiguous(ambiguity),
             None => TagForm::of(image_tag, text.as_deref(), settings),
         };
         let version = text.as_deref().and_then(Version::find);
@@ -126,7 +126,7 @@ fn identify<'r>(
     image_tag: &str,
     releases: &'r Versions,
     settings: &TargetSettings,
-) -> Result<Option<&'r ListedVersion>, Doubt> {
+) -> Result<Option<&'r ListedVersion>, Ambiguity> {
     let pattern = &settings.tag_pattern;
     // `1.6.0-rc.1` and `1.6.0-r9` are not variants of the release `1.6.0`.
     let own = own_version(image_tag, releases, pattern, false);
@@ -163,7 +163,7 @@ fn identify<'r>(
         return Ok(None);
     }
     match fits.iter().find(|other| other.0 == *score && other.1 != *product) {
-        Some(other) => Err(Doubt::Product(release.tag.clone(), other.3.tag.clone())),
+        Some(other) => Err(Ambiguity::Product(release.tag.clone(), other.3.tag.clone())),
         None => Ok(Some(release)),
     }
 }

@@ -70,9 +70,9 @@ pub fn connect(args: &ClusterArgs, environment: &Environment) -> Result<Cluster,
     let shown = proxy.as_ref().map(Proxy::shown);
     let agent = format!("kubectl-release/{} ({OS}/{ARCH})", env!("CARGO_PKG_VERSION"));
     let timeout = Some(args.request_timeout).filter(|limit| !limit.is_zero());
-    let patience = timeout.unwrap_or(Duration::MAX);
+    let retry_for = timeout.unwrap_or(Duration::MAX);
     let options =
-        belay_connect::TransportOptions { agent: &agent, proxy, patience, multiplex: true };
+        belay_connect::TransportOptions { agent: &agent, proxy, retry_for, multiplex: true };
     let service = belay_connect::transport(&endpoint.config, options)
         .map_err(|cause| Error::other(format!("{attempt}: {}", error_chain(cause.as_ref()))))?;
     Ok(Cluster {

@@ -7,7 +7,7 @@ use std::{
 
 use belay_connect::helm_record::{Driver, newest_and_deployed};
 use belay_engine::post_render::{
-    Comparison, Settings, Unread,
+    Comparison, FetchError, Settings,
     forecast::Drift,
     history::History,
     is_secret,
@@ -46,7 +46,7 @@ pub struct Installed {
 }
 
 /// The objects of one kind in a namespace.
-type Listed = Result<Vec<Value>, Unread>;
+type Listed = Result<Vec<Value>, FetchError>;
 
 /// A cache of each namespace's autoscalers, filled when the first workload needs them.
 #[derive(Debug, Default)]
@@ -171,7 +171,7 @@ impl Cluster {
             let cell = autoscalers.0.lock().await.entry(namespace.to_owned()).or_default().clone();
             let lists = cell.get_or_init(|| self.autoscalers(namespace)).await;
             let search = |listed: &Listed| {
-                Ok(replicas::autoscaler(listed.as_ref().map_err(Unread::clone)?, kind, name))
+                Ok(replicas::autoscaler(listed.as_ref().map_err(FetchError::clone)?, kind, name))
             };
             lists.iter().map(search).reduce(replicas::either)
         } else {
@@ -190,8 +190,8 @@ impl Cluster {
             lists.push(match listed.map_err(Why::from) {
                 Ok(all) => Ok(all.iter().map(|one| json!(one)).collect()),
                 Err(Why::NotServed(_)) => Ok(Vec::new()),
-                Err(Why::Forbidden(why)) => Err(Unread::Forbidden(why)),
-                Err(why) => Err(Unread::Failed(why.describe().to_owned())),
+                Err(Why::Forbidden(why)) => Err(FetchError::Forbidden(why)),
+                Err(why) => Err(FetchError::Failed(why.describe().to_owned())),
             });
         }
         lists
@@ -210,8 +210,8 @@ async fn forecast(
     let mut refused = Vec::new();
     if let Err(kube::Error::Api(status)) = &runs {
         let causes = status.details.iter().flat_map(|details| &details.causes);
-        refused =
-            comparison.excuse(&causes.map(|one| one.field.as_str()).collect::<Vec<_>>(), settings);
+        refused = comparison
+            .exclude_rejected(&causes.map(|one| one.field.as_str()).collect::<Vec<_>>(), settings);
     }
     if !refused.is_empty() {
         runs = dry_runs(api, name, &comparison.body, &settings.helm).await;

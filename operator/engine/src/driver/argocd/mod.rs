@@ -11,7 +11,7 @@ use self::{
     sources::{Revision, Targets, assign, has, sources},
     syncs::{Syncs, history_id},
 };
-use super::{Answer, Journal, Request, State, Wish, list, text};
+use super::{Answer, Journal, Request, ResolvedRollback, State, list, text};
 
 const OPTIONS: [&str; 3] = ["argocd_app_name", "argocd_app_namespace", "target_revision_name"];
 /// The name of the entry in an operation's `info` that marks a sync as Belay's.
@@ -57,25 +57,25 @@ pub enum Action {
 }
 
 impl Deployment {
-    pub(super) fn of(wish: &Wish<'_>) -> Result<Self, String> {
-        let (spec, [name, namespace, revision]) = (&wish.rollback.spec, OPTIONS);
+    pub(super) fn of(resolved: &ResolvedRollback<'_>) -> Result<Self, String> {
+        let (spec, [name, namespace, revision]) = (&resolved.rollback.spec, OPTIONS);
         if let Some(unknown) =
             spec.deployment_options.keys().find(|key| !OPTIONS.contains(&key.as_str()))
         {
             return Err(format!("{unknown} is none of {}", OPTIONS.join(", ")));
         }
-        let object_name = |option| match wish.option(option)? {
+        let object_name = |option| match resolved.option(option)? {
             Some(name) if !is_dns1123_subdomain(name) => {
                 Err(format!("{option} is not a valid name"))
             }
             name => Ok(name),
         };
-        let chosen = match wish.option(revision)? {
-            Some(_) => Some(wish.revision(revision, None)?),
-            None => wish.revision(revision, None).ok(),
+        let chosen = match resolved.option(revision)? {
+            Some(_) => Some(resolved.revision(revision, None)?),
+            None => resolved.revision(revision, None).ok(),
         };
-        let running = wish.from.map(|from| &*from.config().revisions).unwrap_or_default();
-        let revisions = wish.to.config().revisions.iter().map(|one| Revision {
+        let running = resolved.from.map(|from| &*from.config().revisions).unwrap_or_default();
+        let revisions = resolved.to.config().revisions.iter().map(|one| Revision {
             name: one.name.clone(),
             id: one.id.clone(),
             source: one.source.clone(),
@@ -90,8 +90,8 @@ impl Deployment {
             revisions: revisions.collect(),
             chosen: chosen.map(|one| one.id.clone()),
             consent: (
-                wish.prefix.key(ApplicationAnnotation::MovedBy),
-                format!("{}/{target}", wish.namespace),
+                resolved.prefix.key(ApplicationAnnotation::MovedBy),
+                format!("{}/{target}", resolved.namespace),
             ),
         })
     }

@@ -11,7 +11,7 @@ use belay_api::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
 use crate::{
-    annotations::{Reading, TargetSettings},
+    annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
     history::{APPLICATION, has_ended, is_same, open_activation, tag},
     observed::Peer,
@@ -33,8 +33,8 @@ pub(crate) struct Member<'a> {
 impl<'a> Member<'a> {
     pub(crate) fn new(target: &Target<'a>, peer: &'a Peer) -> Self {
         let config = match peer.workload.reading(target.settings) {
-            Reading::Followed { settings, .. } => Some(settings),
-            Reading::NotFollowed | Reading::Problems(_) => None,
+            ParsedAnnotations::Followed { settings, .. } => Some(settings),
+            ParsedAnnotations::NotFollowed | ParsedAnnotations::Problems(_) => None,
         };
         let active = peer.releases.iter().find(|release| {
             open_activation(release).is_some_and(|open| {

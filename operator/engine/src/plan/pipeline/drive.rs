@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::{Pipeline, mirror::mark_active};
 use crate::{
-    driver::{Answer, Deployment, GaveUp, Journal, Request, State, Wish},
+    driver::{Answer, Deployment, GaveUp, Journal, Request, ResolvedRollback, State},
     history::{condition, has_started, is_same, is_system, name, rollback_name, tag},
     plan::{
         Look, Precondition, RecordKind, Step,
@@ -93,7 +93,7 @@ impl Pipeline<'_> {
         to: &Release,
     ) -> Result<Request, (Rejection, String)> {
         let (namespace, prefix) = (self.history.namespace, &self.history.settings.prefix);
-        let request = Wish { rollback, from, to, namespace, prefix }.request();
+        let request = ResolvedRollback { rollback, from, to, namespace, prefix }.request();
         let request = request.map_err(|why| (Rejection::InvalidOptions, why))?;
         if let Deployment::Github(github) = &request.deployment
             && !self.facts.drivers.github.iter().flatten().any(|repo| *repo == github.repo)

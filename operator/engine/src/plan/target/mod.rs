@@ -20,7 +20,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 pub(super) use self::{active::Replaced, owners::NOBODY};
 use super::group::Member;
 use crate::{
-    annotations::{Reading, TargetSettings},
+    annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
     history::{History, created, name},
     judge::{Facts, Terms},
@@ -67,10 +67,10 @@ impl<'a> Target<'a> {
         let workload = observed.workload.get().map_err(NoTarget::Unknown)?;
         let workload = workload.as_ref().ok_or(NoTarget::Unknown("the workload is gone"))?;
         let record = observed.target.get().map_err(NoTarget::Unknown)?;
-        let (config, unknown_annotations) = match workload.reading(settings) {
-            Reading::Followed { settings, unknown } => (settings, unknown),
-            Reading::NotFollowed => return Err(NoTarget::NotFollowed),
-            Reading::Problems(problems) => {
+        let (config, unknown_annotations) = match workload.parse_annotations(settings) {
+            ParsedAnnotations::Followed { settings, unknown } => (settings, unknown),
+            ParsedAnnotations::NotFollowed => return Err(NoTarget::NotFollowed),
+            ParsedAnnotations::Problems(problems) => {
                 let texts: Vec<_> = problems.iter().map(ToString::to_string).collect();
                 return Err(NoTarget::Invalid(texts.join("; ")));
             }

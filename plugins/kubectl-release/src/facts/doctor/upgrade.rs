@@ -67,7 +67,7 @@ impl<'a> Upgrade<'a> {
     ) -> Self {
         let apply = match record.method {
             ApplyMethod::ServerSide => Apply::ServerSide,
-            ApplyMethod::ClientSide | ApplyMethod::Unsaid => Apply::ClientSide,
+            ApplyMethod::ClientSide | ApplyMethod::Unspecified => Apply::ClientSide,
         };
         let [newest, deployed] = [Some(record), deployed].map(|one| {
             History::new(&record.namespace, one.cloned(), |document| chart::objects(document).0)
@@ -254,7 +254,7 @@ impl<'a> Upgrade<'a> {
     /// Finds hooks that run a different version than this container. Only Helm 3 is affected,
     /// because Helm 4 passes hooks to `belay`.
     fn hooks(&self, live: &Live, container: &LiveContainer) -> Vec<Finding> {
-        if self.record.method != ApplyMethod::Unsaid {
+        if self.record.method != ApplyMethod::Unspecified {
             return Vec::new();
         }
         let rendered = match ChartImage::of(self.record, chart::Container::of(live, container)) {

@@ -250,33 +250,33 @@ mod tests {
         Outcome::Conflicts(vec![with.to_owned()])
     }
 
-    use ApplyMethod::{ClientSide, ServerSide, Unsaid};
+    use ApplyMethod::{ClientSide, ServerSide, Unspecified};
     use Major::{Four, Three};
     use Outcome::{Keeps, Shares};
     use Renderer::{Belay, None as Plain};
 
     #[rstest]
-    #[case(sets("1.0.0"), Unsaid, &["OP"], Three, Plain, resets())]
+    #[case(sets("1.0.0"), Unspecified, &["OP"], Three, Plain, resets())]
     #[case(sets("1.0.0"), ServerSide, &["terraform-provider-helm_v3"], Four, Plain, resets())]
-    #[case(sets("1.1.0"), Unsaid, &["OP"], Three, Plain, Keeps)]
+    #[case(sets("1.1.0"), Unspecified, &["OP"], Three, Plain, Keeps)]
     #[case(sets("1.0.0"), ServerSide, &["OP"], Four, Plain, conflict(OPERATOR))]
     #[case(sets("1.1.0"), ServerSide, &["OP"], Four, Plain, Shares)]
     #[case(sets("1.1.0"), ServerSide, &["OP", "h/A"], Four, Plain, Keeps)]
     #[case(sets("1.0.0"), ClientSide, &["OP"], Four, Plain, resets())]
-    #[case(sets("1.0.0"), Unsaid, &["OP"], Four, Plain, resets())]
+    #[case(sets("1.0.0"), Unspecified, &["OP"], Four, Plain, resets())]
     #[case(sets("1.0.0"), ServerSide, &["OP"], Three, Plain, resets())]
     #[case(sets("1.0.0"), ServerSide, &["OP"], Four, Belay, Keeps)]
     #[case(sets("1.0.0"), ServerSide, &["OP", "h/A"], Four, Belay, Keeps)]
     #[case(ChartImage::Stripped, ServerSide, &["OP"], Four, Plain, conflict(OPERATOR))]
-    #[case(sets("1.0.0"), Unsaid, &["OP"], Four, Belay, Keeps)]
-    #[case(sets("1.0.0"), Unsaid, &["h/U"], Three, Belay, Keeps)]
-    #[case(sets("1.0.0"), Unsaid, &["OP"], Three, Belay, Keeps)]
-    #[case(ChartImage::Hidden, Unsaid, &["OP"], Three, Plain, Outcome::Resets(None))]
+    #[case(sets("1.0.0"), Unspecified, &["OP"], Four, Belay, Keeps)]
+    #[case(sets("1.0.0"), Unspecified, &["h/U"], Three, Belay, Keeps)]
+    #[case(sets("1.0.0"), Unspecified, &["OP"], Three, Belay, Keeps)]
+    #[case(ChartImage::Hidden, Unspecified, &["OP"], Three, Plain, Outcome::Resets(None))]
     #[case::helm_alone(sets("1.0.0"), ServerSide, &["h/A"], Four, Belay, Keeps)]
     #[case::helm_alone_without(sets("1.0.0"), ServerSide, &["h/A"], Four, Plain, resets())]
     #[case::nobody(sets("1.0.0"), ServerSide, &[], Four, Plain, resets())]
     #[case::a_person(sets("1.0.0"), ServerSide, &["kubectl-edit"], Four, Plain, conflict("kubectl-edit"))]
-    #[case::looked_up(ChartImage::FollowsLive, Unsaid, &["OP"], Three, Plain, Keeps)]
+    #[case::looked_up(ChartImage::FollowsLive, Unspecified, &["OP"], Three, Plain, Keeps)]
     #[case::not_in_the_chart(ChartImage::Absent, ServerSide, &["OP"], Four, Plain, Keeps)]
     fn the_next_upgrade_is_as_measured(
         #[case] chart: ChartImage,

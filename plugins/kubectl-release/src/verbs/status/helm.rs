@@ -44,7 +44,7 @@ fn next_upgrade(view: &TargetView<'_>, source: &Source, record: &Record) -> Opti
     let forecast = Forecast::of(source, live, container, &view.prefix)?;
     // Only Helm 4 records how it applied a revision.
     let (helm, plain, rendered) = match record.method {
-        ApplyMethod::Unsaid => ("Helm 3", &forecast.three, &forecast.three_rendered),
+        ApplyMethod::Unspecified => ("Helm 3", &forecast.three, &forecast.three_rendered),
         ApplyMethod::ClientSide | ApplyMethod::ServerSide => {
             ("Helm 4", &forecast.four, &forecast.four_rendered)
         }
