@@ -32,7 +32,7 @@ pub(crate) struct Member<'a> {
 
 impl<'a> Member<'a> {
     pub(crate) fn new(target: &Target<'a>, peer: &'a Peer) -> Self {
-        let config = match peer.workload.reading(target.settings) {
+        let config = match peer.workload.parse_annotations(target.settings) {
             ParsedAnnotations::Followed { settings, .. } => Some(settings),
             ParsedAnnotations::NotFollowed | ParsedAnnotations::Problems(_) => None,
         };
