@@ -119,7 +119,7 @@ named_values! {
     pub enum BlockedReason {
         /// True: a Rollback replaced it with an earlier Release.
         RolledBack = "RolledBack" => [ALLOW],
-        /// True: its rollout or its bake failed.
+        /// True: its migration, its rollout or its bake failed.
         RolloutFailed = "RolloutFailed" => [ALLOW],
         /// True: Helm restored an earlier Release within `revertWindow`.
         RolledBackByHelm = "RolledBackByHelm" => [ALLOW],
