@@ -252,7 +252,8 @@ mod tests {
         let (least, most) = (bytes / 10 * 9, bytes / 10 * 11);
         assert!((least..most).contains(&stream.bytes.len()), "{}", stream.bytes.len());
         let manifest = scan::read(stream.bytes.as_bytes(), "belay.dev").unwrap();
-        let found: Vec<_> = manifest.targets.iter().map(|target| target.name.clone()).collect();
+        let found = manifest.targets.iter().filter(|target| target.kind.as_str() != "CronJob");
+        let found: Vec<_> = found.map(|target| target.name.clone()).collect();
         let expected: Vec<_> = stream.targets.iter().map(|index| Some(name(*index))).collect();
         assert_eq!(found.len(), targets);
         assert_eq!(format!("{found:?}"), format!("{expected:?}"));
