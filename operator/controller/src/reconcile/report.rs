@@ -60,7 +60,7 @@ impl Operator {
                 return self.write_status(key, place, record, status, plan.notices).await;
             }
             // The ReleaseTarget belongs to another workload, so only an event can report this.
-            (None, None) if plan.look.is_empty() => {
+            (None, None) if plan.lookups.is_empty() => {
                 self.record_events(key, place.workload, plan.notices).await;
             }
             _ => {}

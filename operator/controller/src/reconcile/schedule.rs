@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use belay_adapters::cluster::PodWatch;
-use belay_engine::plan::{Look, Plan};
+use belay_engine::plan::{Lookup, Plan};
 use jiff::SignedDuration;
 
 use super::{observe::Prefetched, source::SourceRequest};
@@ -34,18 +34,18 @@ impl Operator {
             self.queue.enqueue_after(key, LEASE_CHECK_INTERVAL);
         }
         self.watch_pods(key, snapshot, plan.pods);
-        for look in &plan.look {
-            match look {
-                Look::Image(image) => self.look_up_image(key, snapshot, image),
-                Look::RunningTag(image) => self.look_up_running_tag(key, snapshot, image),
-                Look::Scaler => {
+        for lookup in &plan.lookups {
+            match lookup {
+                Lookup::Image(image) => self.look_up_image(key, snapshot, image),
+                Lookup::RunningTag(image) => self.look_up_running_tag(key, snapshot, image),
+                Lookup::Scaler => {
                     if let Some(workload) = &snapshot.workload {
                         self.look_up_scaler(key, workload);
                     }
                 }
-                Look::Migration(query) => self.look_up_migration(key, query),
-                Look::Templates(queries) => self.look_up_templates(key, queries),
-                Look::Deployment(request) => self.call_driver(key, (**request).clone()),
+                Lookup::Migration(query) => self.look_up_migration(key, query),
+                Lookup::Templates(queries) => self.look_up_templates(key, queries),
+                Lookup::Deployment(request) => self.call_driver(key, (**request).clone()),
             }
         }
         if let Some(wake) = plan.wake {

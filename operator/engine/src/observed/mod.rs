@@ -52,7 +52,7 @@ pub struct Observed {
     /// The workload's pods. Needed only during a rollout.
     pub pods: Fact<Vec<PodFacts>>,
     /// A fresh read of the target's ScaledObject and HPA. Absent unless a plan requested it
-    /// ([`Look::Scaler`](crate::plan::Look::Scaler)).
+    /// ([`Lookup::Scaler`](crate::plan::Lookup::Scaler)).
     #[serde(default)]
     pub scaler: Option<Fact<Scaler>>,
     /// The pause claims for this target by any operator, from the watch cache.

@@ -11,7 +11,7 @@ use belay_api::{
 };
 
 use super::{
-    Look, Notice, Outcome, Precondition, Step,
+    Lookup, Notice, Outcome, Precondition, Step,
     report::{Findings, Stall},
     target::Target,
 };
@@ -129,7 +129,7 @@ fn act(
     if target.settings.migrations {
         match decision.read_at {
             Some(time) => findings.wake(time),
-            None => findings.look(Look::Migration(decision.query)),
+            None => findings.look_up(Lookup::Migration(decision.query)),
         }
     }
     match decision.next {

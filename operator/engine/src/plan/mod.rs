@@ -32,7 +32,7 @@ pub use self::{
     admit::delete_target,
     common::backup::{drop_saved_status, refuse_saved_status},
     foresee::{Foreseen, foresee_rollback},
-    output::{Demand, Look, Notice, Plan, Slot},
+    output::{Demand, Lookup, Notice, Plan, Slot},
     pause::end_unfollowed_claim,
     pipeline::{foresee_pipeline_rollback, is_from_pipeline, pipeline_label, plan_pipeline},
     step::{IntendedImage, Intent, PauseIntent, Precondition, RecordKind, Step},

@@ -24,7 +24,8 @@ pub struct Plan {
     /// When to reconcile again if nothing changes before.
     pub wake: Option<Timestamp>,
     /// Background reads that a later reconcile needs.
-    pub look: Vec<Look>,
+    #[serde(rename = "look")]
+    pub lookups: Vec<Lookup>,
     /// Events to send once the API server has accepted the write.
     pub notices: Vec<Notice>,
     /// Whether to watch the workload's pods until a later plan says otherwise.
@@ -62,7 +63,7 @@ pub enum Slot {
 /// A read that the controller makes in the background.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Look {
+pub enum Lookup {
     /// Ask the registry for this image.
     Image(String),
     /// Ask the registry for the digest of the running image.

@@ -3,7 +3,7 @@
 use belay_api::{Duration, Release, Rollback, annotations::ImageCheck};
 use jiff::{SignedDuration, Timestamp};
 
-use super::{IntendedImage, Look, report::Findings, target::Target};
+use super::{IntendedImage, Lookup, report::Findings, target::Target};
 use crate::{
     history::created,
     image::ImageRef,
@@ -23,7 +23,7 @@ pub(super) fn lookup<'a>(
     findings: &mut Findings,
 ) -> Option<&'a Fact<ImageAnswer>> {
     let Some(answer) = target.observed.images.get(image) else {
-        findings.look(Look::Image(image.to_owned()));
+        findings.look_up(Lookup::Image(image.to_owned()));
         return None;
     };
     let windows = &target.settings.windows;
@@ -39,7 +39,7 @@ pub(super) fn lookup<'a>(
         }
     };
     if target.now >= stale_at {
-        findings.look(Look::Image(image.to_owned()));
+        findings.look_up(Lookup::Image(image.to_owned()));
         return (!is_present).then_some(answer);
     }
     if !is_present {

@@ -5,7 +5,7 @@ use belay_api::{NamedValue as _, Release, Rollback, gates::Gate};
 use belay_engine::{
     Timestamp,
     observed::{Fact, ImageAnswer, Observed, Refusal, Refused, TargetRecord},
-    plan::{Intent, Look, Plan, Step, plan},
+    plan::{Intent, Lookup, Plan, Step, plan},
     settings::Settings,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
@@ -63,8 +63,8 @@ impl World {
             self.forget();
             return Ok((did, decided));
         }
-        for look in &decided.look {
-            let Look::Image(image) = look else {
+        for lookup in &decided.lookups {
+            let Lookup::Image(image) = lookup else {
                 did.looked |= self.look_at_scaler();
                 continue;
             };

@@ -291,7 +291,7 @@ impl World {
         let is_judged = open.is_none_or(|open| open.verdict.is_some());
         // The first status only claims the target.
         let is_followed =
-            self.target().is_some() && self.annotation("mode").is_none() && plan.look.is_empty();
+            self.target().is_some() && self.annotation("mode").is_none() && plan.lookups.is_empty();
         if !is_judged && is_followed && self.deployment.wanted > 0 && !plan.pods {
             return Err("a rollout is judged without its pods".to_owned());
         }

@@ -6,7 +6,7 @@ use belay_api::{
 };
 use belay_engine::{
     observed::Fact,
-    plan::{Look, Step, plan},
+    plan::{Lookup, Step, plan},
 };
 use rstest::rstest;
 
@@ -370,7 +370,7 @@ fn an_automatic_rollback_asks_the_registry_and_survives_its_outage() {
     world.forget();
     world.registry_is_down = true;
     let (_, plan) = world.pass(Crash::Never).unwrap();
-    assert_eq!(plan.look, [Look::Image(image("1.0.0"))]);
+    assert_eq!(plan.lookups, [Lookup::Image(image("1.0.0"))]);
     assert_eq!(plan.step, None);
     work(&mut world, 100);
     assert_eq!(world.image(), image("1.0.0"));
@@ -429,7 +429,7 @@ fn what_could_not_be_read_moves_nothing(#[case] fact: u8) {
         _ => observed.neighbours = Fact::Unknown { why, read: now },
     }
     let plan = plan(&observed, &world.settings, now);
-    assert_eq!((plan.step, plan.look), (None, Vec::new()));
+    assert_eq!((plan.step, plan.lookups), (None, Vec::new()));
     if let Some(status) = plan.status {
         assert_eq!(status_of(&status.conditions, "Ready").to_string(), "Unknown");
     }

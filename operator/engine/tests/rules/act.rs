@@ -3,7 +3,7 @@
 use belay_api::{Release, Rollback};
 use belay_engine::{
     observed::{Fact, Refusal, Refused, TargetRecord},
-    plan::{Intent, Look, Plan, RecordKind, Step, plan},
+    plan::{Intent, Lookup, Plan, RecordKind, Step, plan},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
@@ -19,15 +19,15 @@ impl Case {
     pub(crate) fn pass(&mut self) -> (Plan, bool) {
         let decided = self.plan();
         let mut moved = false;
-        for look in &decided.look {
-            let (Look::Image(image) | Look::RunningTag(image)) = look else {
-                moved |= self.ask_outside(look) || self.look_at_scaler();
+        for lookup in &decided.lookups {
+            let (Lookup::Image(image) | Lookup::RunningTag(image)) = lookup else {
+                moved |= self.ask_outside(lookup) || self.look_at_scaler();
                 continue;
             };
             let answer = self.registry.get(image).cloned();
             let answer = answer.unwrap_or(belay_engine::observed::ImageAnswer::Missing);
             let fact = Fact::known(answer, at(self.now));
-            if matches!(look, Look::RunningTag(_)) {
+            if matches!(lookup, Lookup::RunningTag(_)) {
                 (self.observed.running_tag, moved) = (Some((image.clone(), fact)), true);
                 continue;
             }

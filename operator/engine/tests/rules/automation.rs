@@ -8,7 +8,7 @@ use belay_engine::{
     analysis::{AnalysisFacts, Run, RunResult, Templates},
     driver::{Answer, Drivers, Journal, Request, State},
     observed::PipelineFacts,
-    plan::{Look, Plan, plan_pipeline},
+    plan::{Lookup, Plan, plan_pipeline},
 };
 use serde_json::{Value, from_value, json};
 
@@ -113,15 +113,15 @@ impl Case {
         self.outside.runs.push(run.clone());
     }
 
-    pub(crate) fn ask_outside(&mut self, look: &Look) -> bool {
-        match look {
-            Look::Migration(query) => self.read_migration(query),
-            Look::Templates(queries) => {
+    pub(crate) fn ask_outside(&mut self, lookup: &Lookup) -> bool {
+        match lookup {
+            Lookup::Migration(query) => self.read_migration(query),
+            Lookup::Templates(queries) => {
                 let found = self.outside.templates.clone();
                 self.analysis().templates =
                     Some(Templates { queries: queries.clone(), found, bad_selector: None });
             }
-            Look::Deployment(request) => {
+            Lookup::Deployment(request) => {
                 let outside = &mut self.outside;
                 let says = |state: Option<State>| {
                     Answer::new(state.unwrap_or(State::Pending), "so it goes")

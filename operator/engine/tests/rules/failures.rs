@@ -9,7 +9,7 @@ use belay_engine::{
     block::{Block, Mark},
     judge::{ContainerFacts, PodFacts, ReplicaFailure},
     observed::{Fact, ImageAnswer, Refusal},
-    plan::{Look, Step},
+    plan::{Lookup, Step},
 };
 use rstest::rstest;
 
@@ -285,10 +285,10 @@ fn the_image_to_go_back_to_is_looked_at(#[case] registry: fn(&mut Case), #[case]
 fn an_outage_of_the_registry_stops_no_rollback() {
     let mut case = about_to_go_back(|_| {});
     case.wait(1);
-    while case.plan().look.is_empty() {
+    while case.plan().lookups.is_empty() {
         case.pass();
     }
-    assert_eq!(case.plan().look, [Look::Image(image("1.1.0"))]);
+    assert_eq!(case.plan().lookups, [Lookup::Image(image("1.1.0"))]);
     let unknown = Fact::Unknown { why: "connection refused".to_owned(), read: at(case.now) };
     case.observed.images.insert(image("1.1.0"), unknown);
     assert_eq!(applies(&case.work(10)), [(image("1.1.0"), false)]);

@@ -214,7 +214,7 @@ fn check(plan: &Plan, now: Timestamp) -> Result<(), TestCaseError> {
             prop_assert!(one.image.parse::<belay_engine::image::ImageRef>().is_ok(), "{one:?}");
         }
     }
-    let is_idle = plan.step.is_none() && plan.look.is_empty();
+    let is_idle = plan.step.is_none() && plan.lookups.is_empty();
     // A wake that is over would be a busy loop, unless the status changes too.
     if is_idle && plan.status.is_none() {
         prop_assert!(plan.wake.is_none_or(|wake| wake > now), "{plan:?}");
@@ -292,7 +292,9 @@ fn the_ends_of_time_come_to_a_plan() {
     for observed in situations() {
         for now in [Timestamp::MIN, Timestamp::MAX] {
             let decided = plan(&observed, &Settings::default(), now);
-            assert!(decided.status.is_some() || decided.step.is_some() || !decided.look.is_empty());
+            assert!(
+                decided.status.is_some() || decided.step.is_some() || !decided.lookups.is_empty()
+            );
         }
     }
 }

@@ -89,7 +89,7 @@ fn a_release_moves_after_its_migration_and_neither_a_rollback_nor_allow_repeats_
     case.annotate(TargetAnnotation::Allow, "v1.1.0");
     case.work(200);
     assert_eq!((case.live(), case.jobs.starts), (image("1.1.0"), 1));
-    assert_eq!(case.plan().look, []);
+    assert_eq!(case.plan().lookups, []);
 }
 
 #[test]

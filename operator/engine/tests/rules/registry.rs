@@ -6,7 +6,7 @@ use belay_api::{
 };
 use belay_engine::{
     observed::{Fact, ImageAnswer},
-    plan::Look,
+    plan::Lookup,
 };
 use rstest::rstest;
 
@@ -95,11 +95,11 @@ fn a_registry_that_cannot_be_reached_is_a_gate_and_is_asked_again() {
     case.publish("v1.1.0");
     let unknown = Fact::Unknown { why: "connection refused".to_owned(), read: at(case.now) };
     case.observed.images.insert(image("1.1.0"), unknown);
-    assert_eq!(case.plan().look, []);
+    assert_eq!(case.plan().lookups, []);
     case.pass();
     assert_eq!(case.gate("v1.1.0"), Some(Gate::RegistryUnavailable));
     case.wait(300);
-    assert_eq!(case.plan().look, [Look::Image(image("1.1.0"))]);
+    assert_eq!(case.plan().lookups, [Lookup::Image(image("1.1.0"))]);
     assert!(writes_workload(&case.work(1)));
 }
 
@@ -133,9 +133,9 @@ fn a_host_is_not_asked_before_the_time_it_named() {
     case.passes();
     assert_eq!(case.plan().wake, Some(at(until)));
     case.now = until - 1;
-    assert_eq!(case.plan().look, []);
+    assert_eq!(case.plan().lookups, []);
     case.now = until;
-    assert_eq!(case.plan().look, [Look::Image(image("1.1.0"))]);
+    assert_eq!(case.plan().lookups, [Lookup::Image(image("1.1.0"))]);
 }
 
 #[test]
@@ -145,7 +145,7 @@ fn an_old_answer_is_not_good_enough() {
     let answer = case.registry[&image("1.1.0")].clone();
     case.observed.images.insert(image("1.1.0"), Fact::known(answer, at(case.now - 301)));
     let decided = case.plan();
-    assert_eq!((decided.step, decided.look), (None, vec![Look::Image(image("1.1.0"))]));
+    assert_eq!((decided.step, decided.lookups), (None, vec![Lookup::Image(image("1.1.0"))]));
 }
 
 #[test]
@@ -157,9 +157,9 @@ fn only_the_one_candidate_is_asked_for() {
     }
     let mut asked = Vec::new();
     for _ in 0..10 {
-        asked.extend(case.pass().0.look);
+        asked.extend(case.pass().0.lookups);
     }
-    assert_eq!(asked, [Look::Image(image("1.3.0"))]);
+    assert_eq!(asked, [Lookup::Image(image("1.3.0"))]);
 }
 
 #[test]

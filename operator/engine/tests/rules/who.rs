@@ -28,8 +28,8 @@ fn of_another(held: bool) -> Case {
 #[test]
 fn a_target_of_another_living_operator_is_left_alone_but_for_an_event() {
     let case = of_another(true);
-    let Plan { step, status, look, pods, notices, .. } = case.plan();
-    assert_eq!((step, status, look, pods), (None, None, Vec::new(), false));
+    let Plan { step, status, lookups, pods, notices, .. } = case.plan();
+    assert_eq!((step, status, lookups, pods), (None, None, Vec::new(), false));
     let [notice] = notices.as_slice() else { panic!("{notices:?}") };
     assert!(notice.is_warning && notice.reason == "AnotherOperator");
     assert!(notice.message.contains("belay.dev/adopt: instance=other/belay"), "{notice:?}");

@@ -18,7 +18,7 @@ use super::objects::{set, update_release};
 use crate::{
     analysis::{AnalysisFacts, CheckState, Checks, Subject, TemplateQuery},
     history::{History, condition, last_activation, name},
-    plan::{Look, Precondition, RecordKind, Step, pipeline_label, report::Findings},
+    plan::{Lookup, Precondition, RecordKind, Step, pipeline_label, report::Findings},
     time,
 };
 
@@ -169,7 +169,7 @@ impl History<'_> {
         };
         let queries = self.queries(&subject);
         let Some(templates) = facts.templates.as_ref().filter(|one| one.queries == queries) else {
-            findings.look(Look::Templates(queries));
+            findings.look_up(Lookup::Templates(queries));
             return None;
         };
         Some(subject.checks(templates, self.checks(release).as_ref(), &facts.runs))

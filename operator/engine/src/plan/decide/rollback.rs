@@ -18,7 +18,7 @@ use crate::{
     },
     judge::RolloutState,
     plan::{
-        Look, Step,
+        Lookup, Step,
         common::rollback_status::End,
         record::Rollout,
         registry::{Recheck, recheck},
@@ -75,7 +75,7 @@ fn start<'a>(
         let mut checked = destinations.map(|to| (to, recheck(target, rollback, to)));
         match checked.find(|(_, image)| !matches!(image, Recheck::Gone)).ok_or_else(nowhere)? {
             (_, Recheck::Ask(image)) => {
-                findings.look(Look::Image(image));
+                findings.look_up(Lookup::Image(image));
                 return Ok(Break(Decision::Undecided));
             }
             (to, _) => to,

@@ -16,7 +16,7 @@ use super::{
 };
 use crate::{
     observed::{Fact, Scaler},
-    plan::{Intent, Look, Notice, Outcome, Precondition, report::Findings, target::Target},
+    plan::{Intent, Lookup, Notice, Outcome, Precondition, report::Findings, target::Target},
     time,
 };
 
@@ -38,7 +38,7 @@ pub(crate) fn before_apply(
     let request = request(target).filter(|_| will_pause(target) && replaces_pods)?;
     let claim = claim::ours(target).and_then(|facts| facts.claim.as_ref());
     let Some(read) = fresh_read(target) else {
-        findings.look(Look::Scaler);
+        findings.look_up(Lookup::Scaler);
         let until = claim.map(|claim| timeout(target, claim.since));
         return Some(match until.filter(|until| target.now < *until) {
             Some(until) => wait(until, being_paused(request), findings),
@@ -57,7 +57,7 @@ pub(crate) fn before_apply(
             Some(Outcome::Write(claim::write(target, request, from, release, since)))
         }
         State::Pending { until, message } => {
-            findings.look(Look::Scaler);
+            findings.look_up(Lookup::Scaler);
             Some(wait(until, message, findings))
         }
         State::Impossible(cause) if is_required(request, intent) => {

@@ -18,7 +18,7 @@ use crate::{
     history::open_activation,
     judge::RolloutState,
     observed::Scaler,
-    plan::{Look, record::Rollout, report::Findings, target::Target},
+    plan::{Lookup, record::Rollout, report::Findings, target::Target},
     time,
 };
 
@@ -42,7 +42,7 @@ pub(crate) fn await_resume(target: &Target<'_>, succeeded: Timestamp, findings: 
     findings.progress(ProgressingReason::Resuming, "");
     findings.wait_until(WaitReason::ResumeProof, deadline(target, succeeded));
     if claim::ours(target).is_none() {
-        findings.look(Look::Scaler);
+        findings.look_up(Lookup::Scaler);
     }
 }
 
@@ -89,7 +89,7 @@ pub(super) fn report_unconfirmed(target: &Target<'_>, rollout: &Rollout, finding
     note_with_event(target, Note::ResumeUnproven, EventReason::ResumeUnproven, &message, findings);
     match last_poll(target) {
         Some(last) => findings.wake(time::plus(last.read(), POLL_INTERVAL)),
-        None => findings.look(Look::Scaler),
+        None => findings.look_up(Lookup::Scaler),
     }
 }
 

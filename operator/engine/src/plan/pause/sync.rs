@@ -21,7 +21,7 @@ use crate::{
     },
     judge::RolloutState,
     observed::ClaimFacts,
-    plan::{Look, Outcome, Step, record::Rollout, report::Findings, target::Target},
+    plan::{Lookup, Outcome, Step, record::Rollout, report::Findings, target::Target},
     time,
 };
 
@@ -191,7 +191,7 @@ fn reclaim(
     let is_claimed = facts.claim.as_ref().is_some_and(|claim| claim::is_ours(target, claim));
     if is_claimed && facts.our_pause(request.mode).is_some() {
         // The read and the watch disagree, so one of them is stale.
-        findings.look(Look::Scaler);
+        findings.look_up(Lookup::Scaler);
         return None;
     }
     let was_claimed = ours.is_some() || target.stored.is_some_and(|stored| stored.pause.is_some());
@@ -214,7 +214,7 @@ fn poll(target: &Target<'_>, request: Request<'_>, findings: &mut Findings) {
     if let Some(last) = last {
         findings.wake(time::plus(last.read(), POLL_INTERVAL));
     } else {
-        findings.look(Look::Scaler);
+        findings.look_up(Lookup::Scaler);
         findings.keep_pause_status();
     }
 }

@@ -16,7 +16,7 @@ use crate::{
     driver::{Answer, Deployment, GaveUp, Journal, Request, ResolvedRollback, State},
     history::{condition, has_started, is_same, is_system, name, rollback_name, tag},
     plan::{
-        Look, Precondition, RecordKind, Step,
+        Lookup, Precondition, RecordKind, Step,
         common::rollback_status::{End, MAX_ATTEMPTS, status_of, write_rollback},
         report::Findings,
     },
@@ -170,7 +170,7 @@ impl Pipeline<'_> {
             last => {
                 let is_second_opinion = last.is_some_and(|(answer, _)| doubts(answer));
                 let request = Request { is_second_opinion, ..running.request };
-                findings.look(Look::Deployment(Box::new(request)));
+                findings.look_up(Lookup::Deployment(Box::new(request)));
             }
         }
         Ok(None)

@@ -5,7 +5,7 @@ use belay_api::{Rollback, rollback::Driver};
 use super::Pipeline;
 use crate::{
     driver::State,
-    plan::{Look, common::policy::Readiness, report::Findings},
+    plan::{Lookup, common::policy::Readiness, report::Findings},
 };
 
 /// Poll intervals between two probes: a minute after a problem, otherwise ten.
@@ -55,7 +55,7 @@ impl Pipeline<'_> {
         if self.history.now < again {
             findings.wake(again);
         } else {
-            findings.look(Look::Deployment(Box::new(request)));
+            findings.look_up(Lookup::Deployment(Box::new(request)));
         }
         readiness
     }

@@ -8,7 +8,7 @@ use super::{Check, Move, Obstacle};
 use crate::{
     history::{attempts, created, is_system, tag},
     plan::{
-        Look, Outcome,
+        Lookup, Outcome,
         common::rollback_status::{End, MAX_ATTEMPTS},
         registry::{Recheck, recheck},
         report::Findings,
@@ -37,7 +37,7 @@ pub(super) fn attempt<'a>(
     match recheck(target, rollback, to) {
         Recheck::Deployable(images) => change.images = images,
         Recheck::Ask(image) => {
-            findings.look(Look::Image(image));
+            findings.look_up(Lookup::Image(image));
             return Break(Outcome::Undecided);
         }
         Recheck::Gone => {

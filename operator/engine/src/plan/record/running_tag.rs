@@ -5,7 +5,7 @@ use belay_api::{annotations::ImageCheck, reasons::Note};
 use crate::{
     history::{images, is_healthy},
     observed::ImageAnswer,
-    plan::{Look, report::Findings, target::Target},
+    plan::{Lookup, report::Findings, target::Target},
     time,
 };
 
@@ -19,7 +19,7 @@ pub(super) fn check(target: &Target<'_>, findings: &mut Findings) {
     let answer = target.observed.running_tag.as_ref().filter(|(of, _)| *of == image.asked);
     match answer.map(|(_, answer)| time::after(answer.read(), interval)) {
         Some(due) if target.now < due => findings.wake(due),
-        _ => findings.look(Look::RunningTag(image.asked.clone())),
+        _ => findings.look_up(Lookup::RunningTag(image.asked.clone())),
     }
     let subject = format!("{} named {before} before", image.asked);
     let message = match answer.and_then(|(_, answer)| answer.value()) {

@@ -6,7 +6,7 @@ use super::Findings;
 use crate::{
     history::open_activation,
     judge::RolloutState,
-    plan::{Demand, Look, Outcome, Slot, Step, record::Rollout, target::Target},
+    plan::{Demand, Lookup, Outcome, Slot, Step, record::Rollout, target::Target},
 };
 
 /// Returns whether to watch pods, and the demand.
@@ -50,7 +50,7 @@ fn is_judging(target: &Target<'_>, rollout: &Rollout, writes: bool) -> bool {
 }
 
 fn slot(outcome: &Outcome, findings: &Findings) -> Slot {
-    let reads_scaler = findings.lookups.contains(&Look::Scaler);
+    let reads_scaler = findings.lookups.contains(&Lookup::Scaler);
     let is_pausing = matches!(findings.progress, Some((ProgressingReason::Pausing, _)));
     match outcome {
         Outcome::Write(Step::CreateRelease(_) | Step::ClaimPause(_) | Step::Apply(_)) => Slot::Hold,

@@ -17,7 +17,7 @@ use jiff::{SignedDuration, Timestamp};
 use super::Stall;
 use crate::{
     history::{first_image, name},
-    plan::{Look, Notice, Plan},
+    plan::{Lookup, Notice, Plan},
     selection::Selection,
     stored::FOREIGN_ROLLOUT,
     text, time,
@@ -28,7 +28,7 @@ use crate::{
 pub(crate) struct Findings {
     wake: Option<Timestamp>,
     notices: Vec<Notice>,
-    pub(super) lookups: Vec<Look>,
+    pub(super) lookups: Vec<Lookup>,
     pub(super) stalls: Vec<(Stall, String)>,
     pub(super) progress: Option<(ProgressingReason, String)>,
     has_foreign_rollout: bool,
@@ -49,7 +49,7 @@ pub(crate) struct Findings {
 impl Findings {
     /// A plan with the wake time, lookups and events.
     pub(crate) fn into_plan(self) -> Plan {
-        Plan { wake: self.wake, look: self.lookups, notices: self.notices, ..Plan::default() }
+        Plan { wake: self.wake, lookups: self.lookups, notices: self.notices, ..Plan::default() }
     }
 
     /// The earliest time wins.
@@ -62,7 +62,7 @@ impl Findings {
         self.wake(time::plus(now, SignedDuration::from_secs(1)));
     }
 
-    pub(crate) fn look(&mut self, lookup: Look) {
+    pub(crate) fn look_up(&mut self, lookup: Lookup) {
         self.lookups.push(lookup);
     }
 

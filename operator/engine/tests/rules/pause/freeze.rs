@@ -5,7 +5,7 @@ use belay_api::{
     conditions::find,
     gates::WaitReason,
 };
-use belay_engine::{observed::PauseKind, plan::Look};
+use belay_engine::{observed::PauseKind, plan::Lookup};
 use rstest::rstest;
 
 use super::{Way, claimed_for, claims};
@@ -113,7 +113,7 @@ fn while_the_pause_is_awaited_the_status_says_so() {
     // Twice the deadline and five minutes.
     assert_eq!(pause.expires.0.as_second(), start + 2 * 600 + 300);
     assert_eq!(case.status().candidates[0].tag, "v1.1.0");
-    assert_eq!(case.plan().look, [Look::Scaler]);
+    assert_eq!(case.plan().lookups, [Lookup::Scaler]);
     // Its Release says it too, from the write of its intent on.
     let status = case.release_mut("v1.1.0").status.clone().unwrap();
     assert_eq!(find(&status.conditions, "Ready").unwrap().reason, "Pausing");
@@ -127,12 +127,12 @@ fn a_reading_proves_nothing_after_ten_seconds() {
     case.publish("v1.1.0");
     case.passes();
     case.keda.is_down = false;
-    assert_eq!(case.plan().look, [Look::Scaler]);
+    assert_eq!(case.plan().lookups, [Lookup::Scaler]);
     case.look_at_scaler();
     assert!(case.plan().step.is_some());
     case.wait(11);
     let decided = case.plan();
-    assert_eq!((decided.look, decided.step), (vec![Look::Scaler], None));
+    assert_eq!((decided.lookups, decided.step), (vec![Lookup::Scaler], None));
     assert_eq!(brief(&case.passes()), ["apply 1.1.0"]);
 }
 

@@ -3,7 +3,7 @@
 use belay_api::{annotations::TargetAnnotation, gates::Verdict, rollback::InitiatorType};
 use belay_engine::{
     observed::{Fact, PauseKind, Refusal, SourceAnswer},
-    plan::{Look, Step},
+    plan::{Lookup, Step},
 };
 use rstest::rstest;
 
@@ -49,7 +49,7 @@ fn what_is_taken_away_in_mid_rollout_is_claimed_again(#[case] take: fn(&mut Case
     let mut case = rolling();
     case.wait(60);
     take(&mut case);
-    assert_eq!(case.plan().look, [Look::Scaler]);
+    assert_eq!(case.plan().lookups, [Lookup::Scaler]);
     let steps = case.passes();
     assert_eq!(brief(&steps), ["claim scale-in"]);
     assert_eq!(claims(&steps)[0].1, name_of("v1.1.0"));

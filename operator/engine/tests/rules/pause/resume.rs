@@ -6,7 +6,7 @@ use belay_api::{
 };
 use belay_engine::{
     observed::{HpaFacts, PauseKind},
-    plan::Look,
+    plan::Lookup,
 };
 use rstest::rstest;
 
@@ -47,7 +47,7 @@ fn the_bake_starts_when_autoscaling_has_resumed() {
     let waiting = case.status().waiting.clone().unwrap();
     assert_eq!(waiting.reason.known(), Some(WaitReason::ResumeProof));
     assert_eq!(waiting.until.unwrap().0.as_second(), start + 30);
-    assert_eq!(case.plan().look, [Look::Scaler]);
+    assert_eq!(case.plan().lookups, [Lookup::Scaler]);
     case.wait(20);
     case.passes();
     assert!(!is_baking(&mut case));
@@ -84,7 +84,7 @@ fn without_proof_it_starts_after_half_a_minute_and_says_so_until_there_is() {
     case.keda.is_down = false;
     case.work(30);
     assert_eq!(case.reason("ResumeUnproven"), None);
-    assert_eq!(case.plan().look, []);
+    assert_eq!(case.plan().lookups, []);
     assert_eq!(case.work(DAY), []);
 }
 
@@ -169,7 +169,7 @@ fn at_zero_replicas_there_is_nothing_to_prove() {
     case.changed();
     case.work(300);
     assert_eq!(case.reason("ResumeUnproven"), None);
-    assert_eq!(case.plan().look, []);
+    assert_eq!(case.plan().lookups, []);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use belay_api::annotations::TargetAnnotation;
 use belay_engine::{
     observed::{PauseKind, Refusal},
-    plan::Look,
+    plan::Lookup,
 };
 use rstest::rstest;
 
@@ -186,11 +186,11 @@ fn what_is_missing_in_mid_rollout_is_looked_at_now_and_then() {
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");
     case.passes();
-    assert_eq!(case.plan().look, []);
+    assert_eq!(case.plan().lookups, []);
     case.wait(15);
-    assert_eq!(case.plan().look, []);
+    assert_eq!(case.plan().lookups, []);
     case.wait(16);
-    assert_eq!(case.plan().look, [Look::Scaler]);
+    assert_eq!(case.plan().lookups, [Lookup::Scaler]);
     case.keda.is_absent = false;
     assert_eq!(brief(&case.passes()), ["claim scale-in"]);
     assert!(!case.told.contains("PauseLost"));
