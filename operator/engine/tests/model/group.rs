@@ -12,7 +12,7 @@ use rstest::rstest;
 use crate::{
     operator::{Crash, Did},
     scenarios::{image, ready, world},
-    world::{Dice, World, value_mut},
+    world::{Dice, REPOSITORY, World, value_mut},
 };
 
 const WEB: usize = 0;
@@ -66,11 +66,16 @@ fn gate(world: &World) -> String {
 impl Group {
     /// Two Deployments and a CronJob, healthy on 1.0.0.
     fn new() -> Self {
-        let members = vec![
+        Self::with(|_| {})
+    }
+
+    fn with(change: impl FnMut(&mut World)) -> Self {
+        let mut members = vec![
             member("web", WorkloadKind::Deployment),
             member("jobs", WorkloadKind::Deployment),
             member("report", WorkloadKind::CronJob),
         ];
+        members.iter_mut().for_each(change);
         let mut group = Self { members, is_crashing: false, applied: Vec::new() };
         group.work(100).unwrap();
         group
@@ -112,7 +117,7 @@ impl Group {
             let wrong = |what| Err(format!("{index} moved to {} although {what}", version(moved)));
             let mut releases = other.releases().iter();
             let active = releases.find(|one| open_activation(one).is_some());
-            let active = active.filter(|one| tag(one)[1..] == *version(moved));
+            let active = active.filter(|one| tag(one).trim_start_matches('v') == version(moved));
             if !other.registry.contains(moved.image()) {
                 return wrong("a member lacks the image");
             }
@@ -327,6 +332,22 @@ fn a_hotfix_below_a_release_that_failed_on_one_member_reaches_all() {
     group.publish("1.0.1");
     group.work(2_000).unwrap();
     assert_eq!(group.versions(), ["1.0.1"; 3]);
+}
+
+#[test]
+fn a_group_that_follows_registry_tags_moves_goes_back_and_takes_a_patch() {
+    let mut group = Group::with(|member| {
+        member.annotate("repo", Some(&format!("oci://{REPOSITORY}")));
+        member.annotate("range", Some(">=1"));
+        member.github.clear();
+        member.publish("1.0.0", true);
+    });
+    group.members[JOBS].crashing.insert(image("1.2.0"));
+    for (published, expected) in [("1.1.0", "1.1.0"), ("1.2.0", "1.1.0"), ("1.1.1", "1.1.1")] {
+        group.publish(published);
+        group.work(2_000).unwrap();
+        assert_eq!(group.versions(), [expected; 3], "after {published}");
+    }
 }
 
 #[test]

@@ -229,7 +229,8 @@ impl World {
     }
 
     pub(crate) fn publish(&mut self, version: &str, has_image: bool) {
-        let tag = format!("v{version}");
+        let is_registry = self.follows_registry();
+        let tag = if is_registry { version.to_owned() } else { format!("v{version}") };
         if self.github.iter().any(|release| release.tag == tag) {
             return;
         }
@@ -237,7 +238,7 @@ impl World {
             tag,
             draft: false,
             prerelease: false,
-            published: Some(at(self.now)),
+            published: (!is_registry).then(|| at(self.now)),
             author: None,
             url: None,
             commit: None,
@@ -248,12 +249,21 @@ impl World {
         self.show_forge();
     }
 
-    /// GitHub's answer, as it would be now.
+    fn follows_registry(&self) -> bool {
+        self.annotation("repo").is_some_and(|repo| repo.starts_with("oci://"))
+    }
+
+    /// The source's answer, as it would be now.
     pub(crate) fn show_forge(&mut self) {
         let read = at(self.now);
         if self.forge_is_down {
             let why = "GitHub cannot be reached".to_owned();
             self.seen.forge = Fact::Unknown { why, read };
+            return;
+        }
+        if self.follows_registry() {
+            let tags = Versions { items: self.github.clone(), ..Versions::default() };
+            self.seen.forge = Fact::known(SourceAnswer::tags(tags), read);
             return;
         }
         let latest = self.github.iter().max_by_key(|release| release.published);
