@@ -33,8 +33,6 @@
 //! # Ok::<(), Box<dyn std::error::Error>>(())
 //! ```
 
-#![allow(missing_docs, reason = "not a public library")]
-
 pub mod cluster;
 #[doc(hidden)]
 pub mod fuzzing;

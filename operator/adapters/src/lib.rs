@@ -9,8 +9,6 @@
 //!
 //! This crate is internal. Its items may change in any version.
 
-#![allow(missing_docs, reason = "not a public library")]
-
 mod body;
 mod clock;
 mod object;

@@ -8,6 +8,8 @@
 //! until every reader handles it. A status may hold values from a newer operator, so status fields
 //! use [`Open`].
 
+#![warn(missing_docs)]
+
 pub mod annotations;
 mod commands;
 pub mod conditions;

@@ -5,8 +5,6 @@
 //!
 //! This crate is internal to Belay's programs. Its items may change in any version.
 
-#![allow(missing_docs, reason = "not a public library")]
-
 mod credentials;
 pub mod dialect;
 mod endpoint;

@@ -5,8 +5,6 @@
 //!
 //! This crate is internal. Its items may change in any version.
 
-#![allow(missing_docs, reason = "not a public library")]
-
 pub mod admin;
 pub mod cli;
 pub mod config;

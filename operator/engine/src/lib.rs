@@ -6,7 +6,6 @@
 //!
 //! This crate is internal to Belay's programs. Its items may change in any version.
 
-#![allow(missing_docs, reason = "not a public library")]
 pub mod analysis;
 pub mod annotations;
 pub mod block;

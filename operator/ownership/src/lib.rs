@@ -24,6 +24,8 @@
 //! obvious rules are documented where they are implemented. No input causes a panic, and the `MAX_`
 //! constants limit every size.
 
+#![warn(missing_docs)]
+
 pub mod claim;
 pub mod conflict;
 mod decode;

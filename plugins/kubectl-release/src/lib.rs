@@ -7,8 +7,6 @@
 //!
 //! This crate is internal. Its items may change in any version.
 
-#![allow(missing_docs, reason = "not a public library")]
-
 pub mod cli;
 pub mod connect;
 pub mod error;

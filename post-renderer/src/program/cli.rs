@@ -34,8 +34,8 @@ const RUN: &str = "The run and its report";
 ///
 /// Helm 4 needs a plugin first: run `belay install-plugin` once.
 ///
-/// Each option has an environment variable, shown beside it. Exit codes: 0 success, 1 refused or
-/// failed, 2 wrong usage. On failure belay writes a line that is not YAML, so that Helm stops even
+/// Each option has an environment variable, shown beside it. Exit codes: 0 success; 1 refused or
+/// failed; 2 wrong usage. On failure belay writes a line that is not YAML, so that Helm stops even
 /// if a script loses the exit code.
 #[derive(Debug, Parser)]
 #[command(name = "belay", version, max_term_width = 100, override_usage = USAGE)]

@@ -11,8 +11,6 @@
 //!
 //! Only the installers are looked up on `PATH`, never a server or a tool.
 
-#![allow(missing_docs, reason = "not a public library")]
-
 mod build;
 mod cache;
 mod entry;

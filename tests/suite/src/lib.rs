@@ -1,7 +1,5 @@
 //! Support for the tests that run several parts against the real control plane.
 
-#![allow(missing_docs, reason = "not a public library")]
-
 pub mod crashes;
 pub mod folders;
 pub mod guard;

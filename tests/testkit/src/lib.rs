@@ -6,8 +6,6 @@
 //! [`kubelet`]), and GitHub. The operator is the real program, installed by its chart, as a process of
 //! the host: [`operator`].
 
-#![allow(missing_docs, reason = "not a public library")]
-
 pub mod argo;
 pub mod cloud;
 pub mod cluster;

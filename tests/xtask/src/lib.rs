@@ -2,7 +2,5 @@
 //!
 //! They are in a library so that they can be tested as pure functions.
 
-#![allow(missing_docs, reason = "not a public library")]
-
 pub mod checks;
 pub mod floors;

@@ -33,8 +33,8 @@ pub use self::{
 /// Updates annotated workloads to the newest GitHub release or registry tag, watches each rollout, and
 /// rolls back if it fails.
 ///
-/// An option's environment variable, if it has one, is shown next to it. Exit codes: 0; 1 failed; 2
-/// usage.
+/// An option's environment variable, if it has one, is shown next to it. Exit codes: 0 success;
+/// 1 failed; 2 wrong usage.
 #[derive(Debug, Parser)]
 #[command(name = "belay-operator", version, max_term_width = 100)]
 pub struct Cli {

@@ -75,7 +75,7 @@ fn every_check_of_doctor_has_its_row() {
     let page = plugin::checks().unwrap();
     let checks = kubectl_release::facts::doctor::Check::ALL.len();
     assert_eq!(rows(&page, 3).len(), checks);
-    assert!(page.contains("| `RL001` | The API server serves Belay's kinds"), "{page}");
+    assert!(page.contains("| `RL001` | The CRDs are installed"), "{page}");
 }
 
 #[test]
