@@ -1,4 +1,4 @@
-//! Every input on file, run through its target: what once broke something stays repaired.
+//! Runs every saved input through its fuzz target, as a regression test.
 
 use belay_tools::fuzz::{Files, TARGETS};
 
@@ -13,7 +13,7 @@ fn the_corpus_and_all_crashes_of_every_target_are_survived() {
     }
 }
 
-/// A corpus of inputs that are all refused at the door would fuzz nothing.
+/// A corpus whose inputs are all rejected by the decoder would exercise nothing.
 #[test]
 fn most_of_the_ownership_corpus_is_decoded_and_asked() {
     let corpus = Files::committed("ownership").corpus().unwrap();

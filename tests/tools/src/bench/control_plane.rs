@@ -1,4 +1,4 @@
-//! How long a control plane takes from nothing to ready.
+//! Measures the startup time of a control plane.
 
 use std::time::{Duration, Instant};
 
@@ -8,10 +8,7 @@ use belay_testkit::{Cluster, cluster::Options, wait};
 /// Enough for a median; each start takes seconds.
 const STARTS: usize = 10;
 
-/// From the call to a control plane with nodes that takes pods, everything built already.
-///
-/// # Errors
-/// Why one of the starts failed.
+/// Time until the nodes of a new control plane accept pods. Build time is excluded.
 pub fn control_plane_ready_samples() -> Result<Vec<Duration>> {
     let mut samples = Vec::new();
     for start in 0..=STARTS {
@@ -22,7 +19,7 @@ pub fn control_plane_ready_samples() -> Result<Vec<Duration>> {
             drop(cluster);
             Ok::<_, anyhow::Error>(took)
         })??;
-        // The first start may build, and reads binaries from disk.
+        // Discard the first start, which may build the binaries and reads them from disk.
         if start > 0 {
             samples.push(took);
         }

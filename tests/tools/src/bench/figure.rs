@@ -1,4 +1,4 @@
-//! What a figure is, and how one becomes an outcome.
+//! A figure is a benchmark result that has a goal.
 
 use std::{
     panic::{AssertUnwindSafe, catch_unwind},
@@ -12,40 +12,36 @@ use super::stats::{Estimate, Ratio, estimate};
 
 const MEBIBYTE: f64 = 1_048_576.0;
 
-/// Something measured that has a goal.
 #[derive(Debug, Clone, Copy)]
 pub struct Figure {
-    /// Area and what is measured, such as `ownership/lookup`.
+    /// `AREA/NAME`, such as `ownership/lookup`.
     pub name: &'static str,
-    /// The goal: the median is at most this, in the figure's unit.
+    /// The goal: an upper limit for the median, in the figure's unit.
     pub at_most: f64,
-    /// How it is measured; decides the unit.
+    /// Also determines the unit.
     pub measure: Measure,
 }
 
-/// How a figure is measured, in a release build.
+/// The function that takes a figure's samples, in a release build.
 #[derive(Debug, Clone, Copy)]
 pub enum Measure {
-    /// Times, told in milliseconds.
+    /// Durations, reported in milliseconds.
     Milliseconds(fn() -> Result<Vec<Duration>>),
-    /// Times, told in seconds.
+    /// Durations, reported in seconds.
     Seconds(fn() -> Result<Vec<Duration>>),
-    /// How many times as long as something else, of [`interleaved`](super::stats::interleaved) pairs.
+    /// A ratio of durations, from [`interleaved`](super::stats::interleaved) pairs.
     Ratio(fn() -> Result<Ratio>),
-    /// How many times as much as something else, where that is known by other means than many pairs.
+    /// A ratio that is not computed from many pairs.
     Times(fn() -> Result<Vec<f64>>),
-    /// Sizes in bytes, told in MiB.
+    /// Sizes in bytes, reported in MiB.
     Mebibytes(fn() -> Result<Vec<f64>>),
-    /// Per cent of something.
     PerCent(fn() -> Result<Vec<f64>>),
-    /// How many there are.
     Count(fn() -> Result<Vec<f64>>),
 }
 
-/// What `bench --json` prints about a figure.
+/// A figure's entry in the output of `bench --json`.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Outcome {
-    /// The figure's name.
     pub name: &'static str,
     /// The median; `None` if it could not be measured.
     pub value: Option<f64>,
@@ -53,11 +49,11 @@ pub struct Outcome {
     pub unit: &'static str,
     /// The goal in words, with its unit.
     pub goal: String,
-    /// Whether there is a value, and it is within the goal.
+    /// False if there is no value.
     pub met: bool,
 }
 
-/// What a measurement gave, in the figure's unit.
+/// The result of a measurement, in the figure's unit.
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct Measured {
     /// The median of the samples, with its 95 % interval.
@@ -71,7 +67,6 @@ pub struct Measured {
 }
 
 impl Measure {
-    /// The unit's symbol.
     pub fn unit(&self) -> &'static str {
         match self {
             Self::Milliseconds(_) => "ms",
@@ -85,7 +80,6 @@ impl Measure {
 }
 
 impl Figure {
-    /// The goal in words.
     pub fn goal(&self) -> String {
         match self.measure {
             Measure::Ratio(_) | Measure::Times(_) => format!("at most {} times", self.at_most),
@@ -93,10 +87,7 @@ impl Figure {
         }
     }
 
-    /// Measures.
-    ///
-    /// # Errors
-    /// Why it could not be measured; a panic of the measuring function is one reason.
+    /// A panic in the measuring function is returned as an error.
     pub fn measure(&self) -> Result<Measured> {
         catch_unwind(AssertUnwindSafe(|| match self.measure {
             Measure::Milliseconds(times) => of_times(&times()?, Duration::from_millis(1)),
@@ -112,7 +103,7 @@ impl Figure {
         .unwrap_or_else(|_| Err(anyhow!("the measurement panicked")))
     }
 
-    /// What to say about the figure when this was measured, or nothing was.
+    /// Compares a measurement with the goal. `None` means that the figure could not be measured.
     pub fn outcome(&self, measured: Option<&Measured>) -> Outcome {
         let value = measured.map(|measured| measured.estimate.median);
         Outcome {

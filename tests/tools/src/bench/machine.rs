@@ -5,27 +5,24 @@ use std::{env, fs, process::Command, thread};
 use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
 
-/// Facts without which a time means nothing.
+/// The context that a reader needs to interpret a timing.
 #[derive(Debug, Clone, Serialize)]
 pub struct Machine {
     /// Cores that this process may use.
     pub cores: Option<usize>,
-    /// What the processor calls itself, where the system tells.
+    /// The CPU model, if the system reports it.
     pub processor: Option<String>,
     /// Operating system and architecture.
     pub platform: String,
-    /// Runnable tasks on average over the last minute, before the first figure.
+    /// The one-minute load average before the first measurement.
     pub load: Option<f64>,
-    /// The compiler of this work tree.
     pub rustc: Option<String>,
-    /// The build profile.
     pub profile: &'static str,
     /// When the measurement began, in UTC.
     pub date: String,
 }
 
 impl Machine {
-    /// Looks.
     pub fn look() -> Self {
         Self {
             cores: thread::available_parallelism().ok().map(usize::from),

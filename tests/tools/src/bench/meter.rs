@@ -1,8 +1,8 @@
-//! What one run of a program uses: CPU time, wall-clock time, peak memory.
+//! Measures the CPU time, wall-clock time and peak memory of one run of a program.
 //!
-//! A small program of its own, `meter`, starts the program, feeds and empties its pipes, and asks
-//! the system with `wait4` what that one child used. It has to be small, for on Linux a child's peak
-//! memory is never told lower than what its parent had when it was started.
+//! A separate program, `meter`, starts the child, serves its pipes, and gets its resource usage from `wait4`.
+//! The meter must be small, because Linux never reports a child's peak memory as lower than its parent's
+//! memory at the time of the fork.
 
 use std::{
     ffi::{OsStr, OsString},
@@ -18,25 +18,21 @@ use anyhow::{Context as _, Result, bail, ensure};
 use serde::{Deserialize, Serialize};
 use wait4::Wait4 as _;
 
-/// What a program used from its start to its end, with the children it waited for.
+/// The resource usage of a program, including the children that it waited for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Usage {
-    /// From the start to the end.
     pub wall: Duration,
-    /// In user and system mode together.
+    /// User plus system time.
     pub cpu: Duration,
-    /// The largest resident set, in bytes.
+    /// Peak resident set size, in bytes.
     pub peak: u64,
-    /// The largest resident set of the meter, where the system tells: `peak` says nothing if it is not above it.
+    /// The meter's own peak, if the system reports it. `peak` is only meaningful above this value.
     pub floor: Option<u64>,
 }
 
-/// Runs a program with `input` on its standard input, its output going to `output`, both by pipes, as Helm does it.
+/// Runs a program with its stdin piped from `input` and its stdout piped to `output`. Helm uses pipes too.
 ///
-/// A program that does not read its input to the end is no error.
-///
-/// # Errors
-/// When it cannot be started, its pipes fail, or it ends without success.
+/// The program must exit successfully, but need not read all of its input.
 pub fn run(input: &Path, output: &Path, program: &OsStr, arguments: &[OsString]) -> Result<Usage> {
     let input = File::open(input).with_context(|| format!("open {}", input.display()))?;
     let mut output =
@@ -71,13 +67,13 @@ fn feed(mut input: File, mut stdin: ChildStdin) -> io::Result<()> {
     }
 }
 
-/// The peak of the resident set in a process's status file, in bytes.
+/// Parses the peak resident set size from a process's status file, in bytes.
 fn peak(status: &str) -> Option<u64> {
     let line = status.lines().find_map(|line| line.strip_prefix("VmHWM:"))?;
     line.trim().strip_suffix(" kB")?.parse::<u64>().ok()?.checked_mul(1024)
 }
 
-/// A program to be run under the meter, again and again.
+/// A command that is run repeatedly under the meter.
 #[derive(Debug, Clone)]
 pub struct Job {
     meter: PathBuf,
@@ -90,8 +86,8 @@ pub struct Job {
 }
 
 impl Job {
-    /// A program that reads the file `input` and whose output is kept in `output`, in an environment
-    /// that is empty but for `PATH`.
+    /// The program reads the file `input`, and its output is saved in `output`. Its environment has only
+    /// `PATH`.
     pub fn new(meter: &Path, program: &Path, input: &Path, output: &Path) -> Self {
         Self {
             meter: meter.to_owned(),
@@ -107,21 +103,19 @@ impl Job {
         }
     }
 
-    /// Adds arguments.
     #[must_use]
     pub fn args<S: Into<OsString>>(mut self, arguments: impl IntoIterator<Item = S>) -> Self {
         self.arguments.extend(arguments.into_iter().map(Into::into));
         self
     }
 
-    /// Sets a variable.
     #[must_use]
     pub fn env(mut self, name: &str, value: impl Into<OsString>) -> Self {
         self.environment.push((name.into(), value.into()));
         self
     }
 
-    /// Makes every run fail whose output is not this: what does the wrong thing has no figure.
+    /// Fails any run with different output, because the timing of a wrong result is meaningless.
     #[must_use]
     pub fn expecting(mut self, output: impl Into<Vec<u8>>) -> Self {
         self.expected = Some(output.into());
@@ -133,11 +127,7 @@ impl Job {
         &self.output
     }
 
-    /// Runs it once.
-    ///
-    /// # Errors
-    /// When it could not be run or measured, or did not succeed, with what it said; when its output
-    /// is not the expected one.
+    /// Runs the program once. Fails if it exits with an error or its output is not the expected one.
     pub fn run(&self) -> Result<Usage> {
         let name = self.program.file_name().unwrap_or_default().display().to_string();
         let ended = Command::new(&self.meter)
@@ -229,7 +219,7 @@ mod tests {
         assert_eq!(error.unwrap_err().to_string(), format!("start {}", missing.display()));
     }
 
-    /// A shell in the meter's place takes the input for its script, the output for `$1`, the program for `$2`.
+    /// Uses a shell as the meter: the input is its script, the output is `$1` and the program is `$2`.
     fn job(folder: &Path, script: &str) -> Job {
         let (input, output) = (folder.join("in"), folder.join("out"));
         fs::write(&input, script).unwrap();

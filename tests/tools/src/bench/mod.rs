@@ -1,4 +1,4 @@
-//! Figures with a goal: how they are measured, and what is told about them.
+//! Benchmarks: measures figures and reports them against their goals.
 
 pub mod control_plane;
 pub mod figure;

@@ -1,4 +1,4 @@
-//! Look-ups in `managedFields`: a Deployment with 20 managers of 300 fields.
+//! Benchmarks of `managedFields` lookups, on a Deployment with 20 field managers of 300 fields each.
 
 use std::{
     hint::black_box,
@@ -8,22 +8,21 @@ use std::{
 use belay_ownership::{Ownership, Query};
 use serde_json::{Map, Value, json};
 
-/// Measured runs.
 const RUNS: usize = 60;
 
-/// Runs before them, to warm caches.
+/// Unmeasured runs that warm the caches.
 const WARM_UP: usize = 5;
 
 const MANAGERS: usize = 20;
 const LOOKUPS: usize = 1_000;
 
-/// 3 containers of 3 fields, the item as such being one, each with 32 variables of 3 fields, and 3
-/// labels: 300 fields for each manager.
+/// Each manager owns 300 fields: 3 labels, and 3 containers with 3 fields (counting the list item itself) and
+/// 32 variables of 3 fields each.
 const CONTAINERS: usize = 3;
 const VARIABLES: usize = 32;
 const LABELS: usize = 3;
 
-/// Times of 1,000 look-ups, the queries being read each time, in what was decoded before.
+/// Times 1,000 lookups in already decoded `managedFields`. Includes parsing the queries.
 pub fn lookup_samples() -> Vec<Duration> {
     let ownership = decoded(&managed_fields());
     let queries = queries();
@@ -35,7 +34,7 @@ pub fn lookup_samples() -> Vec<Duration> {
     })
 }
 
-/// Times of decoding the Deployment's `managedFields` from a JSON value, as a client has it.
+/// Times the decoding of `managedFields` from a JSON value, which is the form that a client has.
 pub fn decode_samples() -> Vec<Duration> {
     let entries = managed_fields();
     samples(|| {
@@ -56,7 +55,7 @@ fn leaves(names: impl IntoIterator<Item = String>) -> Value {
     Value::Object(names.into_iter().map(|name| (name, json!({}))).collect())
 }
 
-/// Half the variables are everybody's, half the manager's own.
+/// All managers share half of the variables. The other half is unique to each manager.
 fn variable(manager: usize, index: usize) -> String {
     if index.is_multiple_of(2) {
         format!("SHARED_{index}")
@@ -101,7 +100,7 @@ fn managed_fields() -> Value {
         .collect()
 }
 
-/// Images, variables with and without owner, labels, and what is in no entry.
+/// Queries for images, owned and unowned variables, labels, and fields that are in no entry.
 fn queries() -> Vec<String> {
     (0..LOOKUPS)
         .map(|index| {

@@ -1,4 +1,4 @@
-//! The figures of `kubectl release`: how soon it says something, and what a long list costs.
+//! Benchmarks of `kubectl release`: time to first output, and time to list many targets.
 
 use std::{
     io::Read as _,
@@ -26,25 +26,22 @@ use serde_json::{Value, json};
 use super::stats::{MIN_PAIRS, Ratio, interleaved};
 use crate::bench::programs::Programs;
 
-/// Pairs of one Target; each takes some hundred milliseconds.
+/// Pairs of runs for one target. Each takes a few hundred milliseconds.
 const PAIRS: usize = 2 * MIN_PAIRS;
-/// Targets of a long list, and namespaces that they are in.
+/// The size of the long list: targets, and the namespaces that they are spread over.
 const TARGETS: usize = 1_000;
 const NAMESPACES: usize = 10;
-/// Lists that are measured.
+/// Measured runs of the long list.
 const LISTS: usize = 21;
-/// Runs before those that count: kubectl keeps what it has discovered in its home.
+/// Unmeasured runs that fill kubectl's discovery cache.
 const WARM_UP: usize = 3;
-/// Requests of the bench itself that are under way at a time.
+/// Limit on the benchmark's own concurrent requests.
 const AT_ONCE: usize = 16;
 
 const TAG: &str = "1.9.2";
 
-/// From the start to the first byte of `kubectl-release status NAME`, against `kubectl get` of the
-/// same ReleaseTarget from its start to its end.
-///
-/// # Errors
-/// When the control plane or a run fails, or says something else.
+/// Time to the first byte of `kubectl-release status NAME`, relative to a complete `kubectl get` of the same
+/// ReleaseTarget.
 pub fn status_first_byte_ratio() -> Result<Ratio> {
     let bed = Bed::start(Options::default(), 1)?;
     wait::block_on(async {
@@ -72,10 +69,7 @@ pub fn status_first_byte_ratio() -> Result<Ratio> {
     interleaved(|| Ok(plugin.time()?.first), || Ok(kubectl.time()?.whole), PAIRS)
 }
 
-/// `kubectl-release status -A` with a thousand Targets, from its start to its end.
-///
-/// # Errors
-/// When the API server or a run fails, or a row is missing.
+/// Total time of `kubectl-release status -A` with 1,000 targets. Fails if a row is missing.
 pub fn list_of_1000() -> Result<Vec<Duration>> {
     let bed = Bed::start(Options::server_alone(), NAMESPACES)?;
     wait::block_on(async {
@@ -103,7 +97,7 @@ pub fn list_of_1000() -> Result<Vec<Duration>> {
     Ok(samples)
 }
 
-/// A control plane with namespaces and Targets as the operator leaves them.
+/// A control plane with namespaces and targets, in the state that the operator would leave them in.
 struct Bed {
     cluster: Cluster,
     namespaces: Vec<String>,
@@ -138,7 +132,8 @@ impl Bed {
     }
 }
 
-/// A Deployment that Helm installed and the operator moved, its ReleaseTarget and its Release.
+/// Creates a Deployment as if Helm had installed it and the operator had updated it, with its ReleaseTarget
+/// and Release.
 async fn target(client: &Client, namespace: &str, name: &str, replicas: u32) -> Result<()> {
     let image = |tag: &str| format!("ghcr.io/acme/web:{tag}");
     let workload = Workload::deployment(name)
@@ -195,7 +190,7 @@ async fn target(client: &Client, namespace: &str, name: &str, replicas: u32) -> 
     put::<ReleaseTarget>(client, namespace, name, json!({}), status).await
 }
 
-/// Creates an object and gives it a status.
+/// Creates an object and sets its status.
 async fn put<K: Resource<DynamicType = ()>>(
     client: &Client,
     namespace: &str,
@@ -215,7 +210,7 @@ async fn put<K: Resource<DynamicType = ()>>(
     Ok(())
 }
 
-/// A program that is run again and again.
+/// A command that is run repeatedly.
 struct Run {
     program: PathBuf,
     arguments: Vec<String>,
@@ -224,7 +219,6 @@ struct Run {
     begins: &'static str,
 }
 
-/// How long a run took.
 struct Took {
     first: Duration,
     whole: Duration,

@@ -1,8 +1,8 @@
-//! Medians with their uncertainty, and ratios of two things measured in turn.
+//! Medians with confidence intervals, and ratios of interleaved measurements.
 //!
-//! Times on a shared machine are skewed and drift. So the middle is the median, its uncertainty comes from the
-//! samples themselves (percentile bootstrap, Efron and Tibshirani, "An Introduction to the Bootstrap", chapter
-//! 13), and two things are compared pair by pair.
+//! Timings on a shared machine are skewed and drift. This module therefore uses the median, estimates its
+//! uncertainty with the percentile bootstrap (Efron and Tibshirani, "An Introduction to the Bootstrap",
+//! chapter 13), and compares two programs pair by pair.
 
 use std::time::Duration;
 
@@ -10,7 +10,6 @@ use anyhow::{Context as _, Result, ensure};
 use belay_suite::random::SplitMix64;
 use serde::Serialize;
 
-/// The fewest pairs that a ratio is computed from.
 pub const MIN_PAIRS: usize = 40;
 
 const RESAMPLES: usize = 2_000;
@@ -18,25 +17,19 @@ const RESAMPLES: usize = 2_000;
 /// The bounds of the middle 95 %.
 const TAILS: [f64; 2] = [0.025, 0.975];
 
-/// A median and the interval in which it lies with 95 % confidence.
+/// A median with its 95% confidence interval.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize)]
 pub struct Estimate {
-    /// The middle of the samples.
     pub median: f64,
-    /// The lower end of the interval.
     pub low: f64,
-    /// The upper end of the interval.
     pub high: f64,
 }
 
-/// The median of the samples; the same samples give the same interval every time.
-///
-/// # Errors
-/// When there is no sample, or one is no finite number.
+/// The result is deterministic. Fails if there are no samples, or one is not finite.
 pub fn estimate(samples: &[f64]) -> Result<Estimate> {
     ensure!(!samples.is_empty(), "there are no samples");
     ensure!(samples.iter().all(|sample| sample.is_finite()), "a sample is no finite number");
-    // A fixed seed: the interval is a function of the samples, and a figure can be computed again.
+    // The seed is fixed so that a figure can be recomputed from its samples.
     let mut random = SplitMix64::new(0x6265_6c61_7921);
     let mut resample = vec![0.0; samples.len()];
     let mut medians: Vec<f64> = (0..RESAMPLES)
@@ -52,7 +45,6 @@ pub fn estimate(samples: &[f64]) -> Result<Estimate> {
     Ok(Estimate { median: median(&mut samples.to_vec()), low, high })
 }
 
-/// The middle value, or the mean of the two in the middle. Reorders the samples.
 fn median(samples: &mut [f64]) -> f64 {
     let middle = samples.len() / 2;
     let even = samples.len().is_multiple_of(2);
@@ -78,28 +70,24 @@ fn quantile(sorted: &[f64], part: f64) -> f64 {
     sorted[below] + (sorted[above] - sorted[below]) * position.fract()
 }
 
-/// How many times as long one thing takes as another.
+/// The ratio of two durations.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Ratio {
-    /// What each pair measured.
     pub pairs: Vec<(Duration, Duration)>,
     /// The median of the pairs' ratios.
     pub estimate: Estimate,
 }
 
 impl Ratio {
-    /// The ratio of each pair.
     pub fn samples(pairs: &[(Duration, Duration)]) -> Vec<f64> {
         pairs.iter().map(|(a, b)| a.div_duration_f64(*b)).collect()
     }
 }
 
-/// Measures `a` and `b` in turn and says how many times as long `a` takes.
+/// Measures `a` and `b` alternately, and returns the ratio of `a`'s time to `b`'s.
 ///
-/// Which goes first changes from pair to pair, so that neither always finds the caches the other has filled.
-///
-/// # Errors
-/// When fewer than [`MIN_PAIRS`] are asked for, a measurement fails, or `b` takes no time at all.
+/// The order changes with each pair, so that neither always benefits from caches that the other warmed. Fails
+/// with fewer than [`MIN_PAIRS`] pairs, or if `b` takes zero time.
 pub fn interleaved(
     mut a: impl FnMut() -> Result<Duration>,
     mut b: impl FnMut() -> Result<Duration>,
@@ -170,8 +158,8 @@ mod tests {
         assert_eq!(found, Estimate { median: 1.0, low: 1.0, high: 1.0 });
     }
 
-    /// The interval of a median from order statistics (binomial, n = 101) runs from the 41st to the 61st
-    /// value; the bootstrap has to come close to it.
+    /// For n = 101, order statistics (binomial) put the median's interval between the 41st and the 61st
+    /// value. The bootstrap must come close to that.
     #[test]
     fn the_interval_is_that_of_the_binomial_distribution() {
         let samples: Vec<f64> = (1..=101).map(f64::from).collect();

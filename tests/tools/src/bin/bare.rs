@@ -1,8 +1,8 @@
-//! The yardstick of the post-renderer's figures: the least program that does what `belay` cannot do
-//! without, in the same language, with the same client libraries, built with the same profile.
+//! The baseline for the post-renderer's benchmarks: a minimal program that does only the work that `belay`
+//! cannot avoid, with the same language, client libraries and build profile.
 //!
-//! It decides nothing and looks into no document or answer, but for the list of release records, of
-//! which it has to know the newest. Run by `cargo xtask bench`.
+//! It parses no document or response, except the list of release records, to find the newest.
+//! `cargo xtask bench` runs it.
 
 use std::{
     env,
@@ -29,7 +29,7 @@ use kube::{
 use memchr::memmem;
 use tower::{BoxError, ServiceBuilder};
 
-/// Requests at the same time, as many as `belay` has.
+/// The same limit on concurrent requests as in `belay`.
 const IN_FLIGHT: usize = 16;
 
 const JSON: &str = "application/json";
@@ -88,7 +88,7 @@ fn with_client(kubeconfig: &str, requests: impl AsyncFnOnce(Client) -> Result<()
     })
 }
 
-/// The stack that `belay` has, without its timeouts.
+/// The same client stack as in `belay`, without the timeouts.
 fn client(config: Config) -> kube::Result<Client> {
     let mut tcp = HttpConnector::new();
     tcp.enforce_http(false);
@@ -112,7 +112,7 @@ async fn get_all(client: &Client, paths: &[&str]) -> Result<()> {
         .await
 }
 
-/// A list of metadata by label, then the newest of them: how a release tells how Helm applies.
+/// Lists the release records' metadata by label, then gets the newest, which has Helm's apply method.
 async fn get_record(client: &Client, namespace: &str, release: &str) -> Result<()> {
     let secrets = format!("/api/v1/namespaces/{namespace}/secrets");
     let selected = format!("{secrets}?labelSelector=owner%3Dhelm%2Cname%3D{release}");

@@ -12,7 +12,7 @@ struct Arguments {
     /// Only figures whose name starts with this.
     #[arg(long, value_name = "PREFIX")]
     only: Option<String>,
-    /// One JSON document on standard output, and nothing else there.
+    /// Prints one JSON document and nothing else on standard output.
     #[arg(long)]
     json: bool,
 }

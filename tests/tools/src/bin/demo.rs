@@ -1,6 +1,6 @@
-//! `cargo xtask demo`: what Belay is for, on real components.
+//! `cargo xtask demo` demonstrates Belay on real components.
 //!
-//! Every claim is read back from the API server and decides the exit code.
+//! It verifies every claim against the API server, and fails if one is false.
 
 use std::process::ExitCode;
 

@@ -11,7 +11,7 @@ use anyhow::{Result, bail};
 use belay_tools::fuzz::{Files, Options, TARGETS, run};
 use clap::Parser;
 
-/// Stands for every target.
+/// The name that selects every target.
 const ALL: &str = "all";
 
 /// Runs a fuzz target.
@@ -22,7 +22,7 @@ struct Arguments {
     /// How long to run each.
     #[arg(long, value_name = "N")]
     seconds: u64,
-    /// Where the random numbers start; from the clock if not given. Printed first.
+    /// The random seed, which is printed first. Defaults to one derived from the clock.
     #[arg(long)]
     seed: Option<u64>,
     /// A folder with `corpus/`, `crashes/` and `dictionary` instead of the committed one.
@@ -63,7 +63,6 @@ fn fuzz(arguments: Arguments) -> Result<()> {
     Ok(())
 }
 
-/// A seed that differs from run to run.
 fn of_the_clock() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     now.as_secs() ^ u64::from(now.subsec_nanos()).rotate_left(32)

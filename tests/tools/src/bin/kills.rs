@@ -13,19 +13,19 @@ use clap::Parser;
 /// Kills the operator program while many targets roll.
 #[derive(Debug, Parser)]
 struct Arguments {
-    /// How many targets roll side by side.
+    /// The number of targets that roll out concurrently.
     #[arg(long, default_value_t = 20)]
     targets: usize,
     /// How many releases each of them gets.
     #[arg(long, default_value_t = 50)]
     releases: usize,
-    /// The shortest life of the operator, in milliseconds.
+    /// The minimum time before the operator is killed, in milliseconds.
     #[arg(long, default_value_t = 5_000)]
     shortest: usize,
-    /// The longest, in milliseconds.
+    /// The maximum time before the operator is killed, in milliseconds.
     #[arg(long, default_value_t = 30_000)]
     longest: usize,
-    /// Where the random numbers start; from the clock if not given. Printed first.
+    /// The random seed, which is printed first. Defaults to one derived from the clock.
     #[arg(long)]
     seed: Option<u64>,
 }

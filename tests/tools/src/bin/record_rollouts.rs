@@ -1,5 +1,5 @@
-//! `cargo xtask record-rollouts`: plays the scenarios of rollouts on a real control plane, and writes
-//! down what its controllers did.
+//! `cargo xtask record-rollouts` runs the rollout scenarios on a real control plane, and records what its
+//! controllers do.
 
 use std::{
     path::{Path, PathBuf},
@@ -16,7 +16,6 @@ use belay_testkit::{Cluster, cluster::Options};
 use clap::Parser;
 use futures::StreamExt as _;
 
-/// So many scenarios are played at once.
 const AT_ONCE: usize = 12;
 
 /// Records rollouts of a real control plane.
@@ -68,7 +67,7 @@ async fn record(arguments: Arguments) -> Result<()> {
     Ok(())
 }
 
-/// Records scenarios that share a cluster, and returns what failed.
+/// Records scenarios that share a cluster, and returns the failures.
 async fn record_all(bed: Bed, wanted: &[&Scenario], out: &Path) -> Result<Vec<String>> {
     if wanted.is_empty() {
         return Ok(Vec::new());
@@ -95,7 +94,6 @@ async fn record_all(bed: Bed, wanted: &[&Scenario], out: &Path) -> Result<Vec<St
     Ok(failed)
 }
 
-/// The size of all recordings of a folder.
 fn size(folder: &Path) -> Result<u64> {
     let names = Recording::scenarios(folder)?;
     let sizes = names.iter().map(|name| {

@@ -1,4 +1,4 @@
-//! What is shown, act by act.
+//! The acts of the demo.
 
 use std::pin::Pin;
 
@@ -18,19 +18,18 @@ use super::{
     tell,
 };
 
-/// Where a Deployment has its image, as JSON and as a field with owners.
+/// A Deployment's image, as a JSON pointer and as a field path for ownership queries.
 const IMAGE: &str = "/spec/template/spec/containers/0/image";
 const IMAGE_FIELD: &str = "spec.template.spec.containers[name=app].image";
 
 type Played<'s> = Pin<Box<dyn Future<Output = Result<String>> + Send + 's>>;
 
-/// One act: what it is about, and how it is played. It answers with its outcome in a few words.
+/// One step of the demo. Its function returns a short outcome for the summary.
 pub(super) struct Act {
     pub(super) title: &'static str,
     pub(super) play: for<'s> fn(&'s mut Stage) -> Played<'s>,
 }
 
-/// All acts.
 pub(super) const ACTS: [Act; 10] = [
     Act { title: "Helm installs a web service", play: |stage| Box::pin(install(stage)) },
     Act { title: "A release is published", play: |stage| Box::pin(roll(stage)) },
@@ -57,7 +56,7 @@ async fn install(stage: &Stage) -> Result<String> {
     Ok("v1.0.0 is the baseline".to_owned())
 }
 
-/// Installs a service, and waits until Belay knows what runs.
+/// Installs a service, and waits until Belay has identified the running version.
 async fn born(service: Service<'_>) -> Result<()> {
     service.publish("1.0.0").await?;
     let _ = service.helm("install", "--set image.tag=1.0.0").await?.ok()?;
@@ -105,7 +104,7 @@ async fn paused_throughout(web: Service<'_>, log: &Log, since: u64) -> Result<()
     Ok(())
 }
 
-/// Compares the pods that two states of a Deployment ask for, and looks who owns the image of the second.
+/// Compares the pod templates of two versions of a Deployment, and checks who owns the image in the second.
 fn only_the_image(mut before: Value, after: &Value) -> Result<()> {
     let image = before.pointer_mut(IMAGE).context("no image")?;
     *image = after.pointer(IMAGE).cloned().unwrap_or_default();
@@ -247,7 +246,7 @@ async fn autoscaled(stage: &Stage) -> Result<String> {
         stage.kubectl(&format!("release doctor --release {}", service.name)).await?;
         let before = service.deployment().await?;
         let _ = service.helm("upgrade", UPGRADE).await?.ok()?;
-        // The autoscaler would soon undo a reset, but the generation would tell.
+        // The autoscaler would soon undo a reset, but the generation would reveal it.
         let after = service.deployment().await?;
         let is_untouched = before["metadata"]["generation"] == after["metadata"]["generation"];
         ensure!(is_untouched && after["spec"]["replicas"] == 5, "{before} became {after}");

@@ -1,4 +1,4 @@
-//! The act of `--rollouts`: a metric rolls a release back.
+//! The act for `--rollouts`: a failing metric rolls a release back.
 
 use anyhow::Result;
 use belay_testkit::{

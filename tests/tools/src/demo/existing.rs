@@ -1,9 +1,7 @@
-//! A cluster that is there already: what the demo looks at before it begins, asks, and removes at
-//! the end.
+//! Runs the demo on an existing cluster: preflight checks, confirmation and cleanup.
 //!
-//! It begins only where it can tell its own objects from those of others: its namespaces must not
-//! exist, and nothing may be there that follows releases, for the operator of the demo would follow
-//! it on its scripted GitHub.
+//! The demo only starts if it can tell its own objects from others, so its namespaces must not exist. No
+//! workload may follow releases either, because the demo's operator would manage it from the scripted GitHub.
 
 use std::{
     collections::BTreeSet,
@@ -33,49 +31,46 @@ use super::{
     tell,
 };
 
-/// The annotation by which a workload follows a repository.
+/// The annotation that makes a workload follow a repository.
 const FOLLOWS: &str = "belay.dev/repo";
 
-/// The groups of Belay's CRDs and of KEDA's.
+/// The API groups of Belay's and KEDA's CRDs.
 const BELAY: &str = ".belay.dev";
 const KEDA: &str = ".keda.sh";
 
-/// What charts/belay makes outside of its namespace, but for CRDs.
+/// The cluster-scoped resources that charts/belay creates, apart from CRDs.
 const CLUSTER_WIDE: &str = "clusterroles,clusterrolebindings,validatingadmissionpolicies,\
                             validatingadmissionpolicybindings";
 
-/// What a person said.
+/// The user's answer to the confirmation prompt.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Answer {
     Yes,
     No,
-    /// There is nobody to ask.
+    /// There is no user to prompt.
     Nobody,
 }
 
-/// A cluster of somebody else.
+/// A cluster that the demo did not start.
 pub(super) struct Existing {
     pub(super) cluster: &'static Cluster,
     namespaces: Api<Namespace>,
     crds: Api<CustomResourceDefinition>,
     title: String,
     wants_keda: bool,
-    /// All CRDs that were there before.
+    /// The CRDs that existed before the demo.
     known: BTreeSet<String>,
-    /// The namespaces that the demo has made, with their UIDs: nothing else is its own.
+    /// The namespaces that the demo created, with their UIDs. It owns no others.
     made: Mutex<Vec<(&'static str, String)>>,
 }
 
 impl Existing {
-    /// Looks at it, and changes nothing.
-    ///
-    /// # Errors
-    /// Why the demo cannot be played there.
+    /// Checks that the demo can run on the cluster. Changes nothing.
     pub(super) async fn look(file: &Path, options: &Options) -> Result<Self> {
         let place = Place::read(file)?;
         let title =
             format!("context {} of {}, {}", place.context, file.display(), place.access.server);
-        // It lives as long as the program, whose end ends what was started beside it.
+        // Leaked on purpose: the processes started for it stop when the program exits.
         let cluster: &'static Cluster =
             Box::leak(Box::new(Cluster::attach(&place, options.components()?)?));
         let client = cluster.admin()?;
@@ -113,7 +108,7 @@ impl Existing {
         Ok(existing)
     }
 
-    /// Whether the demo runs KEDA. If its CRDs are there, whoever brought them does.
+    /// Whether the demo starts KEDA. If KEDA's CRDs exist, it assumes that KEDA is already running.
     pub(super) fn brings_keda(&self) -> bool {
         self.wants_keda && !self.has(KEDA)
     }
@@ -122,24 +117,21 @@ impl Existing {
         self.known.iter().any(|name| name.ends_with(group))
     }
 
-    /// The namespaces that the demo makes.
+    /// The namespaces that the demo creates.
     fn own(&self) -> Vec<&'static str> {
         let mut all = vec![SHOP, HOME];
         all.extend(self.brings_keda().then_some(keda::NAMESPACE));
         all
     }
 
-    /// What the chart is told in such a cluster.
+    /// Adjusts the chart's values for an existing cluster.
     pub(super) fn adjust(&self, values: &mut Value) {
         values["crds"] = json!({ "install": !self.has(BELAY) });
-        // The program runs on this machine: no node is to try its image.
+        // The operator runs on this machine, so no node should pull its image.
         values["nodeSelector"] = json!({ "belay.dev/demo": "runs-beside-the-cluster" });
     }
 
-    /// Says what will be made where, and asks whether it may.
-    ///
-    /// # Errors
-    /// When the answer cannot be read.
+    /// Describes what the demo will create, and asks for confirmation.
     pub(super) fn ask(&self, yes: bool) -> Result<Answer> {
         tell::title("An existing cluster");
         tell::say(&format!("The demo plays on {}.", self.title));
@@ -171,11 +163,8 @@ impl Existing {
         Ok(if is_yes { Answer::Yes } else { Answer::No })
     }
 
-    /// Makes the namespaces of the demo. Whoever else has made one of them since [`Existing::look`], another
-    /// demo for example, keeps it.
-    ///
-    /// # Errors
-    /// One exists.
+    /// Creates the demo's namespaces. If someone else, such as another demo, has created one since
+    /// [`Existing::inspect`], this fails and leaves that namespace alone.
     pub(super) async fn take(&self) -> Result<()> {
         let client = self.cluster.admin()?;
         for name in self.own() {
@@ -189,20 +178,17 @@ impl Existing {
         self.made.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Removes what the demo made. The operators must still run: KEDA holds its ScaledObjects until it
-    /// has taken leave of them.
-    ///
-    /// # Errors
-    /// What is left.
+    /// Deletes what the demo created. The operators must still be running, because KEDA has to remove its
+    /// finalizers from the ScaledObjects.
     pub(super) async fn clean(&self) -> Result<()> {
         tell::title("Taking it down");
         let made = self.made().clone();
         let (shop, others): (Vec<_>, Vec<_>) =
             made.iter().cloned().partition(|(name, _)| *name == SHOP);
         remove(&self.namespaces, &shop).await?;
-        // Without all of its namespaces the demo has not begun to make anything else.
+        // The demo creates nothing else until it has all of its namespaces.
         if made.len() == self.own().len() {
-            // The hooks would run the program in a pod, and no claim is left that they could drop.
+            // The hooks would run the operator in a pod, and no claims are left for them to drop.
             let uninstall = ["uninstall", "belay", "--no-hooks", "--ignore-not-found"];
             let helm = self.cluster.tool(Binary::Helm4)?.args(uninstall);
             let _ =
@@ -239,7 +225,7 @@ where
         let name = name.as_ref();
         let it = Preconditions { uid: Some(uid.clone()), ..Preconditions::default() };
         match api.delete(name, &DeleteParams::default().preconditions(it)).await {
-            // Gone, or another object of that name.
+            // The object is gone, or another object has its name.
             Err(kube::Error::Api(status)) if matches!(status.code, 404 | 409) => {}
             done => drop(done.with_context(|| format!("delete {name}"))?),
         }
@@ -260,7 +246,6 @@ where
     Ok(())
 }
 
-/// The names of all objects of a kind.
 async fn names<K>(api: &Api<K>, kind: &str) -> Result<BTreeSet<String>>
 where
     K: Clone + Debug + DeserializeOwned,

@@ -13,7 +13,7 @@ use belay_suite::{
 
 use super::tell;
 
-/// What `kubectl get` printed, and what the chart renders; from the top of the repository.
+/// The output of `kubectl get` and the rendered chart, relative to the repository root.
 const LIVE: &str = "docs/examples/post-renderer/live.yaml";
 const RENDERED: &str = "docs/examples/post-renderer/rendered.yaml";
 
@@ -51,7 +51,7 @@ pub(super) fn play() -> Result<()> {
     Ok(())
 }
 
-/// Shows what a program reports, and returns its standard output.
+/// Runs a program, shows its diagnostics, and returns its standard output.
 fn run(program: &str, arguments: &[&str], input: Stdio) -> Result<String> {
     let state = tempfile::tempdir().context("make a folder for belay's report")?;
     let mut command = Command::new(beside_test(program)?);

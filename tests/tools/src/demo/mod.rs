@@ -1,7 +1,7 @@
-//! The demo: the main job of Belay on real components, from an empty cluster on.
+//! Demonstrates Belay's main job on real components, starting from an empty cluster.
 //!
-//! It tells what happens and why; every claim is read back from the API server, and one that does not
-//! hold ends the demo with an error.
+//! The demo explains each step and verifies every claim against the API server. A false claim ends it with an
+//! error.
 
 mod acts;
 mod analysis;
@@ -36,23 +36,23 @@ pub struct Options {
     /// The version of Kubernetes to start.
     #[arg(long, value_name = "VERSION", env = KUBERNETES_VARIABLE)]
     pub kubernetes: Option<String>,
-    /// Leaves all up at the end, until Ctrl-C, and says how to reach it.
+    /// Keeps everything running at the end until Ctrl-C, and prints how to connect.
     #[arg(long)]
     pub keep: bool,
-    /// Waits less: GitHub is asked every second, not every two.
+    /// Polls GitHub every second instead of every two.
     #[arg(long)]
     pub fast: bool,
-    /// Plays on the cluster that the current context of this file leads to, and removes at the end what
-    /// it made there. Its nodes must be scripted, as in `cargo xtask cluster up`.
+    /// Runs on the cluster of this file's current context, and deletes what it created at the end. The nodes
+    /// must be scripted, as in `cargo xtask cluster up`.
     #[arg(long, value_name = "FILE")]
     pub kubeconfig: Option<PathBuf>,
-    /// Does not ask before it makes anything in that cluster.
+    /// Skips the confirmation before creating objects in that cluster.
     #[arg(long, requires = "kubeconfig")]
     pub yes: bool,
-    /// Writes what is shown with --fast to docs/demo.cast, and its excerpt to README.md.
+    /// Records the output of --fast in docs/demo.cast, and its excerpt in README.md.
     #[arg(long, conflicts_with_all = ["keda", "keep", "kubeconfig"])]
     pub record: bool,
-    /// Only compares what is shown with what is written there.
+    /// Only compares the output with the recording.
     #[arg(long, requires = "record")]
     pub check: bool,
 }
@@ -63,10 +63,7 @@ impl Options {
     }
 }
 
-/// Runs all acts in their order, and says how the program is to end.
-///
-/// # Errors
-/// The first thing that could not be done, or was not as it was said.
+/// Runs all acts in order. Stops at the first failed step or false claim.
 pub async fn run(options: Options) -> Result<ExitCode> {
     if options.record {
         cast::record(options.check)?;
@@ -120,13 +117,13 @@ fn last_line(options: &Options) {
     });
 }
 
-/// Plays in a cluster of the demo's own or in an existing one, which is cleaned up however it ended.
+/// Runs in a new cluster or an existing one. An existing cluster is cleaned up even after a failure.
 async fn play(options: &Options, existing: Option<&Existing>) -> Result<()> {
     let mut stage = None;
     let shown = show(options, existing, &mut stage).await;
     let Some(existing) = existing else { return shown };
     let cleaned = existing.clean().await.context("remove what the demo made in the cluster");
-    // The operators had to live until now.
+    // The cleanup needed the operators.
     drop(stage);
     match (shown, cleaned) {
         (Err(first), Err(second)) => bail!("{first:#}\nand then: {second:#}"),
@@ -155,7 +152,7 @@ async fn show(
     Ok(())
 }
 
-/// Ctrl-C ends what is being done, and not what is to be done after it.
+/// Ctrl-C cancels `work`, but not the cleanup that follows it.
 async fn unless_interrupted<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     tokio::select! {
         done = work => done,

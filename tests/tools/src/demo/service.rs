@@ -1,4 +1,4 @@
-//! A web service on the stage: a release of Helm, its Deployment, and the repository that it follows.
+//! A demo web service: a Helm release, its Deployment, and the repository that it follows.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{Release, ReleaseTarget, conditions::find};
@@ -19,12 +19,12 @@ use super::{
     tell,
 };
 
-/// One of the services of the demo. Its release, its workload, its image and its repository have one name.
+/// The Helm release, workload, image and repository all have the same name.
 #[derive(Clone, Copy)]
 pub(super) struct Service<'s> {
     stage: &'s Stage,
     pub(super) name: &'static str,
-    /// The Helm that installs and upgrades it.
+    /// The Helm version that installs and upgrades it.
     helm: Major,
 }
 
@@ -33,12 +33,10 @@ impl<'s> Service<'s> {
         Self { stage, name, helm }
     }
 
-    /// The repository on GitHub.
     pub(super) fn repository(self) -> String {
         format!("acme/{}", self.name)
     }
 
-    /// The image of a tag.
     pub(super) fn image(self, tag: &str) -> String {
         format!("{}/{}:{tag}", self.stage.registry.host(), self.name)
     }
@@ -53,7 +51,7 @@ impl<'s> Service<'s> {
         Ok(())
     }
 
-    /// Runs its Helm on the chart of the web services, and shows the command.
+    /// Runs the service's Helm on the demo chart, and prints the command.
     pub(super) async fn helm(self, verb: &str, more: &str) -> Result<Finished> {
         let number = if self.helm == Major::Three { 3 } else { 4 };
         tell::command(&format!("helm{number} {verb} {} ./chart {more}", self.name));
@@ -67,13 +65,11 @@ impl<'s> Service<'s> {
         Ok(tool.args(["--namespace", SHOP]).run().await?)
     }
 
-    /// Objects of its namespace.
     pub(super) fn objects(self, group: &str, version: &str, kind: &str) -> Api<DynamicObject> {
         let kind = ApiResource::from_gvk(&GroupVersionKind::gvk(group, version, kind));
         Api::namespaced_with(self.stage.client.clone(), SHOP, &kind)
     }
 
-    /// The Deployment as the API server has it.
     pub(super) async fn deployment(self) -> Result<Value> {
         let found = self.objects("apps", "v1", "Deployment").get(self.name).await;
         let found = found.with_context(|| format!("read Deployment {}", self.name))?;
@@ -88,19 +84,17 @@ impl<'s> Service<'s> {
         pod.containers.into_iter().next().context("no container")
     }
 
-    /// The live image.
     pub(super) async fn live(self) -> Result<String> {
         self.container().await?.image.context("no image")
     }
 
-    /// A variable of the container, by which one sees that the rest of an upgrade took place.
+    /// An environment variable that shows whether the rest of an upgrade was applied.
     pub(super) async fn motd(self) -> Result<String> {
         let variables = self.container().await?.env;
         let motd = variables.into_iter().flatten().find(|one| one.name == "MOTD");
         motd.and_then(|one| one.value).context("no variable MOTD")
     }
 
-    /// The pods that are there.
     pub(super) async fn pods(self) -> Result<Vec<Pod>> {
         let api: Api<Pod> = Api::namespaced(self.stage.client.clone(), SHOP);
         let all = api.list(&ListParams::default().labels(&format!("app={}", self.name))).await?;
@@ -143,7 +137,7 @@ impl<'s> Service<'s> {
             .await
     }
 
-    /// Waits until Belay says this of the workload: the reason of one of its conditions.
+    /// Waits until one of Belay's conditions for the workload has this reason.
     pub(super) async fn says(self, reason: &str) -> Result<()> {
         self.stage
             .wait(&format!("Belay to say {reason}"), || async {
@@ -155,7 +149,7 @@ impl<'s> Service<'s> {
             .await
     }
 
-    /// Looks whether Belay refuses a version.
+    /// Checks that Belay refuses a version.
     pub(super) async fn refused(self, version: &str) -> Result<()> {
         let status = self.status().await?.status.unwrap_or_default();
         let from: Vec<_> = status.blocked.into_iter().map(|one| one.from).collect();
@@ -163,7 +157,7 @@ impl<'s> Service<'s> {
         Ok(())
     }
 
-    /// Waits until Belay has asked GitHub for releases this often from now on.
+    /// Waits until Belay has polled GitHub for releases `count` more times.
     pub(super) async fn polls(self, count: usize) -> Result<()> {
         let github = &self.stage.github;
         let (mark, path) = (github.mark(), format!("/repos/{}/releases", self.repository()));
@@ -181,7 +175,6 @@ impl<'s> Service<'s> {
         api.get(self.name).await.with_context(|| format!("read ReleaseTarget {}", self.name))
     }
 
-    /// The Release of a version.
     async fn release(self, version: &str) -> Result<Option<Release>> {
         let api: Api<Release> = Api::namespaced(self.stage.client.clone(), SHOP);
         let id = format!("v{version}");

@@ -1,4 +1,4 @@
-//! What the demo plays on: the servers, the operator, the two Helms, and ways to look.
+//! The demo's environment: the servers, the operator, both Helms, and helpers to inspect them.
 
 use std::path::PathBuf;
 
@@ -32,16 +32,13 @@ use super::{
     tell,
 };
 
-/// The service that is born in Helm 4; the one of Helm 3 is [`WEB`].
+/// The service that Helm 4 installs. Helm 3 installs [`WEB`].
 const API: &str = "api";
-/// The namespace of the operator.
 pub(super) const HOME: &str = "belay-system";
-/// The namespace of the web service.
 pub(super) const SHOP: &str = "shop";
 
-/// Everything that runs.
 pub(super) struct Stage {
-    // Dropped in this order: the operator before what it speaks to.
+    // Fields drop in order, so the operator stops before the servers that it uses.
     operator: HostedOperator<'static>,
     _keda: Option<Keda>,
     _rollouts: Option<Process>,
@@ -49,13 +46,12 @@ pub(super) struct Stage {
     pub(super) github: GitHub,
     pub(super) cluster: &'static Cluster,
     is_existing: bool,
-    /// Whether KEDA scales the services.
     pub(super) with_keda: bool,
     pub(super) client: Client,
 }
 
 impl Stage {
-    /// Starts all of it: in a cluster of its own, or beside one that is there.
+    /// Starts everything, in a new cluster or against an existing one.
     pub(super) async fn set(options: &Options, existing: Option<&Existing>) -> Result<Self> {
         tell::title("The stage");
         let cluster = match existing {
@@ -99,7 +95,7 @@ impl Stage {
         let poll = if options.fast { "1s" } else { "2s" };
         let mut values = json!({
             "github": { "url": github.base_url(), "tokenSecret": { "name": "github" } },
-            // Within an hour of success Helm's return would be taken for a rollback by hand.
+            // By default, Helm's revert within an hour of a success would count as a manual rollback.
             "revertWindow": "0s",
             "pollInterval": poll,
             "allowHosts": [format!("http://{}", registry.host())],
@@ -132,17 +128,17 @@ impl Stage {
         })
     }
 
-    /// The service that was born in Helm 3.
+    /// The service that Helm 3 installs.
     pub(super) fn web(&self) -> Service<'_> {
         Service::new(self, WEB, Major::Three)
     }
 
-    /// The service that was born in Helm 4.
+    /// The service that Helm 4 installs.
     pub(super) fn api(&self) -> Service<'_> {
         Service::new(self, API, Major::Four)
     }
 
-    /// Says how to reach it, and waits for Ctrl-C.
+    /// Prints how to connect, and waits for Ctrl-C.
     pub(super) async fn keep(&self) -> Result<()> {
         tell::title("It stays up until Ctrl-C");
         let path =
@@ -163,11 +159,8 @@ impl Stage {
         tokio::signal::ctrl_c().await.context("wait for Ctrl-C")
     }
 
-    /// Runs `kubectl WORDS` in the namespace, and shows command and output. What it finds may be bad:
-    /// then the plugin ends with 3.
-    ///
-    /// # Errors
-    /// It did not run to its end.
+    /// Runs `kubectl WORDS` in the namespace, and prints the command and its output. Exit code 3 is accepted,
+    /// because the plugin uses it to report a problem that it found.
     pub(super) async fn kubectl(&self, words: &str) -> Result<()> {
         tell::command(&format!("kubectl {words}"));
         let mut path = vec![programs()?];
@@ -181,7 +174,7 @@ impl Stage {
         Ok(())
     }
 
-    /// Waits until `look` finds what it wants; the error ends with the operator's log.
+    /// Polls `check` until it succeeds. A timeout error ends with the operator's log.
     pub(super) async fn wait<T, F>(&self, what: &str, mut look: impl FnMut() -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
@@ -199,7 +192,7 @@ impl Stage {
         bail!("{error}{nodes}\nthe operator's last words:\n{}", last.join("\n"))
     }
 
-    /// What is wrong with the nodes of an existing cluster, if that is why nothing moves.
+    /// A hint about an existing cluster's nodes, if they are why nothing progresses.
     async fn nodes(&self) -> &'static str {
         match self.web().pods().await {
             Ok(pods) if self.is_existing && !pods.iter().any(is_ready) => {
@@ -211,7 +204,7 @@ impl Stage {
     }
 }
 
-/// A value of the chart as Helm's `--set` takes it, one for each leaf.
+/// Flattens a chart value into one `--set` argument per leaf.
 fn settings(path: &str, value: &Value) -> Vec<String> {
     match value {
         Value::Object(map) => map
@@ -230,7 +223,7 @@ fn settings(path: &str, value: &Value) -> Vec<String> {
     }
 }
 
-/// Makes a namespace that must not be there yet; returns its UID.
+/// Creates a namespace and returns its UID. Fails if it exists.
 pub(super) async fn make_namespace(client: &Client, name: &str) -> Result<String> {
     let metadata = ObjectMeta { name: Some(name.to_owned()), ..ObjectMeta::default() };
     let namespace = Namespace { metadata, ..Namespace::default() };
@@ -239,7 +232,7 @@ pub(super) async fn make_namespace(client: &Client, name: &str) -> Result<String
     made.metadata.uid.with_context(|| format!("namespace {name} has no UID"))
 }
 
-/// A cluster of the demo's own, which lives as long as the program, whose end ends it.
+/// Starts a cluster that runs until the program exits.
 async fn own(components: Components) -> Result<&'static Cluster> {
     tell::say(
         "Starting etcd, kube-apiserver, its controllers, one node and a registry. Nothing here runs containers: \

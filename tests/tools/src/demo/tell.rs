@@ -1,19 +1,16 @@
-//! What the demo says, and how.
+//! Formats the demo's output.
 
 use std::time::Duration;
 
-/// The width of a paragraph.
 const WIDTH: usize = 100;
 
 /// The heading of the summary.
 pub(super) const SUMMARY: &str = "What was shown";
 
-/// The heading of an act.
 pub(super) fn title(text: &str) {
     println!("\n━━ {text} {}\n", "━".repeat(WIDTH.saturating_sub(text.chars().count() + 4)));
 }
 
-/// A sentence of the narrator.
 pub(super) fn say(text: &str) {
     let mut line = String::from("▸");
     for word in text.split_whitespace() {
@@ -27,17 +24,15 @@ pub(super) fn say(text: &str) {
     println!("{line}");
 }
 
-/// A fact that was read back.
+/// Prints a fact that was verified against the API server.
 pub(super) fn fact(text: &str) {
     println!("  ✔ {text}");
 }
 
-/// A command that is run for the viewer.
 pub(super) fn command(line: &str) {
     println!("\n  $ {line}");
 }
 
-/// What a command printed.
 pub(super) fn output(text: &str) {
     for line in text.trim_end().lines() {
         println!("  {line}");

@@ -1,7 +1,7 @@
-//! Fuzzing on stable Rust: a corpus, mutations from a printed seed, and panics as findings.
+//! A fuzzer for stable Rust. It mutates a corpus from a printed seed, and reports panics.
 //!
-//! A target takes bytes and panics when an invariant is broken. The same seed and corpus give the
-//! same inputs, so a finding that kills the process (a stack overflow) can be had again too.
+//! A target takes bytes and panics when an invariant is broken. The same seed and corpus give the same
+//! inputs, so even a failure that kills the process, such as a stack overflow, can be reproduced.
 
 mod mutate;
 
@@ -19,22 +19,20 @@ use sha2::{Digest as _, Sha256};
 
 use self::mutate::Mutator;
 
-/// What is fuzzed: a name and a function of bytes.
 pub type Target = (&'static str, fn(&[u8]));
 
-/// Every target.
 pub const TARGETS: [Target; 2] = [
     ("ownership", belay_ownership::fuzzing::fuzz),
     ("post-renderer", belay_post_renderer::fuzzing::fuzz),
 ];
 
-/// A run with fewer executions has found out nothing.
+/// A run with fewer executions proves nothing.
 pub const MIN_EXECUTIONS: u64 = 10_000;
 
-/// Inputs kept to mutate further, beside the corpus.
+/// Limit on the mutated inputs that are kept for further mutation, in addition to the corpus.
 const MAX_POOL: usize = 512;
 
-/// How often, of so many executions, an input is kept.
+/// One in this many inputs is added to the pool.
 const KEEP_ONE_OF: usize = 64;
 
 /// The files of a target: `corpus/`, `crashes/` and `dictionary`.
@@ -43,12 +41,9 @@ pub struct Files {
     folder: PathBuf,
 }
 
-/// An input and where it comes from.
 #[derive(Debug, Clone)]
 pub struct Input {
-    /// Its file.
     pub file: PathBuf,
-    /// The bytes.
     pub bytes: Vec<u8>,
 }
 
@@ -58,15 +53,12 @@ impl Files {
         Self { folder: Path::new(env!("CARGO_MANIFEST_DIR")).join("fuzz").join(target) }
     }
 
-    /// Files in a folder of one's own.
+    /// Uses `folder` instead of the committed files.
     pub fn in_folder(folder: &Path) -> Self {
         Self { folder: folder.to_owned() }
     }
 
-    /// Inputs to begin with, sorted by name.
-    ///
-    /// # Errors
-    /// When a file cannot be read, or there is none.
+    /// The seed inputs, sorted by name. Fails if there are none.
     pub fn corpus(&self) -> Result<Vec<Input>> {
         let folder = self.folder.join("corpus");
         let corpus = inputs(&folder)?;
@@ -74,18 +66,12 @@ impl Files {
         Ok(corpus)
     }
 
-    /// Inputs that once broke something, sorted by name; none if there is no such folder.
-    ///
-    /// # Errors
-    /// When a file cannot be read.
+    /// Inputs that caused failures in the past, sorted by name. The folder is optional.
     pub fn crashes(&self) -> Result<Vec<Input>> {
         inputs(&self.folder.join("crashes"))
     }
 
-    /// Words of the format, one a line; none if there is no such file.
-    ///
-    /// # Errors
-    /// When the file is there and cannot be read.
+    /// Tokens of the input format, one per line. The file is optional.
     fn dictionary(&self) -> Result<Vec<Vec<u8>>> {
         let file = self.folder.join("dictionary");
         if !file.exists() {
@@ -96,7 +82,7 @@ impl Files {
         Ok(words.map(<[u8]>::to_vec).collect())
     }
 
-    /// Keeps an input that broke something, under a name made of its content.
+    /// Saves a failing input under a name derived from its content.
     fn keep(&self, input: &[u8]) -> Result<PathBuf> {
         let folder = self.folder.join("crashes");
         let file = folder.join(name_of(input));
@@ -127,33 +113,26 @@ fn inputs(folder: &Path) -> Result<Vec<Input>> {
     read().with_context(|| format!("read the inputs in {}", folder.display()))
 }
 
-/// How long to run, and from where.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// How long to mutate.
     pub time: Duration,
-    /// Where the random numbers start.
     pub seed: u64,
-    /// Where inputs come from and findings go.
+    /// Where inputs are read and failing inputs are saved.
     pub files: Files,
 }
 
-/// What a run without findings did.
+/// Statistics of a run that found no failure.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub struct Summary {
-    /// How many inputs were run.
     pub executions: u64,
-    /// How long that took.
     pub time: Duration,
-    /// The longest of them.
+    /// The duration of the slowest execution.
     pub slowest: Duration,
 }
 
-/// Runs a target on all it has on file, then on mutations until the time is over and there were
-/// [`MIN_EXECUTIONS`]. Prints what it does.
-///
-/// # Errors
-/// A finding, with the file it was kept in; files that cannot be read or written.
+/// Runs a target on its saved inputs, then on mutations until the time is up and [`MIN_EXECUTIONS`] is
+/// reached. Prints its progress. On a failure, the error names the file with the input.
 pub fn run(
     (name, run): Target,
     Options { time, seed, files }: &Options,
@@ -177,7 +156,7 @@ pub fn run(
             if pool.len() < first + MAX_POOL {
                 pool.push(input);
             } else {
-                // The corpus stays: mutations of mutations alone end as noise.
+                // Never replace corpus entries, because repeated mutation alone degrades into noise.
                 let place = first + mutator.random.below(MAX_POOL);
                 pool[place] = input;
             }
@@ -205,7 +184,7 @@ struct Executor<'a> {
 }
 
 impl Executor<'_> {
-    /// Runs one input. One that is not on file yet is kept if it breaks something.
+    /// Runs one input, and saves it if it fails and is not saved already.
     fn once(&mut self, input: &[u8], on_file: Option<&Path>) -> Result<()> {
         let before = Instant::now();
         let outcome = catch_unwind(|| (self.run)(input));
@@ -268,7 +247,7 @@ mod tests {
         assert_eq!(name, name_of(&crash.bytes));
         let file = crash.file.display();
         assert_eq!(error, format!("words panicked on {file} (seed 7): it was said"));
-        // Replayed first the next time, and not kept again.
+        // The next run replays it first, and does not save it again.
         let error = run(target, &options(&files, 0), &mut Vec::new()).unwrap_err().to_string();
         assert_eq!(error, format!("words panicked on {file} (seed 7): it was said"));
         assert_eq!(files.crashes().unwrap().len(), 1);

@@ -1,17 +1,16 @@
-//! New inputs from old ones.
+//! Mutates inputs.
 
 use belay_suite::random::SplitMix64;
 
-/// The longest input, in bytes: what is found in a longer one is found in a short one first.
+/// In bytes. A bug that a longer input triggers is usually found with a short one first.
 const MAX_INPUT: usize = 16 * 1024;
 
-/// The most mutations of one input.
 const MAX_MUTATIONS: usize = 6;
 
 /// Bytes that mean something in most formats.
 const BYTES: &[u8] = b"\"\\{}[]:,.'=*\n\r\t -0195aefktx\0\x7f\x80\xc3\xff";
 
-/// Makes inputs: the same for the same seed, dictionary and pools.
+/// Deterministic for a given seed, dictionary and pools.
 #[derive(Debug)]
 pub(super) struct Mutator {
     pub(super) random: SplitMix64,
@@ -23,7 +22,7 @@ impl Mutator {
         Self { random: SplitMix64::new(seed), dictionary }
     }
 
-    /// Mutates one input of a pool that is not empty.
+    /// Mutates one input from `pool`, which must not be empty.
     pub(super) fn mutate(&mut self, pool: &[Vec<u8>]) -> Vec<u8> {
         let mut input = self.random.one_of(pool).clone();
         for _ in 0..=self.random.below(MAX_MUTATIONS) {
@@ -51,7 +50,7 @@ impl Mutator {
                 let part = self.part(input);
                 input.drain(part);
             }
-            // Twice the same: duplicate keys, deeper nesting, longer lists.
+            // Repeat a part, to get duplicate keys, deeper nesting and longer lists.
             4 => {
                 let part = self.part(input);
                 let copy = input[part].to_vec();
@@ -68,7 +67,7 @@ impl Mutator {
                 let copy = other[part].to_vec();
                 input.splice(place..place, copy);
             }
-            // The head of one and the tail of another.
+            // Join the head of one input to the tail of another.
             7 => {
                 let other = self.random.one_of(pool);
                 let tail = self.random.below(other.len() + 1);
@@ -87,17 +86,17 @@ impl Mutator {
             _ => {
                 if !self.dictionary.is_empty() {
                     let word = self.random.one_of(&self.dictionary).clone();
-                    // Sometimes instead of what stands there.
+                    // Sometimes overwrite instead of inserting.
                     let end = (place + self.random.below(2) * word.len()).min(input.len());
                     input.splice(place..end, word);
                 }
             }
         }
-        // Bounded at every step: repetition would otherwise grow it by thirty each time.
+        // Truncate at every step, because a repetition can grow the input thirtyfold.
         input.truncate(MAX_INPUT);
     }
 
-    /// A part of an input: short ones more often.
+    /// Picks a random range, favouring short ones.
     fn part(&mut self, input: &[u8]) -> std::ops::Range<usize> {
         let start = self.random.below(input.len() + 1);
         let most = match self.random.below(3) {

@@ -1,4 +1,4 @@
-//! What became of the objects of the namespace, as watches tell it.
+//! Watches the namespace and records the history of its objects.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,7 +20,6 @@ use kube::{
 };
 use serde::de::DeserializeOwned;
 
-/// All that was seen.
 #[derive(Debug, Clone)]
 pub(super) struct Eyes(Arc<Mutex<Seen>>);
 
@@ -28,16 +27,16 @@ pub(super) struct Eyes(Arc<Mutex<Seen>>);
 pub(super) struct Seen {
     /// The images that each workload had, in order.
     pub(super) images: BTreeMap<String, Vec<String>>,
-    /// The Releases as they were last, by name; also those that are culled.
+    /// The last state of each Release by name, including pruned ones.
     pub(super) releases: BTreeMap<String, Release>,
-    /// The Rollbacks as they were last, by name; also those that were deleted.
+    /// The last state of each Rollback by name, including deleted ones.
     pub(super) rollbacks: BTreeMap<String, Rollback>,
     /// Releases that had both verdicts.
     pub(super) undecided: BTreeSet<String>,
 }
 
 impl Eyes {
-    /// Begins to watch a namespace. The watches end with the runtime.
+    /// Starts watching a namespace. The watches end with the runtime.
     pub(super) fn open(client: &Client, namespace: &str) -> Self {
         let eyes = Self(Arc::default());
         eyes.follow(client, namespace, |seen, workload: Deployment| {
@@ -52,7 +51,7 @@ impl Eyes {
             let name = release.name_any();
             let before = seen.releases.get(&name).and_then(verdict);
             let now = verdict(&release);
-            // A Release that is gone back to is judged anew.
+            // A Release that is rolled back to gets a new verdict.
             if before == Some(Verdict::Failed) && now == Some(Verdict::Healthy) {
                 seen.undecided.insert(name.clone());
             }
@@ -80,7 +79,7 @@ impl Eyes {
             let events = watcher(api, watcher::Config::default()).default_backoff();
             let mut objects = std::pin::pin!(events.applied_objects());
             while let Some(object) = objects.next().await {
-                // What cannot be watched for a moment is tried again by the watcher.
+                // The watcher retries after an error.
                 if let Ok(object) = object {
                     see(&mut seen.lock(), object);
                 }
@@ -94,7 +93,6 @@ impl Eyes {
 }
 
 impl Seen {
-    /// The Release of a target and tag.
     pub(super) fn release(&self, target: &str, tag: &str) -> Option<&Release> {
         self.releases.values().find(|release| {
             let config = release.config();
@@ -109,7 +107,6 @@ pub(super) fn verdict(release: &Release) -> Option<Verdict> {
     last.verdict.as_ref().and_then(belay_api::Open::known)
 }
 
-/// Whether a condition is True.
 pub(super) fn is_true(
     conditions: &[k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition],
     kind: &str,
@@ -118,7 +115,7 @@ pub(super) fn is_true(
         .is_some_and(|one| one.status == belay_api::conditions::ConditionStatus::True.as_str())
 }
 
-/// The ScaledObjects of a namespace on which a pause of the operator's is held.
+/// The ScaledObjects in a namespace that the operator has paused.
 pub(super) async fn held(client: &Client, namespace: &str) -> kube::Result<Vec<String>> {
     let resource = keda::Kind::ScaledObject.resource();
     let api: Api<DynamicObject> = Api::namespaced_with(client.clone(), namespace, &resource);

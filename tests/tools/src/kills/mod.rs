@@ -1,8 +1,7 @@
-//! The real operator program, killed again and again while many targets roll with KEDA.
+//! Repeatedly kills the real operator while many targets roll out with KEDA.
 //!
-//! Whatever it was doing when it was killed: in the end no pause is left, no Rollback is lost or
-//! doubled, no image ran that was not meant to, and every verdict is the one that the release
-//! deserves.
+//! Whenever the kills happen, no pause may remain, no Rollback may be lost or duplicated, no unexpected image
+//! may run, and every release must get the correct verdict.
 
 mod eyes;
 mod run;

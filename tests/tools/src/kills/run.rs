@@ -1,4 +1,4 @@
-//! One run.
+//! One run of the kill soak.
 
 use std::{fmt, ops::Range, sync::Arc, time::Duration, time::Instant};
 
@@ -27,34 +27,28 @@ use super::{
     targets::Target,
 };
 
-/// How long after the last start a pause may be left.
+/// How long a pause may remain after the operator's last start.
 const AFTER_THE_LAST_START: Duration = Duration::from_mins(1);
-/// Namespaces and workloads are made so many at once.
+/// Limit on concurrent creation of namespaces and workloads.
 const AT_ONCE: usize = 8;
 
-/// How much, how often, and from which random numbers.
+/// The parameters of a run. `releases` is per target.
 #[derive(Debug, Clone)]
 pub struct Soak {
-    /// How many targets roll side by side.
     pub targets: usize,
-    /// How many releases each of them gets.
     pub releases: usize,
-    /// How long the operator lives before it is killed, in milliseconds.
+    /// How long the operator runs before it is killed, in milliseconds.
     pub life: Range<usize>,
-    /// Brings a run back, as far as times allow.
+    /// Reproduces a run, as far as timing allows.
     pub seed: u64,
 }
 
-/// What a run came to.
 #[derive(Debug)]
 pub struct Outcome {
-    /// Releases that were published.
     pub releases: usize,
-    /// Those of them that could not be pulled, each of which was rolled back once.
+    /// Releases whose image could not be pulled. Each was rolled back once.
     pub bad: usize,
-    /// How often the operator was killed.
     pub kills: usize,
-    /// How long it took.
     pub took: Duration,
 }
 
@@ -67,10 +61,7 @@ impl fmt::Display for Outcome {
 }
 
 impl Soak {
-    /// Plays it.
-    ///
-    /// # Errors
-    /// What was lost, doubled, left or wrong; or what the test bed could not do.
+    /// Fails if an invariant is broken or the test bed fails.
     pub async fn run(&self) -> Result<Outcome> {
         let begin = Instant::now();
         let bed = Arc::new(Bed::in_world(World::with_keda().await?, "kills").await?);
@@ -112,7 +103,7 @@ impl Soak {
             Ok(both) => both,
             Err(error) => anyhow::bail!("seed {}: {error:#}\n{}", self.seed, describe(&bed).await),
         };
-        // Once more, in whatever it is doing now; what is left then is left for good.
+        // Kill it one last time. Anything that remains after this restart has leaked.
         operator.kill();
         operator.start().await?;
         wait::until("no pause to be held", AFTER_THE_LAST_START, || async {
@@ -157,7 +148,7 @@ impl Soak {
         Ok(operator)
     }
 
-    /// Kills it and starts it again, until all is over; returns how often.
+    /// Kills and restarts the operator until the rollouts end. Returns the number of kills.
     async fn kill(
         &self,
         operator: &HostedOperator<'_>,

@@ -1,4 +1,4 @@
-//! The targets: each follows a repository of its own, and rolls one release after the other.
+//! The soak's targets. Each follows its own repository and rolls out one release after another.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::gates::Verdict;
@@ -12,14 +12,13 @@ use kube::{ResourceExt as _, api::DeleteParams};
 
 use super::eyes::{Eyes, is_true, verdict};
 
-/// How long one release may take, with an operator that is killed meanwhile.
+/// Allows for the operator being killed during the rollout.
 const PATIENCE: std::time::Duration = std::time::Duration::from_mins(5);
-/// The container that is moved.
+/// The container whose image the operator updates.
 const CONTAINER: &str = "app";
-/// One of so many releases in turn cannot be pulled: which of them is left to chance.
+/// In each batch of this many releases, a random one has an image that cannot be pulled.
 const BAD_ONE_OF: usize = 5;
 
-/// A target.
 pub(super) struct Target<'b> {
     pub(super) bed: &'b Bed,
     pub(super) eyes: &'b Eyes,
@@ -27,7 +26,6 @@ pub(super) struct Target<'b> {
 }
 
 impl Target<'_> {
-    /// Its repository on GitHub.
     pub(super) fn repo(name: &str) -> String {
         format!("acme/{name}")
     }
@@ -45,10 +43,7 @@ impl Target<'_> {
         Ok(())
     }
 
-    /// Creates the workload and its ScaledObject, which KEDA has taken when this returns.
-    ///
-    /// # Errors
-    /// What could not be had.
+    /// Creates the workload and its ScaledObject, and waits until KEDA has reconciled it.
     pub(super) async fn create(&self) -> Result<()> {
         self.release("v1.0.0").await?;
         let workload = Workload::deployment(&self.name)
@@ -58,18 +53,15 @@ impl Target<'_> {
             .annotation("belay.dev/scaledobject", &self.name)
             .annotation("belay.dev/fail-fast", "true")
             .annotation("belay.dev/bake", "1s")
-            // Nothing here fails for want of time, however busy the machine is.
+            // Long enough that no rollout times out on a busy machine.
             .annotation("belay.dev/deadline", "2m");
         self.bed.create(&workload, "helm").await?;
         let object = ScaledObject::of(&self.name);
         keda::settle(&self.bed.client, &self.bed.namespace, &object).await
     }
 
-    /// Publishes so many releases, each when the one before has come to its end; then compares what
-    /// ran with what was to run. Returns how many of them were bad.
-    ///
-    /// # Errors
-    /// What was lost, doubled or wrong.
+    /// Publishes releases one at a time, waiting for each to finish, then checks which images ran. Returns
+    /// the number of bad releases.
     pub(super) async fn roll(&self, releases: usize, mut random: SplitMix64) -> Result<usize> {
         self.until("v1.0.0 to be healthy", |this| this.is_healthy("v1.0.0")).await?;
         let mut images = vec![self.image("1.0.0")];
@@ -97,7 +89,7 @@ impl Target<'_> {
                 .await?;
             images.push(self.image(&format!("1.{minor}.0_no-pull")));
             images.push(images[images.len() - 2].clone());
-            // Two within a day would keep back what follows: that is not what this is about.
+            // Two Rollbacks within a day would hold back later releases, which this soak does not test.
             self.bed.rollbacks().delete(&rollback, &DeleteParams::default()).await?;
         }
         self.compare(&images)?;
@@ -114,7 +106,7 @@ impl Target<'_> {
         }
     }
 
-    /// The Rollback that answered the failure of a release.
+    /// The name of the Rollback for a failed release.
     fn taken_back(&self, tag: &str) -> Result<String, String> {
         let seen = self.eyes.lock();
         let release = seen.release(&self.name, tag).ok_or("there is no such Release")?;
@@ -139,7 +131,7 @@ impl Target<'_> {
         }
     }
 
-    /// Every image that ran was to run, in this order, and no other did.
+    /// Checks that exactly these images ran, in this order.
     fn compare(&self, images: &[String]) -> Result<()> {
         let seen = self.eyes.lock();
         let ran = seen.images.get(&self.name).context("it was never seen")?;

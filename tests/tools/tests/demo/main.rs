@@ -1,5 +1,5 @@
-//! The demo: on files, on a cluster of its own, and on one that is there already. There it asks, it refuses
-//! what it could spoil, and it leaves nothing behind.
+//! Tests the demo on files, on its own cluster, and on an existing cluster. On an existing cluster it must
+//! ask first, refuse to run if it could do damage, and leave nothing behind.
 
 use std::{
     io::{Read as _, Write as _},
@@ -26,14 +26,13 @@ use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
-/// The title under which `--keep` says how to go on, and the end of what it says there.
+/// The title and the last words of the instructions that `--keep` prints.
 const STAYS: &str = "It stays up until Ctrl-C";
 const ALL_SAID: &str = "--post-renderer belay\n\n";
 
 /// How long a whole demo may take on a busy machine.
 const A_DEMO: Duration = Duration::from_mins(10);
 
-/// The demo on the cluster of a kubeconfig.
 fn demo(kubeconfig: &Path, more: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_demo"));
     command.args(["--fast", "--kubeconfig"]).arg(kubeconfig).args(more).stdin(Stdio::null());
@@ -45,15 +44,15 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(&both).into_owned()
 }
 
-/// The names of all that the demo could leave in a cluster.
+/// The names of all objects that the demo could leave behind.
 async fn all_of(cluster: &Cluster) -> Result<String> {
     let kinds = "namespaces,crds,clusterroles,clusterrolebindings,apiservices,mutatingwebhookconfigurations,\
                  validatingwebhookconfigurations,validatingadmissionpolicies,validatingadmissionpolicybindings";
     Ok(cluster.tool(Binary::Kubectl)?.args(["get", kinds, "--output=name"]).ok().await?)
 }
 
-/// Waits until the cluster holds what it held before. The API server takes back the APIService of a CRD
-/// some time after the CRD is gone.
+/// Waits until the cluster has the same objects as before. The API server removes a CRD's APIService some
+/// time after the CRD.
 async fn becomes(cluster: &Cluster, before: &str) -> Result<()> {
     wait::until("the cluster to be as before", wait::SOON, || async {
         let now = all_of(cluster).await?;
@@ -64,7 +63,7 @@ async fn becomes(cluster: &Cluster, before: &str) -> Result<()> {
     Ok(())
 }
 
-/// A cluster of `cargo xtask cluster up`, which goes down in the end.
+/// A cluster from `cargo xtask cluster up`, which is stopped on drop.
 struct Standing {
     name: String,
     kubeconfig: PathBuf,
@@ -94,7 +93,7 @@ impl Drop for Standing {
     }
 }
 
-/// A process that is killed where the test fails.
+/// A process that is killed if the test fails.
 struct Running(Mutex<Child>);
 
 impl Running {
@@ -106,7 +105,7 @@ impl Running {
         Ok(status.code())
     }
 
-    /// How it ended, if it did.
+    /// The exit status, if it has exited.
     fn status(&self) -> Result<Option<ExitStatus>> {
         Ok(self.0.lock().unwrap_or_else(PoisonError::into_inner).try_wait()?)
     }
@@ -126,7 +125,7 @@ impl Drop for Running {
     }
 }
 
-/// A demo that runs, and what it has shown so far.
+/// A running demo and its output so far.
 struct Shown {
     running: Running,
     file: NamedTempFile,
@@ -143,7 +142,7 @@ impl Shown {
         Ok(std::fs::read_to_string(self.file.path())?)
     }
 
-    /// All that it shows until it waits for Ctrl-C, or ends before.
+    /// Returns the output once the demo waits for Ctrl-C or exits.
     async fn until_it_stays(&self) -> Result<String> {
         let text = wait::until("the demo to stay up", A_DEMO, || {
             let look = || {
@@ -193,7 +192,7 @@ async fn on_a_cluster_that_stands_all_is_shown_and_nothing_is_left() -> Result<(
     ensure!(said.contains("namespaces shop, belay-system, keda,"), "{text}");
     ensure!(said.contains("✔ A person goes back"), "{text}");
 
-    // What it says to type.
+    // The commands that the demo suggests.
     let (_, typed) = text.split_once(STAYS).with_context(|| text.clone())?;
     let (_, typed) = typed.split_once('\n').context("nothing after the title")?;
     let output = Command::new("bash").args(["-e", "-c", typed]).output()?;
@@ -242,12 +241,12 @@ async fn who_says_no_keeps_the_cluster_as_it_is() -> Result<()> {
     let mut command = demo(&cluster.admin_kubeconfig(), &[]);
     command.stdin(pair.stream()?).stdout(pair.stream()?).stderr(pair.stream()?);
     let running = Running(Mutex::new(command.spawn()?));
-    // Its streams stay open in here otherwise, and the terminal would never end.
+    // Otherwise this process would keep the terminal open, and reading would never end.
     drop(command);
     pair.person.write_all(b"n\n")?;
     assert_eq!(running.ends().await?, Some(0));
     let mut shown = Vec::new();
-    // The end of the program is an error of reading.
+    // Reading fails when the program exits.
     let _ = pair.person.read_to_end(&mut shown);
     let shown = String::from_utf8_lossy(&shown);
     ensure!(shown.contains("go on? [y/N]") && shown.contains("Nothing was changed."), "{shown}");
@@ -255,7 +254,6 @@ async fn who_says_no_keeps_the_cluster_as_it_is() -> Result<()> {
     Ok(())
 }
 
-/// A Deployment with these labels or annotations.
 fn deployment(name: &str, mut metadata: Value) -> Result<Deployment> {
     metadata["name"] = name.into();
     let labels = json!({ "app": name });

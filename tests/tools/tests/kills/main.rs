@@ -1,4 +1,4 @@
-//! The real operator program, killed at speed: what `cargo xtask soak` does for longer.
+//! A short version of the kill soak in `cargo xtask soak`.
 
 use std::io::Write as _;
 
@@ -9,7 +9,7 @@ use belay_tools::kills::Soak;
 async fn an_operator_that_is_killed_all_the_time_loses_and_leaves_nothing() -> Result<()> {
     let soak = Soak { targets: 20, releases: 5, life: 1_500..6_000, seed: 7 };
     let outcome = soak.run().await?;
-    // How often it was killed is part of the result.
+    // The number of kills is part of the result.
     writeln!(std::io::stdout(), "{outcome}")?;
     ensure!(outcome.kills >= 5 && outcome.bad >= 5, "{outcome}");
     Ok(())

@@ -1,4 +1,4 @@
-//! What the figures are measured on: an API server with the live objects, and the programs.
+//! Fixtures for the benchmarks: an API server with the live objects, and the programs.
 
 use std::{
     fs,
@@ -23,7 +23,7 @@ use serde_json::json;
 use super::stream::{self, LIVE_TAG};
 use crate::bench::{meter::Job, programs::Programs};
 
-/// A folder of inputs and outputs, and the programs.
+/// The programs, and a folder for their inputs and outputs.
 #[derive(Debug)]
 pub(super) struct Desk {
     pub(super) programs: Programs,
@@ -49,7 +49,7 @@ impl Desk {
         Ok(path)
     }
 
-    /// Any program, reading the named file, with a home of its own.
+    /// Runs any program on the file `input`, with its own home directory.
     pub(super) fn job(&self, program: &Path, input: &Path) -> Result<Job> {
         let name = program.file_name().context("a program has a name")?;
         let output = self.folder.path().join(name).with_extension("out");
@@ -59,31 +59,30 @@ impl Desk {
             .env("HOME", home))
     }
 
-    /// `belay` under a parent that is no Helm, so that it has to be told where Helm would apply.
+    /// The parent process is not Helm, so `belay` must be told where Helm would apply.
     pub(super) fn belay(&self, input: &Path, namespace: &str, kubeconfig: &Path) -> Result<Job> {
         let job = self.job(&self.programs.path("belay")?, input)?;
         let words = ["-n", namespace, "--kube-context", "", "--kubeconfig"];
         Ok(job.args(words).args([kubeconfig]))
     }
 
-    /// The bare program.
     pub(super) fn bare(&self, input: &Path, mode: &str) -> Result<Job> {
         Ok(self.job(&self.programs.path("bare")?, input)?.args([mode]))
     }
 }
 
-/// A desk, an API server, and a namespace in it.
+/// A workspace, and an API server with one namespace.
 #[derive(Debug)]
 pub(super) struct Bed {
     pub(super) desk: Desk,
     pub(super) cluster: Cluster,
     pub(super) namespace: String,
-    /// With the token of a ServiceAccount that may do everything.
+    /// Has the token of a ServiceAccount with full permissions.
     pub(super) kubeconfig: PathBuf,
 }
 
 impl Bed {
-    /// Starts an API server. It has no controllers: nobody but the measured programs speaks to it.
+    /// Starts an API server without controllers, so that the measured programs are its only clients.
     pub(super) fn start() -> Result<Self> {
         let desk = Desk::new()?;
         wait::block_on(async {
@@ -99,7 +98,7 @@ impl Bed {
         Ok(self.cluster.components().binary(binary)?)
     }
 
-    /// Makes the live objects of targets: installed by Helm, then rolled by the operator.
+    /// Creates the targets' live objects, as if Helm had installed them and the operator had updated them.
     pub(super) fn targets(&self, indices: &[usize]) -> Result<()> {
         let namespace = &self.namespace;
         self.apply(
@@ -109,7 +108,7 @@ impl Bed {
         self.roll(namespace, indices)
     }
 
-    /// Lets the operator take the image of targets that are there.
+    /// Applies a new image to existing targets, as the operator's field manager.
     pub(super) fn roll(&self, namespace: &str, indices: &[usize]) -> Result<()> {
         let rolled: String = indices.iter().map(|index| stream::rolled(*index)).collect();
         self.apply_in(namespace, "belay-operator", &rolled)
@@ -131,7 +130,7 @@ impl Bed {
         Ok(())
     }
 
-    /// Fails if a target does not run what the operator rolled: then the figure measured a fight.
+    /// Fails if a target lost the operator's image, because the benchmark then measured a conflict.
     pub(super) fn require_rolled(&self, namespace: &str, index: usize) -> Result<()> {
         let name = stream::name(index);
         let live = wait::block_on(async {
@@ -160,7 +159,6 @@ impl Bed {
         Ok(self.desk.bare(input, mode)?.args([&self.kubeconfig]))
     }
 
-    /// The request for a target's live object.
     pub(super) fn path(&self, index: usize) -> String {
         let name = stream::name(index);
         format!("/apis/apps/v1/namespaces/{}/deployments/{name}", self.namespace)
@@ -185,7 +183,7 @@ async fn all_powerful(cluster: &Cluster, namespace: &str) -> Result<Access> {
     Ok(access)
 }
 
-/// An address that nobody may connect to.
+/// A listener that detects unwanted connections.
 #[derive(Debug)]
 pub(super) struct Forbidden {
     listener: TcpListener,
@@ -198,7 +196,7 @@ impl Forbidden {
         Ok(Self { listener })
     }
 
-    /// A kubeconfig that leads here.
+    /// A kubeconfig that points to this listener.
     pub(super) fn kubeconfig(&self) -> Result<String> {
         let address = self.listener.local_addr().context("ask for the port")?;
         let kubeconfig = json!({
@@ -212,7 +210,7 @@ impl Forbidden {
         Ok(kubeconfig.to_string())
     }
 
-    /// Fails if somebody connected since the last look.
+    /// Fails if a client has connected since the last check.
     pub(super) fn require_untouched(&self) -> Result<()> {
         match self.listener.accept() {
             Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => Ok(()),

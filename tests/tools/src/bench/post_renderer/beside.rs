@@ -1,6 +1,7 @@
-//! What people use today, beside belay doing the same: for the guide, not to be beaten by a hair.
+//! Compares belay with the tools that people use for the same job today. The figures are for the guide, so
+//! small differences do not matter.
 //!
-//! Wall-clock time, as a person waits. The tools take so long that few pairs tell enough.
+//! They use wall-clock time, which is what a user notices. The tools are so slow that a few pairs suffice.
 
 use std::fs;
 
@@ -15,17 +16,17 @@ use super::{
 };
 use crate::bench::{meter::Job, stats::Ratio};
 
-/// Pairs with a script of two programs.
+/// Pairs of runs for the kubectl and yq script.
 const PAIRS: usize = 40;
 
-/// Pairs with a tool that takes seconds.
+/// Pairs of runs for a tool that takes seconds.
 const FEW: usize = 9;
 
-/// kustomize takes a time that grows with the square of the documents, two minutes for the large
-/// stream; of this one it is seconds. belay reads the same.
+/// kustomize's time is quadratic in the number of documents: two minutes for the large stream, but seconds
+/// for this one. belay gets the same input.
 const KUSTOMIZE: Size = Size { documents: 600, bytes: 1_000_000 };
 
-/// A manifest with one target, its live object, and belay for it.
+/// A manifest with one target, its live object, and the belay job for it.
 struct OneTarget {
     bed: Bed,
     stream: Stream,
@@ -55,7 +56,7 @@ impl OneTarget {
         )
     }
 
-    /// Fails if the tool did not do what belay does: then their times do not compare.
+    /// Fails if the tool did not make the same edit as belay, because the times are then not comparable.
     fn require_edited(&self, job: &Job) -> Result<()> {
         let output = fs::read_to_string(job.output()).context("read what the tool wrote")?;
         let repository = stream::repository(self.index());
@@ -65,7 +66,7 @@ impl OneTarget {
     }
 }
 
-/// Against a script that asks kubectl for the live image and lets yq write it.
+/// Compares with a script that reads the live image with kubectl and writes it with yq.
 pub(super) fn kubectl_and_yq() -> Result<Ratio> {
     let own = OneTarget::new(SMALL)?;
     let (bed, name) = (&own.bed, stream::name(own.index()));
@@ -88,7 +89,7 @@ pub(super) fn kubectl_and_yq() -> Result<Ratio> {
     Ok(ratio)
 }
 
-/// Against yq alone, told the image, on the large stream.
+/// Compares with yq alone on the large stream. yq is given the image.
 pub(super) fn yq() -> Result<Vec<f64>> {
     let own = OneTarget::new(LARGE)?;
     let bed = &own.bed;
@@ -100,7 +101,7 @@ pub(super) fn yq() -> Result<Vec<f64>> {
     Ok(ratios)
 }
 
-/// Against `kubectl kustomize` with an `images` entry, told the image, on a smaller stream.
+/// Compares with `kubectl kustomize` on a smaller stream. An `images` entry gives it the image.
 pub(super) fn kustomize() -> Result<Vec<f64>> {
     let own = OneTarget::new(KUSTOMIZE)?;
     let bed = &own.bed;

@@ -1,7 +1,8 @@
-//! The post-renderer beside the least program that makes the same requests, built with it.
+//! Compares the post-renderer with `bare`, a minimal program that makes the same requests and is built with
+//! it.
 //!
-//! CPU time where a run is short, as the wall-clock time of a few milliseconds is that of the
-//! scheduler; wall-clock time where a person waits. Every figure has an API server of its own.
+//! Short runs are measured in CPU time, because scheduling dominates a few milliseconds of wall-clock time.
+//! Runs that a user waits for are measured in wall-clock time. Each figure has its own API server.
 
 mod bed;
 mod beside;
@@ -24,13 +25,13 @@ use super::{
 };
 use crate::bench::programs::Programs;
 
-/// A chart as most are.
+/// A typical chart.
 const SMALL: Size = Size { documents: 6, bytes: 8_000 };
 
-/// An umbrella chart as few are.
+/// An unusually large umbrella chart.
 const LARGE: Size = Size { documents: 6_000, bytes: 10_000_000 };
 
-/// Of the large one.
+/// Targets in the large chart.
 const LARGE_TARGETS: usize = 50;
 
 /// Pairs of runs that take milliseconds.
@@ -39,32 +40,23 @@ const PAIRS: usize = 100;
 /// Pairs of runs of the large stream.
 const LARGE_PAIRS: usize = 40;
 
-/// Runs before those that count, which find neither programs nor inputs in memory.
+/// Unmeasured runs that load the programs and inputs into memory.
 const WARM_UP: usize = 3;
 
-/// CPU time of a run with one target against one GET by the bare program.
-///
-/// # Errors
-/// When the API server, or a run of a program, fails.
+/// CPU time of a run with one target, relative to one GET by the bare program.
 pub fn one_target_cpu_ratio() -> Result<Ratio> {
     let (bed, stream, belay) = with_targets(SMALL, 1)?;
     let bare = bare(&bed, "get", &stream)?;
     against(&belay, &bare, |usage| usage.cpu, PAIRS)
 }
 
-/// CPU times of a run with one target.
-///
-/// # Errors
-/// When the API server, or a run of a program, fails.
+/// CPU time of a run with one target.
 pub fn one_target_cpu() -> Result<Vec<Duration>> {
     let (_bed, _, belay) = with_targets(SMALL, 1)?;
     samples(&belay, |usage| usage.cpu, PAIRS)
 }
 
-/// CPU times of a run without a target, with a kubeconfig that leads where nobody may connect.
-///
-/// # Errors
-/// When a run fails, or connects.
+/// CPU time of a run without targets. Fails if belay connects to the server in its kubeconfig.
 pub fn no_target_cpu() -> Result<Vec<Duration>> {
     let desk = Desk::new()?;
     let forbidden = Forbidden::listen()?;
@@ -77,11 +69,8 @@ pub fn no_target_cpu() -> Result<Vec<Duration>> {
     Ok(used)
 }
 
-/// CPU time of a run for Helm 4 in which only the release's record tells how Helm applies, against
-/// the same three requests by the bare program.
-///
-/// # Errors
-/// When the API server, Helm, or a run of a program fails.
+/// CPU time of a Helm 4 run that must read the apply method from the release record, relative to the same
+/// three requests by the bare program.
 pub fn record_evidence_cpu_ratio() -> Result<Ratio> {
     const TARGET: usize = 1;
     let bed = Bed::start()?;
@@ -95,7 +84,7 @@ pub fn record_evidence_cpu_ratio() -> Result<Ratio> {
     against(&belay, &bare, |usage| usage.cpu, PAIRS)
 }
 
-/// Installs the release by Helm 4, which leaves its record.
+/// Installs the release with Helm 4, to create its release record.
 fn install(bed: &Bed, target: usize) -> Result<()> {
     let chart =
         bed.desk.file("chart/Chart.yaml", "apiVersion: v2\nname: shop\nversion: 0.1.0\n")?;
@@ -110,30 +99,22 @@ fn install(bed: &Bed, target: usize) -> Result<()> {
     Ok(())
 }
 
-/// Wall-clock time of a run over the large stream, all of whose targets are edited, against the bare
-/// program that splits it and makes the same requests.
-///
-/// # Errors
-/// When the API server, or a run of a program, fails.
+/// Wall-clock time to edit every target in the large stream, relative to the bare program, which splits the
+/// stream and makes the same requests.
 pub fn large_time_ratio() -> Result<Ratio> {
     let (bed, stream, belay) = with_targets(LARGE, LARGE_TARGETS)?;
     let bare = bare(&bed, "split-get", &stream)?.expecting(stream.bytes);
     against(&belay, &bare, |usage| usage.wall, LARGE_PAIRS)
 }
 
-/// Wall-clock times of a run over the large stream.
-///
-/// # Errors
-/// When the API server, or a run of a program, fails.
+/// Wall-clock time of a run on the large stream.
 pub fn large_time() -> Result<Vec<Duration>> {
     let (_bed, _, belay) = with_targets(LARGE, LARGE_TARGETS)?;
     samples(&belay, |usage| usage.wall, LARGE_PAIRS)
 }
 
-/// Peak memory of a run over the large stream above that of a run without input, in lengths of the input.
-///
-/// # Errors
-/// When the API server, or a run of a program, fails, or the system's count cannot be trusted.
+/// Peak memory on the large stream minus that on empty input, as a multiple of the input size. Fails if the
+/// system's measurement is unreliable.
 pub fn large_memory() -> Result<Vec<f64>> {
     const RUNS: usize = 11;
     let (bed, stream, belay) = with_targets(LARGE, LARGE_TARGETS)?;
@@ -150,17 +131,11 @@ fn peak(job: &Job) -> Result<u64> {
 }
 
 /// The size of `belay`, in bytes.
-///
-/// # Errors
-/// When it is not there.
 pub fn binary() -> Result<Vec<f64>> {
     Ok(vec![size_of("belay")?])
 }
 
-/// The size of `belay` above that of the bare program, in bytes.
-///
-/// # Errors
-/// When one of them is not there.
+/// The size of `belay` minus that of the bare program, in bytes.
 pub fn binary_above_bare() -> Result<Vec<f64>> {
     Ok(vec![size_of("belay")? - size_of("bare")?])
 }
@@ -171,63 +146,42 @@ fn size_of(program: &str) -> Result<f64> {
     Ok(float(file.len()))
 }
 
-/// `helm upgrade` of Helm 3 with belay against the same with `cat`.
-///
-/// # Errors
-/// When the API server or an upgrade fails, or an upgrade takes the image from the operator.
+/// Helm 3's `helm upgrade` with belay, relative to `cat` as the post-renderer.
 pub fn helm3_upgrade_ratio() -> Result<Ratio> {
     upgrade::ratio(Binary::Helm3, 0)
 }
 
-/// The same of Helm 4, which applies on the server side.
-///
-/// # Errors
-/// When the API server or an upgrade fails, or an upgrade takes the image from the operator.
+/// Like `helm3_upgrade_ratio`, for Helm 4, which uses server-side apply.
 pub fn helm4_upgrade_ratio() -> Result<Ratio> {
     upgrade::ratio(Binary::Helm4, 0)
 }
 
-/// `helm upgrade` of Helm 3 with `--fields all` on 60 objects, against `cat`.
-///
-/// # Errors
-/// When the API server or an upgrade fails, or an upgrade takes a field from its owner.
+/// Helm 3's `helm upgrade` with `--fields all` on 60 objects, relative to `cat`.
 pub fn helm3_all_fields_ratio() -> Result<Ratio> {
     upgrade::ratio(Binary::Helm3, 10)
 }
 
-/// `helm upgrade` of Helm 4 with `--fields all` on 60 objects, against `cat`.
-///
-/// # Errors
-/// When the API server or an upgrade fails, or an upgrade takes a field from its owner.
+/// Like `helm3_all_fields_ratio`, for Helm 4.
 pub fn helm4_all_fields_ratio() -> Result<Ratio> {
     upgrade::ratio(Binary::Helm4, 10)
 }
 
-/// Wall-clock time against a script of kubectl and yq that does the same for one target.
-///
-/// # Errors
-/// When the API server, or a run of a program, fails.
+/// Wall-clock time for one target, relative to an equivalent script of kubectl and yq.
 pub fn against_kubectl_and_yq() -> Result<Ratio> {
     beside::kubectl_and_yq()
 }
 
-/// Wall-clock time against yq, which is told the image of the one target in the large stream.
-///
-/// # Errors
-/// When the API server, or a run of a program, fails.
+/// Wall-clock time on the large stream with one target, relative to yq, which is given the image.
 pub fn against_yq_10mb() -> Result<Vec<f64>> {
     beside::yq()
 }
 
-/// Wall-clock time against kustomize, which is told the image, on a tenth of the large stream.
-///
-/// # Errors
-/// When the API server, or a run of a program, fails.
+/// Wall-clock time on a tenth of the large stream, relative to kustomize, which is given the image.
 pub fn against_kustomize() -> Result<Vec<f64>> {
     beside::kustomize()
 }
 
-/// A bed with the live objects of a stream's targets, and belay that preserves them all.
+/// Creates the live objects of a stream's targets, and a belay job that preserves all their images.
 fn with_targets(size: Size, targets: usize) -> Result<(Bed, Stream, Job)> {
     let bed = Bed::start()?;
     let stream = stream::stream(size, targets);
@@ -237,7 +191,7 @@ fn with_targets(size: Size, targets: usize) -> Result<(Bed, Stream, Job)> {
     Ok((bed, stream, belay))
 }
 
-/// The bare program that reads a stream and makes the requests for its targets.
+/// A job in which the bare program reads a stream and makes the requests for its targets.
 fn bare(bed: &Bed, mode: &str, stream: &Stream) -> Result<Job> {
     let input = bed.desk.file("stream.yaml", &stream.bytes)?;
     Ok(bed.bare(&input, mode)?.args(stream.targets.iter().map(|index| bed.path(*index))))
@@ -250,19 +204,19 @@ fn warm_up(jobs: &[&Job]) -> Result<()> {
     Ok(())
 }
 
-/// What one job uses.
+/// Runs a job repeatedly. `what` selects the time to record.
 fn samples(job: &Job, what: impl Fn(&Usage) -> Duration, runs: usize) -> Result<Vec<Duration>> {
     warm_up(&[job])?;
     (0..runs).map(|_| Ok(what(&job.run()?))).collect()
 }
 
-/// What one job uses against what another uses.
+/// The ratio of `a`'s time to `b`'s.
 fn against(a: &Job, b: &Job, what: impl Fn(&Usage) -> Duration, pairs: usize) -> Result<Ratio> {
     warm_up(&[a, b])?;
     interleaved(|| Ok(what(&a.run()?)), || Ok(what(&b.run()?)), pairs)
 }
 
-/// The same with fewer pairs than a ratio near one needs.
+/// Like `against`, with fewer pairs. Too imprecise for a ratio close to 1.
 fn few(a: &Job, b: &Job, what: impl Fn(&Usage) -> Duration, pairs: usize) -> Result<Vec<f64>> {
     a.run()?;
     let pair = |_| Ok(what(&a.run()?).div_duration_f64(what(&b.run()?)));

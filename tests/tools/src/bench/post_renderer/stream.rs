@@ -1,44 +1,40 @@
-//! Manifests as Helm hands them over, of any size, and the live objects that belong to them.
+//! Generates manifests of any size as Helm passes them to a post-renderer, and their live objects.
 //!
-//! The same arguments give the same bytes. The documents that are no targets are those of a large
-//! umbrella chart; some are written to look like targets to a search: CronJobs have containers, an
-//! HPA names the kind Deployment, and one ConfigMap of [`LOOKALIKE`] documents carries a manifest.
+//! The output is deterministic. Documents other than targets imitate a large umbrella chart. Some look like
+//! targets to a text search: CronJobs have containers, an HPA names the kind Deployment, and one in
+//! [`LOOKALIKE`] documents is a ConfigMap that contains a manifest.
 
 use std::fmt::Write as _;
 
-/// What the chart says.
 pub const CHART_TAG: &str = "2.0.0";
 
-/// What the operator has rolled out.
+/// The tag that the operator has rolled out.
 pub const LIVE_TAG: &str = "2.4.1";
 
-/// The release whose manifest this is.
 pub const RELEASE: &str = "shop";
 
-/// Every how many documents one that is no target looks like one.
+/// One in this many documents looks like a target but is not.
 const LOOKALIKE: usize = 100;
 
-/// How large a manifest is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Size {
-    /// Documents.
     pub documents: usize,
-    /// Bytes, about.
+    /// Approximate.
     pub bytes: usize,
 }
 
-/// A manifest in the shape of Helm 3.
+/// A manifest in Helm 3's format.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Stream {
-    /// What the post-renderer reads.
+    /// The post-renderer's input.
     pub bytes: String,
-    /// What it has to write when it preserves the operator's image of every target.
+    /// The expected output, with the operator's image preserved in every target.
     pub preserved: String,
-    /// The numbers of the targets, for [`name`].
+    /// The targets' indices, for [`name`].
     pub targets: Vec<usize>,
 }
 
-/// A manifest of this size in which so many documents are targets, spread evenly.
+/// Generates a manifest with the targets spread evenly through it.
 pub fn stream(size: Size, targets: usize) -> Stream {
     let Size { documents, bytes } = size;
     let mut stream = Stream { bytes: String::new(), preserved: String::new(), targets: Vec::new() };
@@ -58,17 +54,16 @@ pub fn stream(size: Size, targets: usize) -> Stream {
     stream
 }
 
-/// The name of the object in a document.
 pub fn name(index: usize) -> String {
     format!("part-{index}")
 }
 
-/// The image of the container `app` of a target, without its tag.
+/// The image of a target's container `app`, without the tag.
 pub fn repository(index: usize) -> String {
     format!("registry.example/acme/{}", name(index))
 }
 
-/// The document of a target in the shape of Helm 4, and what is left of it when the image is stripped.
+/// A target's document in Helm 4's format, with and without the image.
 pub fn helm4(index: usize) -> (String, String) {
     let marker = "  annotations:\n";
     let filename = format!(
@@ -80,7 +75,7 @@ pub fn helm4(index: usize) -> (String, String) {
     (document, stripped)
 }
 
-/// A target as it is in the cluster after Helm has installed it with the chart's image.
+/// A target's live object after Helm has installed it with the chart's image.
 pub fn live(index: usize, namespace: &str) -> String {
     let marker = "  annotations:\n";
     let annotations = format!(
@@ -90,7 +85,7 @@ pub fn live(index: usize, namespace: &str) -> String {
     format!("---\n{}", target(index, CHART_TAG).replacen(marker, &annotations, 1))
 }
 
-/// What the operator applies: the image, and the name of the Release that runs.
+/// The operator's apply patch: the image, and the name of the running Release.
 pub fn rolled(index: usize) -> String {
     let (name, repository) = (name(index), repository(index));
     format!(
@@ -108,7 +103,7 @@ fn image_line(index: usize, tag: &str) -> String {
     format!("        image: \"{}:{tag}\"\n", repository(index))
 }
 
-/// A Deployment that Belay follows; also the template of a chart, where `tag` is an expression of Helm's.
+/// A Deployment that Belay manages. If `tag` is a Helm expression, the result is a chart template.
 pub fn target(index: usize, tag: &str) -> String {
     let name = name(index);
     let image = image_line(index, tag);
@@ -170,7 +165,7 @@ spec:
     )
 }
 
-/// A document of one of the kinds that charts have; a ConfigMap takes up what is missing to the size.
+/// A document of a kind that is common in charts. ConfigMaps are padded to reach the requested size.
 fn other(index: usize, missing: usize) -> String {
     let name = name(index);
     let head = |api: &str, kind: &str| {
@@ -216,7 +211,7 @@ fn other(index: usize, missing: usize) -> String {
     }
 }
 
-/// Settings and a block scalar, with a separator inside of it that is none.
+/// Settings, and a block scalar with a line that only looks like a document separator.
 fn config_map(mut text: String, index: usize, missing: usize) -> String {
     text += "data:\n  enabled: \"yes\"\n  application.properties: |\n    # generated\n    ---\n";
     let mut line = 0;

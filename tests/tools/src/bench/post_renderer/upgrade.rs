@@ -1,4 +1,5 @@
-//! `helm upgrade` with belay beside the same upgrade with `cat`, when a target is in its steady state.
+//! Compares `helm upgrade` through belay with the same upgrade through `cat`, for a target in its steady
+//! state.
 
 use std::{ffi::OsString, path::PathBuf};
 
@@ -13,24 +14,23 @@ use super::{
 };
 use crate::bench::{meter::Job, stats::Ratio};
 
-/// An upgrade takes half a second and varies by a tenth of that: enough for an interval of some per cent.
+/// An upgrade takes half a second and varies by 10%, so this gives a confidence interval of a few per cent.
 const PAIRS: usize = 80;
 
 /// The size of the chart with `--fields all`.
 const OBJECTS: usize = 60;
 
-/// The number of the target in the chart.
+/// The target's index in the chart.
 const TARGET: usize = 1;
 
-/// Wall-clock time of `helm upgrade --post-renderer belay` against `--post-renderer cat`.
+/// Wall-clock time of `helm upgrade --post-renderer belay`, relative to `--post-renderer cat`.
 ///
-/// Each has a namespace with a release of its own: the operator owns the image and has rolled it.
-/// With belay the chart keeps its old tag; with `cat`, which would fight, it is told the live one.
-/// The same holds for the replicas, which an HPA outside the chart has set, and for `foreign` injected
+/// Each side has its own namespace and release, in which the operator owns and has updated the image. With
+/// belay, the chart keeps its old tag. With `cat`, the chart is given the live tag, to avoid a conflict. The
+/// same applies to the replicas, which an HPA outside the chart has set, and to the `foreign` injected
 /// fields, for which belay gets `--fields all`.
 ///
-/// # Errors
-/// When an upgrade fails, or takes a field from its owner.
+/// Fails if an upgrade takes a field from its owner.
 pub(super) fn ratio(helm: Binary, foreign: usize) -> Result<Ratio> {
     let bed = Bed::start()?;
     let release = Release::new(&bed, helm, foreign)?;
@@ -97,7 +97,7 @@ impl<'a> Release<'a> {
         let mut path = vec![desk.programs.folder().to_owned()];
         path.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
         let path = std::env::join_paths(path).context("join PATH")?;
-        // Helm 3 does not load plugins of Helm 4.
+        // Helm 3 cannot load Helm 4 plugins.
         let plugins = desk.folder().join(if helm == Binary::Helm4 { "plugins" } else { "none" });
         let environment = vec![
             ("PATH", path),
@@ -128,7 +128,7 @@ impl<'a> Release<'a> {
         self.bed.require_rolled(namespace, TARGET)
     }
 
-    /// Installs the release, lets the operator roll it, and upgrades it once as it will be measured.
+    /// Installs the release, applies the operator's image, and runs the measured upgrade once.
     fn steady(&self, post_renderer: &str, values: &[OsString]) -> Result<Side> {
         let namespace = wait::block_on(self.bed.cluster.namespace(post_renderer))??;
         self.helm("install", &namespace)?.run()?;

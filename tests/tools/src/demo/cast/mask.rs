@@ -1,20 +1,20 @@
-//! What two demos do not have in common: times, ages, ports, digests, and the hashes in names.
+//! Masks the output that differs between runs: times, ages, ports, digests, and hashes in names.
 
-/// The port that stands in the recording for every port of this machine.
+/// Replaces every local port in the recording.
 const PORT: &str = "5000";
 
 const LOOPBACK: &str = "127.0.0.1:";
 
-/// Phases of a Rollback that are passed so quickly that a watch may miss one.
+/// Rollback phases that are so short that a watch may miss them.
 const PASSING: [&str; 3] = ["Pending", "Queued", "DeploymentTriggered"];
 
-/// How the names of pods, Releases and Rollbacks of the services begin.
+/// Name prefixes of the services' pods, Releases and Rollbacks.
 const SERVICES: [&str; 2] = ["web-", "api-"];
 
-/// The release whose image does not run, as its tag ends.
+/// The tag suffix of the release whose image crashes.
 const BROKEN: &str = "crash-loop";
 
-/// A line as the recording has it: ports say nothing to a reader, and are others each time.
+/// Ports differ in each run and mean nothing to a reader.
 pub(super) fn told(line: &str) -> String {
     let mut told = String::new();
     let mut rest = line;
@@ -29,12 +29,12 @@ pub(super) fn told(line: &str) -> String {
     told
 }
 
-/// Lines as they are compared.
+/// Prepares lines for comparison.
 pub(super) fn masked(lines: &[String]) -> Vec<String> {
     lines.iter().filter_map(|line| mask(line)).collect()
 }
 
-/// A line with every word masked and one blank between two; none for what a watch may miss.
+/// Masks each word and collapses whitespace. Returns `None` for a line that a watch may miss.
 fn mask(line: &str) -> Option<String> {
     let line = told(line);
     let mut words: Vec<String> = line.split_whitespace().map(word).collect();
@@ -56,7 +56,7 @@ fn mask(line: &str) -> Option<String> {
     }
     let is_row = words.first().is_some_and(|name| name == "web-HASH");
     if is_row && words.len() > 5 {
-        // WHEN and TOOK: what took no whole second has none.
+        // The columns WHEN and TOOK. A duration under one second is not shown.
         for column in &mut words[3..5] {
             "TIME".clone_into(column);
         }
@@ -64,17 +64,17 @@ fn mask(line: &str) -> Option<String> {
     if let Some(took) = words.iter().position(|word| word == "took") {
         words.drain(took..words.len().min(took + 2));
     }
-    // A crash or the deadline ends the broken release: which is first, is a matter of luck.
+    // The broken release fails by a crash or by the deadline, whichever happens first.
     if words.iter().any(|word| word.ends_with(BROKEN)) {
         let cause = words.iter().position(|word| word == "pod" || word == "no");
         words.truncate(cause.unwrap_or(words.len()));
     }
-    // How far a rollout is while the line is written.
+    // A rollout's progress depends on when the line is printed.
     if words.get(1).is_some_and(|word| word == "health") {
         words.pop();
         words.push("PHASE".to_owned());
     }
-    // Pods come and go while the line is written.
+    // The set of pods depends on when the line is printed.
     if words.iter().any(|word| word == "updated,") || words.iter().any(|word| word == "status") {
         for one in words.iter_mut().filter(|one| is_number(one)) {
             "N".clone_into(one);
@@ -83,7 +83,7 @@ fn mask(line: &str) -> Option<String> {
     Some(words.join(" "))
 }
 
-/// A word without what is another one each time; signs around it stay.
+/// Masks the variable part of a word, and keeps the punctuation around it.
 fn word(word: &str) -> String {
     let is_sign = |next: char| !next.is_alphanumeric();
     let start = word.find(|next| !is_sign(next)).unwrap_or(word.len());
@@ -101,7 +101,7 @@ fn word(word: &str) -> String {
     format!("{before}{core}{after}")
 }
 
-/// A name with its hashes masked: of a Release, a Rollback or a pod.
+/// Masks the hashes in the name of a Release, Rollback or pod.
 fn named(name: &str) -> String {
     let is_hash = |part: &str| {
         let plain = part.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit());

@@ -1,7 +1,7 @@
-//! The recording of the demo, `docs/demo.cast` (asciicast, version 2), and its excerpt in the README.
+//! The demo's recording, `docs/demo.cast` (asciicast version 2), and its excerpt in the README.
 //!
-//! It is what a demo of its own wrote, line by line, with long waits made short. Two recordings are
-//! the same where their lines are, but for what no two demos have in common: [`mask`].
+//! The recording is the output of a real run, with long waits shortened. Two recordings are equal if their
+//! lines match after [`mask`] has hidden what differs between runs.
 
 mod mask;
 
@@ -20,35 +20,32 @@ use serde_json::{Value, json};
 use self::mask::{masked, told};
 use super::{acts::ACTS, tell};
 
-/// The recording, from the top of the repository.
+/// Relative to the repository root.
 const CAST: &str = "docs/demo.cast";
 
-/// Between these lines of the README stands the excerpt.
+/// The markers around the excerpt in the README.
 const BEGIN: &str = "<!-- demo:begin -->";
 const END: &str = "<!-- demo:end -->";
 
-/// The size of the terminal in which it is played.
+/// The terminal size for playback.
 const SIZE: (u16, u16) = (120, 40);
 
-/// The longest wait that is left between two lines.
+/// Longer pauses between two lines are shortened to this.
 const PATIENCE: Duration = Duration::from_millis(1500);
 
-/// What it is called with.
+/// The option that the recorded demo runs with.
 const OPTION: &str = "--fast";
 
-/// The act that the excerpt shows, by its place, beside the summary.
+/// The index of the act that the excerpt shows along with the summary.
 const SHOWN: usize = 1;
 
-/// A line and when it was written.
+/// A line of output, with the time when it was printed.
 struct Line {
     at: Duration,
     text: String,
 }
 
-/// Plays the demo and writes the recording and the excerpt, or compares them with what it shows.
-///
-/// # Errors
-/// The demo failed, or it shows something else than what is written.
+/// Runs the demo, and writes the recording and the excerpt. With `check`, only compares them with its output.
 pub(super) fn record(check: bool) -> Result<()> {
     let lines = play()?;
     let shown: Vec<String> = lines.iter().map(|line| line.text.clone()).collect();
@@ -71,7 +68,7 @@ pub(super) fn record(check: bool) -> Result<()> {
     Ok(())
 }
 
-/// Runs the demo as a program of its own, shows what it shows, and notes when.
+/// Runs the demo as a child process, echoes its output, and timestamps each line.
 fn play() -> Result<Vec<Line>> {
     let program = env::current_exe().context("find this program")?;
     let mut command = Command::new(program);
@@ -93,7 +90,6 @@ fn play() -> Result<Vec<Line>> {
     Ok(lines)
 }
 
-/// The recording as a file.
 fn cast(lines: &[Line]) -> String {
     let (width, height) = SIZE;
     let mut cast =
@@ -111,7 +107,6 @@ fn cast(lines: &[Line]) -> String {
     cast
 }
 
-/// The lines of a recording.
 fn texts(cast: &str) -> Result<Vec<String>> {
     let mut lines = cast.lines();
     let header: Value = serde_json::from_str(lines.next().context("it is empty")?)?;
@@ -125,7 +120,7 @@ fn texts(cast: &str) -> Result<Vec<String>> {
     Ok(shown.lines().map(str::to_owned).collect())
 }
 
-/// Whether both say the same; the error shows where they do not.
+/// The error shows where the lines differ.
 fn compare(written: &[String], shown: &[String]) -> Result<()> {
     let (written, shown) = (masked(written), masked(shown));
     let same = written.iter().zip(&shown).take_while(|(old, new)| old == new).count();
@@ -144,7 +139,7 @@ fn compare(written: &[String], shown: &[String]) -> Result<()> {
     )
 }
 
-/// The README with the excerpt of these lines in its place.
+/// Replaces the README's excerpt with one made from `lines`.
 fn with_excerpt(readme: &str, lines: &[String]) -> Result<String> {
     let place = readme
         .split_once(BEGIN)
@@ -156,14 +151,14 @@ fn with_excerpt(readme: &str, lines: &[String]) -> Result<String> {
     Ok(format!("{before}{BEGIN}\n\n```text\n{excerpt}\n```\n\n{END}{after}"))
 }
 
-/// The lines from a title to the next one, without empty ones at the end and the rest of the title's.
+/// The lines from one title to the next, without trailing blank lines or the rest of the title.
 fn chapter<'l>(lines: &'l [String], title: &str) -> Result<Vec<&'l str>> {
     let start = format!("━━ {title} ━");
     let mut rest = lines.iter().skip_while(|line| !line.starts_with(&start));
     let heading = rest.next().with_context(|| format!("nothing is shown under {title:?}"))?;
     let mut chapter = vec![heading.as_str()];
     chapter.extend(rest.take_while(|line| !line.starts_with("━━ ")).map(|line| line.trim_end()));
-    // The narrator's last words are not of the summary.
+    // The closing narration is not part of the summary.
     while chapter.last().is_some_and(|line| line.is_empty() || line.starts_with('▸')) {
         chapter.pop();
     }
@@ -174,7 +169,7 @@ fn readme() -> Result<String> {
     fs::read_to_string(file("README.md")).context("read README.md")
 }
 
-/// A file of the repository.
+/// Resolves a path from the repository root.
 fn file(path: &str) -> PathBuf {
     suite("../..").join(path)
 }
