@@ -7,7 +7,6 @@ use std::{
 
 use crate::{Component, ComponentError};
 
-/// One pin folder.
 #[derive(Debug, Clone)]
 pub(crate) struct Pin {
     pub(crate) folder: PathBuf,

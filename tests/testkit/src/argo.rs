@@ -23,7 +23,6 @@ pub fn object(kind: &str, metadata: &Value, spec: &Value) -> Value {
     json!({ "apiVersion": "argoproj.io/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec })
 }
 
-/// Applies objects with kubectl.
 pub async fn apply(
     cluster: &Cluster,
     namespace: &str,

@@ -27,7 +27,6 @@ type Handler = Arc<dyn Fn(&Parts, &[u8]) -> http::Result<Response<String>> + Sen
 /// A running server. Dropping it stops it.
 #[derive(Debug)]
 pub struct JsonServer {
-    /// Where it listens.
     pub port: u16,
     stop: Option<oneshot::Sender<()>>,
     thread: Option<JoinHandle<()>>,

@@ -1,8 +1,8 @@
 //! The KEDA operator, unmodified, as a host process.
 //!
-//! Neither its metrics adapter nor its webhook is needed: without an external-metrics API the
-//! ScaledObject becomes Ready, its HPA is made, and the whole pause protocol works. With
-//! [`ExternalMetrics`](crate::metrics::ExternalMetrics) HPAs move too.
+//! Its metrics adapter and webhook are not needed. Without an external metrics API, the ScaledObject still
+//! becomes Ready, KEDA creates its HPA, and pausing works. With
+//! [`ExternalMetrics`](crate::metrics::ExternalMetrics), HPAs also scale.
 
 use std::{
     fs,
@@ -41,7 +41,6 @@ pub struct Keda {
     process: Mutex<Option<Process>>,
 }
 
-/// KEDA's own namespace.
 pub const NAMESPACE: &str = "keda";
 
 impl Keda {
@@ -67,7 +66,7 @@ impl Keda {
             .patch(NAMESPACE, &PatchParams::apply(FIELD_MANAGER), &Patch::Apply(namespace))
             .await
             .map_err(TestbedError::api("create namespace keda"))?;
-        // The operator's gRPC server, which only the metrics adapter would call, insists on these.
+        // KEDA's gRPC server requires certificates, although only the metrics adapter would call it.
         let certificates = cluster.run().folder().join(name(&watched));
         fs::create_dir_all(&certificates).map_err(TestbedError::file("create", &certificates))?;
         let serving = cluster.authority().server("keda-operator", &["keda-operator.keda.svc"])?;
@@ -92,7 +91,7 @@ impl Keda {
         cluster.apply_crds(&crds(cluster, Component::Keda)?).await
     }
 
-    /// Removes the CRDs, and all objects of them, and waits until the API server serves them no more.
+    /// Deletes the CRDs and their objects, and waits until the API server stops serving them.
     pub async fn remove_crds(cluster: &Cluster) -> Result<(), TestbedError> {
         let api: Api<CustomResourceDefinition> = Api::all(cluster.admin()?);
         for crd in crds(cluster, Component::Keda)? {

@@ -1,14 +1,14 @@
-//! A scripted kubelet in the test process: it holds a pod until the test says so.
+//! A scripted kubelet in the test process, which can hold a pod until the test releases it.
 //!
-//! It needs no Node object: pods that name its node in `spec.nodeName` are its own. What an image's
-//! name decides ([`Fate`]) holds here too; only *when* is in the test's hand, if it asks for that.
-//! It never runs a container. A pod of a Job ends when the test calls [`Kubelet::complete`]. Only
-//! the pod of a migration ends by itself: with exit code 1 if one of its images has a bad fate.
+//! It needs no Node object, and handles the pods whose `spec.nodeName` is its node. Image names select the
+//! outcome ([`Fate`]), and the test can control the timing. It never runs a container. A Job's pod ends when
+//! the test calls [`Kubelet::complete`]. Only a migration's pod ends by itself, with exit code 1 if one of
+//! its images has a bad fate.
 //!
-//! The annotations `testbed/start` and `testbed/stop` of a pod, for example `4s`, make it slow.
+//! The pod annotations `testbed/start` and `testbed/stop`, for example `4s`, delay startup and termination.
 //!
-//! One kubelet serves all nodes of a [`Cluster`]. Another can look after pods that carry a label,
-//! whatever node they are on: see [`operator`](crate::operator).
+//! One kubelet serves all nodes of a [`Cluster`]. Another can handle the pods with a label, on any node: see
+//! [`operator`](crate::operator).
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -37,7 +37,7 @@ use crate::{
 /// When pods start.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
-    /// At once, as their images' names say.
+    /// Immediately, with the fate that their images select.
     AtOnce,
     /// Only when [`Kubelet::let_go`] names them.
     WhenTold,
@@ -75,7 +75,7 @@ struct Inner {
     pods: BTreeMap<String, Pod>,
     /// The test's instructions, by `namespace/name`.
     told: HashMap<String, Told>,
-    /// What was last written, by uid, so that nothing is written twice.
+    /// The last write to each pod, by UID, so that nothing is written twice.
     written: HashMap<String, Written>,
     /// When a pod's start or stop was first due, by uid and annotation.
     begun: HashMap<(String, &'static str), Instant>,
@@ -92,7 +92,7 @@ enum Told {
 
 #[derive(Debug, Clone, Copy)]
 struct Written {
-    /// `None`: the deletion.
+    /// `None` means that the pod was deleted.
     told: Option<Told>,
     /// The position in its fate's statuses.
     step: usize,
@@ -100,8 +100,8 @@ struct Written {
     next: Option<Instant>,
 }
 
-/// How long a container that is going to be restarted stays ready. Kubernetes' times are whole
-/// seconds, so a shorter run could not be told from the one before.
+/// How long a container stays ready before a restart. Kubernetes timestamps have whole seconds, so a shorter
+/// run would be indistinguishable from the previous one.
 const READY_FOR: Duration = Duration::from_secs(2);
 
 impl Kubelet {
@@ -170,7 +170,6 @@ impl Kubelet {
         &self.name
     }
 
-    /// From now on pods go on at this pace.
     pub fn set_pace(&self, pace: Pace) {
         self.lock().pace = pace;
         self.wake();
@@ -203,7 +202,7 @@ impl Kubelet {
         self.lock().pods.values().cloned().collect()
     }
 
-    /// Waits for a pod that fits.
+    /// Waits for a matching pod.
     pub async fn pod(
         &self,
         what: &str,
@@ -373,7 +372,7 @@ impl Shared {
     }
 }
 
-/// Writes what is due, and says whether nothing is left for later.
+/// Makes the writes that are due. Returns true if none are left for later.
 async fn work(client: &Client, shared: &Shared) -> bool {
     let (due, mut is_idle) = shared.due();
     for (pod, told, step) in due {
@@ -400,7 +399,7 @@ async fn work(client: &Client, shared: &Shared) -> bool {
                 shared.lock().written.insert(pod.uid().unwrap_or_default(), written);
                 is_idle &= next.is_none();
             }
-            // Gone meanwhile: the watch will say so.
+            // The pod was deleted, which the watch will report.
             Err(kube::Error::Api(status)) if status.code == 404 => {}
             Err(error) => {
                 shared.note(format!("{namespace}/{name}: {}", cluster::chain(&error)));

@@ -45,7 +45,7 @@ pub struct ExternalMetrics {
     server: JsonServer,
 }
 
-/// What is known of one ScaledObject.
+/// The metric of one ScaledObject.
 #[derive(Debug, Default, Clone, Copy)]
 struct Metric {
     value: u32,

@@ -1,4 +1,4 @@
-//! Builders of objects that tests apply, with values that differ so that a mix-up shows.
+//! Builders for test objects. They use distinct values, so that a mix-up shows.
 
 use serde_json::{Value, json};
 
@@ -67,12 +67,10 @@ impl Workload {
         self
     }
 
-    /// Adds a container.
     pub fn image(self, container: &str, image: &str) -> Self {
         self.push("containers", container, image)
     }
 
-    /// Adds an init container.
     pub fn init_image(self, container: &str, image: &str) -> Self {
         self.push("initContainers", container, image)
     }
@@ -81,7 +79,6 @@ impl Workload {
         self.spec("replicas", json!(replicas))
     }
 
-    /// Sets `progressDeadlineSeconds`.
     pub fn progress_deadline(self, seconds: u32) -> Self {
         self.spec("progressDeadlineSeconds", json!(seconds))
     }
@@ -187,7 +184,6 @@ impl ScaledObject {
         self.spec("triggers", Value::Array(vec![trigger]))
     }
 
-    /// Adds an annotation.
     pub fn annotation(mut self, key: &str, value: &str) -> Self {
         self.object["metadata"]["annotations"][key] = json!(value);
         self

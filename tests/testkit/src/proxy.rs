@@ -19,7 +19,6 @@ pub const LOGIN: &str = "belay:p@ss:word";
 /// A running proxy. Dropping it stops it.
 #[derive(Debug)]
 pub struct EgressProxy {
-    /// Its address.
     pub url: String,
     asked: Arc<Mutex<Vec<String>>>,
     _accepting: JoinSet<()>,

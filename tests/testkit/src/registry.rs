@@ -1,4 +1,4 @@
-//! The small OCI registry, and a way to put images into it that need no container engine.
+//! A small OCI registry, and helpers that push images without a container engine.
 
 mod front;
 
@@ -37,7 +37,6 @@ pub struct Layer {
 }
 
 impl Layer {
-    /// A layer with this content.
     pub fn of(bytes: Vec<u8>) -> Self {
         Self { digest: digest(&bytes), bytes, is_missing: false }
     }
@@ -93,7 +92,7 @@ impl Registry {
         &self.host
     }
 
-    /// Puts an image without layers there and returns its digest.
+    /// Pushes an image without layers and returns its digest.
     pub async fn push(&self, repository: &str, tag: &str) -> Result<String, TestbedError> {
         // The content differs with the tag, so that two tags never share a digest by accident.
         let config = json!({ "Labels": { "tag": format!("{repository}:{tag}") } });
@@ -127,10 +126,7 @@ impl Registry {
         })
     }
 
-    /// A proxy that serves `repository` under every name, and demands a user and password if given one.
-    ///
-    /// # Errors
-    /// Why no port could be opened.
+    /// Starts a proxy that serves `repository` under every name, and can require a user and password.
     pub async fn front(
         &self,
         repository: &str,
@@ -139,10 +135,7 @@ impl Registry {
         Front::start(format!("http://{}/v2/{repository}", self.host), login).await
     }
 
-    /// Puts an image for Linux there and returns its digest. `config` has its entrypoint, user and so on.
-    ///
-    /// # Errors
-    /// [`TestbedError::Tool`] with the registry's answer.
+    /// Pushes a Linux image and returns its digest. `config` has its entrypoint, user and so on.
     pub async fn push_image(
         &self,
         repository: &str,

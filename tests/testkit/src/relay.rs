@@ -45,14 +45,12 @@ struct State {
 /// Dropping it stops it. A call's subject is any segment of its path.
 #[derive(Debug)]
 pub struct Relay {
-    /// Its address.
     pub url: String,
     state: Arc<Mutex<State>>,
     _task: JoinSet<()>,
 }
 
 impl Relay {
-    /// Starts one in front of `upstream`.
     pub async fn start(upstream: &str) -> io::Result<Self> {
         let listener = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
         let url = format!("http://{}", listener.local_addr()?);

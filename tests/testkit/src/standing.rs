@@ -1,7 +1,7 @@
 //! A test bed that outlives the command that started it: `cluster up`, `down` and `status`.
 //!
-//! `up` starts a daemon that owns the test bed. While it lives it holds a lock; so whoever finds the
-//! lock taken knows that the process id in the state file is still the daemon's.
+//! `up` starts a daemon that owns the test bed and holds a lock. While the lock is held, the PID in the state
+//! file is known to be the daemon's.
 
 use std::{
     fs::{self, File, TryLockError},
@@ -77,7 +77,7 @@ pub enum Extra {
     Github,
 }
 
-/// What the daemon says once everything is ready.
+/// The state that the daemon writes once everything is ready.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct State {
@@ -89,7 +89,6 @@ struct State {
     processes: Vec<(String, u32)>,
 }
 
-/// Files of one standing cluster.
 struct Files {
     name: String,
     lock: PathBuf,
@@ -120,7 +119,7 @@ impl Files {
             .with_context(|| format!("open {}", self.lock.display()))
     }
 
-    /// Whether a daemon lives.
+    /// Whether the daemon is running.
     fn is_up(&self) -> Result<bool> {
         match self.open_lock()?.try_lock() {
             Ok(()) => Ok(false),
@@ -143,7 +142,6 @@ impl Files {
     }
 }
 
-/// Carries out a command.
 pub fn run(command: ClusterCommand) -> Result<()> {
     let components = Components::from_env()?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -252,7 +250,7 @@ async fn serve(components: Components, files: &Files, wanted: &Up) -> Result<()>
     Ok(())
 }
 
-/// Everything that a standing cluster consists of, in the order in which it is stopped.
+/// The parts of a standing cluster, in the order they are stopped.
 struct Bed {
     _keda: Option<Keda>,
     _registry: Option<Registry>,
@@ -360,7 +358,7 @@ fn word(extra: Extra) -> String {
     extra.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
 }
 
-/// Starts a registry in a run of its own, prints what a test wants to kill, and waits.
+/// Starts a registry in its own run, prints the PIDs for a test to kill, and waits.
 pub fn hold() -> Result<()> {
     let components = Components::from_env()?;
     let run = Run::start(components.cache(), "hold")?;

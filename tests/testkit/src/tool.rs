@@ -1,4 +1,4 @@
-//! Running a command-line tool to its end, or to its deadline.
+//! Runs a command-line tool with a deadline.
 
 use std::{
     ffi::OsStr,
@@ -12,7 +12,6 @@ use crate::TestbedError;
 /// No tool that a test runs takes longer, unless it hangs.
 const DEADLINE: Duration = Duration::from_mins(5);
 
-/// A command to be run.
 #[derive(Debug)]
 #[must_use = "a tool does nothing until it is run"]
 pub struct Tool {
@@ -21,7 +20,6 @@ pub struct Tool {
     deadline: Duration,
 }
 
-/// How a tool ended and what it printed.
 #[derive(Debug)]
 #[must_use = "look at the status, or call `ok`"]
 pub struct Finished {
@@ -36,40 +34,32 @@ impl Tool {
         Self { command, input: None, deadline: DEADLINE }
     }
 
-    /// Adds one argument.
     pub fn arg(mut self, arg: impl AsRef<OsStr>) -> Self {
         self.command.arg(arg);
         self
     }
 
-    /// Adds arguments.
     pub fn args<S: AsRef<OsStr>>(mut self, args: impl IntoIterator<Item = S>) -> Self {
         self.command.args(args);
         self
     }
 
-    /// Sets a variable.
     pub fn env(mut self, name: &str, value: impl AsRef<OsStr>) -> Self {
         self.command.env(name, value);
         self
     }
 
-    /// Sets the working folder.
     pub fn current_dir(mut self, folder: &Path) -> Self {
         self.command.current_dir(folder);
         self
     }
 
-    /// Sets its standard input.
     pub fn input(mut self, text: impl Into<Vec<u8>>) -> Self {
         self.input = Some(text.into());
         self
     }
 
-    /// Runs it to its end.
-    ///
-    /// # Errors
-    /// [`TestbedError::Start`], or [`TestbedError::Timeout`] after five minutes, when it is killed.
+    /// Runs the tool to completion. After five minutes, kills it and returns [`TestbedError::Timeout`].
     pub async fn run(self) -> Result<Finished, TestbedError> {
         let program = self.command.get_program().to_owned();
         let name = Path::new(&program).file_name().unwrap_or_default().to_string_lossy();

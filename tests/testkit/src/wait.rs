@@ -1,4 +1,4 @@
-//! Waiting for a condition with a deadline: the only place where the test bed lets time pass.
+//! Waits for a condition with a deadline. The test bed sleeps nowhere else.
 
 use std::{
     fmt::Display,
@@ -13,9 +13,9 @@ pub const SOON: Duration = Duration::from_mins(1);
 const INTERVAL: Duration = Duration::from_millis(25);
 const MAX_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Polls `look` until it returns `Ok`.
+/// Polls `check` until it returns `Ok`.
 ///
-/// `look` describes what it saw instead in its `Err`, and the timeout error includes the last one.
+/// Its `Err` describes the current state, and the timeout error includes the last one.
 pub async fn until<T, W: Display, F>(
     what: &str,
     within: Duration,

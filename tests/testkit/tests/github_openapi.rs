@@ -34,7 +34,7 @@ fn validate(schema: Value, body: &Value) -> Result<(), String> {
     schemas.validate(body, index).map_err(|error| format!("{error:#}"))
 }
 
-/// Whether an answer is as the description says, or where it says nothing as GitHub words errors.
+/// Checks a response against the description or, if it is undocumented, against GitHub's error format.
 fn check(info: &RouteInfo, answer: &Answer) -> Result<(), String> {
     let empty = |answer: &Answer| match answer.body.as_slice() {
         [] => Ok(()),
@@ -136,7 +136,7 @@ impl World {
         request.bearer_auth(self.credential(route).1)
     }
 
-    /// The same without a credential and for any path.
+    /// Like `request`, without a credential and for any path.
     fn bare(&self, route: Route, path: &str) -> reqwest::RequestBuilder {
         let url = format!("{}{path}", self.github.base_url());
         match route {
@@ -156,7 +156,7 @@ impl World {
         }
     }
 
-    /// The answers that every route has, under the name of what was wrong.
+    /// The error responses that all routes share, each named after its cause.
     async fn common(&self, info: &RouteInfo) -> Vec<(&'static str, Answer)> {
         let route = info.route;
         let request = |repo| self.request(route, repo);
@@ -279,7 +279,7 @@ impl World {
     }
 }
 
-/// A path with ids that nothing has.
+/// Replaces the IDs in a path with unknown ones.
 fn replace_numbers(path: &str) -> String {
     let part = |part: &str| {
         if part.parse::<u64>().is_ok() { "99999".to_owned() } else { part.to_owned() }
@@ -392,7 +392,7 @@ async fn webhooks_carry_the_payloads_that_github_describes() {
     }
 }
 
-/// A release as the server answers it, for the validator to be tried on.
+/// A real release response, for testing the validator.
 async fn a_release() -> Answer {
     let github = GitHub::start().await.unwrap();
     github.create_repository(REPO).unwrap();

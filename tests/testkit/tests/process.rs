@@ -1,4 +1,4 @@
-//! Nothing outlives its owner, and what fails at start says why.
+//! No process outlives its owner, and startup failures are explained.
 
 use std::{
     io::{BufRead as _, BufReader},

@@ -23,10 +23,7 @@ pub struct Place {
 }
 
 impl Place {
-    /// Reads a kubeconfig and the CA files that it names.
-    ///
-    /// # Errors
-    /// [`TestbedError::Client`]: what the file lacks, or says and is not supported here.
+    /// Reads a kubeconfig and the CA files that it names. Fails on missing or unsupported settings.
     pub fn read(path: &Path) -> Result<Self, TestbedError> {
         Self::parse(path).map_err(|source| TestbedError::Client {
             identity: format!("kubeconfig {}", path.display()),

@@ -4,7 +4,7 @@ use serde_json::{Value, json};
 
 use super::pki::Identified;
 
-/// How a caller proves who it is.
+/// How a client authenticates.
 #[derive(Debug, Clone)]
 pub enum Credential {
     /// A client certificate.
@@ -15,7 +15,7 @@ pub enum Credential {
     Entry(Value),
 }
 
-/// A user that a kubeconfig asks the API server to act as.
+/// The user that a kubeconfig impersonates.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Impersonation {
     pub user: String,
@@ -39,7 +39,7 @@ pub struct Access {
 }
 
 impl Access {
-    /// The kubeconfig as a document; JSON is YAML, so every tool reads it.
+    /// Returns JSON, which is valid YAML, so every tool can read it.
     pub fn kubeconfig(&self) -> Value {
         let encode = |pem: &str| base64(pem.as_bytes());
         let mut user = match &self.credential {
@@ -76,7 +76,7 @@ impl Access {
     }
 }
 
-/// Standard base64, as kubeconfigs want it.
+/// Kubeconfigs use standard base64.
 fn base64(bytes: &[u8]) -> String {
     serde_json::to_value(k8s_openapi::ByteString(bytes.to_vec()))
         .ok()
@@ -84,7 +84,7 @@ fn base64(bytes: &[u8]) -> String {
         .unwrap_or_default()
 }
 
-/// The bytes of standard base64.
+/// Decodes standard base64.
 pub(super) fn from_base64(text: &str) -> Result<Vec<u8>, serde_json::Error> {
     serde_json::from_value::<k8s_openapi::ByteString>(json!(text)).map(|bytes| bytes.0)
 }

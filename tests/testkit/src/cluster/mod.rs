@@ -49,7 +49,7 @@ pub const FIELD_MANAGER: &str = "belay-testbed";
 /// The address of the Service `kubernetes`: the first of the API server's range.
 const KUBERNETES_SERVICE: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 1);
 
-/// What to start beside etcd and kube-apiserver.
+/// The components to start in addition to etcd and kube-apiserver.
 #[derive(Debug, Clone)]
 pub struct Options {
     /// Runs kube-controller-manager. Without it, no pods or ServiceAccounts are created.
@@ -143,7 +143,7 @@ impl Cluster {
             Some(components) => components.clone(),
             None => Components::from_env()?,
         };
-        // Building may take minutes, and must not block the tests that run beside this one.
+        // Building may take minutes, and must not block concurrent tests.
         let building = components.clone();
         let wanted = options.binaries();
         tokio::task::spawn_blocking(move || {
@@ -173,7 +173,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// A fresh client of the administrator, for the current runtime.
+    /// A new admin client for the current runtime.
     pub fn admin(&self) -> Result<Client, TestbedError> {
         client(&self.access, "the administrator")
     }
@@ -187,8 +187,8 @@ impl Cluster {
         self.kubeconfig_path("admin")
     }
 
-    /// Access with the token of a ServiceAccount, made by TokenRequest, so that it carries exactly
-    /// the rights that RBAC gives it. The ServiceAccount is created if it is missing.
+    /// Authenticates as a ServiceAccount through a TokenRequest, so RBAC applies. Creates the ServiceAccount
+    /// if it is missing.
     pub async fn service_account(
         &self,
         namespace: &str,
@@ -205,10 +205,7 @@ impl Cluster {
         self.token_of(namespace, name).await
     }
 
-    /// Like `service_account`, for a ServiceAccount that already exists.
-    ///
-    /// # Errors
-    /// [`TestbedError::Api`], also when it does not exist.
+    /// Like `service_account`, but fails if the ServiceAccount does not exist.
     pub async fn token_of(&self, namespace: &str, name: &str) -> Result<Access, TestbedError> {
         let accounts: Api<ServiceAccount> = Api::namespaced(self.admin()?, namespace);
         let request = TokenRequest {
@@ -237,13 +234,13 @@ impl Cluster {
         Access { act_as: Some(who), ..self.access.clone() }
     }
 
-    /// A user with a client certificate of its own and no rights but those of its groups.
+    /// A user with its own client certificate and only its groups' permissions.
     pub fn user(&self, name: &str, groups: &[&str]) -> Result<Access, TestbedError> {
         let own = self.authority.client(name, groups)?;
         Ok(Access { credential: Credential::Certificate(own), ..self.access.clone() })
     }
 
-    /// A client for any access, for the current runtime.
+    /// A client with these credentials, for the current runtime.
     pub fn client(&self, access: &Access) -> Result<Client, TestbedError> {
         client(access, "the given identity")
     }
@@ -318,7 +315,7 @@ impl Cluster {
     /// Like `tool`, with another kubeconfig.
     pub fn tool_as(&self, binary: Binary, kubeconfig: &Path) -> Result<Tool, TestbedError> {
         let mut command = Command::new(self.components.binary(binary)?);
-        // One home for each tool: a plugin of Helm 4 makes Helm 3 complain.
+        // Each tool gets its own home, because Helm 3 complains about Helm 4 plugins.
         let home = self.run.folder().join("home").join(binary.file_name());
         command
             .env("KUBECONFIG", kubeconfig)
@@ -351,7 +348,7 @@ impl Cluster {
         &self.authority
     }
 
-    /// Process ids of what runs, by name: for tests about the test bed itself.
+    /// Process IDs by component name, for tests of the test bed itself.
     pub fn process_ids(&self) -> Vec<(String, u32)> {
         self.processes.iter().map(|process| (process.name().to_owned(), process.id())).collect()
     }
@@ -375,7 +372,7 @@ pub(crate) fn client(access: &Access, identity: &str) -> Result<Client, TestbedE
     Client::try_from(config).map_err(|error| failed(Box::new(error)))
 }
 
-/// kube's configuration for an access.
+/// Converts the credentials to a kube `Config`.
 pub fn config(access: &Access) -> Result<kube::Config, TestbedError> {
     install_tls_provider();
     let failed = |source: Box<dyn std::error::Error + Send + Sync>| TestbedError::Client {

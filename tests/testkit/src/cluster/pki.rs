@@ -39,7 +39,6 @@ impl Authority {
         Ok(Self { certificate, issuer: Issuer::new(params, key) })
     }
 
-    /// The authority's own certificate, as PEM.
     pub fn certificate(&self) -> &str {
         &self.certificate
     }

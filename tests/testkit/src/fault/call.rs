@@ -35,7 +35,7 @@ pub enum PatchKind {
     Merge,
     /// Kubernetes' strategic merge.
     Strategic,
-    /// A content type the API server does not take.
+    /// A content type that the API server does not accept.
     Other,
 }
 
@@ -60,7 +60,7 @@ pub struct Resource {
     pub version: String,
     /// Plural name of the resource.
     pub resource: String,
-    /// Namespace; `None` for what is cluster-scoped and for collections across namespaces.
+    /// `None` for cluster-scoped resources and for collections across namespaces.
     pub namespace: Option<String>,
     /// Name of the object; `None` for collections and creations.
     pub name: Option<String>,
@@ -73,7 +73,7 @@ pub struct Resource {
 pub struct CallId {
     pub verb: Verb,
     pub target: Target,
-    /// Whether the API server is asked to commit nothing.
+    /// Whether the request is a server-side dry run.
     pub dry_run: bool,
     /// The call's number among those with the same verb, target and `dry_run`, starting at 1.
     pub nth: u32,
@@ -328,7 +328,7 @@ impl fmt::Display for CallId {
     }
 }
 
-/// Text for one line of a trace: control characters are escaped, and what is too long is cut off.
+/// Escapes control characters and truncates long text, for one line of a trace.
 pub(crate) struct Plain<'a>(pub(crate) &'a str);
 
 /// The longest name Kubernetes has is 253 characters.

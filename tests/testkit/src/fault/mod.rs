@@ -123,12 +123,11 @@ pub struct Answer {
 }
 
 impl Answer {
-    /// An answer without headers and body.
     pub fn new(status: StatusCode) -> Self {
         Self { status, headers: HeaderMap::new(), body: Bytes::new() }
     }
 
-    /// An error as the API server words it: a `Status` object with this reason and message.
+    /// An error in the API server's format: a `Status` object with this reason and message.
     pub fn kubernetes(status: StatusCode, reason: &str, message: &str) -> Self {
         let body = json!({
             "apiVersion": "v1", "kind": "Status", "metadata": {}, "status": "Failure",
@@ -139,14 +138,12 @@ impl Answer {
             .body(body.to_string())
     }
 
-    /// The same answer with one more header.
     #[must_use]
     pub fn header(mut self, name: HeaderName, value: HeaderValue) -> Self {
         self.headers.append(name, value);
         self
     }
 
-    /// The same answer with this body.
     #[must_use]
     pub fn body(mut self, body: impl Into<Bytes>) -> Self {
         self.body = body.into();

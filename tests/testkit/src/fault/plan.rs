@@ -50,7 +50,6 @@ impl Default for FaultPlan {
 }
 
 impl FaultPlan {
-    /// A plan without faults, which only records a trace.
     pub fn new() -> Self {
         let state = State {
             rules: Vec::new(),
@@ -64,7 +63,6 @@ impl FaultPlan {
         Self { shared: Arc::new(Shared { state: Mutex::new(state), ended: watch::Sender::new(0) }) }
     }
 
-    /// Appends a rule.
     pub fn inject(&self, calls: Calls, nth: Nth, fault: Fault) {
         self.lock().rules.push((Rule { calls, nth, fault }, 0));
     }
@@ -80,7 +78,6 @@ impl FaultPlan {
         self.lock().rules.clear();
     }
 
-    /// The rules, in order.
     pub fn rules(&self) -> Vec<Rule> {
         self.lock().rules.iter().map(|(rule, _)| rule.clone()).collect()
     }
@@ -100,7 +97,6 @@ impl FaultPlan {
         self.lock().body_limit = Some(limit);
     }
 
-    /// The calls so far.
     pub fn trace(&self) -> Trace {
         Trace { calls: self.lock().calls.clone() }
     }
@@ -131,7 +127,6 @@ impl FaultPlan {
         Life { plan: self.clone(), process }.ended().await;
     }
 
-    /// Whether the current process has crashed.
     pub fn has_crashed(&self) -> bool {
         let state = self.lock();
         *self.shared.ended.borrow() >= state.process
@@ -218,7 +213,6 @@ impl Life {
         }
     }
 
-    /// Ends the process.
     pub(crate) fn crash(&self) {
         let _state = self.plan.lock();
         self.plan.shared.end(self.process);

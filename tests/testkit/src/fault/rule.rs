@@ -80,7 +80,7 @@ impl Calls {
         self
     }
 
-    /// Only those that are not about a Kubernetes resource and whose path begins so.
+    /// Only non-Kubernetes calls whose path has this prefix.
     #[must_use]
     pub fn path(mut self, prefix: &str) -> Self {
         self.path = Some(prefix.to_owned());
@@ -120,7 +120,7 @@ pub enum Nth {
     Only(u32),
     /// This one and all that follow.
     From(u32),
-    /// The first so many.
+    /// The first `n` calls.
     First(u32),
     Every,
 }
@@ -140,7 +140,6 @@ impl Nth {
 /// A fault and the calls it is for.
 #[derive(Debug, Clone)]
 pub struct Rule {
-    /// The calls that are counted.
     pub calls: Calls,
     pub nth: Nth,
     pub fault: Fault,

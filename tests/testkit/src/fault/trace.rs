@@ -1,4 +1,4 @@
-//! What was called, in order.
+//! The trace: all calls, in order.
 
 use std::fmt;
 
@@ -113,7 +113,6 @@ impl Trace {
         &self.calls
     }
 
-    /// How many of the calls are in this set.
     pub fn count(&self, calls: &Calls) -> usize {
         self.calls.iter().filter(|call| calls.contains(&call.id)).count()
     }

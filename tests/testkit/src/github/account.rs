@@ -9,7 +9,7 @@ pub(crate) enum AccountKind {
 }
 
 impl AccountKind {
-    /// As in JSON.
+    /// The name in GitHub's JSON.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::User => "User",

@@ -12,7 +12,6 @@ use super::{auth::hex, jwt};
 /// The documentation link in errors for unknown paths.
 pub(crate) const DOCS: &str = "https://docs.github.com/rest";
 const LIMIT_DOCS: &str = "https://docs.github.com/rest/overview/rate-limits-for-the-rest-api";
-/// The largest page.
 const MAX_PER_PAGE: usize = 100;
 const PER_PAGE: usize = 30;
 
@@ -48,7 +47,8 @@ impl Answer {
         Self::json(status, &body)
     }
 
-    /// The secondary limit: GitHub has no counter for it and words it the same for 403 and 429.
+    /// A secondary rate limit error. GitHub exposes no counter for it, and uses the same message for 403 and
+    /// 429.
     pub(crate) fn secondary_limit(status: u16, retry_after: Option<u64>) -> Self {
         let status = StatusCode::from_u16(status).unwrap_or(StatusCode::FORBIDDEN);
         let message = "You have exceeded a secondary rate limit. Please wait a few minutes before \
@@ -72,7 +72,7 @@ impl Answer {
     /// `If-None-Match` has that tag or, without that header, if `If-Modified-Since` is not before
     /// `Last-Modified`.
     ///
-    /// GitHub's ETags are also valid for only one token (github/docs issue 34689).
+    /// GitHub's ETags are also valid for only one token.
     pub(crate) fn tagged(
         self,
         fingerprint: &str,
@@ -101,7 +101,7 @@ impl Answer {
 
 #[derive(Debug)]
 pub(crate) enum Refusal {
-    /// Missing, or private: GitHub does not tell which.
+    /// Missing or private. GitHub does not reveal which.
     NotFound,
     /// A credential that is not accepted.
     Rejected(jwt::Refused),
@@ -123,7 +123,7 @@ pub(crate) enum Refusal {
     Version {
         asked: String,
     },
-    /// The body is no valid request.
+    /// The request body is invalid.
     Invalid {
         message: String,
         errors: Option<Value>,

@@ -27,7 +27,7 @@ pub(crate) struct Installation {
     pub(crate) grants: Grants,
     pub(crate) created_at: Timestamp,
     pub(crate) suspended_at: Option<Timestamp>,
-    /// Tokens given so far.
+    /// The number of tokens issued so far.
     pub(crate) tokens: u64,
 }
 
@@ -55,7 +55,6 @@ impl fmt::Debug for AppCredentials {
 pub struct PrivateKey(String);
 
 impl PrivateKey {
-    /// The PEM text.
     pub fn pem(&self) -> &str {
         &self.0
     }

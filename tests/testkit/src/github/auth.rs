@@ -28,7 +28,7 @@ pub enum Credential {
     },
     /// An App, by a JWT it signed.
     App { slug: String },
-    /// Something the server does not accept.
+    /// A credential that the server rejects.
     Rejected {
         /// The scheme of the header, in lower case.
         scheme: String,
@@ -36,7 +36,6 @@ pub enum Credential {
 }
 
 impl Credential {
-    /// Whether it was accepted.
     pub fn is_authenticated(&self) -> bool {
         !matches!(self, Self::Anonymous | Self::Rejected { .. })
     }
@@ -67,7 +66,7 @@ impl fmt::Display for Credential {
     }
 }
 
-/// How far a permission goes.
+/// A permission's access level.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Level {
@@ -75,8 +74,7 @@ pub enum Level {
     Write,
 }
 
-/// What a token or an installation may do, with names as GitHub's permissions have them:
-/// `metadata`, `contents`, `deployments` …
+/// The permissions of a token or installation, under GitHub's names: `metadata`, `contents`, `deployments` …
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Rights {
@@ -114,14 +112,12 @@ impl Rights {
         Self { repositories: None, ..self }
     }
 
-    /// With a permission set to a level.
     #[must_use]
     pub fn with(mut self, permission: &str, level: Level) -> Self {
         self.permissions.insert(permission.to_owned(), level);
         self
     }
 
-    /// Without a permission.
     #[must_use]
     pub fn without(mut self, permission: &str) -> Self {
         self.permissions.remove(permission);
@@ -129,13 +125,13 @@ impl Rights {
     }
 }
 
-/// [`Rights`] with repositories by their numeric ids, so that a rename does not touch them and a
-/// repository that takes an old name over does not inherit them.
+/// [`Rights`] with repositories identified by ID, so that they survive a rename and do not pass to a new
+/// repository with the old name.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Grants {
     /// None for all.
     pub(crate) repositories: Option<BTreeSet<u64>>,
-    /// Bounds "all" to one account, in lower case.
+    /// Restricts "all" to one account, in lower case.
     pub(crate) account: Option<String>,
     pub(crate) permissions: BTreeMap<String, Level>,
 }
@@ -148,7 +144,7 @@ impl Grants {
     }
 
     pub(crate) fn allows(&self, permission: &str, level: Level) -> bool {
-        // Whoever has any permission on a repository may read its metadata.
+        // Any permission on a repository includes reading its metadata.
         if (permission, level) == ("metadata", Level::Read) {
             return !self.permissions.is_empty();
         }
@@ -156,7 +152,6 @@ impl Grants {
     }
 }
 
-/// A token the server accepts.
 #[derive(Clone)]
 pub(crate) struct Token {
     secret: String,
@@ -210,7 +205,7 @@ pub(crate) struct Identity {
     pub(crate) app: Option<u64>,
     /// The error to return, if the credential was rejected.
     pub(crate) refusal: Option<jwt::Refused>,
-    /// Tells two tokens of one owner apart: ETags are tied to it.
+    /// Distinguishes two tokens of one owner, because ETags depend on the token.
     pub(crate) fingerprint: String,
 }
 

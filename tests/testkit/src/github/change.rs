@@ -38,7 +38,7 @@ pub enum Change {
         /// The new `OWNER/NAME`.
         to: String,
     },
-    /// Gives a name to a new repository with another id.
+    /// Replaces a repository with a new one that has the same name and another ID.
     Recreate {
         /// `OWNER/NAME`
         repo: String,
@@ -61,13 +61,12 @@ pub enum Change {
         tag: String,
         edit: ReleaseEdit,
     },
-    /// Deletes a release, or takes it back to a draft.
+    /// Deletes a release, or reverts it to a draft.
     Withdraw {
         /// `OWNER/NAME`
         repo: String,
-        /// Its tag.
         tag: String,
-        /// Whether a draft is left.
+        /// Keeps the release as a draft.
         #[serde(default)]
         to_draft: bool,
     },

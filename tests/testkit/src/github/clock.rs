@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 
 /// Where the scripted clock starts.
 ///
-/// Either can be moved ahead at any time, so that no test waits for a window to end.
+/// Both kinds can be advanced at any time, so no test has to wait for a rate-limit window to end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Clock {
     /// The machine's clock: for clients that compare times with their own.
@@ -44,12 +44,12 @@ impl ScriptedClock {
     }
 }
 
-/// As GitHub writes times in JSON: RFC 3339, UTC, whole seconds.
+/// GitHub's time format in JSON: RFC 3339, UTC, whole seconds.
 pub(crate) fn rfc3339(at: Timestamp) -> String {
     at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
-/// As HTTP writes times in headers.
+/// The time format of HTTP headers.
 pub(crate) fn http_date(at: Timestamp) -> String {
     at.strftime("%a, %d %b %Y %H:%M:%S GMT").to_string()
 }

@@ -1,4 +1,4 @@
-//! Making tokens, Apps and installations.
+//! Creates tokens, Apps and installations.
 
 use std::time::Duration;
 
@@ -10,11 +10,10 @@ use super::{
     state::State,
 };
 
-/// How long an installation token lives.
 pub const INSTALLATION_TOKEN_LIFE: Duration = Duration::from_hours(1);
 
 impl State {
-    /// Makes a personal access token of a user of its own, named like the label.
+    /// Creates a personal access token for a new user whose login is the label.
     pub(crate) fn create_token(
         &mut self,
         label: &str,
@@ -76,7 +75,6 @@ impl State {
         Ok(credentials)
     }
 
-    /// Installs an App on an account.
     pub(crate) fn install_app(
         &mut self,
         slug: &str,
@@ -107,7 +105,7 @@ impl State {
         Ok(())
     }
 
-    /// Makes a token of an installation, with at most the installation's grants.
+    /// Creates an installation token with at most the installation's grants.
     pub(crate) fn create_installation_token(
         &mut self,
         id: u64,

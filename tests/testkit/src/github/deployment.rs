@@ -10,7 +10,7 @@ use serde_json::Value;
 pub enum DeploymentState {
     Error,
     Failure,
-    /// A later one took its place.
+    /// Superseded by a later deployment.
     Inactive,
     InProgress,
     Queued,
@@ -19,7 +19,7 @@ pub enum DeploymentState {
 }
 
 impl DeploymentState {
-    /// In the order in which GitHub's message on a wrong one names them.
+    /// In the order of GitHub's error message for an invalid state.
     pub const ALL: [Self; 7] = [
         Self::Error,
         Self::Failure,
@@ -30,7 +30,7 @@ impl DeploymentState {
         Self::Success,
     ];
 
-    /// As in JSON.
+    /// The name in GitHub's JSON.
     pub fn name(self) -> &'static str {
         match self {
             Self::Error => "error",

@@ -1,4 +1,4 @@
-//! From a request to its answer: credential, script, quota, route, entity tag, log.
+//! Handles a request in stages: credential, script, quota, route, ETag, log.
 
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, request::Parts};
 use jiff::Timestamp;
@@ -14,7 +14,7 @@ use super::{
     state::State,
 };
 
-/// Where GitHub Enterprise Server has its API; the server answers there and at the root.
+/// GitHub Enterprise Server's API prefix. The server answers both there and at the root.
 pub(crate) const ENTERPRISE_PREFIX: &str = "/api/v3";
 /// The one version of the REST API that is modelled, and GitHub's default.
 const API_VERSION: &str = "2022-11-28";

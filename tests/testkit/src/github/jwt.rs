@@ -1,4 +1,4 @@
-//! The JWT by which an App proves who it is: RS256, at most ten minutes ahead.
+//! Verifies the JWT that authenticates an App: RS256, expiring within ten minutes.
 
 use jiff::Timestamp;
 use jsonwebtoken::{Algorithm, DecodingKey, Validation, dangerous::insecure_decode, decode};

@@ -1,6 +1,6 @@
-//! Primary rate limits: how many requests an hour each credential has.
+//! Primary rate limits: the hourly quota of each credential.
 //!
-//! Secondary limits have no counter to look at; they are scripted, see [`Reply::SecondaryLimit`].
+//! Secondary limits have no counter, so tests script them with [`Reply::SecondaryLimit`].
 //!
 //! [`Reply::SecondaryLimit`]: super::script::Reply::SecondaryLimit
 
@@ -26,7 +26,7 @@ pub struct LimitSettings {
     pub anonymous: u32,
     /// Requests an hour for each personal access token, installation and App.
     pub authenticated: u32,
-    /// What a request above the limit is answered with: 403 or 429.
+    /// The status for a request over the limit: 403 or 429.
     pub exceeded_status: u16,
 }
 
@@ -55,7 +55,7 @@ impl LimitSettings {
     }
 }
 
-/// What `x-ratelimit-*` say.
+/// The values of the `x-ratelimit-*` headers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Quota {
     pub(crate) limit: u32,

@@ -1,4 +1,4 @@
-//! What the server was asked and what it answered, to assert on.
+//! The log of requests and responses, for assertions.
 
 use std::collections::VecDeque;
 
@@ -28,7 +28,7 @@ pub struct Request {
     /// Header names in lower case, with their values, in the order they arrived.
     pub headers: Vec<(String, String)>,
     pub credential: Credential,
-    /// Which route took it; none for a path GitHub does not have.
+    /// The matching route. `None` for an unknown path.
     pub route: Option<Route>,
     /// The status answered; none when the connection was closed or left hanging.
     pub status: Option<u16>,
@@ -64,11 +64,11 @@ impl Request {
     }
 }
 
-/// A place in the log: what came before it is left out by [`Log::since`].
+/// A position in the log, for [`Log::since`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Mark(u64);
 
-/// The requests up to the moment it was taken, oldest first.
+/// A snapshot of the requests, oldest first.
 #[derive(Debug, Clone, Default)]
 pub struct Log(Vec<Request>);
 
@@ -94,7 +94,7 @@ impl Log {
         self.0.iter().filter(|request| wanted(request)).count()
     }
 
-    /// What came after a mark.
+    /// The requests after a mark.
     #[must_use]
     pub fn since(&self, mark: Mark) -> Self {
         Self(self.0.iter().filter(|request| request.number >= mark.0).cloned().collect())

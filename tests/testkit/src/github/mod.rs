@@ -84,13 +84,12 @@ impl Builder {
         Self { port, ..self }
     }
 
-    /// With another clock than the machine's.
     #[must_use]
     pub fn clock(self, clock: Clock) -> Self {
         Self { clock, ..self }
     }
 
-    /// Starts it; it serves when this returns.
+    /// Starts the server, which is ready when this returns.
     pub fn start(self) -> Result<GitHub, GitHubError> {
         let server = Server::start(self.port, State::new(self.clock)?)?;
         let enterprise = exchange::base(&server.shared.origin, true);
@@ -120,7 +119,7 @@ impl GitHub {
         &self.enterprise
     }
 
-    /// Carries out a change as the control endpoint does and returns what it answers.
+    /// Applies a change as the control endpoint does, and returns its response.
     pub fn apply(&self, change: Change) -> Result<serde_json::Value, GitHubError> {
         change.apply(&mut self.state())
     }
@@ -147,7 +146,6 @@ impl GitHub {
         self.state().named(repo)
     }
 
-    /// Deletes a repository.
     pub fn delete_repository(&self, repo: &str) -> Result<(), GitHubError> {
         self.state().delete_repository(repo)
     }
@@ -157,21 +155,18 @@ impl GitHub {
         self.state().rename_repository(repo, to)
     }
 
-    /// Gives the name to a new, empty repository and returns its id, which differs from the former
-    /// one's. What had the name is deleted, or no longer redirected to.
+    /// Gives the name to a new, empty repository and returns its new ID. The previous repository is deleted,
+    /// or the redirect to it is removed.
     pub fn recreate_repository(&self, repo: &str) -> Result<u64, GitHubError> {
         self.state().recreate_repository(repo)
     }
 
-    /// Makes a repository private or public.
     pub fn set_private(&self, repo: &str, private: bool) -> Result<(), GitHubError> {
         self.state().set_private(repo, private)
     }
 
-    /// Publishes a release and returns its id.
-    ///
-    /// # Errors
-    /// When the repository is not there or has a published release of this tag.
+    /// Publishes a release and returns its ID. Fails if the repository is missing, or the tag already has a
+    /// published release.
     pub fn publish(&self, repo: &str, release: NewRelease) -> Result<u64, GitHubError> {
         self.state().publish(repo, release)
     }
@@ -181,12 +176,11 @@ impl GitHub {
         self.state().edit(repo, tag, edit)
     }
 
-    /// Deletes the release of a tag.
     pub fn withdraw(&self, repo: &str, tag: &str) -> Result<(), GitHubError> {
         self.state().withdraw(repo, tag, false).map(|_| ())
     }
 
-    /// Takes the release of a tag back to a draft.
+    /// Reverts a tag's release to a draft.
     pub fn withdraw_to_draft(&self, repo: &str, tag: &str) -> Result<(), GitHubError> {
         self.state().withdraw(repo, tag, true).map(|_| ())
     }
@@ -223,8 +217,8 @@ impl GitHub {
 
 /// Credentials.
 impl GitHub {
-    /// Makes a personal access token and returns the secret. The label is its user's login and its
-    /// bucket.
+    /// Creates a personal access token and returns the secret. The label is both its user's login and its
+    /// rate-limit bucket.
     pub fn create_token(&self, label: &str, rights: &Rights) -> Result<String, GitHubError> {
         self.state().create_token(label, rights)
     }
@@ -263,7 +257,6 @@ impl GitHub {
 
 /// Limits, the clock and scripts.
 impl GitHub {
-    /// Sets the primary limits.
     pub fn set_limits(&self, settings: LimitSettings) -> Result<(), GitHubError> {
         self.state().set_limits(settings)
     }
@@ -285,8 +278,7 @@ impl GitHub {
         self.state().now()
     }
 
-    /// Scripts answers: requests that match get `reply` for so many times. Of several scripts that
-    /// match, the first that is not used up answers.
+    /// Answers matching requests with `reply`. If several scripts match, the first that is not used up wins.
     pub fn script(
         &self,
         matching: Matching,
@@ -296,7 +288,6 @@ impl GitHub {
         self.state().script(matching, times, reply)
     }
 
-    /// Ends all scripts.
     pub fn clear_scripts(&self) {
         self.state().scripts.clear();
     }
@@ -306,7 +297,7 @@ impl GitHub {
         self.state().journal.snapshot()
     }
 
-    /// This moment, for [`Log::since`].
+    /// The current position in the log, for [`Log::since`].
     pub fn mark(&self) -> Mark {
         self.state().journal.mark()
     }
@@ -314,7 +305,6 @@ impl GitHub {
 
 /// Webhooks.
 impl GitHub {
-    /// The secret that webhooks are signed with.
     pub fn webhook_secret(&self) -> String {
         self.state().webhook_secret.clone()
     }

@@ -17,7 +17,7 @@ pub struct DescriptionError {
     source: io::Error,
 }
 
-/// What the description says of one answer.
+/// The documented form of one response.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Described {
     /// The body has this schema, a JSON Schema document of its own.
@@ -28,12 +28,10 @@ pub enum Described {
     Unmentioned,
 }
 
-/// The description.
 #[derive(Debug)]
 pub struct Description(Value);
 
 impl Description {
-    /// Reads the JSON file.
     pub fn read(path: &Path) -> Result<Self, DescriptionError> {
         let failed = |source| DescriptionError { path: path.display().to_string(), source };
         let file = File::open(path).map_err(failed)?;
@@ -109,13 +107,13 @@ impl Description {
     }
 }
 
-/// Allows what GitHub sends and its description leaves out.
+/// Allows values that GitHub sends but its description omits.
 fn correct(properties: &mut Map<String, Value>) {
     // Every error names its status, not only the basic one.
     if properties.contains_key("documentation_url") {
         properties.entry("status").or_insert_with(|| json!({ "type": "string" }));
     }
-    // The documented default of a deployment status' addresses is an empty text, which is no URI.
+    // The documented default for a deployment status's URLs is the empty string, which is not a URI.
     if properties.contains_key("deployment_url") {
         for name in ["target_url", "log_url", "environment_url"] {
             if let Some(property) = properties.get_mut(name) {
@@ -146,7 +144,7 @@ struct Translation<'a> {
 }
 
 impl Translation<'_> {
-    /// A component that is referred to and not yet there.
+    /// Finds a referenced component that has not been translated yet.
     fn next(&self, done: &Map<String, Value>) -> Option<(String, Extra)> {
         self.wanted.iter().find(|(name, extra)| !done.contains_key(&key(name, *extra))).cloned()
     }

@@ -34,7 +34,7 @@ pub struct NewRelease {
     pub name: Option<String>,
     #[serde(default)]
     pub notes: String,
-    /// Seen only by those who may push.
+    /// Visible only with push access.
     #[serde(default)]
     pub draft: bool,
     /// Never the latest.
@@ -53,7 +53,6 @@ pub struct NewRelease {
 }
 
 impl NewRelease {
-    /// A plain release of a tag.
     pub fn new(tag: impl Into<String>) -> Self {
         Self {
             tag: tag.into(),
@@ -67,13 +66,11 @@ impl NewRelease {
         }
     }
 
-    /// As a draft.
     #[must_use]
     pub fn draft(self) -> Self {
         Self { draft: true, ..self }
     }
 
-    /// As a prerelease.
     #[must_use]
     pub fn prerelease(self) -> Self {
         Self { prerelease: true, ..self }
@@ -91,13 +88,12 @@ impl NewRelease {
         Self { created_at: Some(at), ..self }
     }
 
-    /// With notes of this many bytes: enough of them make a page that is too large to read.
+    /// Sets notes of this size. Large notes make a page exceed the client's size limit.
     #[must_use]
     pub fn notes_of(self, bytes: usize) -> Self {
         Self { notes: "n".repeat(bytes), ..self }
     }
 
-    /// With an asset.
     #[must_use]
     pub fn asset(mut self, name: impl Into<String>) -> Self {
         self.assets.push(name.into());
@@ -141,7 +137,6 @@ impl Release {
     }
 }
 
-/// A file of a release.
 #[derive(Debug, Clone)]
 pub(crate) struct Asset {
     pub(crate) id: u64,
@@ -171,11 +166,8 @@ pub(crate) struct Branch {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum CommitState {
-    /// Passed.
     Success,
-    /// Not known yet.
     Pending,
-    /// Failed.
     Failure,
 }
 
@@ -218,8 +210,7 @@ impl Repository {
         format!("{}/{}", self.owner, self.name)
     }
 
-    /// Releases as GitHub lists them: newest commit first, the younger release first where two
-    /// share a commit.
+    /// GitHub's order: newest commit first, then newest release first.
     pub(crate) fn newest_first(&self, drafts: bool) -> Vec<&Release> {
         let mut releases: Vec<_> =
             self.releases.iter().filter(|release| drafts || !release.draft).collect();
@@ -255,14 +246,14 @@ impl Repository {
             .map(|name| self.commit_id(name))
     }
 
-    /// Commits are not modelled; each ref has one that follows from its name.
+    /// Commits are not modelled, so each ref's commit ID is derived from its name.
     fn commit_id(&self, reference: &str) -> String {
         let digest = Sha256::digest(format!("{} {reference}", self.id));
         hex(digest.get(..20).unwrap_or_default())
     }
 }
 
-/// The numbers of a tag, and whether it is a final version: enough to tell the higher of two.
+/// A tag's numbers and whether it is a final version, which is enough to order two tags.
 fn version(tag: &str) -> (Vec<u64>, bool) {
     let core = tag.split(['-', '+']).next().unwrap_or_default();
     let digits = |part: &str| {

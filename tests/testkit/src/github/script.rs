@@ -22,12 +22,10 @@ pub struct Matching {
 }
 
 impl Matching {
-    /// Every request.
     pub fn any() -> Self {
         Self::default()
     }
 
-    /// Requests for a path.
     pub fn path(pattern: impl Into<String>) -> Self {
         Self { path: Some(pattern.into()), ..Self::default() }
     }
@@ -63,9 +61,9 @@ impl Matching {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Times {
-    /// For the next so many requests that match.
+    /// For this many matching requests.
     Next(u32),
-    /// For so many seconds of the scripted clock.
+    /// For this many seconds of the scripted clock.
     Seconds(u64),
     /// Until scripts are cleared.
     Always,
@@ -98,23 +96,23 @@ pub enum Reply {
     AddressNotAllowed,
     /// The real response with truncated JSON, but a complete HTTP body.
     Garbage,
-    /// The real answer padded with blanks to at least so many bytes, still valid JSON.
+    /// The real response, padded with spaces to at least this size. It is still valid JSON.
     Padded { bytes: usize },
-    /// The head of the real answer and so many bytes of its body, then the end of the connection.
+    /// Sends the real response's head and part of its body, then closes the connection.
     Truncated {
         /// Bytes of the body that are sent.
         bytes: usize,
     },
-    /// The head of the real answer, which announces the size of a large body, and then one byte after
-    /// the other, slowly, for as long as the client waits.
+    /// Sends the real response's head with a large content length, then one byte at a time until the client
+    /// gives up.
     Drip,
-    /// The end of the connection without an answer. The request has no effect.
+    /// Closes the connection without a response. The request has no effect.
     Close,
     /// No answer for as long as the client waits. The request has no effect.
     Hang,
 }
 
-/// What scripts look at.
+/// The parts of a request that scripts match on.
 pub(crate) struct Asked<'a> {
     pub(crate) method: &'a str,
     pub(crate) path: &'a str,
@@ -136,7 +134,7 @@ enum Left {
     Always,
 }
 
-/// The scripts that are in force, in the order they were given; the first that fits answers.
+/// The active scripts, in the order they were added. The first match answers.
 #[derive(Debug, Default)]
 pub(crate) struct Scripts(Vec<Script>);
 
@@ -157,7 +155,7 @@ impl Scripts {
         self.0.clear();
     }
 
-    /// The reply to a request, which uses the script up by one.
+    /// Returns the reply to a request, and counts one use of its script.
     pub(crate) fn take(&mut self, request: &Asked<'_>, now: Timestamp) -> Option<Reply> {
         self.0.retain(|script| match script.left {
             Left::Requests(count) => count > 0,

@@ -1,5 +1,4 @@
-//! The HTTP server: a thread of its own with a runtime of its own, so that it serves tests on
-//! several runtimes and on none.
+//! The HTTP server. It has its own thread and runtime, so that tests on any runtime, or none, can use it.
 
 use std::{
     io,
@@ -26,10 +25,8 @@ use super::{
 };
 use crate::wait;
 
-/// The largest body a request may have.
 const MAX_REQUEST_BYTES: usize = 1 << 20;
 
-/// What the server and its handle share.
 #[derive(Debug)]
 pub(crate) struct Shared {
     state: Mutex<State>,
@@ -85,7 +82,7 @@ impl Drop for Server {
     fn drop(&mut self) {
         drop(self.stop.take());
         if let Some(thread) = self.thread.take() {
-            // Whatever ended it, it has ended.
+            // The thread has stopped, even if it panicked.
             let _ = thread.join();
         }
     }
@@ -107,7 +104,7 @@ async fn accept(listener: TcpListener, shared: Arc<Shared>) {
 
 async fn serve(io: TokioIo<tokio::net::TcpStream>, shared: Arc<Shared>) {
     let service = service_fn(move |request| respond(Arc::clone(&shared), request));
-    // An error is a client that went away, or a script that ends the connection.
+    // An error means that the client disconnected or a script closed the connection.
     let _ = http1::Builder::new().timer(TokioTimer::new()).serve_connection(io, service).await;
 }
 
@@ -156,7 +153,7 @@ fn truncated(answer: Answer, bytes: usize) -> Response<Sent> {
     announced(answer.status, answer.headers, body, length)
 }
 
-/// Announces a megabyte and sends a blank now and then.
+/// Announces a megabyte, and sends one space at a time.
 fn dripping(answer: Answer) -> Response<Sent> {
     let drops = stream::unfold((), |()| async {
         wait::pause().await;

@@ -1,4 +1,4 @@
-//! All that the scripted GitHub knows, and how it changes.
+//! The state of the scripted GitHub.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,7 +22,7 @@ use super::{
     script::Scripts,
 };
 
-/// Who publishes releases here.
+/// The author of every release.
 const AUTHOR: &str = "release-bot";
 /// One counter serves all kinds, so that an ID of one kind is never valid for another.
 const FIRST_ID: u64 = 1_001;
@@ -49,7 +49,7 @@ pub(crate) struct State {
     served: u64,
 }
 
-/// What a name leads to.
+/// The result of looking up a repository name.
 pub(crate) enum Named {
     Here(u64),
     Moved(u64),
@@ -155,7 +155,7 @@ impl State {
         }
         self.ensure_account(owner, AccountKind::Organization);
         let key = slug.to_ascii_lowercase();
-        // A new repository takes the name over: redirects of a former one end.
+        // A new repository takes over the name, which ends any redirect from it.
         self.moved.remove(&key);
         let (id, now) = (self.new_id(), self.now());
         let repository = Repository::new(id, owner.to_owned(), name.to_owned(), private, now);
@@ -172,7 +172,7 @@ impl State {
         Ok(())
     }
 
-    /// Gives the name to a new repository, which has another id and nothing in it.
+    /// Gives the name to a new, empty repository with another ID.
     pub(crate) fn recreate_repository(&mut self, slug: &str) -> Result<u64, GitHubError> {
         let private = match self.named(slug) {
             Ok(_) => {
@@ -307,7 +307,7 @@ impl State {
         Ok(id)
     }
 
-    /// Deletes a release, or takes it back to a draft.
+    /// Deletes a release, or reverts it to a draft.
     pub(crate) fn withdraw(
         &mut self,
         slug: &str,
@@ -390,7 +390,7 @@ fn release_mut<'a>(
     slug: &str,
     tag: &str,
 ) -> Result<&'a mut Release, GitHubError> {
-    // Several drafts and one published release may share a tag: the published one is meant.
+    // Several drafts and one published release may share a tag. Prefer the published one.
     let mut candidates: Vec<_> =
         repository.releases.iter_mut().filter(|release| release.tag == tag).collect();
     candidates.sort_by_key(|release| release.draft);

@@ -38,7 +38,6 @@ pub enum ReleaseAction {
 }
 
 impl ReleaseAction {
-    /// Every action.
     pub const ALL: [Self; 7] = [
         Self::Created,
         Self::Deleted,
@@ -76,16 +75,13 @@ pub enum Event {
     Release {
         /// `OWNER/NAME`
         repo: String,
-        /// Its tag.
         tag: String,
-        /// How it changed.
         action: ReleaseAction,
     },
     /// The last status of a deployment was added.
     DeploymentStatus {
         /// `OWNER/NAME`
         repo: String,
-        /// The deployment's id.
         deployment: u64,
     },
 }
@@ -151,7 +147,7 @@ impl Signature {
     ];
 }
 
-/// A webhook, ready to be sent as often as a test likes: each time it is the same delivery.
+/// A prepared webhook. Sending it again is a redelivery with the same ID.
 #[derive(Clone)]
 pub struct Webhook {
     event: &'static str,
@@ -208,7 +204,7 @@ impl Webhook {
         Self { secret: secret.into(), ..self }
     }
 
-    /// With other bytes, signed in the same way: a payload GitHub would not send.
+    /// Replaces the body and signs it, for payloads that GitHub would not send.
     #[must_use]
     pub fn body_of(self, body: impl Into<Bytes>) -> Self {
         Self { body: body.into(), ..self }
@@ -219,7 +215,6 @@ impl Webhook {
         &self.delivery
     }
 
-    /// The raw body.
     pub fn body(&self) -> &Bytes {
         &self.body
     }

@@ -16,10 +16,10 @@ const HEALTH: &str = "--health-bind";
 /// The flag with the address of the admin port.
 const ADMIN: &str = "--admin-bind";
 
-/// What is started in place of a container.
+/// The host command that replaces a container.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct HostCommand {
-    /// The name of the program, as the container's command says it.
+    /// The program's name in the container's command.
     pub(super) program: String,
     pub(super) args: Vec<String>,
     pub(super) env: BTreeMap<String, String>,
@@ -30,7 +30,7 @@ pub(super) struct HostCommand {
 /// Addresses on this host.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Addresses {
-    /// What a kubelet would ask for readiness.
+    /// The URL of the readiness probe.
     pub(super) ready_url: String,
     /// `http://HOST:PORT` of the admin port.
     pub(super) admin_url: String,

@@ -9,15 +9,15 @@
 //!
 //! * **Addresses.** The values of `--health-bind` and `--admin-bind` become free ports of 127.0.0.1.
 //! * **Mounts.** Volumes from Secrets and ConfigMaps (also projected) and `emptyDir` become folders of
-//!   the run, made anew at each start, and the paths that begin with their mount points are changed to
+//!   the run, recreated at each start, and the paths that begin with their mount points are changed to
 //!   those folders, in arguments and variables. Another kind of volume is an error.
 //! * **Identity.** `KUBECONFIG` is added, with a token of the ServiceAccount made by TokenRequest, in
 //!   place of the token that a kubelet mounts. It lives for an hour.
-//! * **Surroundings.** The environment is the container's alone: `value`, and `valueFrom` with the
+//! * **Environment.** The environment is the container's alone: `value`, and `valueFrom` with the
 //!   fields `metadata.namespace` and `spec.serviceAccountName`. Another source is an error. `HOSTNAME` is
 //!   added as in every container, the same at each start, and a variable by which the test bed knows
-//!   its processes. Image, resources and security context are not looked at.
-//! * **Restarts.** A process that ends is not started again: a test says when. Neither does a changed
+//!   its processes. Image, resources and security context are ignored.
+//! * **Restarts.** A process that ends is not started again: the test restarts it. Neither does a changed
 //!   Deployment restart it: see [`HostedOperator::restart`].
 //!
 //! If something else installs the chart, as the guide's commands do, a [`ChartNode`] runs its pods
@@ -80,11 +80,11 @@ pub struct Installation {
 }
 
 impl Installation {
-    /// With Helm 4, as release `belay`, with the program built beside the test, waiting until it is
-    /// ready.
+    /// The defaults: Helm 4, the release name `belay`, the operator binary built with the test, and waiting
+    /// for readiness.
     ///
-    /// `values` are given to Helm as they are. With `crds.install: false` the CRDs must be there:
-    /// [`Cluster::apply_crds`]; without it only one release of a cluster can have them.
+    /// `values` are passed to Helm unchanged. With `crds.install: false`, call [`Cluster::apply_crds`] first.
+    /// Otherwise only one release per cluster can own the CRDs.
     pub fn new(values: Value) -> Self {
         Self {
             values,
@@ -96,19 +96,17 @@ impl Installation {
         }
     }
 
-    /// With this Helm.
     #[must_use]
     pub fn helm(self, helm: Binary) -> Self {
         Self { helm, ..self }
     }
 
-    /// Under this name.
     #[must_use]
     pub fn release(self, name: &str) -> Self {
         Self { release: name.to_owned(), ..self }
     }
 
-    /// With this program in place of the one beside the test.
+    /// Overrides the operator binary that was built with the test.
     #[must_use]
     pub fn program(self, program: &Path) -> Self {
         Self { program: Some(program.to_owned()), ..self }
@@ -141,7 +139,6 @@ pub struct HostedOperator<'c> {
     name: String,
 }
 
-/// One process.
 #[derive(Debug)]
 struct Running {
     process: Process,
@@ -199,10 +196,8 @@ impl Running {
 }
 
 impl<'c> HostedOperator<'c> {
-    /// Installs the chart, starts the program beside it, and waits for both.
-    ///
-    /// # Errors
-    /// What Helm said, what the test bed cannot run, or the last words of a program that ended.
+    /// Installs the chart, starts the operator process, and waits for both. If the process exits, the error
+    /// includes the end of its log.
     pub async fn install(
         cluster: &'c Cluster,
         namespace: &str,
@@ -244,12 +239,8 @@ impl<'c> HostedOperator<'c> {
         Ok(tool.args(["--wait", "--timeout", &format!("{}s", INSTALL.as_secs())]))
     }
 
-    /// Starts the program as the Deployment says now, with a new token. It does not wait until it is
-    /// ready: [`HostedOperator::ready`] does.
-    ///
-    /// # Errors
-    /// When it runs already; what the test bed cannot do as a kubelet would; why the program did not
-    /// start.
+    /// Starts the operator from the current Deployment, with a new token. Fails if it is already running. Use
+    /// [`HostedOperator::ready`] to wait for readiness.
     pub async fn start(&self) -> Result<(), TestbedError> {
         let deployment = self.deployment().await?;
         let failed = |why: String| self.failed(why);
@@ -275,10 +266,8 @@ impl<'c> HostedOperator<'c> {
         running.process.ready(wait::SOON, || readiness::probe(&http, &url)).await
     }
 
-    /// Ends it as a kubelet does: SIGTERM, and SIGKILL once the grace period is over.
-    ///
-    /// # Errors
-    /// [`TestbedError::Timeout`] when it had to be killed.
+    /// Stops the process as a kubelet does: SIGTERM, then SIGKILL after the grace period. Returns
+    /// [`TestbedError::Timeout`] if it had to be killed.
     pub async fn stop(&self) -> Result<ExitStatus, TestbedError> {
         let ended = self.running()?.terminate().await;
         self.kill();
@@ -293,7 +282,8 @@ impl<'c> HostedOperator<'c> {
         }
     }
 
-    /// Stops it if it runs, starts it as the Deployment says now, and waits until it is ready.
+    /// Stops the process if it is running, starts it from the current Deployment, and waits until it is
+    /// ready.
     pub async fn restart(&self) -> Result<(), TestbedError> {
         if self.lock().is_some() {
             self.stop().await?;
@@ -302,27 +292,24 @@ impl<'c> HostedOperator<'c> {
         self.ready().await
     }
 
-    /// How it ended by itself; `None` while it runs.
-    ///
-    /// # Errors
-    /// When it was stopped or killed, or never started.
+    /// The exit status if the process exited by itself, or `None` while it runs. Fails if it was stopped,
+    /// killed or never started.
     pub fn ended(&self) -> Result<Option<ExitStatus>, TestbedError> {
         Ok(self.running()?.process.ended())
     }
 
-    /// All that it has printed since it was installed, restarts included.
+    /// The operator's output since the install, across restarts.
     pub fn logs(&self) -> Result<String, TestbedError> {
         let log = self.cluster.logs().join(format!("{}.log", self.name));
         let bytes = fs::read(&log).map_err(TestbedError::file("read", &log))?;
         Ok(String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    /// Process id of the program.
     pub fn process_id(&self) -> Result<u32, TestbedError> {
         Ok(self.running()?.process.id())
     }
 
-    /// The address that its readiness probe asks.
+    /// The URL of the readiness probe.
     pub fn ready_url(&self) -> Result<String, TestbedError> {
         let running = self.running()?;
         Ok(self.addresses(&running)?.ready_url)
@@ -339,7 +326,6 @@ impl<'c> HostedOperator<'c> {
         Ok(self.running()?.access.clone())
     }
 
-    /// The token of its ServiceAccount.
     pub fn token(&self) -> Result<String, TestbedError> {
         match self.access()?.credential {
             Credential::Token(token) => Ok(token),
@@ -377,12 +363,11 @@ impl<'c> HostedOperator<'c> {
     }
 }
 
-/// The folder of the chart.
 pub fn chart() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../charts/belay")
 }
 
-/// The labels by which the operator of one release is found, and no Job of its chart.
+/// Selects one release's operator, but not its chart's Jobs.
 fn selector(release: &str) -> String {
     let (key, value) = LABEL;
     let component = "app.kubernetes.io/component=operator";

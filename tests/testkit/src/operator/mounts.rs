@@ -1,4 +1,4 @@
-//! Volumes as folders of the run, as a kubelet would fill them.
+//! Imitates a kubelet's volume mounts with folders on the host.
 
 use std::{
     collections::BTreeMap,
@@ -54,7 +54,6 @@ impl Mounts {
         Ok(mounts)
     }
 
-    /// These mounts, for tests.
     #[cfg(test)]
     pub(super) fn of<const N: usize>(mounts: [(&str, &str); N]) -> Self {
         Self(mounts.map(|(point, folder)| (point.to_owned(), folder.into())).into())

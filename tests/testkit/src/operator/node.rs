@@ -29,7 +29,6 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// Where a pod has the token of its ServiceAccount.
 const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// How long a probe may take.
 const PROBE: Duration = Duration::from_secs(1);
 
 /// Runs the chart's pods of one cluster. Dropping it kills their processes.
@@ -42,7 +41,7 @@ pub struct ChartNode {
 }
 
 impl ChartNode {
-    /// Looks after all pods of the chart from now on, in all namespaces.
+    /// Starts handling the chart's pods in all namespaces.
     pub fn start(cluster: &'static Cluster) -> Result<Self, TestbedError> {
         let selector = format!("{}={}", LABEL.0, LABEL.1);
         let kubelet = Kubelet::of_pods(cluster.admin_access(), None, &selector, Pace::WhenTold)?;
@@ -137,7 +136,7 @@ async fn start(cluster: &Cluster, pod: &Pod) -> Result<Running, TestbedError> {
     let namespace = pod.namespace().unwrap_or_default();
     let name = format!("pod-{namespace}-{}", pod.name_any());
     let mut spec = pod.spec.clone().unwrap_or_default();
-    // `KUBECONFIG` stands for the token that admission adds to a pod.
+    // `KUBECONFIG` replaces the token volume that admission adds to a pod.
     for container in &mut spec.containers {
         let mounts = container.volume_mounts.iter_mut();
         mounts.for_each(|mounts| mounts.retain(|mount| mount.mount_path != TOKEN));

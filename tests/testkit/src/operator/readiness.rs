@@ -21,7 +21,7 @@ const FAILING_INTERVAL: Duration = Duration::from_millis(100);
 /// through [`Readiness::look_at`].
 const PASSING_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The kubelet of one release's pods, and the thread that tells it what to report.
+/// The kubelet for one release's pods, and the thread that probes the process for it.
 #[derive(Debug)]
 pub(super) struct Readiness {
     /// Where the process listens; `None` while there is none.

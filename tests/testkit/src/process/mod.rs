@@ -28,7 +28,7 @@ use belay_components::Cache;
 use crate::{TestbedError, wait};
 use supervisor::Supervisor;
 
-/// The variable by which a process of a run is recognised later.
+/// The environment variable that identifies a run's processes during cleanup.
 pub(crate) const RUN_VARIABLE: &str = "BELAY_TESTBED_RUN";
 
 /// A folder with data and logs of one test bed, and the processes that use it.
@@ -37,7 +37,7 @@ pub struct Run {
     folder: PathBuf,
     logs: PathBuf,
     supervisor: Supervisor,
-    // Held, not read: its release tells the next start that the owner is gone.
+    // Never read. Releasing the lock tells the next run that the owner is gone.
     _owner: File,
 }
 
@@ -51,7 +51,7 @@ pub struct Process {
 }
 
 impl Run {
-    /// Makes a new run below `cache`, after clearing away what killed runs left behind.
+    /// Creates a run in `cache`, after cleaning up after killed runs.
     pub fn start(cache: &Cache, name: &str) -> Result<Self, TestbedError> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let runs = cache.runs();
@@ -67,7 +67,7 @@ impl Run {
         Ok(Self { folder, logs, supervisor, _owner: owner })
     }
 
-    /// The run's folder; gone soon after the run is.
+    /// The run's folder, which is removed soon after the run ends.
     pub fn folder(&self) -> &Path {
         &self.folder
     }
@@ -124,7 +124,7 @@ impl Process {
         &self.log
     }
 
-    /// Waits until `look` says ready; a process that ends meanwhile is an error at once.
+    /// Polls `check` until it succeeds. Fails immediately if the process exits.
     pub async fn ready<F>(
         &self,
         within: Duration,
@@ -191,10 +191,10 @@ impl Drop for Process {
 /// elsewhere), so that no outgoing connection takes one between our check and the server's start.
 const PORTS: std::ops::Range<u32> = 10_240..32_000;
 
-/// A loopback port that was free a moment ago, never the same twice from one process.
+/// Returns a loopback port that was free a moment ago. One process never gets the same port twice.
 ///
-/// Each process begins elsewhere in the range. Should another one still take the port before its
-/// server listens, that shows as a component that died with "address already in use".
+/// Each process starts at a different offset in the range. If another process still takes the port first, the
+/// component exits with "address already in use".
 pub fn free_port() -> Result<u16, TestbedError> {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let size = PORTS.end - PORTS.start;

@@ -1,9 +1,8 @@
-//! Runs whose owner and supervisor were both killed.
+//! Cleans up runs whose owner and supervisor were both killed.
 //!
-//! Each run's folder holds a lock file that the kernel releases with its owner, and a list of the
-//! processes started. A process is killed only if its environment still names the folder, so a
-//! number that was given to another program meanwhile does no harm. (Where there is no `/proc`, the
-//! supervisor is the only guard.)
+//! Each run's folder has a list of its processes, and a lock file that the kernel releases when the owner
+//! exits. A process is killed only if its environment still names the folder, so a reused PID is harmless.
+//! Without `/proc`, only the supervisor cleans up.
 
 use std::{
     fs::{self, File},
@@ -24,7 +23,7 @@ fn lock_file(folder: &Path) -> PathBuf {
     folder.with_extension("owner")
 }
 
-/// Makes the folder and takes its lock.
+/// Creates the folder and locks it.
 pub(super) fn claim(folder: &Path) -> Result<File, TestbedError> {
     let path = lock_file(folder);
     let file = File::create(&path).map_err(TestbedError::file("create", &path))?;
@@ -34,7 +33,7 @@ pub(super) fn claim(folder: &Path) -> Result<File, TestbedError> {
     Ok(file)
 }
 
-/// Notes a started process.
+/// Adds a process to the run's list.
 pub(super) fn record(folder: &Path, pid: u32) {
     let appended = File::options()
         .create(true)
@@ -45,7 +44,7 @@ pub(super) fn record(folder: &Path, pid: u32) {
     drop(appended);
 }
 
-/// Kills and removes every run that nobody owns any more, and thins out kept logs.
+/// Kills and removes every run that has no owner, and prunes old logs.
 pub(super) fn clear(runs: &Path, kept_logs: &Path) {
     let entries = fs::read_dir(runs).into_iter().flatten().flatten();
     for path in entries.map(|entry| entry.path()) {
@@ -60,7 +59,7 @@ pub(super) fn clear(runs: &Path, kept_logs: &Path) {
         for pid in fs::read_to_string(folder.join("pids")).unwrap_or_default().lines() {
             kill_if_ours(pid, &folder);
         }
-        // What cannot be removed now is tried again at the next start.
+        // The next start retries a failed removal.
         let _ = fs::remove_dir_all(&folder);
         let _ = fs::remove_file(&path);
     }
@@ -111,7 +110,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let orphan = dir.path().join("orphan-1");
         drop(claim(&orphan).unwrap());
-        // This very process: were it killed, the test could not pass.
+        // Record the test's own process, which must survive the cleanup.
         record(&orphan, std::process::id());
         clear(dir.path(), &dir.path().join("logs"));
         assert!(!orphan.exists());

@@ -1,4 +1,4 @@
-//! The shell that outlives its owner by a moment.
+//! The shell that cleans up after its owner exits.
 
 use std::{
     io::Write as _,
@@ -30,7 +30,7 @@ rm -rf "$1" "$1.owner"
 kill -KILL 0
 "#;
 
-/// A handle on the shell; the last one dropped ends the run.
+/// A handle to the shell. Dropping the last one ends the run.
 #[derive(Debug, Clone)]
 pub(super) struct Supervisor {
     group: i32,
@@ -79,7 +79,7 @@ impl Supervisor {
 
     fn tell(&self, sign: char, pid: u32) {
         let mut pipe = self.pipe.lock().unwrap_or_else(PoisonError::into_inner);
-        // Without a supervisor the next start clears up.
+        // If the supervisor is gone, the next run cleans up.
         let _ = writeln!(pipe, "{sign}{pid}").and_then(|()| pipe.flush());
     }
 }

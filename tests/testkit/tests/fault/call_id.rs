@@ -1,4 +1,4 @@
-//! How a request is read.
+//! How requests are parsed into call IDs.
 
 use belay_testkit::fault::{CallId, Target};
 use rstest::rstest;

@@ -1,4 +1,4 @@
-//! The end of a process, and the beginning of the next.
+//! Crashes and restarts of the simulated process.
 
 use std::{convert::Infallible, sync::Arc};
 

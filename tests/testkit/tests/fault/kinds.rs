@@ -1,4 +1,4 @@
-//! Each kind of fault, as kube's client and an HTTP client meet it.
+//! Each kind of fault, as seen by kube's client and by an HTTP client.
 
 use std::{error::Error as StdError, io, time::Duration};
 
@@ -60,7 +60,7 @@ fn io_kind(error: &(dyn StdError + 'static)) -> io::ErrorKind {
     panic!("no I/O error in {error:?}")
 }
 
-/// Runs a call to its end, or until the trace shows that no more is to come.
+/// Runs a call until it completes, or the trace shows that it never will.
 async fn outcome(plan: &FaultPlan, call: impl Future<Output = Seen> + Send + 'static) -> Seen {
     let call = tokio::spawn(call);
     let stuck = wait::until("the call to end", SOON, || async {
@@ -241,7 +241,7 @@ async fn a_watch_breaks_off(#[case] after_bytes: u64, #[case] end: End, #[case] 
         let last = tokio::time::timeout(Duration::from_millis(50), watch.try_next()).await;
         assert!(last.is_err(), "{last:?}");
     } else {
-        // kube takes a broken connection for the end of a watch.
+        // kube treats a broken connection as the end of a watch.
         let last = in_time(watch.try_next()).await;
         assert!(matches!(last, Ok(None)), "{last:?}");
     }

@@ -1,4 +1,4 @@
-//! Which call meets which fault.
+//! Which calls get which fault.
 
 use belay_testkit::fault::{Answer, Calls, End, Fault, FaultPlan, Nth, PatchKind, Verb, plans_for};
 use http::StatusCode;

@@ -1,4 +1,4 @@
-//! The relay: what it passes on, and what becomes of the connections of a process that ended.
+//! What the relay forwards, and how it treats the connections of a crashed process.
 
 use belay_testkit::fault::{Calls, Fault, FaultPlan, Nth, Relay};
 use http::StatusCode;

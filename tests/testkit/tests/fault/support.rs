@@ -1,4 +1,4 @@
-//! A small server that notes what really arrived, and a service in memory.
+//! A small server that records the requests it receives, and an in-memory service.
 
 use std::{
     convert::Infallible,
@@ -18,7 +18,6 @@ use hyper_util::rt::TokioIo;
 use tokio::{net::TcpListener, sync::watch, task::JoinSet};
 use tower::{Layer as _, Service as _};
 
-/// What every test reads and writes.
 pub(crate) const OBJECT: &str =
     r#"{"apiVersion":"v1","kind":"ConfigMap","metadata":{"name":"web","namespace":"shop"}}"#;
 
@@ -56,12 +55,12 @@ impl Server {
         Self { url, arrived, gate, _tasks: tasks }
     }
 
-    /// What has arrived and was committed, in order: method, path, query and proof of identity.
+    /// The committed requests, in order: method, path, query and credential.
     pub(crate) fn arrived(&self) -> Vec<String> {
         self.arrived.lock().unwrap().clone()
     }
 
-    /// From now on requests are committed but not answered, until it is opened again.
+    /// Requests are then committed but not answered, until the server is opened again.
     pub(crate) fn close(&self) {
         self.gate.send_replace(false);
     }
@@ -178,7 +177,6 @@ pub(crate) fn request(method: &str, uri: &str, content_type: &str) -> Request<By
     request.body(Bytes::new()).unwrap()
 }
 
-/// The apply of a Deployment.
 pub(crate) fn apply() -> Request<Bytes> {
     request(
         "PATCH",

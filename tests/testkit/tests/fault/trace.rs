@@ -1,4 +1,4 @@
-//! What a run leaves to look at.
+//! The trace of a run.
 
 use belay_testkit::fault::{Answer, Calls, End, Fault, FaultPlan, Nth, Outcome, Verb};
 use bytes::Bytes;

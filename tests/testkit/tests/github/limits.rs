@@ -1,4 +1,4 @@
-//! Primary limits, and what every answer says of them.
+//! Primary rate limits and their response headers.
 
 use std::time::Duration;
 

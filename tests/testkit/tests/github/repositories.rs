@@ -1,4 +1,4 @@
-//! Who sees a repository, and what becomes of its names. Also that the server comes and goes.
+//! Repository visibility and renames, and starting and stopping the server.
 
 use belay_testkit::github::{GitHub, GitHubError, Level, NewRelease, Rights};
 use rstest::rstest;

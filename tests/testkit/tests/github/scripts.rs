@@ -155,7 +155,7 @@ async fn a_dripping_answer_goes_on_and_on() {
     for _ in 0..5 {
         assert_eq!(answer.chunk().await.unwrap().unwrap(), " ");
     }
-    // The end of the server ends the answer.
+    // Stopping the server ends the response.
     drop(github);
     while answer.chunk().await.is_ok() {}
 }
@@ -185,7 +185,7 @@ async fn a_request_that_hangs_does_not_hold_up_others() {
     seen.await.unwrap();
     assert_eq!(get(&github).await.status, 200);
     assert!(!hanging.is_finished());
-    // The end of the server ends the request.
+    // Stopping the server ends the request.
     drop(github);
     hanging.await.unwrap().unwrap_err();
 }

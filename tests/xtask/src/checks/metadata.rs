@@ -71,10 +71,9 @@ impl Metadata {
 
 /// Name and version of every crate that some build of this workspace compiles, on any platform.
 ///
-/// `cargo metadata` cannot provide this. It prints the lock file's resolution, in which a weak
-/// feature (`ring?/std`) enables its dependency. So it lists `ring` under rustls-webpki although no
-/// build compiles it (see cargo issue 10801). `cargo tree` uses the same feature resolver as a
-/// build, and omits such crates.
+/// `cargo metadata` cannot provide this. It prints the lock file's resolution, in which a weak feature
+/// (`ring?/std`) enables its dependency. So it lists `ring` under rustls-webpki although no build compiles
+/// it. `cargo tree` uses the same feature resolver as a build, and omits such crates.
 pub(super) fn built_crates(root: &Path) -> Result<BTreeSet<(String, String)>> {
     let output = cargo(
         root,

@@ -73,7 +73,7 @@ const SAMPLED: &[(&str, &[&str])] = &[
     ("tests/suite:post_renderer stories::a_story_ends", &["ServerSide"]),
 ];
 
-/// Beginnings of `EXECUTABLE TEST`. The first row that fits decides.
+/// Prefixes of `EXECUTABLE TEST`. The first matching row wins.
 const MEMBERS: &[(&str, Group)] = &[
     ("tests/suite:hostile sets::", Group::Exhaustive),
     ("tests/suite:keda", Group::Exhaustive),

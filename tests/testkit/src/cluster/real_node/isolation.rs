@@ -154,7 +154,7 @@ pub(super) async fn run(components: &Components, test: &str) -> Result<()> {
     Ok(())
 }
 
-/// Says what the machine lacks, before anything is downloaded.
+/// Checks the machine's prerequisites before anything is downloaded.
 pub(super) fn require(is_root: bool, cgroups: &str) -> Result<()> {
     ensure!(
         is_root,
@@ -201,7 +201,7 @@ impl Cgroups {
             fs::create_dir(&group).with_context(|| format!("create {}", group.display()))?;
             groups.0.push(group.clone());
             if name == "cpuset" {
-                // A new cpuset is empty and takes no process.
+                // A new cpuset has no CPUs or memory nodes, so no process can join it.
                 for file in ["cpuset.cpus", "cpuset.mems"] {
                     fs::write(group.join(file), fs::read(parent.join(file))?)?;
                 }

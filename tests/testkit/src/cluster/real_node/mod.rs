@@ -36,9 +36,9 @@ use crate::{
 
 /// The Service `kubernetes`. There is no kube-proxy, so no other Service works.
 const API_SERVER: SocketAddrV4 = SocketAddrV4::new(KUBERNETES_SERVICE, 443);
-/// The registry, as image names and pods know it. It speaks plain HTTP.
+/// The registry's address in image names and from pods. It serves plain HTTP.
 pub const REGISTRY: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(10, 0, 0, 20), 5000);
-/// The scripted GitHub, as pods know it. It speaks plain HTTP.
+/// The scripted GitHub's address from pods. It serves plain HTTP.
 pub const GITHUB: SocketAddrV4 = SocketAddrV4::new(Ipv4Addr::new(10, 0, 0, 22), 8000);
 /// Repository and tag of the sandbox image, which the test pushes before its first pod.
 pub const PAUSE: (&str, &str) = ("pause", "1");

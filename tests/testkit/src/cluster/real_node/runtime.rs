@@ -15,7 +15,6 @@ use crate::tool::Tool;
 const NAME: &str = "container-runtime";
 const PACKAGES: [&str; 3] = ["containerd", "runc", "containernetworking-plugins"];
 
-/// The folder in the cache that the packages are unpacked in.
 pub(super) async fn ensure(cache: &Cache) -> Result<PathBuf> {
     let components = cache.root().join("components");
     let place = components.join(NAME);

@@ -21,7 +21,7 @@ pub(crate) fn release(state: &State, repository: &Repository, it: &Release, urls
     let base = urls.repository(&full_name);
     let url = format!("{base}/releases/{}", it.id);
     let tag = utf8_percent_encode(&it.tag, PATH_SEGMENT).to_string();
-    // A draft has no tag yet as far as the web pages go.
+    // GitHub's web URL for a draft does not contain its tag.
     let page = if it.draft { format!("untagged-{}", it.id) } else { tag.clone() };
     let archive = |kind: &str| (!it.draft).then(|| format!("{base}/{kind}/{tag}"));
     let assets: Vec<_> =

@@ -7,7 +7,7 @@ use crate::github::{
     state::State,
 };
 
-/// Addresses below a repository's own, with what follows its path in GitHub's templates.
+/// A repository's URL templates, each with the suffix that follows the repository's path.
 const BELOW: [(&str, &str); 36] = [
     ("archive_url", "/{archive_format}{/ref}"),
     ("assignees_url", "/assignees{/user}"),

@@ -43,7 +43,7 @@ pub(super) fn of_repository(call: &Call<'_>) -> Result<Answer, Refusal> {
     Ok(Answer::ok(&objects::installation(call.state, app, found, call.urls)))
 }
 
-/// What a token may be narrowed to.
+/// Optional restrictions on a new token.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Narrowed {
@@ -84,7 +84,7 @@ pub(super) fn create_token(call: &mut Call<'_>) -> Result<Answer, Refusal> {
     Ok(created(&body))
 }
 
-/// The repositories a token is asked for, none where it is to have all of the installation's.
+/// The repositories requested for a token. `None` means all of the installation's.
 fn repositories(
     call: &Call<'_>,
     installation: &Installation,

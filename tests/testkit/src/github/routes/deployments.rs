@@ -178,7 +178,7 @@ pub(super) fn parse<T: serde::de::DeserializeOwned>(
         let message = format!("Invalid request.\n\n\"{required}\" wasn't supplied.");
         return Err(Refusal::Invalid { message, errors: None });
     }
-    // As in JSON Schema with `nullable`: null is as good as not given.
+    // Treat null as absent, as a `nullable` schema does.
     object.retain(|_, value| !value.is_null());
     serde_json::from_value(Value::Object(object)).map_err(|error| Refusal::Invalid {
         message: format!("Invalid request.\n\n{error}"),

@@ -21,7 +21,7 @@ use super::{
     state::{Named, State},
 };
 
-/// One request on its way through a route.
+/// A request that is being handled.
 pub(crate) struct Call<'a> {
     pub(crate) state: &'a mut State,
     pub(crate) identity: &'a Identity,
@@ -64,7 +64,7 @@ fn repository(call: &Call<'_>) -> Result<Answer, Refusal> {
 }
 
 impl Call<'_> {
-    /// The repository that the path names, if the credential may know of it.
+    /// The repository in the path, if the credential can see it.
     pub(crate) fn repository(&self) -> Result<&Repository, Refusal> {
         let (repository, moved) = self.named()?;
         if repository.private && !self.covers(repository) {
@@ -162,7 +162,6 @@ impl Call<'_> {
         Page::of(self.query)
     }
 
-    /// A parameter of the query.
     pub(crate) fn parameter(&self, name: &str) -> Option<&str> {
         self.query.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
@@ -175,7 +174,7 @@ impl Call<'_> {
         serde_json::from_slice(self.body).map_err(|_| Refusal::Unparsable)
     }
 
-    /// The account that acts.
+    /// The account that makes the request.
     pub(crate) fn actor(&self) -> String {
         self.identity.actor.clone().unwrap_or_default()
     }

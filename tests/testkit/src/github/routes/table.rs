@@ -28,7 +28,6 @@ pub enum Route {
     DeploymentStatus,
 }
 
-/// One row of the table.
 #[derive(Debug, Clone, Copy)]
 pub struct RouteInfo {
     pub route: Route,
@@ -37,7 +36,7 @@ pub struct RouteInfo {
     /// The path as in GitHub's OpenAPI description. `/repos/{owner}/{repo}` stands for
     /// `/repositories/{repository_id}` too.
     pub path: &'static str,
-    /// What `documentation_url` of its errors says.
+    /// The `documentation_url` in its errors.
     pub docs: &'static str,
     /// Statuses that only some routes answer; [`RouteInfo::statuses`] has all.
     own: &'static [u16],
@@ -48,7 +47,7 @@ const BY_ID: &str = "/repositories/{repository_id}";
 
 macro_rules! routes {
     ($($route:ident: $method:ident $path:literal [$($own:literal),*] $docs:literal;)*) => {
-        /// Every route. Where two fit a path, the first one counts.
+        /// If two routes match a path, the first wins.
         pub const ROUTES: &[RouteInfo] = &[$(RouteInfo {
             route: Route::$route,
             method: stringify!($method),
@@ -58,7 +57,6 @@ macro_rules! routes {
         }),*];
 
         impl Route {
-            /// Its row of the table.
             pub fn info(self) -> &'static RouteInfo {
                 const INDEX: &[Route] = &[$(Route::$route),*];
                 let at = INDEX.iter().position(|route| *route == self).unwrap_or_default();
@@ -131,7 +129,7 @@ impl RouteInfo {
         statuses
     }
 
-    /// The parameters of a path that fits, and what follows the repository in it.
+    /// If the path matches, returns its parameters and the part after the repository.
     fn parameters(&self, path: &str) -> Option<(Vec<(&'static str, String)>, String)> {
         let fits = |template, path| parameters(template, path);
         if !self.is_of_repository() {
@@ -149,7 +147,7 @@ impl RouteInfo {
     }
 }
 
-/// Matches segment by segment; a tag, which may hold slashes, takes all that is left.
+/// Matches segment by segment. A tag may contain slashes, so it takes the rest of the path.
 fn parameters(template: &'static str, path: &str) -> Option<Vec<(&'static str, String)>> {
     let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
     let mut parameters = Vec::new();
@@ -173,12 +171,12 @@ fn parameters(template: &'static str, path: &str) -> Option<Vec<(&'static str, S
     rest.is_none().then_some(parameters)
 }
 
-/// A route and what its path holds.
+/// A matched route and its path parameters.
 #[derive(Debug)]
 pub(crate) struct Matched {
     pub(crate) info: &'static RouteInfo,
     parameters: Vec<(&'static str, String)>,
-    /// The path behind the repository, as sent.
+    /// The path after the repository, as sent.
     pub(crate) rest: String,
 }
 
@@ -192,7 +190,7 @@ impl Matched {
     }
 }
 
-/// The route of a request, none where GitHub has none (as far as it is modelled).
+/// Returns `None` for a route that GitHub lacks or that is not modelled.
 pub(crate) fn find(method: &str, path: &str) -> Option<Matched> {
     let method = if method == "HEAD" { "GET" } else { method };
     ROUTES.iter().filter(|info| info.method == method).find_map(|info| {
