@@ -12,10 +12,10 @@ use sha2::{Digest, Sha256};
 use crate::ComponentError;
 
 /// Peak disk use of a cold build of everything: binaries, Go's build cache, and a reserve.
-const ROOM_FOR_A_BUILD: u64 = 12 << 30;
+const COLD_BUILD_SPACE: u64 = 12 << 30;
 
 /// The free space required once Go's build cache exists, since that is most of the total.
-const ROOM_TO_GO_ON: u64 = 4 << 30;
+const WARM_BUILD_SPACE: u64 = 4 << 30;
 
 /// The folder that all clones share: `$BELAY_CACHE`, or `$XDG_CACHE_HOME/belay`, or
 /// `~/.cache/belay`.
@@ -109,7 +109,7 @@ impl Cache {
     /// Fails early if a long build would run out of space.
     pub(crate) fn require_room(&self) -> Result<(), ComponentError> {
         let has_begun = self.go_build().is_dir();
-        self.require(if has_begun { ROOM_TO_GO_ON } else { ROOM_FOR_A_BUILD })
+        self.require(if has_begun { WARM_BUILD_SPACE } else { COLD_BUILD_SPACE })
     }
 
     pub(crate) fn require(&self, wanted: u64) -> Result<(), ComponentError> {

@@ -54,7 +54,7 @@ pub struct Kubelet {
 
 /// Which pods a kubelet handles.
 #[derive(Debug, Clone)]
-enum Whose {
+enum Scope {
     /// Those that name this node.
     Node(String),
     /// Those on these nodes, except the pods of the chart `belay`, whose readiness is that of a process.
@@ -74,7 +74,7 @@ struct Inner {
     pace: Pace,
     pods: BTreeMap<String, Pod>,
     /// The test's instructions, by `namespace/name`.
-    told: HashMap<String, Told>,
+    instructions: HashMap<String, Instruction>,
     /// The last write to each pod, by UID, so that nothing is written twice.
     written: HashMap<String, Written>,
     /// When a pod's start or stop was first due, by uid and annotation.
@@ -84,7 +84,7 @@ struct Inner {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Told {
+enum Instruction {
     Go,
     Become(Fate),
     Exit(i32),
@@ -93,7 +93,7 @@ enum Told {
 #[derive(Debug, Clone, Copy)]
 struct Written {
     /// `None` means that the pod was deleted.
-    told: Option<Told>,
+    instruction: Option<Instruction>,
     /// The position in its fate's statuses.
     step: usize,
     /// When the next status is due; `None` after the last.
@@ -119,29 +119,29 @@ impl Kubelet {
         pace: Pace,
     ) -> Result<Self, TestbedError> {
         let name = namespace.unwrap_or("all-namespaces").to_owned();
-        let whose = Whose::Labelled {
+        let scope = Scope::Labelled {
             namespace: namespace.map(ToOwned::to_owned),
             selector: selector.to_owned(),
         };
-        Self::of(access, whose, name, pace)
+        Self::of(access, scope, name, pace)
     }
 
     /// Like `start`, for any cluster.
     pub fn with_access(access: &Access, node: &str, pace: Pace) -> Result<Self, TestbedError> {
-        Self::of(access, Whose::Node(node.to_owned()), node.to_owned(), pace)
+        Self::of(access, Scope::Node(node.to_owned()), node.to_owned(), pace)
     }
 
     /// Starts the kubelet of a cluster's own nodes.
     pub(crate) fn of_nodes(access: &Access, nodes: Vec<String>) -> Result<Self, TestbedError> {
-        Self::of(access, Whose::Nodes(nodes), "nodes".to_owned(), Pace::AtOnce)
+        Self::of(access, Scope::Nodes(nodes), "nodes".to_owned(), Pace::AtOnce)
     }
 
-    fn of(access: &Access, whose: Whose, name: String, pace: Pace) -> Result<Self, TestbedError> {
+    fn of(access: &Access, scope: Scope, name: String, pace: Pace) -> Result<Self, TestbedError> {
         let state = Arc::new(Shared {
             inner: Mutex::new(Inner {
                 pace,
                 pods: BTreeMap::new(),
-                told: HashMap::new(),
+                instructions: HashMap::new(),
                 written: HashMap::new(),
                 begun: HashMap::new(),
                 trouble: Vec::new(),
@@ -160,7 +160,7 @@ impl Kubelet {
         // It needs its own thread and runtime, because each test has a different runtime.
         let thread = std::thread::Builder::new()
             .name(format!("kubelet-{name}"))
-            .spawn(move || runtime.block_on(serve(&access, &whose, &shared, stopped)))
+            .spawn(move || runtime.block_on(serve(&access, &scope, &shared, stopped)))
             .map_err(failed)?;
         Ok(Self { name, state, stop, thread: Some(thread) })
     }
@@ -177,17 +177,17 @@ impl Kubelet {
 
     /// Lets a held pod proceed to the fate that its images select.
     pub fn let_go(&self, pod: &Pod) {
-        self.tell(pod, Told::Go);
+        self.instruct(pod, Instruction::Go);
     }
 
     /// Overrides a pod's fate, even after it has started.
     pub fn become_(&self, pod: &Pod, fate: Fate) {
-        self.tell(pod, Told::Become(fate));
+        self.instruct(pod, Instruction::Become(fate));
     }
 
     /// Ends a pod's containers with this exit code: the only way in which a Job completes.
     pub fn complete(&self, pod: &Pod, exit_code: i32) {
-        self.tell(pod, Told::Exit(exit_code));
+        self.instruct(pod, Instruction::Exit(exit_code));
     }
 
     /// The pods of this node as last seen, by namespace and name.
@@ -220,8 +220,8 @@ impl Kubelet {
         .await
     }
 
-    fn tell(&self, pod: &Pod, told: Told) {
-        self.lock().told.insert(key(pod), told);
+    fn instruct(&self, pod: &Pod, instruction: Instruction) {
+        self.lock().instructions.insert(key(pod), instruction);
         self.wake();
     }
 
@@ -256,7 +256,7 @@ fn migration_exit(pod: &Pod) -> Option<i32> {
 
 async fn serve(
     access: &Access,
-    whose: &Whose,
+    scope: &Scope,
     shared: &Shared,
     mut stopped: watch::Receiver<bool>,
 ) {
@@ -265,21 +265,21 @@ async fn serve(
         Err(error) => return shared.note(error.to_string()),
     };
     let config = watcher::Config::default();
-    let (pods, config) = match whose {
-        Whose::Node(node) => {
+    let (pods, config) = match scope {
+        Scope::Node(node) => {
             (Api::<Pod>::all(client.clone()), config.fields(&format!("spec.nodeName={node}")))
         }
-        Whose::Nodes(_) => {
+        Scope::Nodes(_) => {
             let (key, value) = crate::operator::LABEL;
             (
                 Api::all(client.clone()),
                 config.fields("spec.nodeName!=").labels(&format!("{key}!={value}")),
             )
         }
-        Whose::Labelled { namespace: Some(namespace), selector } => {
+        Scope::Labelled { namespace: Some(namespace), selector } => {
             (Api::namespaced(client.clone(), namespace), config.labels(selector))
         }
-        Whose::Labelled { namespace: None, selector } => {
+        Scope::Labelled { namespace: None, selector } => {
             (Api::all(client.clone()), config.labels(selector))
         }
     };
@@ -291,7 +291,7 @@ async fn serve(
             biased;
             _ = stopped.changed() => return,
             event = events.next() => match event {
-                Some(Ok(event)) => shared.see(whose, event),
+                Some(Ok(event)) => shared.see(scope, event),
                 Some(Err(error)) => {
                     shared.note(cluster::chain(&error));
                     wait::pause().await;
@@ -314,13 +314,13 @@ impl Shared {
         self.lock().trouble.push(trouble);
     }
 
-    fn see(&self, whose: &Whose, event: watcher::Event<Pod>) {
+    fn see(&self, scope: &Scope, event: watcher::Event<Pod>) {
         let mut inner = self.lock();
         match event {
             watcher::Event::Apply(pod) | watcher::Event::InitApply(pod) => {
                 let node = pod.spec.as_ref().and_then(|spec| spec.node_name.as_ref());
                 // A field selector cannot name several nodes.
-                if !matches!((whose, node), (Whose::Nodes(own), Some(node)) if !own.contains(node))
+                if !matches!((scope, node), (Scope::Nodes(own), Some(node)) if !own.contains(node))
                 {
                     inner.pods.insert(key(&pod), pod);
                 }
@@ -328,7 +328,7 @@ impl Shared {
             watcher::Event::Delete(pod) => {
                 let key = key(&pod);
                 inner.pods.remove(&key);
-                inner.told.remove(&key);
+                inner.instructions.remove(&key);
                 let uid = pod.uid().unwrap_or_default();
                 inner.written.remove(&uid);
                 inner.begun.retain(|(of, _), _| *of != uid);
@@ -340,32 +340,36 @@ impl Shared {
 
     /// Collects the writes that are due, so that they can be made outside the lock. Also returns
     /// whether none are left for later.
-    fn due(&self) -> (Vec<(Pod, Option<Told>, usize)>, bool) {
+    fn due(&self) -> (Vec<(Pod, Option<Instruction>, usize)>, bool) {
         let inner = &mut *self.lock();
         let (mut due, mut is_all) = (Vec::new(), true);
         for (key, pod) in &inner.pods {
-            let told = match (inner.told.get(key), inner.pace) {
+            let instruction = match (inner.instructions.get(key), inner.pace) {
                 _ if pod.metadata.deletion_timestamp.is_some() => None,
-                (Some(told), _) => Some(*told),
-                (None, Pace::AtOnce) => Some(migration_exit(pod).map_or(Told::Go, Told::Exit)),
+                (Some(instruction), _) => Some(*instruction),
+                (None, Pace::AtOnce) => {
+                    Some(migration_exit(pod).map_or(Instruction::Go, Instruction::Exit))
+                }
                 (None, Pace::WhenTold) => continue,
             };
             let uid = pod.metadata.uid.as_deref().unwrap_or_default();
-            if let Some(written) = inner.written.get(uid).filter(|written| written.told == told) {
+            if let Some(written) =
+                inner.written.get(uid).filter(|written| written.instruction == instruction)
+            {
                 if written.next.is_some_and(|next| next <= Instant::now()) {
-                    due.push((pod.clone(), told, written.step + 1));
+                    due.push((pod.clone(), instruction, written.step + 1));
                 }
                 is_all &= written.next.is_none();
                 continue;
             }
-            let annotation = if told.is_some() { "testbed/start" } else { "testbed/stop" };
+            let annotation = if instruction.is_some() { "testbed/start" } else { "testbed/stop" };
             let delay = pod.annotations().get(annotation).and_then(|text| text.parse().ok());
             let begun =
                 inner.begun.entry((uid.to_owned(), annotation)).or_insert_with(Instant::now);
             if begun.elapsed() < delay.map_or(Duration::ZERO, SignedDuration::unsigned_abs) {
                 is_all = false;
             } else {
-                due.push((pod.clone(), told, 0));
+                due.push((pod.clone(), instruction, 0));
             }
         }
         (due, is_all)
@@ -375,19 +379,19 @@ impl Shared {
 /// Makes the writes that are due. Returns true if none are left for later.
 async fn work(client: &Client, shared: &Shared) -> bool {
     let (due, mut is_idle) = shared.due();
-    for (pod, told, step) in due {
+    for (pod, instruction, step) in due {
         let mut next = None;
         let (namespace, name) = (pod.namespace().unwrap_or_default(), pod.name_any());
         let api: Api<Pod> = Api::namespaced(client.clone(), &namespace);
-        let result = match told {
+        let result = match instruction {
             None => {
                 // A StatefulSet gives the next pod the same name.
                 let this_one = Preconditions { uid: pod.uid(), resource_version: None };
                 let now = DeleteParams::default().grace_period(0).preconditions(this_one);
                 api.delete(&name, &now).await.map(drop)
             }
-            Some(told) => {
-                let (status, lasts) = status(&pod, told, step);
+            Some(instruction) => {
+                let (status, lasts) = status(&pod, instruction, step);
                 next = lasts.map(|lasts| Instant::now() + lasts);
                 let status = Patch::Strategic(json!({ "status": status }));
                 api.patch_status(&name, &PatchParams::default(), &status).await.map(drop)
@@ -395,7 +399,7 @@ async fn work(client: &Client, shared: &Shared) -> bool {
         };
         match result {
             Ok(()) => {
-                let written = Written { told, step, next };
+                let written = Written { instruction, step, next };
                 shared.lock().written.insert(pod.uid().unwrap_or_default(), written);
                 is_idle &= next.is_none();
             }
@@ -411,7 +415,7 @@ async fn work(client: &Client, shared: &Shared) -> bool {
 }
 
 /// The status that a kubelet would report at this step, and how long it lasts if another follows.
-fn status(pod: &Pod, told: Told, step: usize) -> (Value, Option<Duration>) {
+fn status(pod: &Pod, instruction: Instruction, step: usize) -> (Value, Option<Duration>) {
     let now = Timestamp::now().to_string();
     let spec = pod.spec.clone().unwrap_or_default();
     let image = |image: &Option<String>| image.clone().unwrap_or_default();
@@ -421,22 +425,22 @@ fn status(pod: &Pod, told: Told, step: usize) -> (Value, Option<Duration>) {
         json!({ "terminated": { "exitCode": code, "reason": reason, "startedAt": now, "finishedAt": now } })
     };
     // A container that the test changes has been created already.
-    let position = step + usize::from(told != Told::Go);
+    let position = step + usize::from(instruction != Instruction::Go);
     let mut has_more = false;
     let containers: Vec<Value> = spec
         .containers
         .iter()
         .map(|container| {
             let image = image(&container.image);
-            let fate = match told {
-                Told::Go => Fate::of_image(&image),
-                Told::Become(fate) => fate,
-                Told::Exit(_) => Fate::NeverReady,
+            let fate = match instruction {
+                Instruction::Go => Fate::of_image(&image),
+                Instruction::Become(fate) => fate,
+                Instruction::Exit(_) => Fate::NeverReady,
             };
             let mut statuses = fate.statuses(&container.name, &image);
             has_more |= position + 1 < statuses.len();
             let mut entry = statuses.swap_remove(position.min(statuses.len() - 1));
-            if let Told::Exit(code) = told {
+            if let Instruction::Exit(code) = instruction {
                 entry["state"] = done(code);
             }
             entry
@@ -454,9 +458,9 @@ fn status(pod: &Pod, told: Told, step: usize) -> (Value, Option<Duration>) {
             })
         })
         .collect();
-    let phase = match told {
-        Told::Exit(0) => "Succeeded",
-        Told::Exit(_) => "Failed",
+    let phase = match instruction {
+        Instruction::Exit(0) => "Succeeded",
+        Instruction::Exit(_) => "Failed",
         _ if containers.iter().any(|container| container["imageID"] == "") => "Pending",
         _ => "Running",
     };
@@ -493,14 +497,14 @@ mod tests {
 
     #[test]
     fn a_job_pod_ends_only_with_an_exit_code() {
-        assert_eq!(status(&pod("app:1"), Told::Go, 0).0["phase"], "Running");
-        assert_eq!(status(&pod("app:1"), Told::Exit(0), 0).0["phase"], "Succeeded");
-        assert_eq!(status(&pod("app:1"), Told::Exit(7), 0).0["phase"], "Failed");
+        assert_eq!(status(&pod("app:1"), Instruction::Go, 0).0["phase"], "Running");
+        assert_eq!(status(&pod("app:1"), Instruction::Exit(0), 0).0["phase"], "Succeeded");
+        assert_eq!(status(&pod("app:1"), Instruction::Exit(7), 0).0["phase"], "Failed");
     }
 
     #[test]
     fn a_pod_that_cannot_pull_stays_pending() {
-        let (status, _) = status(&pod("app:no-pull"), Told::Go, 2);
+        let (status, _) = status(&pod("app:no-pull"), Instruction::Go, 2);
         assert_eq!(status["phase"], "Pending");
         assert_eq!(
             status["containerStatuses"][0]["state"]["waiting"]["reason"],

@@ -19,7 +19,7 @@ const MAX_INTERVAL: Duration = Duration::from_millis(300);
 pub async fn until<T, W: Display, F>(
     what: &str,
     within: Duration,
-    mut look: impl FnMut() -> F,
+    mut check: impl FnMut() -> F,
 ) -> Result<T, TestbedError>
 where
     F: Future<Output = Result<T, W>>,
@@ -27,7 +27,7 @@ where
     let start = Instant::now();
     loop {
         let asked = Instant::now();
-        let last = match look().await {
+        let last = match check().await {
             Ok(found) => return Ok(found),
             Err(last) => last.to_string(),
         };

@@ -15,7 +15,7 @@ use crate::{
 /// The minimum number of model sequences in a soak, however long they take.
 const SEQUENCES: u64 = 2_000_000;
 /// Model sequences per round.
-const SEQUENCES_AT_ONCE: u64 = 200_000;
+const SEQUENCES_PER_ROUND: u64 = 200_000;
 
 /// Alternates fuzzing, the model and full test runs. Stops at the first failure, or once the time
 /// is up and the model has run its sequences.
@@ -30,8 +30,8 @@ pub(crate) fn run(cargo: &Cargo, minutes: u64) -> Result<ExitCode> {
         if code != ExitCode::SUCCESS {
             return Ok(code);
         }
-        cargo.model(first + sequences, SEQUENCES_AT_ONCE)?;
-        sequences += SEQUENCES_AT_ONCE;
+        cargo.model(first + sequences, SEQUENCES_PER_ROUND)?;
+        sequences += SEQUENCES_PER_ROUND;
         if start.elapsed() < limit {
             let code = test::run(cargo, &Selection { all: true, ..Selection::default() })?;
             if code != ExitCode::SUCCESS {

@@ -55,11 +55,13 @@ impl ChartNode {
         let (stop, stopped) = watch::channel(false);
         let trouble = Arc::<Mutex<String>>::default();
         let (started, processes) = watch::channel(BTreeMap::new());
-        let told = Arc::clone(&trouble);
+        let thread_trouble = Arc::clone(&trouble);
         // It needs its own thread and runtime, because each test has a different runtime.
         let thread = std::thread::Builder::new()
             .name("chart-node".to_owned())
-            .spawn(move || runtime.block_on(serve(cluster, &kubelet, &told, &started, stopped)))
+            .spawn(move || {
+                runtime.block_on(serve(cluster, &kubelet, &thread_trouble, &started, stopped))
+            })
             .map_err(failed)?;
         Ok(Self { stop, trouble, processes, thread: Some(thread) })
     }
@@ -94,7 +96,7 @@ async fn serve(
 ) {
     let http = reqwest::Client::builder().timeout(PROBE).build().unwrap_or_default();
     let mut running = BTreeMap::<String, Running>::new();
-    let mut look = interval(POLL_INTERVAL);
+    let mut ticker = interval(POLL_INTERVAL);
     loop {
         let pods = kubelet.all_pods();
         let there = |uid: &String| pods.iter().any(|pod| pod.uid().as_ref() == Some(uid));
@@ -119,7 +121,7 @@ async fn serve(
         processes.send_replace(alive.map(|one| (one.name().to_owned(), one.id())).collect());
         tokio::select! {
             _ = stopped.changed() => break,
-            _ = look.tick() => {}
+            _ = ticker.tick() => {}
         }
     }
 }

@@ -128,14 +128,14 @@ impl Process {
     pub async fn ready<F>(
         &self,
         within: Duration,
-        mut look: impl FnMut() -> F,
+        mut check: impl FnMut() -> F,
     ) -> Result<(), TestbedError>
     where
         F: Future<Output = Result<(), String>>,
     {
         let start = Instant::now();
         loop {
-            let last = match look().await {
+            let last = match check().await {
                 Ok(()) => return Ok(()),
                 Err(last) => last,
             };

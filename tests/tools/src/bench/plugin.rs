@@ -36,7 +36,7 @@ const LISTS: usize = 21;
 /// Unmeasured runs that fill kubectl's discovery cache.
 const WARM_UP: usize = 3;
 /// Limit on the benchmark's own concurrent requests.
-const AT_ONCE: usize = 16;
+const CONCURRENCY: usize = 16;
 
 const TAG: &str = "1.9.2";
 
@@ -80,7 +80,7 @@ pub fn list_of_1000() -> Result<Vec<Duration>> {
                     (&bed.namespaces[number % NAMESPACES], format!("web-{number}"));
                 async move { target(client, namespace, &name, 0).await }
             })
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENCY)
             .try_collect::<()>()
             .await
     })??;
@@ -219,14 +219,14 @@ struct Run {
     begins: &'static str,
 }
 
-struct Took {
+struct Timing {
     first: Duration,
     whole: Duration,
     lines: usize,
 }
 
 impl Run {
-    fn time(&self) -> Result<Took> {
+    fn time(&self) -> Result<Timing> {
         let name = self.program.file_name().unwrap_or_default().display();
         let begun = Instant::now();
         let mut child = Command::new(&self.program)
@@ -250,6 +250,6 @@ impl Run {
         ensure!(status.success(), "{name} ended with {status}");
         let text = String::from_utf8(text).with_context(|| format!("read from {name}"))?;
         ensure!(text.starts_with(self.begins), "{name} said {text}");
-        Ok(Took { first, whole, lines: text.lines().count() })
+        Ok(Timing { first, whole, lines: text.lines().count() })
     }
 }

@@ -55,7 +55,7 @@ fn fuzz(arguments: Arguments) -> Result<()> {
         };
         let options = Options {
             time: Duration::from_secs(seconds),
-            seed: seed.unwrap_or_else(of_the_clock),
+            seed: seed.unwrap_or_else(seed_from_clock),
             files,
         };
         run(target, &options, &mut io::stdout())?;
@@ -63,7 +63,7 @@ fn fuzz(arguments: Arguments) -> Result<()> {
     Ok(())
 }
 
-fn of_the_clock() -> u64 {
+fn seed_from_clock() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     now.as_secs() ^ u64::from(now.subsec_nanos()).rotate_left(32)
 }

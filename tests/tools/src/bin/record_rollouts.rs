@@ -16,7 +16,7 @@ use belay_testkit::{Cluster, cluster::Options};
 use clap::Parser;
 use futures::StreamExt as _;
 
-const AT_ONCE: usize = 12;
+const CONCURRENCY: usize = 12;
 
 /// Records rollouts of a real control plane.
 #[derive(Debug, Parser)]
@@ -83,7 +83,7 @@ async fn record_all(bed: Bed, wanted: &[&Scenario], out: &Path) -> Result<Vec<St
             recording.write(out)?;
             anyhow::Ok((scenario.name, recording.moments.len()))
         })
-        .buffer_unordered(AT_ONCE);
+        .buffer_unordered(CONCURRENCY);
     let mut failed = Vec::new();
     while let Some(result) = ended.next().await {
         match result {

@@ -51,18 +51,18 @@ async fn install(stage: &Stage) -> Result<String> {
     if stage.with_keda {
         tell::say("It has a ScaledObject too: KEDA owns the number of replicas.");
     }
-    born(stage.web()).await?;
+    install_service(stage.web()).await?;
     stage.kubectl("release status web").await?;
     Ok("v1.0.0 is the baseline".to_owned())
 }
 
 /// Installs a service, and waits until Belay has identified the running version.
-async fn born(service: Service<'_>) -> Result<()> {
+async fn install_service(service: Service<'_>) -> Result<()> {
     service.publish("1.0.0").await?;
     let _ = service.helm("install", "--set image.tag=1.0.0").await?.ok()?;
     service.healthy("1.0.0").await?;
     service.ready(3, "1.0.0").await?;
-    service.says("Ready").await?;
+    service.wait_for_reason("Ready").await?;
     tell::fact("v1.0.0 runs on 3 pods; Belay has taken it for its baseline");
     Ok(())
 }
@@ -125,7 +125,7 @@ async fn three_alone(stage: &Stage) -> Result<String> {
     let live = web.live().await?;
     ensure!(live == web.image("1.0.0"), "{live} is live");
     tell::fact("Helm 3 has put 1.0.0 back, and says nothing");
-    web.says("ImageReverted").await?;
+    web.wait_for_reason("ImageReverted").await?;
     stage.kubectl("release why web").await?;
     tell::say(
         "Belay says who did it, and will apply 1.1.0 again after a minute: three times a day at most. (Within an hour \
@@ -164,7 +164,7 @@ async fn four_alone(stage: &Stage) -> Result<String> {
         "Helm 4 applies what it installs on the server's side, where the owner of a field counts. So another \
          service is born in Helm 4, and follows its own repository.",
     );
-    born(api).await?;
+    install_service(api).await?;
     api.publish("1.1.0").await?;
     api.healthy("1.1.0").await?;
     tell::fact("v1.1.0 is healthy");
@@ -206,7 +206,7 @@ async fn broken(stage: &Stage) -> Result<String> {
             .await?;
         tell::fact("nothing is left paused");
     }
-    api.says("RolledBack").await?;
+    api.wait_for_reason("RolledBack").await?;
     tell::fact("Belay went back to v1.1.0 by itself");
     api.refused("1.2.0+crash-loop").await?;
     tell::fact("v1.2.0 is remembered, and not tried again");
@@ -221,7 +221,7 @@ async fn person(stage: &Stage) -> Result<String> {
     web.healthy("1.2.0").await?;
     stage.kubectl("release rollback web --yes --wait --reason too-green").await?;
     web.healthy("1.1.0").await?;
-    web.says("Ready").await?;
+    web.wait_for_reason("Ready").await?;
     stage.kubectl("release status web").await?;
     web.refused("1.2.0").await?;
     web.polls(2).await?;

@@ -44,7 +44,7 @@ async fn play(stage: &Stage) -> Result<String> {
     api.publish("1.3.0").await?;
     stage.wait("v1.3.0 to be blocked", || api.refused("1.3.0")).await?;
     api.healthy("1.1.0").await?;
-    api.says("RolledBack").await?;
+    api.wait_for_reason("RolledBack").await?;
     tell::fact(
         "the pods of v1.3.0 became ready, its analysis failed, and Belay rolled back to v1.1.0",
     );

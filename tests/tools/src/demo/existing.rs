@@ -66,7 +66,7 @@ pub(super) struct Existing {
 
 impl Existing {
     /// Checks that the demo can run on the cluster. Changes nothing.
-    pub(super) async fn look(file: &Path, options: &Options) -> Result<Self> {
+    pub(super) async fn inspect(file: &Path, options: &Options) -> Result<Self> {
         let place = Place::read(file)?;
         let title =
             format!("context {} of {}, {}", place.context, file.display(), place.access.server);

@@ -90,7 +90,7 @@ pub async fn run(options: Options) -> Result<ExitCode> {
         last_line(&options);
         return Ok(ExitCode::SUCCESS);
     };
-    let existing = Existing::look(file, &options).await?;
+    let existing = Existing::inspect(file, &options).await?;
     match existing.ask(options.yes)? {
         Answer::Yes => {}
         Answer::No => {

@@ -138,7 +138,7 @@ impl<'s> Service<'s> {
     }
 
     /// Waits until one of Belay's conditions for the workload has this reason.
-    pub(super) async fn says(self, reason: &str) -> Result<()> {
+    pub(super) async fn wait_for_reason(self, reason: &str) -> Result<()> {
         self.stage
             .wait(&format!("Belay to say {reason}"), || async {
                 let status = self.status().await?.status.unwrap_or_default();

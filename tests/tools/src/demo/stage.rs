@@ -175,13 +175,13 @@ impl Stage {
     }
 
     /// Polls `check` until it succeeds. A timeout error ends with the operator's log.
-    pub(super) async fn wait<T, F>(&self, what: &str, mut look: impl FnMut() -> F) -> Result<T>
+    pub(super) async fn wait<T, F>(&self, what: &str, mut check: impl FnMut() -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
     {
         let found = wait::until(what, 2 * wait::SOON, || {
-            let look = look();
-            async move { look.await.map_err(|error| format!("{error:#}")) }
+            let check = check();
+            async move { check.await.map_err(|error| format!("{error:#}")) }
         })
         .await;
         let Err(error) = found else { return Ok(found?) };

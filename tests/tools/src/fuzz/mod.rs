@@ -33,7 +33,7 @@ pub const MIN_EXECUTIONS: u64 = 10_000;
 const MAX_POOL: usize = 512;
 
 /// One in this many inputs is added to the pool.
-const KEEP_ONE_OF: usize = 64;
+const KEEP_ONE_IN: usize = 64;
 
 /// The files of a target: `corpus/`, `crashes/` and `dictionary`.
 #[derive(Debug, Clone)]
@@ -152,7 +152,7 @@ pub fn run(
     while start.elapsed() < *time || execute.executions < MIN_EXECUTIONS {
         let input = mutator.mutate(&pool);
         execute.once(&input, None)?;
-        if mutator.random.below(KEEP_ONE_OF) == 0 {
+        if mutator.random.below(KEEP_ONE_IN) == 0 {
             if pool.len() < first + MAX_POOL {
                 pool.push(input);
             } else {

@@ -28,9 +28,9 @@ use super::{
 };
 
 /// How long a pause may remain after the operator's last start.
-const AFTER_THE_LAST_START: Duration = Duration::from_mins(1);
+const UNPAUSE_TIMEOUT: Duration = Duration::from_mins(1);
 /// Limit on concurrent creation of namespaces and workloads.
-const AT_ONCE: usize = 8;
+const CONCURRENCY: usize = 8;
 
 /// The parameters of a run. `releases` is per target.
 #[derive(Debug, Clone)]
@@ -76,7 +76,7 @@ impl Soak {
                 let (bed, eyes, name) = (&*bed, &eyes, name.clone());
                 async move { Target { bed, eyes, name }.create().await }
             })
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENCY)
             .try_collect::<()>()
             .await?;
         let operator = self.install(&bed, &names).await?;
@@ -106,7 +106,7 @@ impl Soak {
         // Kill it one last time. Anything that remains after this restart has leaked.
         operator.kill();
         operator.start().await?;
-        wait::until("no pause to be held", AFTER_THE_LAST_START, || async {
+        wait::until("no pause to be held", UNPAUSE_TIMEOUT, || async {
             match held(&bed.client, &bed.namespace).await {
                 Ok(held) if held.is_empty() => Ok(()),
                 other => Err(format!("{other:?}")),

@@ -13,11 +13,11 @@ use kube::{ResourceExt as _, api::DeleteParams};
 use super::eyes::{Eyes, is_true, verdict};
 
 /// Allows for the operator being killed during the rollout.
-const PATIENCE: std::time::Duration = std::time::Duration::from_mins(5);
+const ROLLOUT_TIMEOUT: std::time::Duration = std::time::Duration::from_mins(5);
 /// The container whose image the operator updates.
 const CONTAINER: &str = "app";
 /// In each batch of this many releases, a random one has an image that cannot be pulled.
-const BAD_ONE_OF: usize = 5;
+const BAD_ONE_IN: usize = 5;
 
 pub(super) struct Target<'b> {
     pub(super) bed: &'b Bed,
@@ -68,9 +68,9 @@ impl Target<'_> {
         let mut good = "v1.0.0".to_owned();
         let (mut bad, mut bad_in_turn) = (0, 0);
         for minor in 1..=releases {
-            let turn = (minor - 1) % BAD_ONE_OF;
+            let turn = (minor - 1) % BAD_ONE_IN;
             if turn == 0 {
-                bad_in_turn = random.below(BAD_ONE_OF);
+                bad_in_turn = random.below(BAD_ONE_IN);
             }
             if turn != bad_in_turn {
                 let tag = format!("v1.{minor}.0");
@@ -84,7 +84,7 @@ impl Target<'_> {
             let tag = format!("v1.{minor}.0+no-pull");
             self.release(&tag).await?;
             let what = format!("{tag} to be taken back");
-            let rollback = self.until(&what, |this| this.taken_back(&tag)).await?;
+            let rollback = self.until(&what, |this| this.rollback_of(&tag)).await?;
             self.until(&format!("{good} to be healthy again"), |this| this.is_healthy(&good))
                 .await?;
             images.push(self.image(&format!("1.{minor}.0_no-pull")));
@@ -107,7 +107,7 @@ impl Target<'_> {
     }
 
     /// The name of the Rollback for a failed release.
-    fn taken_back(&self, tag: &str) -> Result<String, String> {
+    fn rollback_of(&self, tag: &str) -> Result<String, String> {
         let seen = self.eyes.lock();
         let release = seen.release(&self.name, tag).ok_or("there is no such Release")?;
         if verdict(release) != Some(Verdict::Failed) {
@@ -142,8 +142,8 @@ impl Target<'_> {
         Ok(())
     }
 
-    async fn until<T>(&self, what: &str, look: impl Fn(&Self) -> Result<T, String>) -> Result<T> {
+    async fn until<T>(&self, what: &str, check: impl Fn(&Self) -> Result<T, String>) -> Result<T> {
         let what = format!("{}: {what}", self.name);
-        Ok(wait::until(&what, PATIENCE, || std::future::ready(look(self))).await?)
+        Ok(wait::until(&what, ROLLOUT_TIMEOUT, || std::future::ready(check(self))).await?)
     }
 }

@@ -27,11 +27,11 @@ use serde_json::{Value, json};
 use tempfile::NamedTempFile;
 
 /// The title and the last words of the instructions that `--keep` prints.
-const STAYS: &str = "It stays up until Ctrl-C";
-const ALL_SAID: &str = "--post-renderer belay\n\n";
+const KEEP_TITLE: &str = "It stays up until Ctrl-C";
+const KEEP_END: &str = "--post-renderer belay\n\n";
 
 /// How long a whole demo may take on a busy machine.
-const A_DEMO: Duration = Duration::from_mins(10);
+const DEMO_TIMEOUT: Duration = Duration::from_mins(10);
 
 fn demo(kubeconfig: &Path, more: &[&str]) -> Command {
     let mut command = Command::new(env!("CARGO_BIN_EXE_demo"));
@@ -45,7 +45,7 @@ fn text(output: &Output) -> String {
 }
 
 /// The names of all objects that the demo could leave behind.
-async fn all_of(cluster: &Cluster) -> Result<String> {
+async fn object_names(cluster: &Cluster) -> Result<String> {
     let kinds = "namespaces,crds,clusterroles,clusterrolebindings,apiservices,mutatingwebhookconfigurations,\
                  validatingwebhookconfigurations,validatingadmissionpolicies,validatingadmissionpolicybindings";
     Ok(cluster.tool(Binary::Kubectl)?.args(["get", kinds, "--output=name"]).ok().await?)
@@ -55,7 +55,7 @@ async fn all_of(cluster: &Cluster) -> Result<String> {
 /// time after the CRD.
 async fn becomes(cluster: &Cluster, before: &str) -> Result<()> {
     wait::until("the cluster to be as before", wait::SOON, || async {
-        let now = all_of(cluster).await?;
+        let now = object_names(cluster).await?;
         ensure!(now == before, "{now} instead of {before}");
         Ok(())
     })
@@ -144,14 +144,14 @@ impl Shown {
 
     /// Returns the output once the demo waits for Ctrl-C or exits.
     async fn until_it_stays(&self) -> Result<String> {
-        let text = wait::until("the demo to stay up", A_DEMO, || {
-            let look = || {
+        let text = wait::until("the demo to stay up", DEMO_TIMEOUT, || {
+            let check = || {
                 let text = self.text()?;
-                let is_there = text.contains(STAYS) && text.ends_with(ALL_SAID);
+                let is_there = text.contains(KEEP_TITLE) && text.ends_with(KEEP_END);
                 ensure!(is_there || self.running.status()?.is_some(), "it goes on");
                 Ok(text)
             };
-            std::future::ready(look())
+            std::future::ready(check())
         });
         Ok(text.await?)
     }
@@ -182,7 +182,7 @@ async fn on_a_cluster_that_stands_all_is_shown_and_nothing_is_left() -> Result<(
     let standing = Standing::up()?;
     let place = Place::read(&standing.kubeconfig)?;
     let cluster = Cluster::attach(&place, Components::from_env()?)?;
-    let before = all_of(&cluster).await?;
+    let before = object_names(&cluster).await?;
     let demo = Shown::start(demo(&standing.kubeconfig, &["--yes", "--keep", "--keda"]))?;
     let text = demo.until_it_stays().await?;
     let said: String = text.split_whitespace().collect::<Vec<_>>().join(" ");
@@ -193,7 +193,7 @@ async fn on_a_cluster_that_stands_all_is_shown_and_nothing_is_left() -> Result<(
     ensure!(said.contains("✔ A person goes back"), "{text}");
 
     // The commands that the demo suggests.
-    let (_, typed) = text.split_once(STAYS).with_context(|| text.clone())?;
+    let (_, typed) = text.split_once(KEEP_TITLE).with_context(|| text.clone())?;
     let (_, typed) = typed.split_once('\n').context("nothing after the title")?;
     let output = Command::new("bash").args(["-e", "-c", typed]).output()?;
     let did = self::text(&output);
@@ -207,7 +207,7 @@ async fn on_a_cluster_that_stands_all_is_shown_and_nothing_is_left() -> Result<(
 #[tokio::test]
 async fn an_interrupted_demo_leaves_nothing_either() -> Result<()> {
     let cluster = Cluster::start(Options::default()).await?;
-    let before = all_of(&cluster).await?;
+    let before = object_names(&cluster).await?;
     let demo = Shown::start(demo(&cluster.admin_kubeconfig(), &["--yes"]))?;
     let deployments: Api<Deployment> = Api::namespaced(cluster.admin()?, "shop");
     wait::until("the web service to be there", 2 * wait::SOON, || async {
@@ -224,19 +224,19 @@ async fn an_interrupted_demo_leaves_nothing_either() -> Result<()> {
 #[tokio::test]
 async fn without_a_terminal_it_wants_yes_and_changes_nothing() -> Result<()> {
     let cluster = Cluster::start(Options::server_alone()).await?;
-    let before = all_of(&cluster).await?;
+    let before = object_names(&cluster).await?;
     let output = demo(&cluster.admin_kubeconfig(), &[]).output()?;
     let text = text(&output);
     assert_eq!(output.status.code(), Some(2), "{text}");
     ensure!(text.contains("without confirmation; pass --yes"), "{text}");
-    assert_eq!(all_of(&cluster).await?, before);
+    assert_eq!(object_names(&cluster).await?, before);
     Ok(())
 }
 
 #[tokio::test]
 async fn who_says_no_keeps_the_cluster_as_it_is() -> Result<()> {
     let cluster = Cluster::start(Options::server_alone()).await?;
-    let before = all_of(&cluster).await?;
+    let before = object_names(&cluster).await?;
     let mut pair = Pair::open(40, 120)?;
     let mut command = demo(&cluster.admin_kubeconfig(), &[]);
     command.stdin(pair.stream()?).stdout(pair.stream()?).stderr(pair.stream()?);
@@ -250,7 +250,7 @@ async fn who_says_no_keeps_the_cluster_as_it_is() -> Result<()> {
     let _ = pair.person.read_to_end(&mut shown);
     let shown = String::from_utf8_lossy(&shown);
     ensure!(shown.contains("go on? [y/N]") && shown.contains("Nothing was changed."), "{shown}");
-    assert_eq!(all_of(&cluster).await?, before);
+    assert_eq!(object_names(&cluster).await?, before);
     Ok(())
 }
 
@@ -291,10 +291,10 @@ async fn where_it_could_spoil_something_it_does_not_begin() -> Result<()> {
 
     let shop = serde_json::from_value(json!({ "metadata": { "name": "shop" } }))?;
     Api::<Namespace>::all(cluster.admin()?).create(&params, &shop).await?;
-    let before = all_of(&cluster).await?;
+    let before = object_names(&cluster).await?;
     let text = refusal()?;
     ensure!(text.contains("namespace shop exists already"), "{text}");
-    assert_eq!(all_of(&cluster).await?, before);
+    assert_eq!(object_names(&cluster).await?, before);
     Ok(())
 }
 

@@ -25,12 +25,12 @@ use crate::bench::{meter::Job, programs::Programs};
 
 /// The programs, and a folder for their inputs and outputs.
 #[derive(Debug)]
-pub(super) struct Desk {
+pub(super) struct Workspace {
     pub(super) programs: Programs,
     folder: tempfile::TempDir,
 }
 
-impl Desk {
+impl Workspace {
     pub(super) fn new() -> Result<Self> {
         let folder = tempfile::tempdir().context("make a folder for inputs and outputs")?;
         Ok(Self { programs: Programs::find()?, folder })
@@ -74,7 +74,7 @@ impl Desk {
 /// A workspace, and an API server with one namespace.
 #[derive(Debug)]
 pub(super) struct Bed {
-    pub(super) desk: Desk,
+    pub(super) workspace: Workspace,
     pub(super) cluster: Cluster,
     pub(super) namespace: String,
     /// Has the token of a ServiceAccount with full permissions.
@@ -84,13 +84,13 @@ pub(super) struct Bed {
 impl Bed {
     /// Starts an API server without controllers, so that the measured programs are its only clients.
     pub(super) fn start() -> Result<Self> {
-        let desk = Desk::new()?;
+        let workspace = Workspace::new()?;
         wait::block_on(async {
             let cluster = Cluster::start(Options::server_alone()).await?;
             let namespace = cluster.namespace("bench").await?;
             let access = all_powerful(&cluster, &namespace).await?;
             let kubeconfig = cluster.write_kubeconfig("bench", &access)?;
-            Ok(Self { desk, cluster, namespace, kubeconfig })
+            Ok(Self { workspace, cluster, namespace, kubeconfig })
         })?
     }
 
@@ -151,12 +151,12 @@ impl Bed {
 
     /// `belay` in this bed's namespace.
     pub(super) fn belay(&self, input: &Path) -> Result<Job> {
-        self.desk.belay(input, &self.namespace, &self.kubeconfig)
+        self.workspace.belay(input, &self.namespace, &self.kubeconfig)
     }
 
     /// The bare program in a mode that makes requests.
     pub(super) fn bare(&self, input: &Path, mode: &str) -> Result<Job> {
-        Ok(self.desk.bare(input, mode)?.args([&self.kubeconfig]))
+        Ok(self.workspace.bare(input, mode)?.args([&self.kubeconfig]))
     }
 
     pub(super) fn path(&self, index: usize) -> String {

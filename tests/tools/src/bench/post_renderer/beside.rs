@@ -20,7 +20,7 @@ use crate::bench::{meter::Job, stats::Ratio};
 const PAIRS: usize = 40;
 
 /// Pairs of runs for a tool that takes seconds.
-const FEW: usize = 9;
+const SLOW_PAIRS: usize = 9;
 
 /// kustomize's time is quadratic in the number of documents: two minutes for the large stream, but seconds
 /// for this one. belay gets the same input.
@@ -38,7 +38,7 @@ impl OneTarget {
         let bed = Bed::start()?;
         let stream = stream::stream(size, 1);
         bed.targets(&stream.targets)?;
-        let input = bed.desk.file("stream.yaml", &stream.bytes)?;
+        let input = bed.workspace.file("stream.yaml", &stream.bytes)?;
         let belay = bed.belay(&input)?.expecting(&*stream.preserved);
         Ok(Self { bed, stream, belay })
     }
@@ -80,9 +80,9 @@ pub(super) fn kubectl_and_yq() -> Result<Ratio> {
         namespace = bed.namespace,
         expression = own.expression("strenv(IMAGE)"),
     );
-    let input = bed.desk.file("stream.yaml", &own.stream.bytes)?;
-    let script = bed.desk.file("script.sh", &script)?;
-    let job = bed.desk.job("/bin/sh".as_ref(), &input)?.args([script]);
+    let input = bed.workspace.file("stream.yaml", &own.stream.bytes)?;
+    let script = bed.workspace.file("script.sh", &script)?;
+    let job = bed.workspace.job("/bin/sh".as_ref(), &input)?.args([script]);
     let job = job.env("KUBECONFIG", &bed.kubeconfig);
     let ratio = against(&own.belay, &job, |usage| usage.wall, PAIRS)?;
     own.require_edited(&job)?;
@@ -93,10 +93,10 @@ pub(super) fn kubectl_and_yq() -> Result<Ratio> {
 pub(super) fn yq() -> Result<Vec<f64>> {
     let own = OneTarget::new(LARGE)?;
     let bed = &own.bed;
-    let input = bed.desk.file("stream.yaml", &own.stream.bytes)?;
+    let input = bed.workspace.file("stream.yaml", &own.stream.bytes)?;
     let image = format!("\"{}:{LIVE_TAG}\"", stream::repository(own.index()));
-    let job = bed.desk.job(&bed.tool(Binary::Yq)?, &input)?.args([own.expression(&image)]);
-    let ratios = few(&own.belay, &job, |usage| usage.wall, FEW)?;
+    let job = bed.workspace.job(&bed.tool(Binary::Yq)?, &input)?.args([own.expression(&image)]);
+    let ratios = few(&own.belay, &job, |usage| usage.wall, SLOW_PAIRS)?;
     own.require_edited(&job)?;
     Ok(ratios)
 }
@@ -106,14 +106,14 @@ pub(super) fn kustomize() -> Result<Vec<f64>> {
     let own = OneTarget::new(KUSTOMIZE)?;
     let bed = &own.bed;
     let repository = stream::repository(own.index());
-    let folder = bed.desk.file("kustomize/stream.yaml", &own.stream.bytes)?.with_file_name("");
+    let folder = bed.workspace.file("kustomize/stream.yaml", &own.stream.bytes)?.with_file_name("");
     let kustomization =
         format!("resources: [stream.yaml]\nimages:\n- name: {repository}\n  newTag: {LIVE_TAG}\n");
-    bed.desk.file("kustomize/kustomization.yaml", &kustomization)?;
-    let nothing = bed.desk.file("nothing", "")?;
-    let job = bed.desk.job(&bed.tool(Binary::Kubectl)?, &nothing)?;
+    bed.workspace.file("kustomize/kustomization.yaml", &kustomization)?;
+    let nothing = bed.workspace.file("nothing", "")?;
+    let job = bed.workspace.job(&bed.tool(Binary::Kubectl)?, &nothing)?;
     let job = job.args(["kustomize"]).args([folder]);
-    let ratios = few(&own.belay, &job, |usage| usage.wall, FEW)?;
+    let ratios = few(&own.belay, &job, |usage| usage.wall, SLOW_PAIRS)?;
     own.require_edited(&job)?;
     Ok(ratios)
 }

@@ -16,7 +16,7 @@ use belay_components::Binary;
 use belay_testkit::wait;
 
 use self::{
-    bed::{Bed, Desk, Forbidden},
+    bed::{Bed, Forbidden, Workspace},
     stream::{RELEASE, Size, Stream},
 };
 use super::{
@@ -58,12 +58,12 @@ pub fn one_target_cpu() -> Result<Vec<Duration>> {
 
 /// CPU time of a run without targets. Fails if belay connects to the server in its kubeconfig.
 pub fn no_target_cpu() -> Result<Vec<Duration>> {
-    let desk = Desk::new()?;
+    let workspace = Workspace::new()?;
     let forbidden = Forbidden::listen()?;
-    let kubeconfig = desk.file("kubeconfig", &forbidden.kubeconfig()?)?;
+    let kubeconfig = workspace.file("kubeconfig", &forbidden.kubeconfig()?)?;
     let stream = stream::stream(SMALL, 0);
-    let input = desk.file("stream.yaml", &stream.bytes)?;
-    let belay = desk.belay(&input, "bench", &kubeconfig)?.expecting(stream.bytes);
+    let input = workspace.file("stream.yaml", &stream.bytes)?;
+    let belay = workspace.belay(&input, "bench", &kubeconfig)?.expecting(stream.bytes);
     let used = samples(&belay, |usage| usage.cpu, PAIRS)?;
     forbidden.require_untouched()?;
     Ok(used)
@@ -77,7 +77,7 @@ pub fn record_evidence_cpu_ratio() -> Result<Ratio> {
     install(&bed, TARGET)?;
     bed.roll(&bed.namespace, &[TARGET])?;
     let (document, stripped) = stream::helm4(TARGET);
-    let input = bed.desk.file("stream.yaml", &document)?;
+    let input = bed.workspace.file("stream.yaml", &document)?;
     let belay = bed.belay(&input)?.expecting(stripped);
     let bare = bed.bare(&input, "get-record")?;
     let bare = bare.args([&bed.namespace, RELEASE, &bed.path(TARGET)]);
@@ -87,9 +87,9 @@ pub fn record_evidence_cpu_ratio() -> Result<Ratio> {
 /// Installs the release with Helm 4, to create its release record.
 fn install(bed: &Bed, target: usize) -> Result<()> {
     let chart =
-        bed.desk.file("chart/Chart.yaml", "apiVersion: v2\nname: shop\nversion: 0.1.0\n")?;
+        bed.workspace.file("chart/Chart.yaml", "apiVersion: v2\nname: shop\nversion: 0.1.0\n")?;
     let template = stream::target(target, stream::CHART_TAG);
-    bed.desk.file("chart/templates/deployment.yaml", &template)?;
+    bed.workspace.file("chart/templates/deployment.yaml", &template)?;
     let helm = bed
         .cluster
         .tool(Binary::Helm4)?
@@ -118,7 +118,7 @@ pub fn large_time() -> Result<Vec<Duration>> {
 pub fn large_memory() -> Result<Vec<f64>> {
     const RUNS: usize = 11;
     let (bed, stream, belay) = with_targets(LARGE, LARGE_TARGETS)?;
-    let empty = bed.belay(&bed.desk.file("nothing", "")?)?.expecting("");
+    let empty = bed.belay(&bed.workspace.file("nothing", "")?)?.expecting("");
     let length = float(stream.bytes.len() as u64);
     (0..RUNS).map(|_| Ok((float(peak(&belay)?) - float(peak(&empty)?)) / length)).collect()
 }
@@ -186,14 +186,14 @@ fn with_targets(size: Size, targets: usize) -> Result<(Bed, Stream, Job)> {
     let bed = Bed::start()?;
     let stream = stream::stream(size, targets);
     bed.targets(&stream.targets)?;
-    let input = bed.desk.file("stream.yaml", &stream.bytes)?;
+    let input = bed.workspace.file("stream.yaml", &stream.bytes)?;
     let belay = bed.belay(&input)?.expecting(&*stream.preserved);
     Ok((bed, stream, belay))
 }
 
 /// A job in which the bare program reads a stream and makes the requests for its targets.
 fn bare(bed: &Bed, mode: &str, stream: &Stream) -> Result<Job> {
-    let input = bed.desk.file("stream.yaml", &stream.bytes)?;
+    let input = bed.workspace.file("stream.yaml", &stream.bytes)?;
     Ok(bed.bare(&input, mode)?.args(stream.targets.iter().map(|index| bed.path(*index))))
 }
 

@@ -71,46 +71,47 @@ struct Side {
 
 impl<'a> Release<'a> {
     fn new(bed: &'a Bed, helm: Binary, foreign: usize) -> Result<Self> {
-        let desk = &bed.desk;
+        let workspace = &bed.workspace;
         let chart =
-            desk.file("chart/Chart.yaml", "apiVersion: v2\nname: shop\nversion: 0.1.0\n")?;
+            workspace.file("chart/Chart.yaml", "apiVersion: v2\nname: shop\nversion: 0.1.0\n")?;
         let chart = chart.parent().context("a chart has a folder")?.to_owned();
-        desk.file(
+        workspace.file(
             "chart/values.yaml",
             &format!("tag: {}\nreplicas: 2\nca: none\n", stream::CHART_TAG),
         )?;
         let template = stream::target(TARGET, "{{ .Values.tag }}")
             .replace("replicas: 2", "replicas: {{ .Values.replicas }}");
-        desk.file("chart/templates/injected.yaml", &injected(foreign, "{{ .Values.ca }}"))?;
-        desk.file("chart/templates/deployment.yaml", &template)?;
+        workspace.file("chart/templates/injected.yaml", &injected(foreign, "{{ .Values.ca }}"))?;
+        workspace.file("chart/templates/deployment.yaml", &template)?;
         let documents = if foreign > 0 { OBJECTS - foreign - 1 } else { 4 };
         let others = stream::stream(Size { documents, bytes: documents * 1_000 }, 0).bytes;
-        desk.file("chart/templates/others.yaml", &others)?;
+        workspace.file("chart/templates/others.yaml", &others)?;
         for name in ["belay", "cat"] {
             // A bare name is looked up on PATH, where Helm 3 finds it too.
             let plugin = format!(
                 "apiVersion: v1\ntype: postrenderer/v1\nname: {name}\nversion: 0.1.0\n\
                  runtime: subprocess\nruntimeConfig:\n  platformCommand:\n  - command: {name}\n"
             );
-            desk.file(&format!("plugins/{name}/plugin.yaml"), &plugin)?;
+            workspace.file(&format!("plugins/{name}/plugin.yaml"), &plugin)?;
         }
-        let mut path = vec![desk.programs.folder().to_owned()];
+        let mut path = vec![workspace.programs.folder().to_owned()];
         path.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
         let path = std::env::join_paths(path).context("join PATH")?;
         // Helm 3 cannot load Helm 4 plugins.
-        let plugins = desk.folder().join(if helm == Binary::Helm4 { "plugins" } else { "none" });
+        let plugins =
+            workspace.folder().join(if helm == Binary::Helm4 { "plugins" } else { "none" });
         let environment = vec![
             ("PATH", path),
             ("KUBECONFIG", bed.kubeconfig.clone().into()),
             ("HELM_PLUGINS", plugins.into()),
         ];
-        let nothing = desk.file("nothing", "")?;
-        desk.programs.path("belay")?;
+        let nothing = workspace.file("nothing", "")?;
+        workspace.programs.path("belay")?;
         Ok(Self { bed, helm: bed.tool(helm)?, chart, nothing, foreign, environment })
     }
 
     fn helm(&self, verb: &str, namespace: &str) -> Result<Job> {
-        let job = self.bed.desk.job(&self.helm, &self.nothing)?;
+        let job = self.bed.workspace.job(&self.helm, &self.nothing)?;
         let job = self.environment.iter().fold(job, |job, (name, value)| job.env(name, value));
         Ok(job.args([verb, RELEASE]).args([&self.chart]).args(["-n", namespace]))
     }

@@ -6,7 +6,7 @@ const PORT: &str = "5000";
 const LOOPBACK: &str = "127.0.0.1:";
 
 /// Rollback phases that are so short that a watch may miss them.
-const PASSING: [&str; 3] = ["Pending", "Queued", "DeploymentTriggered"];
+const TRANSIENT_PHASES: [&str; 3] = ["Pending", "Queued", "DeploymentTriggered"];
 
 /// Name prefixes of the services' pods, Releases and Rollbacks.
 const SERVICES: [&str; 2] = ["web-", "api-"];
@@ -15,18 +15,18 @@ const SERVICES: [&str; 2] = ["web-", "api-"];
 const BROKEN: &str = "crash-loop";
 
 /// Ports differ in each run and mean nothing to a reader.
-pub(super) fn told(line: &str) -> String {
-    let mut told = String::new();
+pub(super) fn mask_ports(line: &str) -> String {
+    let mut result = String::new();
     let mut rest = line;
     while let Some((before, after)) = rest.split_once(LOOPBACK) {
         let number = after.find(|next: char| !next.is_ascii_digit()).unwrap_or(after.len());
-        told.push_str(before);
-        told.push_str(LOOPBACK);
-        told.push_str(PORT);
+        result.push_str(before);
+        result.push_str(LOOPBACK);
+        result.push_str(PORT);
         rest = &after[number..];
     }
-    told.push_str(rest);
-    told
+    result.push_str(rest);
+    result
 }
 
 /// Prepares lines for comparison.
@@ -36,10 +36,10 @@ pub(super) fn masked(lines: &[String]) -> Vec<String> {
 
 /// Masks each word and collapses whitespace. Returns `None` for a line that a watch may miss.
 fn mask(line: &str) -> Option<String> {
-    let line = told(line);
+    let line = mask_ports(line);
     let mut words: Vec<String> = line.split_whitespace().map(word).collect();
     if words.first().is_some_and(|first| first == "TIME")
-        && words.get(2).is_some_and(|phase| PASSING.contains(&phase.as_str()))
+        && words.get(2).is_some_and(|phase| TRANSIENT_PHASES.contains(&phase.as_str()))
     {
         return None;
     }
@@ -192,6 +192,6 @@ mod tests {
     #[test]
     fn the_recording_names_one_port() {
         let line = "helm put 127.0.0.1:1234/web back, 127.0.0.1:99";
-        assert_eq!(told(line), "helm put 127.0.0.1:5000/web back, 127.0.0.1:5000");
+        assert_eq!(mask_ports(line), "helm put 127.0.0.1:5000/web back, 127.0.0.1:5000");
     }
 }

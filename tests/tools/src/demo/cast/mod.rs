@@ -17,7 +17,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use belay_suite::helms::suite;
 use serde_json::{Value, json};
 
-use self::mask::{masked, told};
+use self::mask::{mask_ports, masked};
 use super::{acts::ACTS, tell};
 
 /// Relative to the repository root.
@@ -31,7 +31,7 @@ const END: &str = "<!-- demo:end -->";
 const SIZE: (u16, u16) = (120, 40);
 
 /// Longer pauses between two lines are shortened to this.
-const PATIENCE: Duration = Duration::from_millis(1500);
+const MAX_PAUSE: Duration = Duration::from_millis(1500);
 
 /// The option that the recorded demo runs with.
 const OPTION: &str = "--fast";
@@ -83,7 +83,7 @@ fn play() -> Result<Vec<Line>> {
     for line in BufReader::new(child.stdout.take().context("no output")?).lines() {
         let line = line.context("read what the demo shows")?;
         println!("{line}");
-        lines.push(Line { at: begun.elapsed(), text: told(&line) });
+        lines.push(Line { at: begun.elapsed(), text: mask_ports(&line) });
     }
     let status = child.wait().context("wait for the demo")?;
     ensure!(status.success(), "the demo ended with {status}");
@@ -97,7 +97,7 @@ fn cast(lines: &[Line]) -> String {
     cast.push('\n');
     let (mut before, mut now) = (Duration::ZERO, Duration::ZERO);
     for line in lines {
-        now += line.at.saturating_sub(before).min(PATIENCE);
+        now += line.at.saturating_sub(before).min(MAX_PAUSE);
         before = line.at;
         let seconds = (now.as_secs_f64() * 1000.0).round() / 1000.0;
         let event = json!([seconds, "o", format!("{}\r\n", line.text)]).to_string();
