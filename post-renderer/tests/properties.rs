@@ -190,7 +190,7 @@ proptest! {
         prop_assert_eq!(read_again(&spliced.bytes).unwrap(), expected);
         prop_assert_eq!(spliced.bytes.contains(&b'\r'), crlf);
         let comments = |bytes: &[u8]| String::from_utf8_lossy(bytes).matches("# between").count();
-        // An entry's own comment goes with it; a comment line stays.
+        // A trailing comment is removed with its entry, but a comment on its own line stays.
         prop_assert_eq!(comments(&spliced.bytes), comments(input));
         let untouched = &split::split(input)[0].range;
         prop_assert_eq!(&spliced.bytes[untouched.clone()], &input[untouched.clone()]);

@@ -1,5 +1,4 @@
-//! What users write on a workload: every sound value is understood, every other one gives a problem
-//! that names the key.
+//! Workload annotations: every valid value parses, and every invalid one is reported with its key.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 

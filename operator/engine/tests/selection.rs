@@ -1,4 +1,4 @@
-//! The gates and the choice, against lists of releases.
+//! Tests gates and release selection against lists of releases.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 

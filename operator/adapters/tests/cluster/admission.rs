@@ -1,4 +1,4 @@
-//! Admission checks in the way of an apply.
+//! Admission policies that affect an apply.
 
 use anyhow::{Result, bail, ensure};
 use belay_adapters::cluster::Done;
@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use crate::bed::{Bed, WEB, images, release_of, web};
 
-/// A policy for the Deployments of the bed's namespace. Waits until it refuses a dry run.
+/// Creates a policy for the namespace's Deployments, and waits until it refuses a dry run.
 async fn with_policy(bed: &Bed, spec: &Value) -> Result<()> {
     let kind = "ValidatingAdmissionPolicy";
     let group = |kind: &str| GroupVersionKind::gvk("admissionregistration.k8s.io", "v1", kind);

@@ -15,11 +15,11 @@ use crate::bed::{
     Bed, OPERATOR, WEB, applied, client, gone, images, intent, refused, release_of, web, writer,
 };
 
-/// The images of the same value that `helm` wrote, so that they are co-owned.
+/// The images that `helm` wrote. Applying them makes the fields co-owned.
 const SAME: [&str; 2] = ["app=r.example/web:1", "init:migrate=r.example/web:1"];
 const NEXT: [&str; 2] = ["app=r.example/web:2", "init:migrate=r.example/web:2"];
 
-/// The spec without images, and the metadata that is the owner's.
+/// The spec without images, and the metadata that belongs to the workload's owner.
 fn rest(deployment: &Deployment) -> Result<Value> {
     let mut deployment = deployment.clone();
     deployment.annotations_mut().remove(crate::bed::RELEASE);
@@ -122,7 +122,7 @@ async fn what_has_changed_since_it_was_read_is_left_alone_even_by_force() -> Res
     let other = json!({ "metadata": { "annotations": { "team": "billing" } } });
     bed.merge::<Deployment>("kubectl-annotate", WEB, &other).await?;
     for force in [false, true] {
-        // Of the value that is live: else the conflict of managers would be told instead.
+        // Apply the live value. Any other would report a field manager conflict instead.
         let step = Step::Apply(intent(&stale, &SAME, force));
         let error = refused(bed.writer.act(bed.place(&stale), &step).await, Class::Conflict)?;
         assert_eq!(error.to_string(), format!("apply images to Deployment {}/web", bed.namespace));
@@ -164,7 +164,7 @@ async fn a_workload_that_is_gone_is_not_made_again() -> Result<()> {
     gone(&api, WEB).await?;
     let step = Step::Apply(intent(&facts, &NEXT, true));
     refused(bed.writer.act(bed.place(&facts), &step).await, Class::Conflict)?;
-    // The chart gives the operator no right to create.
+    // The chart does not grant the operator `create`.
     let access = bed.with_rights(&[("get,list,watch,patch", "apps/deployments")]).await?;
     let operator = writer(&client(&access)?);
     refused(operator.act(bed.place(&facts), &step).await, Class::Conflict)?;

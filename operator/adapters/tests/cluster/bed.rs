@@ -38,17 +38,17 @@ pub(crate) const OPERATOR: &str = "belay-operator";
 /// The name of the Deployment, and of its target.
 pub(crate) const WEB: &str = "web";
 
-/// A namespace of one test.
+/// One test's namespace.
 pub(crate) struct Bed {
     pub(crate) cluster: &'static Cluster,
     pub(crate) namespace: String,
-    /// The administrator, by the client that the operator has.
+    /// The operator's client, with administrator credentials.
     pub(crate) client: Client,
     pub(crate) writer: Writer,
 }
 
 impl Bed {
-    /// A new namespace, with the CRDs in the cluster.
+    /// Creates a namespace, and makes sure that the CRDs are installed.
     pub(crate) async fn new() -> Result<Self> {
         static CRDS: OnceCell<()> = OnceCell::const_new();
         let cluster = Cluster::shared().await?;
@@ -60,7 +60,6 @@ impl Bed {
         Ok(Self { cluster, namespace, client, writer })
     }
 
-    /// The objects of a kind in the namespace.
     pub(crate) fn api<K>(&self) -> Api<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>,
@@ -68,7 +67,7 @@ impl Bed {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// Creates an object by POST, as a manager.
+    /// Creates an object with a POST, as `manager`.
     pub(crate) async fn create<K>(&self, manager: &str, object: &Value) -> Result<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
@@ -82,14 +81,14 @@ impl Bed {
         self.api::<K>().create(&params, &object).await.context("create the object")
     }
 
-    /// Creates a Deployment as `helm` and waits until its controller is at rest.
+    /// Creates a Deployment as `helm`, and waits until its controller is idle.
     pub(crate) async fn deploy(&self, workload: &Workload) -> Result<Deployment> {
         self.create::<Deployment>("helm", workload.json()).await?;
         self.at_rest(workload.name()).await
     }
 
-    /// The Deployment once its controller has seen the current generation and, where there are no
-    /// pods to wait for, has nothing more to write.
+    /// Waits until the controller has observed the current generation and, if there are no pods to
+    /// wait for, has finished writing the status.
     pub(crate) async fn at_rest(&self, name: &str) -> Result<Deployment> {
         let api = self.api::<Deployment>();
         let look = || async {
@@ -111,23 +110,21 @@ impl Bed {
         Ok(facts(&self.at_rest(WEB).await?))
     }
 
-    /// Where a step for a workload belongs.
     pub(crate) fn place<'a>(&'a self, workload: &'a WorkloadFacts) -> Place<'a> {
         Place { namespace: &self.namespace, target: WEB, workload: Some(workload) }
     }
 
-    /// Where a step without a workload belongs.
     pub(crate) fn no_workload(&self) -> Place<'_> {
         Place { namespace: &self.namespace, target: WEB, workload: None }
     }
 
-    /// Carries out a step that needs no workload.
+    /// Executes a step that needs no workload.
     pub(crate) async fn act(&self, step: &Step) -> Result<Done, WriteError> {
         self.writer.act(self.no_workload(), step).await
     }
 
-    /// Applies images as the operator does; once more where the Deployment's controller has written
-    /// its status in between.
+    /// Applies images as the operator does. Retries if the Deployment controller wrote the status
+    /// in between.
     pub(crate) async fn apply(&self, images: &[&str], force: bool) -> Result<Done> {
         let done = wait::until("the apply to be answered", wait::SOON, || async {
             let facts = self.facts().await.map_err(|error| format!("{error:#}"))?;
@@ -140,7 +137,8 @@ impl Bed {
         Ok(done.await??)
     }
 
-    /// Access with exactly these rights in the namespace: pairs of `verbs` and `group/resource`.
+    /// Creates credentials with exactly these permissions in the namespace, given as pairs of
+    /// `verbs` and `group/resource`.
     pub(crate) async fn with_rights(&self, rights: &[(&str, &str)]) -> Result<Access> {
         static NEXT: AtomicU32 = AtomicU32::new(0);
         let name = format!("robot-{}", NEXT.fetch_add(1, Ordering::Relaxed));
@@ -184,7 +182,7 @@ impl Bed {
         Ok(access)
     }
 
-    /// Merges into an object as a manager.
+    /// Sends a merge patch as `manager`.
     pub(crate) async fn merge<K>(&self, manager: &str, name: &str, patch: &Value) -> Result<K>
     where
         K: Resource<Scope = NamespaceResourceScope, DynamicType = ()>
@@ -198,13 +196,12 @@ impl Bed {
     }
 }
 
-/// The operator's client with some access.
+/// Builds the operator's client with these credentials.
 pub(crate) fn client(access: &Access) -> Result<Client> {
     let config = belay_testkit::cluster::config(access)?;
     Ok(cluster::client(&config, &ServerClock::new())?)
 }
 
-/// A writer with the settings of an operator.
 pub(crate) fn writer(client: &Client) -> Writer {
     Writer::new(client.clone(), Clock::machine(), WriterSettings::default())
 }
@@ -217,7 +214,8 @@ pub(crate) fn parsed(deployment: &Deployment) -> WorkloadObject {
     )
 }
 
-/// The whole Deployment after an apply, with the metadata of the response, and the surprise.
+/// Returns the whole Deployment after an apply, with the response's metadata, and any unexpected
+/// result that the apply reported.
 pub(crate) async fn applied(bed: &Bed, done: Done) -> Result<(Deployment, Option<String>)> {
     let Done::Applied { workload, surprise } = done else { bail!("not applied: {done:?}") };
     let live = bed.api::<Deployment>().get(WEB).await?;
@@ -225,7 +223,6 @@ pub(crate) async fn applied(bed: &Bed, done: Done) -> Result<(Deployment, Option
     Ok((Deployment { metadata: workload.metadata, ..live }, surprise))
 }
 
-/// What a Deployment says.
 pub(crate) fn facts(deployment: &Deployment) -> WorkloadFacts {
     WorkloadFacts::of(&parsed(deployment), RELEASE)
 }
@@ -241,7 +238,7 @@ pub(crate) fn web() -> Workload {
         .annotation("team", "shop")
 }
 
-/// The apply of these images: `app=IMAGE`, `init:migrate=IMAGE`.
+/// Builds an apply from `app=IMAGE` or `init:migrate=IMAGE`.
 pub(crate) fn intent(workload: &WorkloadFacts, images: &[&str], force: bool) -> Intent {
     let image = |text: &&str| {
         let (name, image) = text.split_once('=').unwrap_or((text, ""));
@@ -262,7 +259,6 @@ pub(crate) fn intent(workload: &WorkloadFacts, images: &[&str], force: bool) -> 
     }
 }
 
-/// The precondition of a write to what was read.
 pub(crate) fn precondition(metadata: &ObjectMeta) -> Precondition {
     Precondition {
         uid: metadata.uid.clone().unwrap_or_default(),
@@ -284,7 +280,6 @@ pub(crate) fn refused<T: std::fmt::Debug>(
     }
 }
 
-/// Waits until an object of the API server is gone.
 pub(crate) async fn gone<K>(api: &Api<K>, name: &str) -> Result<(), TestbedError>
 where
     K: Resource + DeserializeOwned + Clone + std::fmt::Debug,
@@ -308,7 +303,6 @@ pub(crate) fn images(deployment: &Deployment) -> Vec<String> {
         .collect()
 }
 
-/// Its annotation `release`.
 pub(crate) fn release_of(deployment: &Deployment) -> Option<&str> {
     deployment.annotations().get(RELEASE).map(String::as_str)
 }

@@ -74,7 +74,7 @@ async fn an_instance_that_ends_without_a_word_is_held_until_its_lease_has_not_ch
     let instance = format!("{}/op", bed.namespace);
     let election = start(&bed, "pod-1", Duration::from_secs(1));
     let before = held_by(&bed, Some("pod-1")).await?;
-    // It is renewed while it lives.
+    // The holder keeps renewing the Lease.
     let api = bed.api::<Lease>();
     let look = || async {
         let lease = api.get("op").await.map_err(|error| error.to_string())?;

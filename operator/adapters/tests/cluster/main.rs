@@ -1,6 +1,5 @@
-//! What the operator writes to and reads from the API server, against the real one: every step of a
-//! plan with what may stand in its way, the watch of pods under the real Deployment controller,
-//! leases, rights.
+//! Tests the operator's reads and writes against a real API server: each step of a plan and its
+//! failures, the pod watch with the real Deployment controller, Leases, and RBAC.
 
 mod admission;
 mod apply;

@@ -1,4 +1,5 @@
-//! Claims of pauses on KEDA's own kind: shared with people, and only on the object that was seen.
+//! Pause claims on real ScaledObjects. Users can co-own a pause, and a claim applies only to the
+//! object that was read.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_adapters::{
@@ -30,7 +31,7 @@ const OWNER: &str = "belay.dev/pause-owner";
 const EXPIRES: &str = "belay.dev/pause-expires";
 const MARK: &str = "old.example/paused-by";
 
-/// A namespace with a ScaledObject, on which no KEDA works.
+/// A namespace with a ScaledObject. KEDA is not running.
 struct Paused {
     bed: Bed,
     scalers: Scalers,
@@ -63,7 +64,7 @@ impl Paused {
         Ok(paused)
     }
 
-    /// Applies as a manager, all that it owns and no more. Nothing beside metadata comes back.
+    /// Applies `body` as all that `manager` owns. Only metadata is returned.
     async fn apply(&self, manager: &str, body: &Value) -> Result<ScaledObject> {
         let api = self.bed.api::<ScaledObject>();
         Ok(api.patch(NAME, &PatchParams::apply(manager), &Patch::Apply(body)).await?)
@@ -149,10 +150,10 @@ async fn a_claim_is_read_as_it_was_written_and_dropped_without_a_trace() -> Resu
     assert_eq!(facts.claim.as_ref(), Some(&found));
     assert_eq!(facts.pauses, [pause(PauseKind::ScaleIn, true, false)]);
     assert_eq!((facts.scales_kind.as_str(), facts.scales_name.as_str()), ("Deployment", "web"));
-    // The watch sees no more than the metadata, and that is the same.
+    // The watch gets only metadata, which must give the same claim.
     assert_eq!(paused.keys.claim(&paused.object().await?.metadata), Some(found));
 
-    // The other mode takes the place of the first.
+    // A claim with the other mode replaces the first.
     let full = paused.claim(PauseMode::Full).await?;
     assert_eq!(full.mode, Some(PauseMode::Full));
     assert_eq!(keys(&paused.object().await?), [PAUSED, EXPIRES, OWNER, "team"]);
@@ -188,10 +189,10 @@ async fn a_pause_that_a_person_applied_first_stays_when_ours_is_dropped() -> Res
 async fn what_a_person_patches_after_us_is_theirs_once_it_differs() -> Result<()> {
     let paused = Paused::new().await?;
     paused.claim(PauseMode::ScaleIn).await?;
-    // The same value by a plain patch changes nothing, and so does not make it theirs.
+    // A plain patch with the same value changes nothing, so it gains no ownership.
     paused.annotate(SCALE_IN, Some("true")).await?;
     assert_eq!(paused.facts().await?.pauses, [pause(PauseKind::ScaleIn, true, false)]);
-    // Another value does, and a claim is then refused, naming them.
+    // A different value takes ownership. A claim then fails, and the error names the new owner.
     paused.annotate(SCALE_IN, Some("false")).await?;
     let facts = paused.facts().await?;
     ensure!(facts.pauses.iter().all(|one| !one.is_ours && one.is_others), "{facts:?}");
@@ -232,7 +233,7 @@ async fn only_the_object_that_was_seen_is_written() -> Result<()> {
     gone(&api, NAME).await?;
     refused(paused.act(&claim(PauseMode::ScaleIn, old.clone())).await, Class::Conflict)?;
     assert_eq!(paused.scalers.read(&paused.bed.namespace, NAME).await?, Scaler::Missing);
-    // One of the same name is another, whatever the version says.
+    // A recreated object with the same name is a different object, whatever its resource version.
     let new = paused.apply("helm", &scaled_object()).await?;
     let uid_of_old = Precondition { uid: old.uid, ..from(&new) };
     refused(paused.act(&claim(PauseMode::ScaleIn, uid_of_old.clone())).await, Class::Conflict)?;
@@ -320,7 +321,7 @@ async fn all_claims_of_a_namespace_are_found_at_once() -> Result<()> {
     let found = of().await?;
     let [one] = found.as_slice() else { anyhow::bail!("{found:?}") };
     ensure!(one.is_owned && one.left_over.is_empty() && one.namespace == paused.bed.namespace);
-    // Somebody has applied what he had read: it is theirs now, too.
+    // Another manager applies the object as it was read, and so becomes a co-owner.
     let mut theirs = scaled_object();
     theirs["metadata"]["annotations"][OWNER] =
         json!(paused.object().await?.annotations().get(OWNER));

@@ -37,7 +37,7 @@ impl Watched {
         Ok(Self { watch, changed })
     }
 
-    /// Waits for a change after which the pods of `web` are such.
+    /// Waits for a change after which the pods of `web` satisfy the predicate.
     async fn until(
         &self,
         bed: &Bed,
@@ -121,7 +121,7 @@ async fn right_after_an_apply_no_old_pod_counts_as_new() -> Result<()> {
     let (_kubelet, deployment) = deployed(&bed).await?;
     let watched = Watched::open(&bed.client, &deployment)?;
     watched.until(&bed, "two ready pods", are_new_and_ready).await?;
-    // As the answer to an apply says it, before the controller has done anything.
+    // Simulate the response to an apply, before the controller has reacted.
     let mut after = deployment.clone();
     let pod = after.spec.as_mut().and_then(|spec| spec.template.spec.as_mut());
     pod.context("no template")?.containers[0].image = Some(BAD.to_owned());
@@ -191,7 +191,7 @@ async fn a_dropped_watch_tells_nothing_any_more() -> Result<()> {
     watched.until(&bed, "two ready pods", are_new_and_ready).await?;
     let Watched { watch, changed } = watched;
     drop(watch);
-    // The callback, and with it the other owner of the Notify, goes with the tasks.
+    // Ending the tasks drops the callback, which holds the other reference to the `Notify`.
     let look = || {
         let owners = Arc::strong_count(&changed);
         std::future::ready(if owners == 1 { Ok(()) } else { Err(owners) })

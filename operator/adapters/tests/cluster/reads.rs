@@ -1,4 +1,4 @@
-//! What else is read and told: CRDs, pull secrets, events, the server's time.
+//! Other reads and writes: CRDs, pull secrets, events, and the API server's time.
 
 use anyhow::{Result, bail};
 use belay_adapters::{
@@ -23,7 +23,7 @@ use crate::bed::{Bed, client, web};
 async fn the_crds_of_this_version_are_found() -> Result<()> {
     let bed = Bed::new().await?;
     check_crds(&bed.client, &AnnotationPrefix::default()).await?;
-    // Under another prefix they do not say their version.
+    // With another prefix, the CRDs' version annotation is not found.
     let problem = check_crds(&bed.client, &"other.example".parse()?).await.err();
     let Some(SchemaProblem::Older { found: None, .. }) = problem else { bail!("{problem:?}") };
     let access = bed.with_rights(&[]).await?;
@@ -72,7 +72,7 @@ async fn a_secret_that_may_not_be_read_is_named() -> Result<()> {
     let Some(SecretsError::Unread { attempt, why }) = &error else { bail!("{error:?}") };
     assert_eq!(*attempt, format!("read Secret {}/one", bed.namespace));
     assert_eq!(*why, "the operator lacks the permission");
-    // A right to nothing at all, and a pod that names none.
+    // No permissions are needed if the pod names no pull secret.
     keyring(&robot, &bed.namespace, &[], "").await?;
     Ok(())
 }
@@ -113,7 +113,7 @@ async fn notices_become_events_of_the_workload() -> Result<()> {
 async fn the_clock_follows_the_answers_of_the_server() -> Result<()> {
     let bed = Bed::new().await?;
     let clock = ServerClock::new();
-    // Far ahead: what is known until the server itself is heard.
+    // Start far in the future. The first response from the API server must correct that.
     clock.note("2031-01-01T00:00:00Z".parse()?, std::time::Instant::now());
     let config = belay_testkit::cluster::config(bed.cluster.admin_access())?;
     let client = cluster::client(&config, &clock)?;

@@ -111,7 +111,7 @@ async fn a_status_is_written_whole_and_leaves_the_rest_alone() -> Result<()> {
     assert_eq!(written.metadata.generation, made.metadata.generation);
     assert_eq!((written.labels(), written.annotations()), (made.labels(), made.annotations()));
 
-    // What is left out goes, whoever wrote it.
+    // Omitted fields are removed, regardless of who wrote them.
     let foreign = json!({
         "apiVersion": "belay.dev/v1alpha1", "kind": "Release", "status": { "conditions": [{
             "type": "Audited", "status": "True", "reason": "Yes", "message": "",
@@ -269,7 +269,7 @@ async fn in_a_namespace_that_is_gone_or_goes_nothing_is_written() -> Result<()> 
     let step = Step::CreateRelease(Box::new(release("v1")));
     refused(bed.writer.act(place, &step).await, Class::Gone)?;
 
-    // Something that stays keeps the namespace in its last state.
+    // An object with a finalizer keeps the namespace in Terminating.
     let stays = json!({ "metadata": { "name": "stays", "finalizers": ["example.com/stay"] } });
     bed.create::<ConfigMap>("someone", &stays).await?;
     let namespaces: Api<Namespace> = Api::all(bed.client.clone());

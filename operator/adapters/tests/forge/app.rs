@@ -1,4 +1,4 @@
-//! Apps: installation tokens are fetched when needed, and once.
+//! GitHub Apps: an installation token is fetched on demand, and only once.
 
 use std::sync::Arc;
 

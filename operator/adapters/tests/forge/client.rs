@@ -1,4 +1,4 @@
-//! One request: what goes over the wire, and what each answer is.
+//! Single requests: what the client sends, and how it classifies each response.
 
 use belay_adapters::forge::{Answer, Client, Credential, ReleaseBody};
 use belay_testkit::github::{Matching, NewRelease, Reply, Times};

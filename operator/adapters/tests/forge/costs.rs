@@ -1,4 +1,4 @@
-//! What polling costs of GitHub's rate limit, on a clock that the test moves.
+//! How much of GitHub's rate limit polling uses, on a clock that the test controls.
 
 use std::{sync::Arc, time::Duration};
 
@@ -112,7 +112,7 @@ async fn a_new_latest_release_is_checked_once_and_a_backport_stays_cheap() {
     for _ in 0..120 {
         assert!(page().await.iter().any(|release| release.tag == "v1.2.0"));
     }
-    // As at rest, and the running release, which is no longer the latest.
+    // The idle cost, plus requests for the running release, which is no longer the latest.
     let counted = polled.github.log().since(mark).count(|request| request.counted);
     assert!(counted <= 5, "{counted}");
     polled.github.withdraw(REPO, "v1.2.0").unwrap();

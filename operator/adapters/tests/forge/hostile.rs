@@ -1,4 +1,4 @@
-//! Answers that are broken, too large, too slow, or lead elsewhere.
+//! Responses that are malformed, too large, too slow, or redirects.
 
 use std::time::Duration;
 
@@ -113,7 +113,7 @@ async fn bytes_that_come_slowly_end_by_the_same_deadline() {
         let head = "HTTP/1.1 200 OK\r\ncontent-length: 1000000\r\n\r\n";
         connection.write_all(head.as_bytes()).await.unwrap();
         let mut ticks = tokio::time::interval(Duration::from_millis(20));
-        // One byte at a time, for as long as anybody reads.
+        // Send one byte at a time until the client disconnects.
         while connection.write_all(b" ").await.is_ok() {
             ticks.tick().await;
         }
@@ -146,7 +146,7 @@ async fn a_redirect_elsewhere_is_never_followed(#[case] status: u16) {
         assert_eq!(word(&anonymous(&github).get::<ReleaseBody>("/repos/a/b").await), "moved None");
         assert_eq!(github.log().len(), 1);
     }
-    // Whoever connected would be in the queue by now: the answers above have been read.
+    // The responses above have been read, so any connection would be in the accept queue by now.
     let accepted = futures::FutureExt::now_or_never(trap.accept());
     assert!(accepted.is_none(), "somebody came to the trap");
 }

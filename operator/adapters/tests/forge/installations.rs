@@ -50,7 +50,7 @@ impl World {
         Forge::new(Client::new(self.settings.clone()).unwrap())
     }
 
-    /// What is wrong with a repository a minute later.
+    /// Returns the repository's error, if any, a minute later.
     async fn problem(&self, forge: &Forge, repo: &str) -> Option<Unknown> {
         self.github.advance(Duration::from_mins(1));
         forge

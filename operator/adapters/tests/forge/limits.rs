@@ -1,4 +1,4 @@
-//! Limits: a call before the time that GitHub asked for is never sent.
+//! Rate limits: the client never sends a request before the time that GitHub asked for.
 
 use std::{sync::Arc, time::Duration};
 
@@ -14,7 +14,7 @@ use rstest::rstest;
 
 use crate::support::{REPO, TokenFile, anonymous, github, latest, settings, word};
 
-/// A GitHub and a client that go by the same clock, which only the test moves.
+/// A mock GitHub and a client that share a clock, which only the test advances.
 struct Timed {
     github: Arc<GitHub>,
     client: Client,
@@ -129,7 +129,7 @@ async fn requests_at_a_time_are_few() {
         })
     };
     belay_testkit::wait::until("two requests", belay_testkit::wait::SOON, count).await.unwrap();
-    // A third would be there by the time that this one was answered.
+    // A third request would have arrived by the time that this one is answered.
     github.clear_scripts();
     assert_eq!(word(&latest(&anonymous(&github)).await), "fresh v1.0.0");
     assert_eq!(github.log().len(), 3, "{}", github.log().summary());

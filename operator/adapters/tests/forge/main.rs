@@ -1,4 +1,4 @@
-//! GitHub as the operator asks it, against the scripted one.
+//! Tests the operator's GitHub client against the mock GitHub.
 
 #![expect(
     clippy::unwrap_used,

@@ -1,4 +1,4 @@
-//! One reading of a repository for all who follow it.
+//! The poller reads a repository once for all targets that follow it.
 
 use std::{
     sync::{Arc, Mutex},
@@ -19,7 +19,7 @@ use crate::support::{LATEST, REPO, TokenFile, forge, github, hurried, settings, 
 
 type Changes = Arc<Mutex<Vec<(String, Vec<String>)>>>;
 
-/// A poller at work. Dropping it stops it.
+/// A running poller. Dropping it stops it.
 struct Running {
     poller: Arc<Poller>,
     changes: Changes,
@@ -187,7 +187,7 @@ async fn a_new_follower_wakes_a_poller_that_has_nothing_to_do_for_an_hour() {
     running.until("the latest", REPO, shows("v1.0.0")).await;
     running.follow("b", "acme/api", latest());
     let poller = &running.poller;
-    // Well before the longest sleep, after which it would look anyway.
+    // The timeout is well below the longest sleep, after which the poller would poll anyway.
     wait::until("the other", wait::SOON / 3, || {
         std::future::ready(poller.view(&slug("acme/api")).map(|_| ()).ok_or("nothing"))
     })

@@ -1,4 +1,4 @@
-//! Which repository a name leads to, and what is known of it.
+//! How a name resolves to a repository, and the repository's metadata.
 
 use belay_adapters::forge::{Forge, PollResult, Unknown, Wants};
 use belay_testkit::github::{GitHub, Matching, NewRelease, Reply, Times};
@@ -115,7 +115,8 @@ async fn content_of_the_former_repository_is_not_told_under_the_new_ones_id() {
     read(&forge).await;
     let other = github.recreate_repository(REPO).unwrap();
     github.publish(REPO, NewRelease::new("v2.0.0")).unwrap();
-    // The name changes hands between the two requests: the first still finds the former one.
+    // Another repository takes the name between the two requests. The first request still finds the
+    // old one.
     let body = r#"{"tag_name":"v1.1.0","draft":false,"prerelease":false,"published_at":null}"#;
     let reply = Reply::Answer { status: 200, headers: Vec::new(), body: body.to_owned() };
     github.script(Matching::path("*/releases/latest"), Times::Next(1), reply).unwrap();
@@ -191,7 +192,7 @@ async fn content_that_was_read_before_its_name_was_looked_up_is_looked_up_later(
     github.script(Matching::path("/repos/acme/web"), Times::Next(1), bad).unwrap();
     let reading = read(&forge).await;
     assert!(reading.identity.is_err());
-    // Now the content is a 304; the name must be looked up all the same.
+    // The content now returns 304, but the name must still be looked up.
     let reading = read(&forge).await;
     assert_eq!(reading.identity.unwrap().id, other, "{}", github.log().summary());
     assert_ne!(other, before.id);
@@ -244,7 +245,7 @@ async fn pages_are_as_large_as_the_bound_allows(
         .collect();
     asked.dedup();
     assert_eq!(asked, sizes);
-    // The next reading starts with the size that was good.
+    // The next read starts with the page size that worked.
     let mark = github.mark();
     let again = forge.read(&slug(REPO), &listed()).await;
     assert_eq!(again.requests.all, again.requests.not_modified, "{}", github.log().summary());

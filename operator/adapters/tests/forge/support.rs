@@ -31,7 +31,7 @@ pub(crate) fn anonymous(github: &GitHub) -> Client {
     Client::new(settings(github, Credential::Anonymous)).unwrap()
 }
 
-/// A client that gives up on an answer before a test does.
+/// A client whose timeout is shorter than the test's.
 pub(crate) fn hurried(github: &GitHub) -> Client {
     let settings = settings(github, Credential::Anonymous);
     Client::new(Settings { timeout: Duration::from_millis(300), ..settings }).unwrap()
@@ -74,7 +74,7 @@ pub(crate) async fn latest(client: &Client) -> Result<Answer<ReleaseBody>, Forge
     client.get(LATEST).await
 }
 
-/// What an answer is, in one word and number, with the tag of what it carries.
+/// Summarizes a response as a word and a number, with the tag of its content.
 pub(crate) fn word<T: Tag>(answer: &Result<Answer<T>, ForgeError>) -> String {
     match answer {
         Ok(Answer::Found { page, fresh: true }) => format!("fresh {}", page.value.tag()),

@@ -38,7 +38,7 @@ async fn a_new_token_has_its_own_window() {
         assert_eq!(word(&latest(&client).await), expected);
     }
     file.write(&new);
-    // The wait was asked of whoever asks; it holds for the new token as well.
+    // The delay applies to the caller, so it also applies to the new token.
     assert_eq!(word(&latest(&client).await), "throttled false");
     assert_eq!(client.budget().quota(github.now()), None, "the old window is forgotten");
 }

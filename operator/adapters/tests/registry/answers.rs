@@ -1,4 +1,4 @@
-//! What each answer of a registry comes to, and what is not asked after it.
+//! How each registry response is classified, and which requests must not follow it.
 
 use std::time::Duration;
 
@@ -18,11 +18,11 @@ use crate::fake::{
 };
 
 const MANIFEST: &str = r#"{"schemaVersion":2,"manifests":[]}"#;
-/// Of [`MANIFEST`].
+/// The digest of [`MANIFEST`].
 const MANIFEST_DIGEST: &str =
     "sha256:bc5857ac9458293d5111ab85c952172cd7f56bceb4e3014ddc4cafac8927b313";
 
-/// A body that says how long it is, and then hangs or drips.
+/// A body that declares its length, and then stalls or arrives very slowly.
 fn endless(drip: bool) -> Body {
     let ticks = futures::stream::unfold((), move |()| async move {
         if !drip {
@@ -173,7 +173,7 @@ async fn another_digest_than_was_asked_for_is_not_believed() {
 }
 
 fn huge() -> Body {
-    // No length is announced: the bound is found while reading.
+    // No length is declared, so the client must enforce the limit while reading.
     let parts = (0..160).map(|_| Ok(Frame::data(Bytes::from(vec![b' '; 1 << 16]))));
     StreamBody::new(futures::stream::iter(parts)).boxed()
 }

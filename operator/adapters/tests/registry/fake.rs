@@ -1,4 +1,4 @@
-//! A server that answers each request as a closure says, and keeps what it was asked.
+//! A mock registry that answers with a closure and records the requests.
 
 use std::{
     convert::Infallible,
@@ -25,7 +25,6 @@ pub(crate) const DIGEST: &str =
 
 pub(crate) type Body = BoxBody<Bytes, std::io::Error>;
 
-/// A request as it arrived.
 #[derive(Debug, Clone)]
 pub(crate) struct Seen {
     pub(crate) method: String,
@@ -42,7 +41,7 @@ impl Seen {
     }
 }
 
-/// The server. It stops with the test's runtime.
+/// The server stops with the test's runtime.
 pub(crate) struct Fake {
     pub(crate) address: SocketAddr,
     log: Arc<Mutex<Vec<Seen>>>,
@@ -69,7 +68,6 @@ impl Fake {
         self.address.port()
     }
 
-    /// Each request in one line.
     pub(crate) fn lines(&self) -> Vec<String> {
         self.log.lock().unwrap().iter().map(Seen::line).collect()
     }
@@ -78,12 +76,12 @@ impl Fake {
         self.log.lock().unwrap().clone()
     }
 
-    /// An image of this server, by address.
+    /// An image reference that names this server by its address.
     pub(crate) fn image(&self) -> Image {
         Image::parse(&format!("{}/acme/web:v1", self.address)).unwrap()
     }
 
-    /// A client that may ask this server without TLS.
+    /// A client that may connect to this server without TLS.
     pub(crate) fn client(&self) -> Registry {
         Registry::new(self.settings()).unwrap()
     }
@@ -100,7 +98,6 @@ impl Fake {
     }
 }
 
-/// Serves one connection.
 pub(crate) async fn serve<C>(
     connection: C,
     log: Arc<Mutex<Vec<Seen>>>,
@@ -125,11 +122,11 @@ pub(crate) async fn serve<C>(
         async move { Ok::<_, Infallible>(response) }
     });
     let http = hyper::server::conn::http1::Builder::new();
-    // A client that goes away is no failure of the test's.
+    // A client that disconnects does not fail the test.
     let _ = http.serve_connection(TokioIo::new(connection), service).await;
 }
 
-/// A server that nobody should come to.
+/// A listener that must receive no connection.
 pub(crate) struct Trap(TcpListener);
 
 impl Trap {
@@ -141,14 +138,14 @@ impl Trap {
         self.0.local_addr().unwrap()
     }
 
-    /// Whoever connected is in the queue once the answer that sent him here was handled.
+    /// Once the response that points here has been handled, any connection is in the accept queue.
     pub(crate) fn assert_untouched(&self) {
         let accepted = futures::FutureExt::now_or_never(self.0.accept());
         assert!(accepted.is_none(), "somebody came to the trap");
     }
 }
 
-/// Names below `.test` are this machine, as if an attacker had said so in his own zone.
+/// Names under `.test` resolve to this machine, as they could in an attacker's DNS zone.
 pub(crate) fn settings(allowed: &[&str]) -> Settings {
     let hosts = HostPolicy::new(allowed.iter().map(|it| it.parse().unwrap()));
     Settings {
@@ -169,7 +166,7 @@ pub(crate) fn eve() -> PullCredential {
     PullCredential::new("pull-eve", "eve", "letmein")
 }
 
-/// `Basic` of a user and a password.
+/// Builds a `Basic` authorization header.
 pub(crate) fn basic(user: &str, password: &str) -> String {
     use base64::Engine as _;
     let text = base64::engine::general_purpose::STANDARD.encode(format!("{user}:{password}"));
@@ -199,7 +196,7 @@ pub(crate) fn demands(challenge: &str) -> Response<Body> {
     answer(401, &[("www-authenticate", challenge)], "")
 }
 
-/// What came out, in one or two words.
+/// Summarizes the result in one or two words.
 pub(crate) fn word(head: &Result<Head, RegistryError>) -> String {
     match head {
         Ok(Head::Found { digest, .. }) => format!("found {digest}"),
@@ -227,7 +224,7 @@ pub(crate) fn access(head: Result<Head, RegistryError>) -> (String, Access) {
     }
 }
 
-/// Words of an error and all its causes, in both forms.
+/// Formats an error and all its causes, in both forms.
 pub(crate) fn chain(error: &dyn std::error::Error) -> String {
     let mut text = format!("{error} {error:?}");
     let mut cause = error.source();

@@ -1,4 +1,4 @@
-//! What a registry demands, and who gets which credential.
+//! Authentication challenges, and which host receives which credential.
 
 use belay_adapters::registry::Registry;
 use rstest::rstest;
@@ -9,7 +9,7 @@ use crate::fake::{
 
 const HEAD: &str = "HEAD /v2/acme/web/manifests/v1";
 
-/// A registry that gives tokens itself: `t-USER` for a user, `t-` for nobody.
+/// A registry that issues its own tokens: `t-USER` for a user, and `t-` for anonymous access.
 fn with_tokens(seen: &Seen) -> http::Response<crate::fake::Body> {
     if seen.path == "/token" {
         let who = [("bob", "hunter2"), ("eve", "letmein")]

@@ -1,4 +1,4 @@
-//! Where requests go, and where they never go.
+//! Which hosts the client may connect to, and which it must not.
 
 use std::{
     net::{IpAddr, Ipv4Addr},
@@ -43,7 +43,7 @@ async fn neither_is_one_at_the_unspecified_address(#[case] host: &str) {
 #[tokio::test]
 async fn a_name_is_connected_to_at_the_address_that_was_checked() {
     let (trap, lookups) = (Trap::new().await, Arc::new(AtomicUsize::new(0)));
-    // A name that shows another address each time it is asked for, as an attacker's does.
+    // DNS rebinding: the name resolves to a different address on each lookup.
     let counted = lookups.clone();
     let lookup = Lookup::of(move |_| {
         let first = counted.fetch_add(1, Ordering::SeqCst) == 0;

@@ -1,5 +1,5 @@
-//! Registries as the operator asks them: a real one, and scripted ones for what a real one does not
-//! do on demand.
+//! Tests the operator's registry client against a real registry, and against mocks for behaviour
+//! that a real one cannot produce on demand.
 
 #![expect(
     clippy::unwrap_used,

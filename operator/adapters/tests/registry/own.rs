@@ -20,13 +20,13 @@ use jiff::{SignedDuration, Timestamp};
 use rstest::rstest;
 use serde_json::json;
 
-/// A way to sign in.
+/// An authentication method.
 #[derive(Clone, Copy)]
 struct Way {
     cloud: Cloud,
     host: &'static str,
     endpoints: &'static [&'static str],
-    /// The life of a token.
+    /// The lifetime of a token.
     hours: u16,
 }
 
@@ -197,7 +197,7 @@ async fn the_mounted_file_is_read_for_each_check() {
     }
 }
 
-/// The metadata server is never asked through the proxy.
+/// Requests to the metadata server never go through the proxy.
 #[rstest]
 #[case::through_it(LOGIN, "other.example", "found", true)]
 #[case::no_proxy(LOGIN, ".pkg.dev", "found", false)]

@@ -1,4 +1,4 @@
-//! Platforms, and that nothing is believed without its digest.
+//! Image platforms. Content is trusted only if it matches its digest.
 
 use belay_adapters::registry::{Access, Platform, RegistryError};
 use data_encoding::HEXLOWER;
@@ -25,7 +25,7 @@ fn manifest(config: &str) -> String {
     )
 }
 
-/// A registry with one manifest and one blob, for those who have the token.
+/// A registry with one manifest and one blob, which requires a token.
 fn with(
     manifest: String,
     blob: &'static str,

@@ -42,7 +42,7 @@ async fn a_private_authority_is_trusted_where_it_is_handed_in(
     tokio::spawn(async move {
         loop {
             let (connection, _) = listener.accept().await.unwrap();
-            // A client that does not trust it ends the handshake.
+            // A client that does not trust the certificate aborts the handshake.
             if let Ok(connection) = acceptor.accept(connection).await {
                 tokio::spawn(serve(connection, seen.clone(), Arc::new(|_: &Seen| found())));
             }

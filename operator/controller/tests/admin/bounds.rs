@@ -1,4 +1,4 @@
-//! What a client can hold.
+//! Limits on the resources that a client can hold.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! What is served, to whom, in which words.
+//! Which pages are served, who may read them, and their content.
 
 use belay_operator::admin::{Access, Bounds};
 use rstest::rstest;
@@ -102,7 +102,7 @@ async fn a_token_is_demanded(#[case] headers: &[&str], #[case] status: u16) {
     assert_eq!(known.status, status);
     assert!(!known.body.contains("s3cret"));
     assert_eq!(status == 401, known.has("www-authenticate: bearer"), "{known:?}");
-    // Who is not let in learns nothing about what there is.
+    // An unauthorized client cannot tell which targets exist.
     let unknown = server.ask("GET", "/debug/targets/shop/api", headers).await;
     let expected = if status == 401 { (401, known.body) } else { (404, "not found\n".to_owned()) };
     assert_eq!((unknown.status, unknown.body), expected);

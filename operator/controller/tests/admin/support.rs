@@ -1,4 +1,4 @@
-//! Both servers with an operator that is made up, and a client that writes bytes.
+//! Both servers with a fake operator, and a raw TCP client.
 
 use std::{
     net::SocketAddr,
@@ -18,13 +18,13 @@ use tokio::{
     task::JoinHandle,
 };
 
-/// How long a test waits for what takes no time.
+/// The timeout for operations that should finish immediately.
 pub(crate) const SOON: Duration = Duration::from_mins(1);
 
-/// Bytes of a page that fits into no buffer.
+/// The size in bytes of a page that is too large for any buffer.
 pub(crate) const LARGE: usize = 8 << 20;
 
-/// An operator that follows `shop/web`, and `shop/large`, of which it knows much.
+/// A fake operator that follows `shop/web` and `shop/large`. The latter has a very large page.
 #[derive(Default)]
 pub(crate) struct MadeUp {
     pub(crate) dead: Mutex<Option<String>>,
@@ -86,7 +86,7 @@ impl Server {
         Self { address, operator, stop: Some(stop), task: tokio::spawn(serving) }
     }
 
-    /// Stops it and waits until it has ended.
+    /// Stops the server and waits for it to exit.
     pub(crate) async fn stop(mut self) {
         drop(self.stop.take());
         tokio::time::timeout(SOON, self.task).await.unwrap().unwrap();
@@ -96,7 +96,6 @@ impl Server {
         Client(TcpStream::connect(self.address).await.unwrap())
     }
 
-    /// The answer to one request.
     pub(crate) async fn ask(&self, method: &str, path: &str, headers: &[&str]) -> Answer {
         let mut client = self.connect().await;
         let start = format!("{method} {path} HTTP/1.1");
@@ -110,7 +109,7 @@ impl Server {
     }
 }
 
-/// Ends when the sender is dropped.
+/// Completes when the sender is dropped.
 pub(crate) struct Stop(oneshot::Receiver<()>);
 
 impl Future for Stop {
@@ -131,11 +130,11 @@ impl Client {
         self.0.write_all(text.as_bytes()).await.unwrap();
     }
 
-    /// All that comes until the server ends the connection.
+    /// Reads until the server closes the connection.
     pub(crate) async fn rest(&mut self) -> String {
         let mut bytes = Vec::new();
         let read = tokio::time::timeout(SOON, self.0.read_to_end(&mut bytes)).await.unwrap();
-        // A reset ends it as well; what came before counts.
+        // A reset also ends the response. Keep the bytes that arrived before it.
         drop(read);
         String::from_utf8(bytes).unwrap()
     }

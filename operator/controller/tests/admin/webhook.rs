@@ -1,4 +1,4 @@
-//! Only a signed delivery about a release is a hint.
+//! Only a signed webhook delivery about a release counts as a hint.
 
 use std::{future::pending, sync::mpsc};
 

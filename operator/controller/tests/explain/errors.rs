@@ -1,4 +1,4 @@
-//! What cannot be explained is said on standard error, with an exit code.
+//! Failures go to standard error and set the exit code.
 
 use rstest::rstest;
 

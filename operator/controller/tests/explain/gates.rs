@@ -1,4 +1,4 @@
-//! Which release would be taken, and what keeps the others back.
+//! Which release would be chosen, and which gates stop the others.
 
 use belay_testkit::github::{NewRelease, Rights};
 use rstest::rstest;

@@ -1,4 +1,4 @@
-//! `belay-operator explain`, the program, against the scripted GitHub.
+//! Runs `belay-operator explain` against the mock GitHub.
 
 #![expect(
     clippy::unwrap_used,

@@ -13,13 +13,13 @@ pub(crate) fn github(tags: &[&str]) -> GitHub {
     github.create_repository(REPO).unwrap();
     for tag in tags {
         github.publish(REPO, NewRelease::new(*tag)).unwrap();
-        // Each is a minute younger than the one before.
+        // Each release is published a minute after the previous one.
         github.advance(std::time::Duration::from_mins(1));
     }
     github
 }
 
-/// Runs the program with these words behind `explain`.
+/// Runs `explain` with these arguments.
 pub(crate) fn explain(github: &GitHub, words: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_belay-operator"))
         .args(["explain", "--github-url", github.base_url()])
@@ -30,7 +30,6 @@ pub(crate) fn explain(github: &GitHub, words: &[&str]) -> Output {
         .unwrap()
 }
 
-/// What it prints for people.
 pub(crate) fn table(github: &GitHub, words: &[&str]) -> String {
     let output = explain(github, words);
     let stderr = String::from_utf8(output.stderr).unwrap();
@@ -38,7 +37,6 @@ pub(crate) fn table(github: &GitHub, words: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// What it prints for programs.
 pub(crate) fn json(github: &GitHub, words: &[&str]) -> Value {
     let text = table(github, &[words, &["-o", "json"]].concat());
     serde_json::from_str(&text).unwrap()
@@ -54,7 +52,7 @@ pub(crate) fn candidates(explained: &Value) -> (Vec<String>, Option<&str>) {
     (candidates.iter().map(word).collect(), explained["chosen"].as_str())
 }
 
-/// What it says on standard error, and its exit code.
+/// Returns standard error and the exit code.
 pub(crate) fn failure(github: &GitHub, words: &[&str]) -> (String, Option<i32>) {
     let output = explain(github, words);
     assert!(output.stdout.is_empty(), "{}", String::from_utf8_lossy(&output.stdout));

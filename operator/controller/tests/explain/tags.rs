@@ -7,7 +7,7 @@ use std::{
 
 use crate::support::{candidates, failure, github, json};
 
-/// Answers every request with these tags, and returns its address.
+/// Starts a registry that answers every request with these tags, and returns its address.
 fn registry(tags: &[&str]) -> String {
     let body = serde_json::json!({ "tags": tags }).to_string();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();

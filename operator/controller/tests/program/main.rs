@@ -1,4 +1,4 @@
-//! The program `belay-operator`: how it starts, what it serves, how it ends.
+//! Tests the `belay-operator` binary: startup, endpoints and shutdown.
 
 #![expect(
     clippy::unwrap_used,

@@ -1,4 +1,4 @@
-//! `run`, with an API server that is not there.
+//! `run`, with an unreachable API server.
 
 use std::{
     io::{BufRead as _, BufReader, Read as _},
@@ -10,7 +10,7 @@ use rstest::rstest;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-/// The program at work. Dropping it kills it.
+/// The running process. Dropping it kills the process.
 struct Program {
     child: Child,
     log: BufReader<ChildStderr>,
@@ -54,7 +54,7 @@ impl Program {
 
 impl Drop for Program {
     fn drop(&mut self) {
-        // It has mostly ended by itself.
+        // The process has usually exited already.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }
@@ -93,7 +93,7 @@ async fn without_an_api_server_it_lives_and_is_not_ready() {
     assert_eq!(status, 404);
 }
 
-/// Container runtimes start it with a low limit and a high one above it.
+/// Container runtimes start the process with a low soft limit and a high hard limit.
 #[cfg(target_os = "linux")]
 #[test]
 fn it_takes_as_many_open_files_as_it_may_have() {

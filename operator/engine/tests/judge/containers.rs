@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 
 use crate::samples::{at, numbers, replay, terms, with_pods};
 
-/// A pod from second 1 whose container `app` has a liveness probe and these status fields.
+/// Builds a pod created at second 1. Its container `app` has a liveness probe and these status
+/// fields.
 fn pod(fields: &Value) -> PodFacts {
     let mut status = json!({
         "name": "app", "image": "web:2", "imageID": "", "ready": false, "restartCount": 0,
@@ -57,7 +58,8 @@ fn restarted(count: i32, second: i64) -> Facts {
     with_pods(numbers(1, 1, 1, 1), &[pod(&status)])
 }
 
-/// With no pod available: when it fails, the cause, and whether the block is temporary.
+/// No pod is available. Each case gives the time of the failure, whether the block is temporary,
+/// and the cause.
 #[rstest]
 #[case::exit(back_off(&exited(1, "Error", "no such table")), 31, false,
     "pod a app CrashLoopBackOff: exit code 1 (Error), 3 restarts: no such table")]

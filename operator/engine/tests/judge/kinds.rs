@@ -9,7 +9,7 @@ use serde_json::{Value, from_value, json};
 
 use crate::samples::{crashing, pod, ready, replay, terms, unobserved, waiting, with_pods};
 
-/// Three replicas are wanted. The counts are replicas, updated and available.
+/// Builds a StatefulSet whose spec asks for three replicas.
 fn stateful_set(spec: &Value, [replicas, updated, available]: [i32; 3]) -> Facts {
     let mut set = json!({
         "kind": "StatefulSet",

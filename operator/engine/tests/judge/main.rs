@@ -1,5 +1,5 @@
-//! Verdicts on rollouts: status writes as the real controllers make them, sample by sample, and the
-//! traps that others fell into.
+//! Verdicts on rollouts. Each case replays status updates as the real controllers write them,
+//! including sequences that other tools have misjudged.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -22,8 +22,8 @@ use crate::samples::{
 };
 
 #[rstest]
-// Three replicas roll, with the default surge. The mid-rollout sample has as many new pods and as
-// many available ones as are wanted, one of the available ones old.
+// Three replicas roll out with the default surge. In mid-rollout the updated and available counts
+// both equal the desired count, but one available pod is old.
 #[case::three_replicas(&[
     (0, unobserved(numbers(3, 3, 3, 3)), "rolling"),
     (1, numbers(3, 3, 0, 3), "rolling"),
@@ -34,18 +34,19 @@ use crate::samples::{
     (63, numbers(3, 3, 3, 3), "baking"),
     (64, numbers(3, 3, 3, 3), "healthy"),
 ])]
-// Old numbers, before the controller looked (krane#325: success after 1.9 s).
+// The status is stale until the controller observes the new generation. Trusting it made krane
+// report success after 1.9 s.
 #[case::old_numbers(&[
     (0, unobserved(progressing(numbers(3, 3, 3, 3), COMPLETE, -500)), "rolling"),
     (99, unobserved(progressing(numbers(3, 3, 3, 3), COMPLETE, -500)), "rolling"),
 ])]
-// One replica, image not there: updated and available are 1 the whole time.
+// One replica, and the image is missing: the updated and available counts stay at 1 throughout.
 #[case::one_replica_without_image(&[
     (1, numbers(1, 2, 1, 1), "rolling"),
     (500, numbers(1, 2, 1, 1), "rolling"),
     (601, progressing(numbers(1, 2, 1, 1), GAVE_UP, 601), "failed DeadlineExceeded"),
 ])]
-// A rollback while the condition is still the failed rollout's (kubernetes#124264, kubernaut#199).
+// A rollback starts while the condition still describes the failed rollout.
 #[case::stale_condition(&[
     (0, unobserved(progressing(numbers(3, 4, 3, 2), GAVE_UP, -1)), "rolling"),
     (0, progressing(numbers(3, 4, 0, 0), GAVE_UP, 0), "rolling"),
@@ -53,7 +54,7 @@ use crate::samples::{
     (2, progressing(numbers(3, 3, 3, 3), COMPLETE, 2), "baking"),
     (62, progressing(numbers(3, 3, 3, 3), COMPLETE, 2), "healthy"),
 ])]
-// The condition of our own rollout counts, to the second.
+// A condition counts if it belongs to Belay's rollout. Times are compared to the second.
 #[case::own_condition_early(&[
     (1, numbers(3, 4, 1, 3), "rolling"),
     (599, progressing(numbers(3, 4, 1, 3), GAVE_UP, 598), "rolling"),
@@ -62,7 +63,7 @@ use crate::samples::{
     (1, numbers(3, 4, 1, 3), "rolling"),
     (599, progressing(numbers(3, 4, 1, 3), GAVE_UP, 599), "failed DeadlineExceeded"),
 ])]
-// Nobody but us notices: the condition stays "complete" (kubernetes#40496, #106054, #44657).
+// Kubernetes leaves the condition at "complete", so only Belay's own deadline detects the failure.
 #[case::own_clock(&[
     (1, progressing(numbers(3, 4, 1, 3), COMPLETE, -9), "rolling"),
     (600, progressing(numbers(3, 4, 1, 3), COMPLETE, -9), "rolling"),
@@ -75,7 +76,7 @@ use crate::samples::{
     (1000, numbers(3, 3, 2, 3), "rolling"),
     (1500, numbers(3, 3, 3, 3), "baking"),
 ])]
-// Flapping between the same two pictures is none (flagger#523).
+// Flapping between the same two states is not progress.
 #[case::flapping(&[
     (1, numbers(3, 4, 1, 3), "rolling"),
     (200, numbers(3, 4, 2, 3), "rolling"),
@@ -84,7 +85,7 @@ use crate::samples::{
     (799, numbers(3, 4, 1, 3), "rolling"),
     (800, numbers(3, 4, 2, 3), "failed DeadlineExceeded"),
 ])]
-// Recreate: nothing runs in between.
+// With the Recreate strategy, no pod runs between the two versions.
 #[case::recreate(&[
     (0, numbers(2, 2, 0, 2), "rolling"),
     (1, numbers(2, 0, 0, 0), "rolling"),
@@ -96,7 +97,7 @@ use crate::samples::{
     (0, numbers(1, 1, 1, 0), "rolling"),
     (9, numbers(1, 1, 1, 0), "rolling"),
 ])]
-// No replicas (jac#8694); later the first one, with a bad image (kubernetes#106697).
+// The workload has no replicas, and later scales up with a bad image.
 #[case::zero_then_bad(&[
     (0, unobserved(numbers(0, 0, 0, 0)), "zero"),
     (1, progressing(numbers(0, 0, 0, 0), COMPLETE, 1), "zero"),
@@ -105,7 +106,7 @@ use crate::samples::{
     (9600, progressing(numbers(1, 1, 1, 0), COMPLETE, 1), "rolling"),
     (9601, progressing(numbers(1, 1, 1, 0), COMPLETE, 1), "failed DeadlineExceeded"),
 ])]
-// An activation that is shorter than the bake counts, and the next one goes on from there.
+// If pods run for less than the bake, that time counts, and the bake continues when pods return.
 #[case::baked_in_parts(&[
     (0, numbers(0, 0, 0, 0), "zero"),
     (10, numbers(1, 1, 1, 1), "baking"),
@@ -116,14 +117,14 @@ use crate::samples::{
     (9020, numbers(1, 1, 1, 1), "baking"),
     (9021, numbers(1, 1, 1, 1), "healthy"),
 ])]
-// Scaled to zero in mid-rollout: no verdict, and pods that are still there only wait for their end.
+// Scaled to zero in mid-rollout: there is no verdict, and the remaining pods are only terminating.
 #[case::zero_meanwhile(&[
     (1, numbers(3, 4, 1, 3), "rolling"),
     (2, numbers(0, 4, 1, 3), "zero"),
     (3, numbers(0, 0, 0, 0), "zero"),
     (9999, numbers(0, 0, 0, 0), "zero"),
 ])]
-// A scale-out does not hold up the verdict, a scale-in lowers what is asked for.
+// A scale-out does not delay the verdict, and a scale-in lowers the required count.
 #[case::scaled_out(&[
     (1, numbers(2, 3, 1, 2), "rolling"),
     (2, numbers(9, 9, 9, 2), "baking"),
@@ -134,7 +135,7 @@ use crate::samples::{
     (2, numbers(1, 2, 1, 2), "rolling"),
     (3, numbers(1, 1, 1, 1), "baking"),
 ])]
-// Paused by a person (kubernetes#36427): the clock stands still, and starts again afterwards.
+// A user pauses the Deployment: the clock stops, and starts again when the rollout resumes.
 #[case::paused(&[
     (1, numbers(3, 4, 1, 3), "rolling"),
     (599, Facts { paused: true, ..numbers(3, 4, 1, 3) }, "paused"),
@@ -143,12 +144,12 @@ use crate::samples::{
     (5600, numbers(3, 4, 1, 3), "rolling"),
     (5601, numbers(3, 4, 1, 3), "failed DeadlineExceeded"),
 ])]
-// Paused as it was applied: nothing is rolled, and nothing is called a success.
+// The Deployment is paused at the time of the apply: nothing rolls out, so there is no success.
 #[case::paused_at_once(&[
     (0, Facts { paused: true, ..numbers(3, 3, 0, 3) }, "paused"),
     (9999, Facts { paused: true, ..numbers(3, 3, 0, 3) }, "paused"),
 ])]
-// Somebody scales while it bakes: for a moment nothing is known, and that breaks nothing.
+// Scaling during the bake leaves the status stale for a moment, which does not interrupt the bake.
 #[case::unobserved_meanwhile(&[
     (1, numbers(3, 3, 3, 3), "baking"),
     (30, unobserved(numbers(4, 3, 3, 3)), "baking"),
@@ -156,7 +157,7 @@ use crate::samples::{
     (61, unobserved(numbers(4, 3, 3, 3)), "baking"),
     (62, numbers(4, 4, 4, 3), "healthy"),
 ])]
-// `kubectl rollout restart` while it bakes: the clock starts again.
+// `kubectl rollout restart` during the bake restarts the clock.
 #[case::restarted(&[
     (1, numbers(3, 3, 3, 3), "baking"),
     (50, numbers(3, 4, 1, 3), "broken"),
@@ -164,7 +165,7 @@ use crate::samples::{
     (129, numbers(3, 3, 3, 3), "baking"),
     (130, numbers(3, 3, 3, 3), "healthy"),
 ])]
-// Success that never holds: three bakes and a deadline.
+// A rollout that never stays available fails after three bakes plus the deadline.
 #[case::unstable(&[
     (0, numbers(1, 1, 1, 1), "baking"),
     (50, numbers(1, 1, 1, 0), "broken"),
@@ -174,7 +175,7 @@ use crate::samples::{
     (779, numbers(1, 1, 1, 1), "baking"),
     (780, numbers(1, 1, 1, 1), "failed BakeUnstable"),
 ])]
-// Nobody looked for an hour: what holds then is given its bake, what does not is given up.
+// No reconcile ran for an hour. A rollout that is then available gets its bake; any other fails.
 #[case::not_looked_at(&[
     (0, numbers(1, 1, 1, 1), "baking"),
     (50, numbers(1, 1, 1, 0), "broken"),
@@ -348,7 +349,7 @@ fn unknown_pods_fail_nothing_before_the_deadline() {
     assert_eq!(words, ["rolling", "rolling", "failed DeadlineExceeded"]);
 }
 
-/// Success at 2, the predicate false from 10 on, with these pods.
+/// Replays a rollout that succeeds at second 2 and is unavailable from second 10, with these pods.
 fn broken(pods: &[PodFacts], until: i64) -> Vec<String> {
     let good = numbers(3, 3, 3, 3);
     let bad = with_pods(numbers(3, 3, 3, 2), pods);

@@ -1,4 +1,4 @@
-//! What is seen of a rollout, sample by sample.
+//! Builds and replays samples of a rollout's status.
 
 use belay_api::{Duration, release::Progress};
 use belay_engine::{
@@ -8,7 +8,7 @@ use belay_engine::{
     },
 };
 
-/// When our image was applied.
+/// The time at which Belay applied the image.
 pub(crate) const T: i64 = 100_000;
 pub(crate) const GAVE_UP: &str = "ProgressDeadlineExceeded";
 pub(crate) const COMPLETE: &str = "NewReplicaSetAvailable";
@@ -31,7 +31,7 @@ pub(crate) fn terms() -> Terms {
     }
 }
 
-/// A Deployment whose controller has seen our generation: wanted, replicas, updated, available.
+/// Builds a Deployment whose controller has observed the current generation.
 pub(crate) fn numbers(wanted: i32, replicas: i32, updated: i32, available: i32) -> Facts {
     Facts {
         generation: 7,
@@ -111,14 +111,14 @@ pub(crate) fn word(state: &RolloutState) -> String {
     }
 }
 
-/// Judges each sample in turn, remembering what was asked to be remembered.
+/// Judges each sample in turn, and passes the stored progress on to the next.
 pub(crate) fn replay(terms: &Terms, samples: &[(i64, Facts)]) -> (Vec<String>, Judgement) {
     let mut progress = Progress::default();
     let mut words = Vec::new();
     let mut last = None;
     for (second, facts) in samples {
         let judgement = judge(facts, terms, &progress, at(*second));
-        // A second look at the same moment says the same, and asks for nothing else to be stored.
+        // Judging again at the same time must give the same verdict and the same progress.
         let again = judge(facts, terms, &judgement.progress, at(*second));
         assert_eq!(word(&again.state), word(&judgement.state), "at {second}");
         assert_eq!(again.progress, judgement.progress, "at {second}");

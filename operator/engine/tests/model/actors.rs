@@ -1,4 +1,4 @@
-//! Everybody else, and time.
+//! Random actions of everything but the operator: users, tools, Kubernetes and the clock.
 
 use belay_api::{
     Rollback,
@@ -106,7 +106,7 @@ impl World {
         Ok(())
     }
 
-    /// The operator and Kubernetes get as far as they can within two minutes.
+    /// Runs the operator and Kubernetes for up to two minutes.
     fn work(&mut self) -> Result<(), String> {
         let end = self.now + 120;
         for _ in 0..60 {
@@ -143,7 +143,8 @@ impl World {
         }
     }
 
-    /// Whether image and annotation name one of our Releases, however that came about.
+    /// Whether the image and the annotation match one of Belay's Releases, regardless of who wrote
+    /// them.
     fn is_as_annotated(&self) -> bool {
         let named = self.deployment.release.as_ref().and_then(|name| self.release(name));
         let images = named.and_then(|release| release.status.as_ref()).map(|one| &one.images);
@@ -189,7 +190,7 @@ impl World {
         }
     }
 
-    /// Helm puts its image back whenever it is changed.
+    /// Helm restores its image each time the operator changes it.
     fn fight(&mut self) -> Result<(), String> {
         for _ in 0..4 {
             self.helm();
@@ -232,7 +233,7 @@ impl World {
         self.ask_back(&own, name, force);
     }
 
-    /// A person creates a Rollback; to the latest healthy Release without a name.
+    /// A user creates a Rollback. An empty `name` selects the latest healthy Release.
     pub(crate) fn ask_back(&mut self, own: &str, name: String, force: bool) {
         let own = own.to_owned();
         self.show(|| format!("a person creates the Rollback {own} to {name:?}"));
@@ -279,8 +280,8 @@ impl World {
         }
     }
 
-    /// The older of two workloads goes, and the younger one, which was there for long, takes the
-    /// target and its record over.
+    /// The older of two workloads is deleted. The newer one, which has existed for a long time,
+    /// takes over the target and its status.
     fn twin(&mut self) {
         let record = self.target().cloned();
         self.made_anew();
@@ -312,7 +313,7 @@ impl World {
         self.touch(false);
     }
 
-    /// Nobody but the operator and Kubernetes does anything any more.
+    /// Runs only the operator and Kubernetes, until neither has work left.
     pub(crate) fn come_to_rest(&mut self) -> Result<(), String> {
         self.show(|| "now the world is left alone".to_owned());
         self.forge_is_down = false;
@@ -320,8 +321,8 @@ impl World {
         self.registry_is_down = false;
         self.keda.is_down = false;
         self.keda.is_unreadable = false;
-        // Longer than all that the operator waits for, one after the other: a day after a tug of war,
-        // and an hour for each image that is missing.
+        // Longer than all of the operator's delays combined: a day after repeated reverts, and an
+        // hour for each missing image.
         let end = self.now + 48 * 3_600;
         let mut in_vain = 0;
         for _ in 0..2_000 {
@@ -339,7 +340,8 @@ impl World {
                 self.check_rest().map_err(|error| format!("{error}; {plan:?}"))?;
                 return self.stay_at_rest();
             };
-            // What was asked for in vain ten times over will not be answered any more.
+            // After ten lookups that led to no write, assume that the answer will not change, and
+            // skip ahead.
             self.now = if in_vain > 10 { wake.max(self.now + 3_601) } else { wake };
         }
         Err("it does not come to rest".to_owned())

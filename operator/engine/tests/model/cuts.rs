@@ -1,6 +1,6 @@
-//! Rollouts that are paused, cut at every step: the operator dies, KEDA goes down, somebody takes the
-//! pause or the ScaledObject away. Whatever it was, it ends as it would have without, and no pause is
-//! left behind.
+//! Interrupts paused rollouts at every step: the operator crashes, KEDA goes down, or someone
+//! removes the pause or the ScaledObject. The result must be that of an uninterrupted run, and no
+//! pause may remain.
 
 use belay_engine::plan::Plan;
 use rstest::rstest;
@@ -14,26 +14,26 @@ use crate::{
 
 const FAILS: &str = "1.4.7";
 
-/// What happens, with KEDA beside it.
+/// A scenario on a workload that KEDA scales.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Story {
     /// 1.1.0 is rolled out.
     Roll,
     /// 1.4.7 gets stuck and is rolled back.
     Stuck,
-    /// A person undoes 1.4.7 in mid-rollout.
+    /// A user undoes 1.4.7 in mid-rollout.
     Undo,
-    /// A person asks for a Rollback in mid-rollout.
+    /// A user creates a Rollback in mid-rollout.
     Rollback,
 }
 
-/// What cuts in, at one step.
+/// An interruption at one step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Cut {
     Crash(Crash),
     /// KEDA goes down, and comes back in the end.
     KedaDown,
-    /// KEDA goes down for half a minute and more.
+    /// KEDA goes down for at least half a minute.
     KedaRestarts,
     Stripped,
     StrippedOfAll,
@@ -42,7 +42,8 @@ enum Cut {
     PointedElsewhere,
     /// The annotation of the workload names another ScaledObject.
     NamedOtherwise,
-    /// A person pauses it too, by apply, or on his own.
+    /// A user applies the same pause, and so co-owns it. With `Paused`, the user sets a separate
+    /// one.
     Shared,
     Paused,
 }
@@ -59,7 +60,7 @@ fn begin(story: Story, mode: Option<&str>) -> World {
     world
 }
 
-/// One sub-step of everybody but the operator.
+/// Advances everything but the operator by one step.
 fn tick(world: &mut World) -> bool {
     let mut moved = world.controller_observes();
     moved |= world.controller_acts();
@@ -118,7 +119,8 @@ fn cut_in(world: &mut World, cut: Cut) {
     }
 }
 
-/// Tells a story to its end, with a cut at one pass; how many passes it took.
+/// Runs a scenario to its end, with an optional interruption at one reconcile. Returns the number
+/// of reconciles.
 fn tell(world: &mut World, story: Story, cut: Option<(u32, Cut)>) -> Result<u32, String> {
     let end = world.now + 2 * 3_600;
     let mut has_acted = false;
@@ -155,7 +157,7 @@ fn tell(world: &mut World, story: Story, cut: Option<(u32, Cut)>) -> Result<u32,
     Err("it does not end".to_owned())
 }
 
-/// Whether the operator has written down that this version runs.
+/// Whether the operator has recorded this version as active.
 fn is_active(world: &World, version: &str) -> bool {
     let tag = format!("v{version}");
     let is_of = |one: &&belay_api::Release| one.config().revisions[0].id == tag;
@@ -184,7 +186,7 @@ fn person_acts(world: &mut World, story: Story) {
     }
 }
 
-/// What must be so in the end, whatever cut in.
+/// Checks the final state, which no interruption may change.
 fn came_to(world: &World, story: Story) -> Result<(), String> {
     let wanted = if story == Story::Roll { "1.1.0" } else { "1.0.0" };
     if world.image() != image(wanted) {
@@ -236,7 +238,7 @@ fn wherever_it_is_cut_it_ends_as_it_would_have_and_no_pause_stays(
     }
 }
 
-/// Where scale-in can be held no more, a rollout goes on unless `pause` was written.
+/// If scale-in can no longer be paused, the rollout continues unless the `pause` annotation is set.
 #[rstest]
 fn without_keda_it_goes_on_by_default_and_a_rollback_always(
     #[values(Story::Roll, Story::Stuck, Story::Undo, Story::Rollback)] story: Story,
@@ -250,7 +252,7 @@ fn without_keda_it_goes_on_by_default_and_a_rollback_always(
         tell(&mut world, story, Some((at, cut))).unwrap();
         let waits = world.met.contains_key("Progressing CouldNotFreeze");
         assert!(mode.is_some() || !waits, "{story:?} {cut:?} at {at}");
-        // KEDA comes back, or what it was comes back.
+        // Undo the interruption: KEDA or the ScaledObject comes back.
         world.keda.is_down = false;
         match world.object_mut("web") {
             Some(object) if object.scales != "web" => {

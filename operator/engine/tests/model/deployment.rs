@@ -1,4 +1,4 @@
-//! A Deployment, its controller in its real sub-steps, and the kubelet.
+//! Models a Deployment, the kubelet, and the Deployment controller with the real one's steps.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use belay_engine::{
 
 use crate::world::{World, at, held, live, origin};
 
-/// A pod, of the template that it was made from.
+/// A pod, with the template that it was created from.
 #[derive(Debug, Clone)]
 pub(crate) struct Pod {
     pub(crate) name: String,
@@ -23,7 +23,7 @@ pub(crate) struct Pod {
     restarts: i32,
 }
 
-/// A container of the template, with who owns its image since when.
+/// A container of the pod template, with its image's field managers and their timestamps.
 #[derive(Debug, Clone)]
 pub(crate) struct Part {
     pub(crate) name: ContainerName,
@@ -40,7 +40,7 @@ pub(crate) struct Deployment {
     pub(crate) created: i64,
     pub(crate) generation: i64,
     pub(crate) containers: Vec<Part>,
-    /// Everything else in the template.
+    /// Stands for the rest of the pod template.
     pub(crate) env: u32,
     pub(crate) release: Option<String>,
     pub(crate) release_by: BTreeSet<String>,
@@ -61,7 +61,7 @@ fn count(pods: &[Pod], holds: impl Fn(&Pod) -> bool) -> i32 {
 }
 
 impl Deployment {
-    /// One that came with Helm.
+    /// Builds a Deployment that Helm installed.
     pub(crate) fn of(containers: &[(&str, &str)], created: i64) -> Self {
         let part = |(name, image): &(&str, &str)| Part {
             name: name.parse().unwrap(),
@@ -106,7 +106,7 @@ impl Deployment {
         (all, count(&self.pods, |pod| self.is_new(pod)), count(&self.pods, |pod| pod.ready))
     }
 
-    /// What an image does: its patch number says it.
+    /// The patch number of an image's version selects how its pods behave.
     fn behaviour(image: &str) -> Option<&'static str> {
         match image.rsplit('.').next()?.parse::<u32>().ok()? % 10 {
             3 => Some("ImagePullBackOff"),
@@ -184,7 +184,7 @@ impl Deployment {
 }
 
 impl World {
-    /// The Deployment controller sees the present generation.
+    /// The Deployment controller observes the current generation.
     pub(crate) fn controller_observes(&mut self) -> bool {
         let deployment = &mut self.deployment;
         if deployment.observed_generation >= deployment.generation {
@@ -196,13 +196,13 @@ impl World {
         true
     }
 
-    /// Its status is written.
+    /// The Deployment controller writes the status.
     pub(crate) fn count(&mut self) -> bool {
         let (replicas, updated, available) = self.deployment.numbers();
         let deployment = &mut self.deployment;
         let old = (deployment.replicas, deployment.updated, deployment.available);
         let has_changed = old != (replicas, updated, available);
-        // A finished rollout stays one while it is only scaled.
+        // Scaling alone leaves a finished rollout complete.
         let is_scaled =
             deployment.reason == "NewReplicaSetAvailable" && replicas == updated && updated > 0;
         if has_changed && !is_scaled {
@@ -222,7 +222,8 @@ impl World {
         has_changed
     }
 
-    /// It makes or removes one pod; surge 1, none unavailable.
+    /// The Deployment controller creates or deletes one pod, with `maxSurge: 1` and
+    /// `maxUnavailable: 0`.
     pub(crate) fn controller_acts(&mut self) -> bool {
         let (replicas, updated, available) = self.deployment.numbers();
         let deployment = &self.deployment;
@@ -258,11 +259,11 @@ impl World {
         true
     }
 
-    /// The kubelet brings one pod as far as it will get.
+    /// The kubelet advances one pod to its final state.
     pub(crate) fn kubelet(&mut self) -> bool {
         let (registry, crashing) = (&self.registry, &self.crashing);
         let fate = |image: &String| {
-            // A pinned or mirrored reference is as good as its tag.
+            // A pinned or mirrored reference behaves like its tag.
             let image = origin(image);
             if crashing.contains(&image) {
                 return Some("CrashLoopBackOff");
@@ -290,7 +291,7 @@ impl World {
         false
     }
 
-    /// One pod breaks, or is made well again.
+    /// One pod fails or recovers.
     pub(crate) fn pod_changes(&mut self) {
         if self.deployment.pods.is_empty() {
             return;
@@ -305,7 +306,7 @@ impl World {
         self.touch(false);
     }
 
-    /// Everything that is not the operator moves until it stands still.
+    /// Runs everything but the operator until nothing changes.
     pub(crate) fn settle(&mut self) {
         for _ in 0..200 {
             let mut moved = self.controller_observes();

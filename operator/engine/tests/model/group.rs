@@ -135,7 +135,7 @@ impl Group {
         Ok(())
     }
 
-    /// The operator and Kubernetes get as far as they can within `seconds`.
+    /// Runs the operator and Kubernetes for up to `seconds`.
     fn work(&mut self, seconds: i64) -> Result<(), String> {
         let end = self.members[0].now + seconds;
         for _ in 0..2_000 {

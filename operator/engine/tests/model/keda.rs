@@ -1,4 +1,4 @@
-//! ScaledObjects, KEDA in its real sub-steps, and the HPA controller.
+//! Models ScaledObjects, the HPA controller, and KEDA with the real one's steps.
 
 use belay_api::annotations::PauseMode;
 use belay_engine::{
@@ -8,7 +8,7 @@ use belay_engine::{
 
 use crate::world::{World, at};
 
-/// An HPA, as KEDA made it.
+/// An HPA that KEDA created.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Hpa {
     pub(crate) is_disabled: bool,
@@ -17,28 +17,28 @@ pub(crate) struct Hpa {
 }
 
 impl Hpa {
-    /// The HPA controller scales in no more.
+    /// Whether the HPA controller has stopped scaling in.
     pub(crate) fn holds(self) -> bool {
         self.is_disabled && self.observed >= self.generation
     }
 }
 
-/// A ScaledObject and what KEDA has made of it.
+/// A ScaledObject, with the status and the HPA that KEDA maintains for it.
 #[derive(Debug, Clone)]
 pub(crate) struct ScaledObject {
     pub(crate) name: &'static str,
     pub(crate) uid: u32,
     pub(crate) version: u64,
-    /// How often its annotations were changed.
+    /// Counts changes of its annotations.
     pub(crate) changes: u64,
     pub(crate) keys: Vec<PauseKey>,
     pub(crate) claim: Option<(Claim, i64)>,
     pub(crate) scales: &'static str,
-    /// KEDA's condition.
+    /// KEDA's `Paused` condition.
     is_paused: bool,
     pub(crate) loop_runs: bool,
     pub(crate) hpa: Option<Hpa>,
-    /// How often the condition still flips after a pause.
+    /// How many more times the condition flips after a pause.
     flaps: u8,
 }
 
@@ -63,10 +63,10 @@ impl ScaledObject {
         self.keys.iter().any(|key| kinds.contains(&key.kind) && key.value != "false")
     }
 
-    /// KEDA's next sub-step. What the annotations say now decides, whatever they said before.
+    /// Runs KEDA's next step, which depends only on the current annotations.
     fn keda_acts(&mut self) -> bool {
         if self.has(&[PauseKind::Paused, PauseKind::Replicas]) {
-            // Paused=True comes first, and the HPA goes last.
+            // KEDA sets Paused=True first, and deletes the HPA last.
             if !self.is_paused {
                 self.is_paused = true;
             } else if self.loop_runs {
@@ -99,7 +99,7 @@ impl ScaledObject {
         true
     }
 
-    /// The HPA controller sees the present spec.
+    /// The HPA controller observes the current spec.
     fn hpa_controller_acts(&mut self) -> bool {
         let Some(hpa) = &mut self.hpa else { return false };
         let has_seen = hpa.observed < hpa.generation;
@@ -107,7 +107,7 @@ impl ScaledObject {
         has_seen
     }
 
-    /// The pause of our manager that stands there.
+    /// The mode of the pause that Belay's field manager owns.
     fn mode(&self) -> Option<PauseMode> {
         let ours = |kind| self.keys.iter().any(|key| key.kind == kind && key.is_ours);
         let scale_in = ours(PauseKind::ScaleIn).then_some(PauseMode::ScaleIn);
@@ -152,34 +152,34 @@ impl ScaledObject {
         }
     }
 
-    /// Somebody changed the annotations.
+    /// Records a change of the annotations.
     pub(crate) fn changed(&mut self, version: u64) {
         self.version = version;
         self.changes += 1;
     }
 }
 
-/// KEDA, and how it can be reached.
+/// KEDA's state, and the faults that affect access to it.
 #[derive(Default)]
 pub(crate) struct Keda {
     pub(crate) objects: Vec<ScaledObject>,
     pub(crate) is_absent: bool,
     pub(crate) is_down: bool,
     pub(crate) is_unreadable: bool,
-    /// The server does not say which generation of an HPA was seen.
+    /// The API server does not report an HPA's observed generation.
     pub(crate) is_old: bool,
-    /// How the next writes of a pause end.
+    /// Errors to return for the next writes of a pause.
     pub(crate) trouble: Vec<Refusal>,
-    /// Which ScaledObject was read last: uid and changes.
+    /// The uid and change count of the ScaledObject that was read last.
     pub(crate) read: Option<(u32, u64)>,
-    /// The versions that the watch has shown.
+    /// Tracks the versions that the watch has delivered.
     shown: u64,
-    /// For how many passes a claim of ours has stood that is not live.
+    /// The number of reconciles for which one of Belay's claims has existed without being live.
     pub(crate) dead: u32,
 }
 
 impl World {
-    /// One sub-step of KEDA or of the HPA controller.
+    /// Runs one step of KEDA or of the HPA controller.
     pub(crate) fn keda_acts(&mut self) -> bool {
         let is_down = self.keda.is_down;
         self.version += 1;
@@ -197,7 +197,7 @@ impl World {
         self.keda.objects.iter_mut().any(act)
     }
 
-    /// The HPA scales, as far as it may.
+    /// The HPA scales the workload, as far as pauses allow.
     pub(crate) fn hpa_scales(&mut self) {
         let wanted = self.deployment.wanted;
         let object = self.keda.objects.iter().find(|object| object.scales == "web");
@@ -221,7 +221,7 @@ impl World {
         self.keda.objects.iter().find(|object| object.name == name)
     }
 
-    /// The watch shows the claims for this target.
+    /// Delivers this target's claims, as the watch would.
     pub(crate) fn show_claims(&mut self) {
         let shown = self.keda.objects.iter().map(|object| object.version).sum::<u64>()
             + u64::try_from(self.keda.objects.len()).unwrap();
@@ -235,7 +235,7 @@ impl World {
         self.seen.claims = claims.filter(of_us).collect();
     }
 
-    /// Reads the ScaledObject that the workload names; whether there is anything new.
+    /// Reads the ScaledObject that the workload names. Returns whether anything changed.
     pub(crate) fn look_at_scaler(&mut self) -> bool {
         let now = at(self.now);
         let fact = if self.keda.is_unreadable {

@@ -1,11 +1,11 @@
-//! A small world (a Deployment controller in its real sub-steps, kubelet, GitHub, a registry,
-//! people and tools, a clock, crashes) in which the plan is carried out step by step. After every
-//! step the rules hold that must never be broken; at the end the world is left alone, comes to rest,
-//! and then 50 passes write nothing.
+//! Runs the planner step by step against a model: a Deployment controller with the real one's
+//! steps, the kubelet, GitHub, a registry, users and tools, a clock, and crashes. Invariants are
+//! checked after every step. At the end the random actions stop, the model must converge, and 50
+//! more reconciles must write nothing.
 //!
-//! `BELAY_MODEL_SEED=N` runs one sequence and prints what happens; `BELAY_MODEL_SEQUENCES=N` sets
-//! how many are run (300 unless set; `cargo xtask model` runs 20,000), `BELAY_MODEL_FIRST=N`
-//! the first seed.
+//! `BELAY_MODEL_SEED=N` runs one sequence and prints what happens. `BELAY_MODEL_SEQUENCES=N` sets
+//! the number of sequences (300 by default; `cargo xtask model` runs 20,000), and
+//! `BELAY_MODEL_FIRST=N` the first seed.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 
@@ -38,7 +38,7 @@ const SEQUENCES: u64 = 300;
 const MANY_SEQUENCES: u64 = 20_000;
 const MOVES: u32 = 40;
 
-/// What so many sequences must come to.
+/// Situations that a run of `SEQUENCES` sequences must reach.
 const MUST_MEET: &[&str] = &[
     "ChangedByAdmission ChangedByAdmission",
     "Held Mismatch",
@@ -76,7 +76,7 @@ const MUST_MEET: &[&str] = &[
     "step DropPause",
 ];
 
-/// What many must come to besides.
+/// Further situations that a run of `MANY_SEQUENCES` sequences must reach.
 const RARE: &[&str] = &[
     "Stalled BreakerOpen",
     "block Superseded",
@@ -90,7 +90,7 @@ fn number(name: &str) -> Option<u64> {
     std::env::var(name).ok().map(|text| text.parse().unwrap())
 }
 
-/// One sequence; what it must not do is its error.
+/// Runs one sequence. The error describes the violated invariant.
 fn run(seed: u64, is_shown: bool, settings: &Settings) -> (World, Result<(), String>) {
     let mut world = World::new(seed, is_shown);
     world.settings = Settings { scaled_objects: true, ..settings.clone() };
@@ -103,7 +103,7 @@ fn run(seed: u64, is_shown: bool, settings: &Settings) -> (World, Result<(), Str
     (world, result)
 }
 
-/// What many sequences came to.
+/// The combined results of many sequences.
 #[derive(Default)]
 struct Sum {
     passes: u64,
@@ -123,7 +123,7 @@ impl Sum {
     }
 }
 
-/// Runs the sequences of these seeds on all cores, until ten have broken a rule.
+/// Runs these seeds on all cores, and stops after ten failures.
 fn run_all(seeds: std::ops::RangeInclusive<u64>, is_shown: bool, settings: &Settings) -> Sum {
     let next = AtomicU64::new(*seeds.start());
     let sum = Mutex::new(Sum::default());
@@ -161,7 +161,7 @@ fn whatever_happens_the_rules_hold_and_the_world_comes_to_rest() {
     );
     println!("{sequences} sequences, {} passes; {:#?}", sum.passes, sum.met);
     assert!(sum.broken.is_empty(), "{}", sum.broken.join("\n"));
-    // Rules that are never put to the test say nothing.
+    // An invariant proves nothing if no sequence exercises it.
     if sequences >= SEQUENCES && one.is_none() {
         let rare = if sequences >= MANY_SEQUENCES { RARE } else { &[] };
         let missing: Vec<_> =

@@ -1,5 +1,5 @@
-//! The operator: observes this world, and carries a plan out as the API server would let it: one
-//! step, or where there is none the status.
+//! Models the operator: it observes the world and executes the plan under the API server's rules. A
+//! reconcile executes one step or, if there is none, writes the status.
 
 use belay_api::{NamedValue as _, Release, Rollback, gates::Gate};
 use belay_engine::{
@@ -12,7 +12,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use crate::world::{US, World, at, mirrored, origin, value_mut};
 
-/// Where the operator dies.
+/// The point in a reconcile at which the operator crashes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Crash {
     Never,
@@ -20,17 +20,15 @@ pub(crate) enum Crash {
     AfterTheStep,
 }
 
-/// What a pass did.
+/// The effects of one reconcile.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Did {
-    /// It wrote something.
     pub(crate) wrote: bool,
-    /// It learnt something: from the registry, or by beginning to watch pods.
+    /// The reconcile got new data from a lookup, or started to watch pods.
     pub(crate) looked: bool,
 }
 
 impl World {
-    /// One pass.
     pub(crate) fn pass(&mut self, crash: Crash) -> Result<(Did, Plan), String> {
         self.passes += 1;
         self.show_workload();
@@ -99,7 +97,7 @@ impl World {
         true
     }
 
-    /// What the registry says about an image.
+    /// The registry's response for an image.
     fn answer(&self, image: &str) -> Fact<ImageAnswer> {
         let read = at(self.now);
         if self.registry_is_down {
@@ -114,7 +112,7 @@ impl World {
         Fact::known(answer, read)
     }
 
-    /// A crash loses what is only in memory.
+    /// Drops the in-memory state, as a crash does.
     pub(crate) fn forget(&mut self) {
         self.seen.images.clear();
         self.seen.refused = None;
@@ -212,7 +210,7 @@ impl World {
         Ok(true)
     }
 
-    /// Server-side apply, as far as images and one annotation need it.
+    /// Models server-side apply for the images and one annotation.
     fn apply(&mut self, intent: &Intent) -> bool {
         let deployment = &self.deployment;
         if intent.from.uid != deployment.uid.to_string()
@@ -253,12 +251,12 @@ impl World {
         true
     }
 
-    /// What admission makes of an image.
+    /// The image after mutating admission.
     fn stored(&self, image: &str) -> String {
         if self.mirrors { mirrored(image) } else { image.to_owned() }
     }
 
-    /// Whom an unforced apply would take something from.
+    /// The conflict that an unforced apply would get.
     fn conflict(&self, intent: &Intent) -> Option<Refusal> {
         if intent.force {
             return None;
@@ -285,7 +283,7 @@ fn named<'r>(all: &'r mut Fact<Vec<Release>>, name: &str) -> &'r mut Release {
     value_mut(all).iter_mut().find(|one| one.metadata.name.as_deref() == Some(name)).unwrap()
 }
 
-/// The facts written to a file and read again give the same plan.
+/// Checks that the observed state gives the same plan after serialization and deserialization.
 fn replayed(
     observed: &Observed,
     settings: &Settings,

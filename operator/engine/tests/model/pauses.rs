@@ -1,4 +1,4 @@
-//! What is done to pauses, by the operator and by people, and what must never be.
+//! Changes to pauses by the operator and by users, and the invariants of pauses.
 
 use belay_api::{
     conditions::find, gates::Verdict, reasons::Note, release::ReleaseStatus,
@@ -15,7 +15,7 @@ use crate::{
     world::{World, at},
 };
 
-/// For so many passes a claim may stand that is not live.
+/// The limit on reconciles for which a claim may exist without being live.
 const PATIENCE: u32 = 15;
 
 fn holds(key: &PauseKey) -> bool {
@@ -31,7 +31,7 @@ impl World {
         let version = self.version;
         let kind = PauseKind::of(intent.mode).ok_or("a claim without a mode")?;
         if self.is_stale(&intent.scaled_object, &intent.from) {
-            // KEDA wrote it since it was read: the next pass reads it anew.
+            // KEDA changed the object after it was read. The next reconcile reads it again.
             return Ok(true);
         }
         let Some(object) = self.object_mut(&intent.scaled_object) else { return Ok(false) };
@@ -59,7 +59,7 @@ impl World {
         Ok(true)
     }
 
-    /// Server-side apply of nothing: what somebody else owns too stays.
+    /// Models an empty server-side apply: co-owned fields remain.
     pub(crate) fn drop_pause(&mut self, name: &str, from: &Precondition) -> bool {
         self.seen.scaler = None;
         if self.is_stale(name, from) {
@@ -95,7 +95,7 @@ impl World {
         true
     }
 
-    // --- Everybody else.
+    // --- Other actors.
 
     pub(crate) fn keda_moves(&mut self) {
         if self.annotation("scaledobject").is_none() && self.dice.roll(8) > 0 {
@@ -125,7 +125,7 @@ impl World {
                 let name = *self.dice.pick(&[Some("web"), Some("web"), Some("other"), None]);
                 self.show(|| format!("scaledobject: {name:?}"));
                 self.annotate("scaledobject", name);
-                // The reading is of what is named.
+                // The last lookup was for the previous name.
                 self.seen.scaler = None;
             }
             7 => self.keda.is_unreadable = !self.keda.is_unreadable,
@@ -153,7 +153,7 @@ impl World {
             is_others: true,
         };
         let set = |object: &mut ScaledObject, kind, value: &str| {
-            // Measured: who writes the value that is there gets no share in it.
+            // Measured: an update that writes the existing value gains no ownership.
             if !object.keys.iter().any(|key| key.kind == kind && key.value == value) {
                 object.keys.retain(|key| key.kind != kind);
                 object.keys.push(foreign(kind, value));
@@ -236,7 +236,7 @@ impl World {
         self.keda.trouble = vec![cause; times];
     }
 
-    /// Another operator claims it, for another target.
+    /// Another operator claims the ScaledObject for another target.
     fn another_operator(&mut self) {
         let (now, version) = (self.now, self.version + 1);
         let lasts = *self.dice.pick(&[-1, 60, 900]);
@@ -258,10 +258,9 @@ impl World {
         self.version = version;
     }
 
-    // --- What must never happen.
+    // --- Invariants.
 
-    /// Nothing that moves pods is applied before scale-in is seen to be held, or it is said that it
-    /// is not.
+    /// An apply that replaces pods needs proof that scale-in is paused, or a report that it is not.
     pub(crate) fn check_pause(&self, intent: &Intent) -> Result<(), String> {
         let live = |one: &belay_engine::plan::IntendedImage| {
             self.deployment.containers.iter().find(|part| part.name == one.container)
@@ -310,7 +309,8 @@ impl World {
         Ok(())
     }
 
-    /// The bake does not begin under our own pause, unless that was waited for in vain.
+    /// The bake must not start during Belay's own pause, unless the wait for autoscaling to resume
+    /// has timed out.
     pub(crate) fn check_bake(
         &self,
         new: &ReleaseStatus,
@@ -335,7 +335,7 @@ impl World {
         })
     }
 
-    /// A claim of ours is live, or gone within a few passes.
+    /// Each of Belay's claims must be live, or be removed within a few reconciles.
     pub(crate) fn check_claims(&mut self) -> Result<(), String> {
         let objects = &self.keda.objects;
         let dead = objects.iter().find(|one| self.is_our_claim(one) && !self.may_be_live(one));
@@ -392,7 +392,7 @@ impl World {
         is_pausing || has_failed || (self.forge_is_down && is_young)
     }
 
-    /// In the end nothing of ours is left, but where a rollout waits for its pause.
+    /// After convergence no pause of Belay's may remain, unless a rollout is waiting for its pause.
     pub(crate) fn check_rest(&self) -> Result<(), String> {
         let conditions = self.target().map(|record| record.status.conditions.as_slice());
         let waits = find(conditions.unwrap_or_default(), "Progressing")
@@ -404,7 +404,7 @@ impl World {
     }
 }
 
-/// What server-side apply lets go of: all that only we own but `kept`.
+/// Removes the keys that only Belay owns, except `kept`, as server-side apply does.
 fn let_go(object: &mut ScaledObject, kept: Option<PauseKind>) {
     object.keys.retain(|key| key.is_others || !key.is_ours || Some(key.kind) == kept);
     for key in &mut object.keys {

@@ -1,4 +1,4 @@
-//! What must never happen.
+//! Invariants of the operator's writes.
 
 use belay_api::{
     Release, Rollback,
@@ -53,7 +53,7 @@ impl World {
         }
     }
 
-    /// Exactly the followed containers, each to what an accepted Release names.
+    /// An apply must set exactly the followed containers, each to an image of an accepted Release.
     pub(crate) fn check_images(&self, intent: &Intent) -> Result<&Release, &'static str> {
         let deployment = &self.deployment;
         let named: Vec<_> = intent.images.iter().map(|one| &one.container).collect();
@@ -69,7 +69,7 @@ impl World {
             let known = images.iter().find(|known| known.container == container);
             let known = known.or(images.first());
             known.is_some_and(|known| {
-                // By digest only where the tag names another image now.
+                // A digest is allowed only if the tag now points to another image.
                 let pinned = known.digest.as_ref().map(|digest| format!("{REPOSITORY}@{digest}"));
                 known.asked == one.image || pinned.as_ref() == Some(&one.image)
             })
@@ -115,14 +115,14 @@ impl World {
         Ok(())
     }
 
-    /// A move that no Rollback asks for.
+    /// Checks an apply that is not part of a Rollback.
     fn check_forward(&self, intent: &Intent, release: &Release) -> Result<(), String> {
         let wrong = |what: &str| Err(format!("{what}: {intent:?}"));
         let deployment = &self.deployment;
         let image = intent.images[0].image.as_str();
         let is_lower = |part: &crate::deployment::Part| {
             let live = version_of(&part.image);
-            // Away from what is refused there is no other way.
+            // A downgrade is allowed if it is the only way to leave a refused version.
             live.as_ref().zip(version_of(image)).is_some_and(|(live, new)| {
                 new < *live && !self.is_refused(&format!("v{live}"), Some(live))
             })
@@ -150,7 +150,8 @@ impl World {
         self.check_blocks(intent, release)
     }
 
-    /// Whether what is active was judged healthy: whatever rolls now is others' doing.
+    /// Whether the active Release was judged healthy, so that any current rollout is someone
+    /// else's.
     fn is_healthy_target(&self) -> bool {
         let open = self
             .releases()
@@ -160,7 +161,7 @@ impl World {
         verdict(open) == Some(Verdict::Healthy)
     }
 
-    /// When Kubernetes last saw a rollout move.
+    /// The last time that Kubernetes recorded progress of a rollout.
     fn last_move(&self) -> i64 {
         let workload = self.seen.workload.value().and_then(Option::as_ref);
         let progressing = workload.and_then(|workload| workload.rollout.progressing.as_ref());
@@ -180,7 +181,7 @@ impl World {
         })
     }
 
-    /// No Release that was left is gone to forwards, unless `allow` names it.
+    /// An update must not return to a Release that was abandoned, unless `allow` names it.
     fn check_blocks(&self, intent: &Intent, release: &Release) -> Result<(), String> {
         let tag = tag(release);
         if self.annotation("allow") == Some(tag) {
@@ -206,7 +207,7 @@ impl World {
         Ok(())
     }
 
-    /// What the API server's rules would refuse, and what a verdict needs.
+    /// Checks a Release against the API server's validation, and its verdict against the evidence.
     pub(crate) fn check_release(
         &self,
         new: &ReleaseStatus,
@@ -284,7 +285,6 @@ impl World {
         Ok(())
     }
 
-    /// What a status must not say.
     pub(crate) fn check_status(&self, status: &TargetStatus, plan: &Plan) -> Result<(), String> {
         let active = status.active.as_ref().and_then(|name| self.release(name));
         let open = active.and_then(last).filter(|last| last.end_time.is_none());

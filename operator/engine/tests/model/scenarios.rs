@@ -1,4 +1,4 @@
-//! Single stories in the same world, told step by step.
+//! Fixed scenarios that run against the model.
 
 use belay_api::{
     conditions::{find, status as status_of},
@@ -15,7 +15,7 @@ use crate::{
     world::{REPOSITORY, World, at},
 };
 
-/// A world with two replicas of 1.0.0 that came with Helm, all of it settled.
+/// Builds a settled world with two replicas of 1.0.0 that Helm installed.
 pub(crate) fn world(annotations: &[(&str, &str)]) -> World {
     let mut world = World::new(3, false);
     world.mirrors = false;
@@ -31,7 +31,8 @@ pub(crate) fn world(annotations: &[(&str, &str)]) -> World {
     world
 }
 
-/// Passes, and the world between them, until nothing happens for `seconds`; the steps.
+/// Alternates reconciles and cluster activity until nothing happens for `seconds`. Returns the
+/// steps.
 pub(crate) fn work(world: &mut World, seconds: i64) -> Vec<&'static str> {
     let end = world.now + seconds;
     let mut steps = Vec::new();
@@ -85,7 +86,7 @@ fn what_runs_becomes_the_baseline_and_is_healthy_after_the_bake() {
         steps,
         [
             "step CreateRelease",
-            // Its images; its activation; success; the verdict.
+            // The status writes record the images, the activation, the success and the verdict.
             "step ReleaseStatus",
             "step ReleaseStatus",
             "step ReleaseStatus",
@@ -104,7 +105,7 @@ fn a_new_release_is_recorded_before_its_image_is_applied() {
     world.publish("1.1.0", true);
     let steps = work(&mut world, 100);
     assert_eq!(steps[..3], ["step CreateRelease", "step ReleaseStatus", "step Apply"]);
-    // Helm owns the image: unforced first.
+    // Helm owns the image, so the operator tries an unforced apply first.
     assert_eq!(steps[3], "step Apply forced");
     assert_eq!(world.image(), image("1.1.0"));
     assert_eq!(verdict(&world, "v1.1.0"), Some(Verdict::Healthy));
@@ -130,7 +131,7 @@ fn a_release_that_fails_is_taken_back_once_and_blocked(#[case] version: &str) {
     assert_eq!(status_of(&rollback.conditions, "Succeeded").to_string(), "True");
     assert_eq!(rollback.attempt_count, Some(1));
 
-    // Above it is free; the same again is not.
+    // Only the failed version is blocked, so a higher one is deployed.
     world.publish("1.9.0", true);
     work(&mut world, 100);
     assert_eq!(world.image(), image("1.9.0"));
@@ -220,7 +221,7 @@ fn helm_is_answered_three_times_and_then_left_alone() {
     let mut world = world(&[]);
     work(&mut world, 100);
     world.publish("1.1.0", true);
-    // Beyond the time in which taking it back by hand is meant.
+    // Wait until a revert no longer counts as a deliberate rollback.
     work(&mut world, 4_000);
     let mut waits = Vec::new();
     for _ in 0..4 {
@@ -313,7 +314,7 @@ fn allow_frees_a_blocked_release_once() {
     work(&mut world, 1_000);
     world.annotate("allow", Some("v1.2.5"));
     let steps = work(&mut world, 1_000);
-    // Tried once more, failed again, taken back again.
+    // The operator retried the version, which failed and was rolled back again.
     assert!(steps.contains(&"step CreateRollback"), "{steps:?}");
     assert_eq!(world.rollbacks().len(), 2);
     let steps = work(&mut world, 100_000);
@@ -356,7 +357,7 @@ fn an_automatic_rollback_asks_the_registry_and_survives_its_outage() {
     let mut world = world(&[]);
     work(&mut world, 100);
     world.publish("1.2.5", true);
-    // Up to the failure, then the registry is gone.
+    // Run until the rollout fails, then take the registry down.
     for _ in 0..100 {
         world.settle();
         let (did, plan) = world.pass(Crash::Never).unwrap();

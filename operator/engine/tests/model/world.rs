@@ -1,5 +1,5 @@
-//! The world: what exists. Everything that the operator can see stands in one `Observed`, which is
-//! changed in place: a pass must cost no copy of the world.
+//! The model's state. Everything that the operator can see is in one `Observed`, which is changed
+//! in place so that a reconcile does not have to copy it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -25,7 +25,7 @@ pub(crate) const US: &str = "belay-operator";
 pub(crate) const START: i64 = 1_800_000_000;
 const MIRROR: &str = "mirror.local/acme/web";
 
-/// An image as it is called at its origin, without digest.
+/// The image reference without mirror host or digest.
 pub(crate) fn origin(image: &str) -> String {
     let image = image.split('@').next().unwrap_or_default();
     image.replace(MIRROR, REPOSITORY)
@@ -35,7 +35,7 @@ pub(crate) fn mirrored(image: &str) -> String {
     image.replace(REPOSITORY, MIRROR)
 }
 
-/// Numbers that look random, the same for the same seed.
+/// A seeded pseudorandom number generator.
 pub(crate) struct Dice(u64);
 
 impl Dice {
@@ -67,30 +67,31 @@ pub(crate) struct World {
     pub(crate) settings: Settings,
     pub(crate) deployment: Deployment,
     pub(crate) keda: Keda,
-    /// What the operator sees, and what it remembers: registry answers and the last refusal.
+    /// The state that the operator observes, and its memory: registry responses and the last
+    /// refusal.
     pub(crate) seen: Observed,
-    /// The version of the workload that was shown last.
+    /// The workload's version that the watch delivered last.
     shown: u64,
     pub(crate) github: Vec<ListedVersion>,
     pub(crate) registry: BTreeSet<String>,
     /// Images that crash in this workload, whatever their version says.
     pub(crate) crashing: BTreeSet<String>,
     pub(crate) was_scaled_to_zero: bool,
-    /// Tags that name another image than before.
+    /// Tags that now point to another image.
     pub(crate) moved: BTreeSet<String>,
     /// Whether admission puts a mirror's host into images.
     pub(crate) mirrors: bool,
-    /// How the next applies end.
+    /// Errors to return for the next applies.
     pub(crate) trouble: Vec<Refusal>,
     pub(crate) forge_is_down: bool,
     pub(crate) registry_is_down: bool,
-    /// Whether the operator watches pods: the last plan asked for it.
+    /// Whether the last plan asked the operator to watch pods.
     pub(crate) watches_pods: bool,
-    /// How the last change of the image by a person was made.
+    /// How a user last changed the image.
     pub(crate) by_person: Option<Person>,
     pub(crate) next: u32,
     pub(crate) passes: u32,
-    /// What happened, to know that the world gets everywhere.
+    /// Counts the situations reached, to check the model's coverage.
     pub(crate) met: BTreeMap<String, u32>,
 }
 
@@ -205,7 +206,7 @@ impl World {
         }
     }
 
-    /// A second container of the same image, that is followed too.
+    /// Adds a second followed container with the same image.
     pub(crate) fn add_container(&mut self, name: &str) {
         let second = self.deployment.containers[0].clone();
         self.deployment
@@ -253,7 +254,7 @@ impl World {
         self.annotation("repo").is_some_and(|repo| repo.starts_with("oci://"))
     }
 
-    /// The source's answer, as it would be now.
+    /// Updates the observed releases from the source.
     pub(crate) fn show_forge(&mut self) {
         let read = at(self.now);
         if self.forge_is_down {
@@ -287,7 +288,7 @@ impl World {
             Some(value) => self.deployment.annotations.insert(key, value.to_owned()),
             None => self.deployment.annotations.remove(&key),
         };
-        // Measured: annotations move a Deployment's generation.
+        // Measured: changing an annotation increments a Deployment's generation.
         self.touch(true);
     }
 
@@ -301,12 +302,11 @@ impl World {
         self.deployment.generation += i64::from(is_spec);
     }
 
-    /// Somebody writes the image of all containers, by update: he owns them alone.
+    /// Updates the image of every container, which makes `manager` the sole owner.
     pub(crate) fn write_image(&mut self, manager: &str, image: &str) {
         self.write_some(manager, image, |_| true);
     }
 
-    /// Somebody writes the image of some containers.
     pub(crate) fn write_some(&mut self, manager: &str, image: &str, which: fn(usize) -> bool) {
         let now = self.now;
         let mut changed = false;

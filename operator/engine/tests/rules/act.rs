@@ -1,4 +1,4 @@
-//! What a pass decides is carried out as the API server would let it: one step, or the status.
+//! Executes plans under the API server's rules: one step per reconcile, or else the status.
 
 use belay_api::{Release, Rollback};
 use belay_engine::{
@@ -10,12 +10,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use crate::case::{Case, Fate, US, at, held_by};
 
 impl Case {
-    /// What a pass decides now.
     pub(crate) fn plan(&self) -> Plan {
         self.plan_pipeline().unwrap_or_else(|| plan(&self.observed, &self.settings, at(self.now)))
     }
 
-    /// One pass, carried out; whether anything came of it.
+    /// Runs one reconcile. Returns its plan, and whether anything changed.
     pub(crate) fn pass(&mut self) -> (Plan, bool) {
         let decided = self.plan();
         let mut moved = false;
@@ -51,7 +50,7 @@ impl Case {
         (decided, moved)
     }
 
-    /// Passes at this moment, as long as anything comes of them; the steps.
+    /// Reconciles without advancing the clock, until nothing changes. Returns the steps.
     pub(crate) fn passes(&mut self) -> Vec<Step> {
         let mut steps = Vec::new();
         for _ in 0..60 {
@@ -64,7 +63,7 @@ impl Case {
         panic!("no rest: {steps:?}");
     }
 
-    /// The same, with time going on to each wake until `seconds` are over.
+    /// Reconciles for `seconds`, advancing the clock to each requeue time. Returns the steps.
     pub(crate) fn work(&mut self, seconds: i64) -> Vec<Step> {
         let end = self.now + seconds;
         let mut steps = Vec::new();
@@ -200,7 +199,7 @@ impl Case {
         }
     }
 
-    /// Server-side apply, as far as images and one annotation need it.
+    /// Models server-side apply for the images and one annotation.
     fn apply(&mut self, intent: &Intent) {
         let now = self.now;
         let workload = self.workload().clone();
@@ -237,7 +236,7 @@ impl Case {
     }
 }
 
-/// The managers that an unforced apply would take something from.
+/// The conflict that an unforced apply would get.
 fn conflict(workload: &belay_engine::observed::WorkloadFacts, intent: &Intent) -> Option<Refusal> {
     let image = |one: &belay_engine::plan::IntendedImage| {
         let container = workload.container(&one.container).unwrap();
@@ -258,7 +257,7 @@ fn conflict(workload: &belay_engine::observed::WorkloadFacts, intent: &Intent) -
     (!managers.is_empty() && !intent.force).then_some(Refusal::Conflict { managers })
 }
 
-/// The applies among steps: image, forced.
+/// The image of each apply, and whether it was forced.
 pub(crate) fn applies(steps: &[Step]) -> Vec<(String, bool)> {
     steps
         .iter()
@@ -269,7 +268,6 @@ pub(crate) fn applies(steps: &[Step]) -> Vec<(String, bool)> {
         .collect()
 }
 
-/// Whether any step writes the workload.
 pub(crate) fn writes_workload(steps: &[Step]) -> bool {
     !applies(steps).is_empty()
 }

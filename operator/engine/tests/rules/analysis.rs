@@ -1,4 +1,4 @@
-//! Analysis: which runs are made, and what their results mean.
+//! Analysis: which runs the operator creates, and what their results mean.
 
 use belay_api::{
     annotations::TargetAnnotation,

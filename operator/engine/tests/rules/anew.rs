@@ -1,5 +1,5 @@
-//! Another workload under the same target: made anew, as by `helm uninstall` and `helm install`, or
-//! a twin whose turn comes when the older one goes.
+//! Another workload takes over a target. Either the workload is recreated, as by `helm uninstall`
+//! and `helm install`, or the older of two workloads is deleted.
 
 use belay_api::{annotations::TargetAnnotation, gates::Verdict, release::ActivationWorkload};
 use belay_engine::observed::Fact;
@@ -34,7 +34,7 @@ fn a_workload_that_came_back_lower_gets_the_good_release_back() {
     assert_eq!(case.verdict("v1.0.0"), Some(Verdict::Superseded));
     let conditions = case.release_mut("v1.1.0").status.clone().unwrap().conditions;
     assert_eq!(belay_api::conditions::find(&conditions, "Active").unwrap().reason, "Restored");
-    // Once.
+    // The image is restored only once.
     assert!(!writes_workload(&case.work(DAY)));
 }
 
@@ -71,7 +71,7 @@ fn what_speaks_against_a_move_speaks_against_restoring(#[case] change: fn(&mut C
     assert!(!writes_workload(&case.work(60)));
 }
 
-/// Up to the first status: what is active is written down by then.
+/// Reconciles until the first status write, by which time the active Release is recorded.
 fn recorded(case: &mut Case) {
     while case.pass().0.step.is_some() {}
 }
@@ -79,7 +79,7 @@ fn recorded(case: &mut Case) {
 #[test]
 fn a_workload_that_came_back_with_the_same_image_is_judged_again() {
     let mut case = made_anew("1.1.0");
-    // Its first pods are not there yet.
+    // The new workload has no pods yet.
     let rollout = &mut case.workload().rollout;
     (rollout.replicas, rollout.updated, rollout.available) = (1, 1, 0);
     assert!(!writes_workload(&case.work(100)));
@@ -104,12 +104,12 @@ fn what_came_back_with_the_same_image_and_fails_is_left_in_place() {
     assert!(case.rollbacks().is_empty());
 }
 
-/// The older of two workloads is deleted an hour after 1.1.0 was applied to it. The younger one was
-/// there all the while, with another image; whose record it is shows the uid alone.
+/// The older of two workloads is deleted an hour after 1.1.0 was applied to it. The newer one
+/// existed all along with another image. Only the uid shows which of them the history describes.
 fn twin(version: &str) -> Case {
     let mut case = made_anew(version);
     case.workload().created = at(case.now - 20 * DAY);
-    // 1.1.0 ran on a workload that is known by its uid.
+    // The activations record the uid of the workload that ran them.
     for tag in ["v1.0.0", "v1.1.0"] {
         let status = case.release_mut(tag).status.as_mut().unwrap();
         for activation in &mut status.activations {

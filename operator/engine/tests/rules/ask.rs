@@ -1,4 +1,4 @@
-//! What must be asked of GitHub.
+//! Which releases the operator requests from GitHub.
 
 use std::collections::BTreeSet;
 
@@ -83,7 +83,7 @@ fn the_release_that_runs_is_asked_for() {
 fn after_a_change_by_others_it_is_the_last_one_and_what_could_be_live() {
     let mut case = Case::moved(HOUR, Some(60));
     case.write("kubectl-edit", false, &image("0.9.0"));
-    // Before it is written down that its activation has ended, and after.
+    // The request is the same before and after the end of the activation is recorded.
     assert_eq!(tags(&mut case), ["0.9.0", "v0.9.0", "v1.1.0"]);
     case.passes();
     assert_eq!(tags(&mut case), ["0.9.0", "v0.9.0", "v1.1.0"]);
@@ -139,7 +139,7 @@ fn releases_of_others_and_of_images_are_not_asked_for() {
     let name = name_of("v1.0.0");
     let release = case.releases().iter_mut().find(|one| one.metadata.name.as_ref() == Some(&name));
     release.unwrap().spec.config.revisions[0].source = Some("ghcr.io/acme/web".to_owned());
-    // Its image, not its tag, is what is known of the live one.
+    // Only the live image is known, not the tag of its release.
     assert_eq!(tags(&mut case), ["1.0.0", "v1.0.0"]);
 }
 

@@ -1,4 +1,4 @@
-//! Pipelines, Argo Rollouts and drivers around a case.
+//! Test helpers for pipelines, Argo Rollouts and drivers.
 
 use std::collections::BTreeMap;
 
@@ -18,9 +18,9 @@ use crate::case::{Case, at, name_of};
 pub(crate) struct Outside {
     /// Present if a pipeline deploys the target.
     pub(crate) drivers: Option<Drivers>,
-    /// What the driver answers; pending unless set.
+    /// The driver's response; pending by default.
     pub(crate) state: Option<State>,
-    /// What it answers before it has changed anything; ready unless set.
+    /// The driver's response before it has changed anything; ready by default.
     pub(crate) first_state: Option<State>,
     pub(crate) finished: Option<Timestamp>,
     /// The requests that came with a journal.
@@ -49,7 +49,7 @@ impl Case {
         self.wait(60);
     }
 
-    /// Annotates a Release, and creates it if need be.
+    /// Annotates a Release, and creates it if necessary.
     pub(crate) fn record(&mut self, id: &str, key: &str, value: &str) {
         if !self.has_release(id) {
             let revision =
@@ -75,7 +75,7 @@ impl Case {
             .unwrap_or_default()
     }
 
-    /// Somebody else writes a condition.
+    /// Writes a condition as another controller would.
     pub(crate) fn judge(&mut self, tag: &str, kind: &str, status: &str) {
         let condition = json!({ "type": kind, "status": status, "reason": "Tested", "message": "", "lastTransitionTime": at(self.now) });
         let conditions = &mut self.release_mut(tag).status.get_or_insert_default().conditions;
@@ -83,12 +83,12 @@ impl Case {
         conditions.push(from_value(condition).unwrap());
     }
 
-    /// Switches analysis on.
+    /// Enables analysis.
     pub(crate) fn analysis(&mut self) -> &mut AnalysisFacts {
         self.observed.automation.analysis.get_or_insert_default()
     }
 
-    /// A template that every list finds, labelled with the words of its name.
+    /// Adds a template that every list returns, labelled with the words of its name.
     pub(crate) fn template(&mut self, name: &str, spec: &Value) {
         self.analysis().templates = None;
         let labels: BTreeMap<_, _> = name.split('-').map(|label| (label, "true")).collect();

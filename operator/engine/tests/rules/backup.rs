@@ -1,4 +1,4 @@
-//! What an earlier version stored, and what comes back from a backup.
+//! State that an earlier version stored, and state restored from a backup.
 
 use std::mem::take;
 
@@ -79,7 +79,7 @@ fn back_up(case: &mut Case) {
     (workload.uid, workload.created) = ("restored".to_owned(), at(now));
 }
 
-/// It ran 1.0.0 to 1.3.0, and a person went back to 1.1.0.
+/// The target ran 1.0.0 to 1.3.0, and a user rolled back to 1.1.0.
 fn rolled_back() -> Case {
     let mut case = Case::new();
     for tag in ["v1.1.0", "v1.2.0", "v1.3.0"] {

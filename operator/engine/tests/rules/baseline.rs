@@ -1,4 +1,4 @@
-//! Going back to what ran before Belay's first update.
+//! Rolling back to the version that ran before Belay's first update.
 
 use belay_api::{reasons::BlockedReason, rollback::InitiatorType};
 use belay_engine::reverted::reverted;

@@ -1,4 +1,4 @@
-//! The facts of one moment.
+//! The fixture of the rule tests: one target and its surroundings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,29 +59,28 @@ pub(crate) fn held_by(manager: &str, applies: bool, time: i64) -> HeldBy {
     HeldBy { manager: manager.to_owned(), applies, time: Some(at(time)) }
 }
 
-/// How the workload fares after an apply.
+/// How the rollout goes after an apply.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Fate {
-    /// It is complete at once.
+    /// The rollout completes immediately.
     Succeeds,
-    /// A new pod comes up and is never ready.
+    /// A new pod starts and never becomes ready.
     Hangs,
 }
 
-/// One target, everything around it, and an operator without memory of its own.
+/// One target, its surroundings, and a stateless operator.
 pub(crate) struct Case {
     pub(crate) settings: Settings,
     pub(crate) observed: Observed,
     pub(crate) now: i64,
     pub(crate) fate: Fate,
-    /// What the registry would say.
+    /// The registry's response for each image.
     pub(crate) registry: BTreeMap<String, ImageAnswer>,
-    /// Why applies are refused before anything else is looked at.
+    /// Errors to return for applies, before any other check.
     pub(crate) refusals: Vec<belay_engine::observed::Refusal>,
     pub(crate) version: u64,
-    /// The reasons of all events.
+    /// The reasons of all emitted events.
     pub(crate) told: BTreeSet<String>,
-    /// ScaledObjects, and what becomes of them.
     pub(crate) keda: Keda,
     pub(crate) outside: Outside,
     pub(crate) jobs: Jobs,
@@ -97,7 +96,8 @@ impl Case {
         case
     }
 
-    /// 1.1.0 runs since `seconds` and is healthy for `healthy` of them; 1.0.0 ran healthily before.
+    /// 1.1.0 has run for `seconds`, and has been healthy for `healthy` of them. Before that, 1.0.0
+    /// was healthy.
     pub(crate) fn moved(seconds: i64, healthy: Option<i64>) -> Self {
         let mut case = Self::bare("1.1.0");
         case.has_run("v1.0.0", -9 * DAY, Some(-seconds), Some(Verdict::Healthy));
@@ -195,7 +195,7 @@ impl Case {
         self.now += seconds;
     }
 
-    // --- What is there.
+    // --- Current state.
 
     pub(crate) fn workload(&mut self) -> &mut WorkloadFacts {
         let Fact::Known { value: Some(workload), .. } = &mut self.observed.workload else {
@@ -240,7 +240,7 @@ impl Case {
         &mut record.status
     }
 
-    /// A release and its image.
+    /// Publishes a release and its image.
     pub(crate) fn publish(&mut self, tag: &str) {
         let published =
             Some(at(self.now - HOUR + i64::try_from(self.github().items.len()).unwrap()));
@@ -258,7 +258,7 @@ impl Case {
         self.serve(tag.trim_start_matches('v'), 'a');
     }
 
-    /// The registry has the image of a version, with this digest.
+    /// Adds a version's image to the registry, with a digest made from `letter`.
     pub(crate) fn serve(&mut self, version: &str, letter: char) {
         let answer =
             ImageAnswer::Present { digest: Some(digest(letter)), missing_platforms: Vec::new() };
@@ -277,7 +277,7 @@ impl Case {
         self.changed();
     }
 
-    /// The workload was written: measured, annotations move its generation too.
+    /// Records a write to the workload. Measured: annotations also increment its generation.
     pub(crate) fn changed(&mut self) {
         self.version += 1;
         let version = self.version.to_string();
@@ -287,7 +287,7 @@ impl Case {
         workload.rollout.observed_generation = workload.rollout.generation;
     }
 
-    /// Somebody writes the image and owns it alone.
+    /// Writes the image, and makes `manager` its sole owner.
     pub(crate) fn write(&mut self, manager: &str, applies: bool, image: &str) {
         let now = self.now;
         let container = &mut self.workload().containers[0];
@@ -297,7 +297,7 @@ impl Case {
         self.complete();
     }
 
-    /// A person's `kubectl rollout undo` to a Release.
+    /// A user runs `kubectl rollout undo` to return to a Release.
     pub(crate) fn undo(&mut self, tag: &str) {
         let name = name_of(tag);
         self.write("kubectl", false, &image(tag.trim_start_matches('v')));
@@ -307,7 +307,7 @@ impl Case {
         workload.annotation_held_by = vec![held_by("kubectl", false, now)];
     }
 
-    /// A second container of the same image, followed too; what ran before had it.
+    /// Adds a second followed container with the same image, also to earlier Releases.
     pub(crate) fn follow_two(&mut self) {
         let workload = self.workload();
         let mut second = workload.containers[0].clone();
@@ -340,9 +340,10 @@ impl Case {
         });
     }
 
-    // --- What ran before.
+    // --- History.
 
-    /// A Release of this tag: active from `start` to `end`, in seconds from the beginning.
+    /// Adds a Release that was active from `start` to `end`, in seconds since the test's start
+    /// time.
     pub(crate) fn has_run(
         &mut self,
         tag: &str,
@@ -426,7 +427,7 @@ impl Case {
         self.serve(version, 'a');
     }
 
-    /// The Release is healthy for so many seconds.
+    /// Marks the Release as healthy for `seconds`.
     pub(crate) fn mark_healthy(&mut self, tag: &str, seconds: Option<i64>) {
         let Some(seconds) = seconds else { return };
         let condition = Condition {
@@ -442,7 +443,8 @@ impl Case {
         conditions.push(condition);
     }
 
-    /// The workload runs a Release that Belay applied, in seconds from the beginning.
+    /// Makes the workload run a Release that Belay applied at `applied`, in seconds since the
+    /// test's start time.
     pub(crate) fn run(&mut self, tag: &str, applied: i64) {
         let time = START + applied;
         let workload = self.workload();
@@ -452,7 +454,7 @@ impl Case {
         workload.containers[0].held_by = vec![held_by(US, true, time)];
     }
 
-    /// A Rollback by `who`, created now.
+    /// Creates a Rollback at the current time.
     pub(crate) fn ask_back(
         &mut self,
         own: &str,

@@ -1,4 +1,4 @@
-//! What is no longer kept.
+//! Garbage collection of Releases and Rollbacks.
 
 use belay_api::{
     gates::Verdict,
@@ -59,7 +59,7 @@ fn the_oldest_go_first_and_as_many_as_are_too_many(
     #[case] is_noted: bool,
 ) {
     let mut case = many(count);
-    // As a debug file spells it.
+    // Parse the limit in the format of a debug file.
     case.neighbours().release_limit = serde_json::from_value(limit.into()).unwrap();
     let expected: Vec<_> = (0..gone).map(|number| name_of(&tag(number))).collect();
     assert_eq!(deleted(&case.work(DAY)), expected);
@@ -78,7 +78,8 @@ fn age_is_that_of_the_last_activation() {
     assert_eq!(deleted(&case.passes()), [name_of(&tag(1))]);
 }
 
-/// Times are of whole seconds, and names are hashes.
+/// Timestamps have a resolution of one second, and names are hashes, so neither gives a reliable
+/// order.
 #[rstest]
 #[case::which_ended_first(true)]
 #[case::or_has_the_lower_version(false)]
@@ -89,7 +90,7 @@ fn of_one_second_the_first_to_go_is_the_one(#[case] has_ends: bool) {
         let status = case.release_mut(&tag(number)).status.as_mut().unwrap();
         let last = status.activations.last_mut().unwrap();
         last.start_time = Time(at(now - 5 * DAY));
-        // Where there are ends to tell, the higher version ended first.
+        // If the end times differ, the higher version ended first.
         let end = if has_ends { 4 * DAY + number } else { 4 * DAY };
         last.end_time = Some(Time(at(now - end)));
     }
@@ -106,7 +107,7 @@ fn of_one_second_the_first_to_go_is_the_one(#[case] has_ends: bool) {
 fn the_active_one_and_the_newest_healthy_one_are_never_culled() {
     let mut case = many(5);
     case.limit_releases("1");
-    // The active one has failed, and the one before it too.
+    // The active Release and its predecessor have both failed.
     for number in [3, 4] {
         let status = case.release_mut(&tag(number)).status.as_mut().unwrap();
         status.activations.last_mut().unwrap().verdict = Some(Verdict::Failed.into());
@@ -137,7 +138,7 @@ fn what_a_block_left_is_kept_until_something_above_it_runs() {
     assert_eq!(case.live(), image(&version(1)));
     case.limit_releases("1");
     case.work(HOUR);
-    // Between them nothing is needed; both ends are.
+    // The Rollback's two Releases are kept, but not those between them.
     assert!(case.has_release(&tag(3)) && case.has_release(&tag(1)));
     assert!(!case.has_release(&tag(2)) && !case.has_release(&tag(0)));
     case.publish("v2.9.0");
@@ -159,7 +160,7 @@ fn what_a_waiting_rollback_names_is_kept() {
 
 // --- Rollbacks.
 
-/// So many of a person's Rollbacks, all rejected.
+/// Creates `count` user Rollbacks, which are all rejected.
 fn rejected(case: &mut Case, count: usize) {
     for number in 0..count {
         case.ask_back(&format!("r{number:02}"), "web-0000000", User);
@@ -194,7 +195,7 @@ fn those_that_the_breaker_counts_are_kept_for_a_day() {
         case.ask_back(&format!("s{number}"), "", System);
         case.work(100);
     }
-    // Another release takes the place of what they went to.
+    // A new release replaces the one that the Rollbacks went to.
     case.publish("v2.9.0");
     case.annotate(belay_api::annotations::TargetAnnotation::Allow, "v2.9.0");
     case.work(200);

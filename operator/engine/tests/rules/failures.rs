@@ -18,7 +18,7 @@ use crate::{
     case::{Case, DAY, Fate, HOUR, at, digest, image, name_of},
 };
 
-/// The first pods never become ready; whatever comes after does.
+/// The pods of this release never become ready, but those of later rollouts do.
 fn fail(case: &mut Case, tag: &str) {
     case.fate = Fate::Hangs;
     case.publish(tag);
@@ -62,11 +62,12 @@ fn a_failure_is_blocked_then_rolled_back_once() {
     assert_eq!(
         kinds,
         [
-            // The verdict, the block and its condition, the answer.
+            // Record the verdict, the block and its condition, then create the Rollback.
             "release", "block", "release", "create",
-            // Started, all between blocked and shown, the attempt counted, made.
+            // Start the Rollback, block the Releases in between and report that, count the attempt,
+            // and apply.
             "rollback", "block", "release", "rollback", "apply",
-            // The end of one activation, the beginning of the other, success.
+            // End one activation, start the other, and record the success.
             "release", "release", "release", "rollback",
         ][..kinds.len()]
     );
@@ -89,7 +90,7 @@ fn on_failure_stop_leaves_it_in_place_and_blocks_it_alone() {
     assert!(case.rollbacks().is_empty());
     assert_eq!((case.live(), case.stalled().as_deref()), (image("1.1.0"), Some("Broken")));
     assert_eq!(case.block("v1.1.0").unwrap().to, None);
-    // A newer one may start.
+    // A newer release may still be deployed.
     case.publish("v1.1.1");
     assert_eq!(applies(&case.work(100)), [(image("1.1.1"), false)]);
     assert_eq!(case.stalled(), None);
@@ -168,7 +169,7 @@ fn a_cause_outside_the_release_blocks_for_an_hour_and_twice_at_most() {
     );
 }
 
-/// A deadline that is over before the cause has stood for its 30 seconds.
+/// The deadline passes before the cause has persisted for the required 30 seconds.
 #[rstest]
 #[case::not_found("manifest unknown", BlockedReason::RolloutFailed)]
 #[case::not_found_behind_a_long_name(
@@ -195,7 +196,7 @@ fn with_fail_fast_a_missing_image_blocks_for_good_whatever_ends_the_rollout(
     assert_eq!((block.reason, block.until.is_some()), (expected, is_for_a_while));
 }
 
-/// Another pod of the rollout has the image, so that it exists.
+/// Another pod of the rollout has pulled the image, which proves that the image exists.
 #[test]
 fn what_one_pod_could_pull_is_blocked_for_a_while_only() {
     let mut case = Case::new();
@@ -316,7 +317,7 @@ fn a_digest_that_was_there_before_the_failure_is_looked_for_again() {
     assert_eq!(applies(&case.work(100)), [(image("1.0.0"), false)]);
 }
 
-/// The clock that Rollbacks are stamped with may be ahead of the one that answers are.
+/// The clock that timestamps Rollbacks may be ahead of the one that timestamps registry responses.
 #[test]
 fn what_is_asked_now_is_never_too_old() {
     let mut case = about_to_go_back(|_| {});
@@ -383,7 +384,7 @@ fn a_person_can_pass_the_breaker_with_one_release_once() {
     fail(&mut case, "v1.2.0");
     case.annotate(TargetAnnotation::Allow, "v1.3.0");
     fail(&mut case, "v1.3.0");
-    // Tried, failed, taken back: the breaker refuses no Rollback.
+    // The release was deployed, failed and was rolled back: the breaker never refuses a Rollback.
     assert_eq!((case.live(), case.verdict("v1.3.0")), (image("1.0.0"), Some(Verdict::Failed)));
     assert_eq!(case.rollbacks().len(), 3);
     assert!(!writes_workload(&case.work(10 * DAY)));
@@ -446,7 +447,7 @@ fn at_zero_replicas_a_release_is_active_and_the_next_one_may_come() {
     case.publish("v1.2.0");
     case.work(100);
     assert_eq!(case.live(), image("1.2.0"));
-    // What never ran is not gone back to.
+    // A Rollback does not go to a Release that never ran.
     case.workload().rollout.wanted = 2;
     case.hang();
     case.work(700);
@@ -461,7 +462,7 @@ fn scaled_to_zero_while_it_bakes_it_is_said_to_be_at_zero_at_once() {
     case.publish("v1.1.0");
     case.work(10);
     assert_eq!(case.reason("Progressing").as_deref(), Some("Baking"));
-    // Nobody has looked at it yet, and its pods are still there.
+    // The controller has not observed the change yet, and the pods still exist.
     case.changed();
     let rollout = &mut case.workload().rollout;
     rollout.wanted = 0;

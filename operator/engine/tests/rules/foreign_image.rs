@@ -9,7 +9,7 @@ use crate::{
     case::{Case, DAY, HOUR, held_by, image, name_of},
 };
 
-/// An image that no Release names, below what runs.
+/// A version that has no Release and is lower than the running one.
 const OTHER: &str = "0.9.0";
 
 fn blocked(case: &mut Case, tag: &str) -> Option<BlockedReason> {
@@ -48,7 +48,8 @@ fn a_gitops_controller_that_owns_what_runs_is_told_before_anything_is_to_be_done
     assert_eq!(case.stalled().as_deref(), Some("ManagedByGitOps"));
 }
 
-/// The take-over list, by manager, whether it applies, and what makes it one of the list.
+/// Tools that Belay takes the image back from: the manager, whether it uses server-side apply, and
+/// why it qualifies.
 const TOOLS: [(&str, bool, &str); 5] = [
     ("helm", true, ""),
     ("helm", false, ""),
@@ -85,7 +86,7 @@ fn an_earlier_release_put_back_by_a_tool_while_the_active_one_is_young_is_a_roll
     assert_eq!((case.gate("v1.1.0"), case.stalled()), (Some(Gate::Blocked), None));
     assert!(case.status().reverts.is_empty());
 
-    // Above what was left is free, and is forced against the tool.
+    // A version above the abandoned one is not blocked, and its apply is forced against the tool.
     case.publish("v1.2.0");
     let steps = case.work(100);
     assert_eq!(applies(&steps), [(image("1.2.0"), false), (image("1.2.0"), true)]);
@@ -111,7 +112,7 @@ fn anything_else_of_a_tool_is_put_right_after_a_while(
     let revert = case.status().reverts.last().unwrap().clone();
     assert_eq!((revert.manager.as_str(), revert.value), (manager, image(version)));
     let steps = case.work(2);
-    // Tried without force, then forced against exactly this one.
+    // The operator tries an unforced apply, then forces it against this manager only.
     assert_eq!(applies(&steps), [(image("1.1.0"), false), (image("1.1.0"), true)]);
     assert_eq!(blocked(&mut case, "v1.1.0"), None);
 }
@@ -125,7 +126,7 @@ fn what_a_tool_puts_above_ours_is_not_taken_back() {
     assert_eq!(case.stalled(), None);
     assert_eq!(case.reason("Ready").as_deref(), Some("Unknown"));
     assert!(case.message("Ready").contains(&image("3.0.0")));
-    // Above it is free.
+    // A higher version is not blocked.
     case.publish("v3.1.0");
     assert_eq!(applies(&case.work(100)).last(), Some(&(image("3.1.0"), true)));
 }
@@ -134,7 +135,7 @@ fn what_a_tool_puts_above_ours_is_not_taken_back() {
 fn a_refused_release_that_a_tool_puts_back_is_taken_away_again() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.ask_back("by-hand", "", belay_api::rollback::InitiatorType::User);
-    // Long enough for the one that was gone back to, to count as healthy for long.
+    // Run until the Release that was rolled back to counts as healthy for a long time.
     case.work(2 * HOUR);
     assert_eq!(case.live(), image("1.0.0"));
     case.write("helm", false, &image("1.1.0"));
@@ -164,7 +165,7 @@ fn each_answer_waits_twice_as_long_and_the_fourth_is_none(
     } else {
         assert!(!writes_workload(&case.work(HOUR)));
         assert_eq!(case.stalled().as_deref(), Some("TugOfWar"));
-        // A day after the oldest there is another try.
+        // The operator tries again a day after the oldest revert.
         assert!(writes_workload(&case.work(DAY)));
     }
 }
@@ -186,7 +187,7 @@ fn a_hold_that_is_not_met_stops_answers_too(#[case] hold: &str, #[case] answers:
     }
 }
 
-/// Everybody else.
+/// All other field managers.
 #[rstest]
 fn a_person_is_respected(
     #[values(
@@ -212,17 +213,17 @@ fn a_person_is_respected(
     let message = case.message("Stalled");
     let adopt = format!("belay.dev/adopt: {}={}", manager.0, image(version));
     assert!(message.contains(&adopt) && message.contains("kubectl release resume web"));
-    // Only a lower version is a word about ours.
+    // Only a change to a lower version counts as a rejection of Belay's Release.
     let is_lower = ["1.0.0", OTHER].contains(&version);
     let expected = is_lower.then_some(BlockedReason::RolledBackByPerson);
     assert_eq!(blocked(&mut case, "v1.1.0"), expected);
 
-    // Once adopted, the next one is forced against exactly this manager.
+    // After adoption, the next apply is forced against this manager only.
     let adopt = format!("{}={}", manager.0, image(version));
     case.annotate(TargetAnnotation::Adopt, &adopt);
     let mut steps = case.work(100);
     if version == "main" {
-        // Which is higher is another question, with an answer of its own.
+        // The versions cannot be compared, which is reported with its own reason.
         assert_eq!((steps.len(), case.stalled().as_deref()), (0, Some("CannotCompare")));
         case.annotate(TargetAnnotation::Range, ">=4.0.0");
         steps = case.work(100);
@@ -425,7 +426,7 @@ fn a_change_in_mid_rollout_ends_it_at_once_without_a_rollback() {
 #[test]
 fn what_failed_is_refused_even_if_its_image_is_changed_before_that_is_written() {
     let mut case = Case::moved(700, None);
-    // The verdict, and then a crash; meanwhile Helm puts its image in place.
+    // The operator records the verdict and crashes. Meanwhile Helm writes its own image.
     case.annotate(TargetAnnotation::OnFailure, "stop");
     case.wait(600);
     while case.verdict("v1.1.0").is_none() {
@@ -441,7 +442,7 @@ fn what_failed_is_refused_even_if_its_image_is_changed_before_that_is_written() 
 #[test]
 fn an_image_that_admission_rewrote_is_followed() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
-    // Under our own entry and annotation, whatever it reads.
+    // Belay still owns the field and the annotation matches, so the image counts as Belay's.
     let stored = "mirror.local/acme/web:1.1.0".to_owned();
     case.workload().containers[0].live.image = stored.clone();
     case.changed();
@@ -450,7 +451,7 @@ fn an_image_that_admission_rewrote_is_followed() {
     let images = case.release_mut("v1.1.0").status.clone().unwrap().images;
     assert_eq!((images[0].asked.as_str(), &images[0].stored), (&*image("1.1.0"), &Some(stored)));
     assert_eq!(case.reason("ChangedByAdmission").as_deref(), Some("ChangedByAdmission"));
-    // And what is asked for next is still of the first host.
+    // The next apply still uses the original host.
     case.publish("v1.2.0");
     assert_eq!(applies(&case.work(100)), [(image("1.2.0"), false)]);
 }

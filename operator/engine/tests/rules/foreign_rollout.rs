@@ -1,4 +1,4 @@
-//! A rollout that others began, of anything but the image: one at a time.
+//! Belay waits for a rollout that someone else started by changing anything but the image.
 
 use belay_api::gates::Gate;
 use belay_engine::judge::ProgressingFacts;
@@ -65,7 +65,8 @@ fn progress_starts_the_clock_anew() {
 #[test]
 fn a_condition_of_an_earlier_rollout_is_no_clock() {
     let mut case = changed();
-    // The template has changed, and the condition still says that all is well since a month ago.
+    // The template has changed, but the condition still reports a rollout that completed a month
+    // ago.
     let last_update = Some(at(case.now - 30 * 24 * HOUR));
     case.workload().rollout.progressing =
         Some(ProgressingFacts { reason: "NewReplicaSetAvailable".to_owned(), last_update });

@@ -1,4 +1,4 @@
-//! Forward moves.
+//! Updates to newer releases.
 
 use belay_api::{
     annotations::TargetAnnotation,
@@ -39,7 +39,7 @@ fn a_release_is_recorded_then_applied_then_judged() {
             _ => "other",
         })
         .collect();
-    // Its beginning, success, the verdict.
+    // The three `judge` writes record the start of the activation, the success and the verdict.
     assert_eq!(kinds, ["create", "intend", "apply", "end", "judge", "judge", "judge"]);
     assert_eq!(case.verdict("v1.1.0"), Some(belay_api::gates::Verdict::Healthy));
     let previous = case.release_mut("v1.1.0").status.clone().unwrap().previous_release.unwrap();
@@ -71,7 +71,7 @@ fn with_digest_the_digest_is_written() {
     assert_eq!(case.gate("v1.1.0"), Some(Gate::Lower));
 }
 
-// --- One at a time.
+// --- One rollout at a time.
 
 #[rstest]
 #[case::rolling(true, 0)]
@@ -87,7 +87,7 @@ fn a_candidate_waits_for_the_verdict(#[case] hangs: bool, #[case] wait: i64) {
     assert!(!writes_workload(&case.work(29)));
     assert_eq!(case.gate("v1.2.0"), Some(Gate::InFlight));
     assert_eq!(case.live(), image("1.1.0"));
-    // A failure or a success: then its turn comes.
+    // The next release is deployed once this rollout fails or succeeds.
     case.fate = Fate::Succeeds;
     case.work(HOUR);
     assert_eq!(case.live(), image("1.2.0"));
@@ -143,7 +143,7 @@ fn the_status_says_until_when_a_release_is_too_young() {
     let waiting = case.status().waiting.clone().unwrap();
     assert_eq!(waiting.reason.known(), Some(WaitReason::MinAge));
     assert_eq!(waiting.until.unwrap().0, at(published + 3 * HOUR));
-    // A person who holds the target is waited for, not the time.
+    // With a hold, the target waits for the user instead of for a time.
     case.annotate(TargetAnnotation::Hold, "true");
     case.work(60);
     assert_eq!(case.status().waiting, None);
@@ -176,7 +176,7 @@ fn an_image_without_version_is_left_only_for_a_version_in_range(
 
 #[test]
 fn what_runs_is_compared_by_its_release_and_not_by_its_tag() {
-    // The template makes one image tag of all releases of a channel.
+    // The template maps all releases of a channel to one image tag.
     let mut case = Case::new();
     case.annotate(TargetAnnotation::TagTemplate, "stable");
     case.passes();
@@ -294,12 +294,13 @@ fn a_release_left_by_a_crash_is_taken_up_again() {
     while !case.has_release("v1.1.0") {
         case.pass();
     }
-    // All memory is lost.
+    // The operator loses its in-memory state.
     case.observed.images.clear();
     assert_eq!(applies(&case.work(100)), [(image("1.1.0"), false)]);
 }
 
-/// Pods are created between the apply and the next look; what they do counts from the apply on.
+/// Pods can be created between the apply and the next reconcile, so their state counts from the
+/// apply.
 #[test]
 fn an_activation_begins_with_its_apply_however_late_it_is_seen() {
     let mut case = Case::new();

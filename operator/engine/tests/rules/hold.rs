@@ -28,7 +28,7 @@ fn a_held_target_does_not_move_forward(#[case] hold: &str, #[case] reason: &str)
         let command = format!("kubectl release rollback web --to {hold}");
         assert!(case.message("Held").contains(&command));
     }
-    // What was published meanwhile is applied once the hold is gone.
+    // A release that was published during the hold is applied when the hold is removed.
     case.strip(TargetAnnotation::Hold);
     assert!(writes_workload(&case.work(100)));
     assert_eq!(case.reason("Held"), None);
@@ -62,7 +62,7 @@ fn work_in_flight_is_rolled_back_under_a_hold() {
     case.fate = Fate::Succeeds;
     case.work(HOUR);
     assert_eq!((case.live(), case.verdict("v1.1.0")), (image("1.0.0"), Some(Verdict::Failed)));
-    // Held at what is not live any more: that starts nothing.
+    // The hold names a version that no longer runs, which does not start a rollout.
     assert_eq!(case.reason("Held").as_deref(), Some("Mismatch"));
     assert!(!writes_workload(&case.work(DAY)));
 }
@@ -116,10 +116,10 @@ fn allow_is_used_up_by_one_activation() {
     assert_eq!((case.live(), case.last("v1.1.0").ordinal), (image("1.0.0"), 2));
     let block = case.block("v1.1.0").unwrap();
     assert_eq!((block.count, block.allowed.unwrap().ordinal), (2, 2));
-    // The same value permits nothing more, not even when the breaker has closed again.
+    // The same value allows no second attempt, even after the breaker has closed again.
     assert!(!writes_workload(&case.work(3 * DAY)));
 
-    // It counts again after it was absent.
+    // The value takes effect again after it is removed and set again.
     case.strip(TargetAnnotation::Allow);
     case.passes();
     assert_eq!(case.block("v1.1.0").unwrap().allowed, None);

@@ -1,4 +1,4 @@
-//! `plan` is total: whatever was observed, it comes to a plan, and to one that the API server takes.
+//! `plan` is total: for any observed state it returns a plan that the API server accepts.
 
 use belay_api::{
     annotations::TargetAnnotation,
@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 
 use crate::case::{Case, Fate, HOUR, at, image, name_of};
 
-/// Situations that lead everywhere.
+/// Starting states that together reach every part of the planner.
 fn situations() -> Vec<Observed> {
     let mut all = Vec::new();
     let mut keep = |change: &dyn Fn(&mut Case)| {
@@ -145,12 +145,12 @@ fn leaves(value: &Value, path: &mut String, out: &mut Vec<String>) {
     }
 }
 
-/// One leaf becomes something else of its kind.
+/// Replaces one leaf with another value of the same type.
 fn spoil(document: &mut Value, (leaf, choice, long): &(Index, Index, bool)) {
     let mut paths = Vec::new();
     leaves(document, &mut String::new(), &mut paths);
     let path = &paths[leaf.index(paths.len())];
-    // The API server has seen to it that nothing of Belay's own kinds is empty or too long.
+    // The API server's validation ensures that no field of Belay's own kinds is empty or too long.
     let is_ours = ["/target", "/releases", "/rollbacks"].iter().any(|own| path.starts_with(own));
     let other = document.pointer(&paths[choice.index(paths.len())]).cloned().unwrap_or_default();
     let is_short =
@@ -158,7 +158,7 @@ fn spoil(document: &mut Value, (leaf, choice, long): &(Index, Index, bool)) {
     let Some(value) = document.pointer_mut(path) else { return };
     let new = match value {
         Value::String(text) if text.parse::<Timestamp>().is_ok() => json!(choice.get(TIMES)),
-        // Something that stands elsewhere, or something bad.
+        // Use a value from elsewhere in the document, or an invalid one.
         Value::String(_) if !long && is_short(&other) => other,
         Value::String(_) => {
             let text = *choice.get(TEXTS);
@@ -177,7 +177,7 @@ fn is_short(text: Option<&String>, most: usize) -> bool {
     text.is_none_or(|text| (1..=most).contains(&text.chars().count()))
 }
 
-/// What the API server would refuse in a status that holds only what it took before.
+/// Checks the API server's validation rules, given that the input had already passed them.
 fn check_status(status: &TargetStatus) -> Result<(), TestCaseError> {
     for condition in &status.conditions {
         prop_assert!(condition.message.chars().count() <= limits::CONDITION_MESSAGE);
@@ -215,7 +215,7 @@ fn check(plan: &Plan, now: Timestamp) -> Result<(), TestCaseError> {
         }
     }
     let is_idle = plan.step.is_none() && plan.lookups.is_empty();
-    // A wake that is over would be a busy loop, unless the status changes too.
+    // A requeue time in the past would cause a busy loop, unless the status changes too.
     if is_idle && plan.status.is_none() {
         prop_assert!(plan.wake.is_none_or(|wake| wake > now), "{plan:?}");
     }
@@ -227,8 +227,8 @@ thread_local! {
         situations().iter().map(|one| serde_json::to_value(one).unwrap()).collect();
 }
 
-/// The same cases each time, so that no run fails by chance; `PROPTEST_RNG_SEED` and
-/// `PROPTEST_CASES` make it others, and more.
+/// Uses a fixed seed, so that no run fails by chance. `PROPTEST_RNG_SEED` selects other cases, and
+/// `PROPTEST_CASES` more.
 fn config() -> ProptestConfig {
     let default = ProptestConfig::default();
     let rng_seed = match default.rng_seed {
@@ -254,7 +254,7 @@ proptest! {
         for one in &spoilt {
             let mut next = document.clone();
             spoil(&mut next, one);
-            // Some of it can be no fact at all.
+            // Skip changes that do not deserialize.
             if let Ok(read) = serde_json::from_value(next.clone()) {
                 document = next;
                 observed = read;
@@ -263,7 +263,7 @@ proptest! {
         let now = at(1_800_000_000 + later);
         let decided = plan(&observed, &Settings::default(), now);
         check(&decided, now)?;
-        // The same facts, the same plan.
+        // Planning is deterministic.
         prop_assert_eq!(plan(&observed, &Settings::default(), now), decided);
     }
 

@@ -1,5 +1,5 @@
-//! ScaledObjects, KEDA and the HPA controller, as far as a pass can tell them apart: KEDA has done all
-//! it does whenever it is looked at, or nothing.
+//! A coarse model of ScaledObjects, KEDA and the HPA controller. Whenever the operator reads a
+//! ScaledObject, KEDA has either finished all its work or done none.
 
 use belay_api::annotations::{PauseMode, TargetAnnotation};
 use belay_engine::{
@@ -14,19 +14,18 @@ use crate::case::{Case, at};
 
 pub(crate) const INSTANCE: &str = "belay/belay-operator";
 
-/// ScaledObjects, and what becomes of them.
 #[derive(Default)]
 pub(crate) struct Keda {
     pub(crate) objects: Vec<ScalerFacts>,
-    /// KEDA does nothing at all.
+    /// KEDA does not reconcile.
     pub(crate) is_down: bool,
-    /// There is none.
+    /// KEDA is not installed.
     pub(crate) is_absent: bool,
     /// Why ScaledObjects cannot be read.
     pub(crate) unreadable: Option<String>,
-    /// Servers before 1.37 do not say what the HPA controller has seen.
+    /// API servers before 1.37 do not report an HPA's observed generation.
     pub(crate) is_old: bool,
-    /// How the next writes of a pause end.
+    /// Errors to return for the next writes of a pause.
     pub(crate) refusals: Vec<Refusal>,
 }
 
@@ -53,7 +52,7 @@ pub(crate) fn scaled_object(name: &str) -> ScalerFacts {
 }
 
 impl Case {
-    /// 1.0.0 runs, healthy since a day, and KEDA scales it.
+    /// 1.0.0 has been healthy for a day, and KEDA scales it.
     pub(crate) fn scaled() -> Self {
         let mut case = Self::new();
         case.scale();
@@ -71,7 +70,7 @@ impl Case {
         &mut self.keda.objects[0]
     }
 
-    /// Somebody sets one of KEDA's annotations, by update.
+    /// Another manager sets one of KEDA's annotations with an update.
     pub(crate) fn somebody_pauses(&mut self, kind: PauseKind, value: &str) {
         self.version += 1;
         let version = self.version.to_string();
@@ -83,7 +82,7 @@ impl Case {
         self.show_claims();
     }
 
-    /// Somebody takes every pause away.
+    /// Another manager removes every pause.
     pub(crate) fn somebody_strips(&mut self) {
         self.version += 1;
         let version = self.version.to_string();
@@ -93,7 +92,7 @@ impl Case {
         self.show_claims();
     }
 
-    /// A claim stands on the first ScaledObject.
+    /// Puts a claim on the first ScaledObject.
     pub(crate) fn claimed(
         &mut self,
         by: &str,
@@ -119,7 +118,7 @@ impl Case {
         self.show_claims();
     }
 
-    /// The watch shows what stands on ScaledObjects.
+    /// Delivers the claims on ScaledObjects, as the watch would.
     pub(crate) fn show_claims(&mut self) {
         for object in &mut self.keda.objects {
             let mode = mode_of(object);
@@ -132,7 +131,7 @@ impl Case {
             self.keda.objects.iter().filter_map(|object| object.claim.clone()).collect();
     }
 
-    /// Reads the ScaledObject that the workload names; whether that told anything.
+    /// Reads the ScaledObject that the workload names. Returns whether anything changed.
     pub(crate) fn look_at_scaler(&mut self) -> bool {
         let now = at(self.now);
         let name = self.workload().annotations.get("belay.dev/scaledobject").cloned();
@@ -229,14 +228,14 @@ impl Case {
         object
     }
 
-    /// The pauses of KEDA's that stand on the first ScaledObject, and their owners: us, others.
+    /// Each pause on the first ScaledObject, with whether Belay owns it and whether others do.
     pub(crate) fn pauses(&self) -> Vec<(PauseKind, bool, bool)> {
         let pauses = self.keda.objects.iter().flat_map(|object| &object.pauses);
         pauses.map(|key| (key.kind, key.is_ours, key.is_others)).collect()
     }
 }
 
-/// What server-side apply lets go of: all but `kept` that only we own.
+/// Removes the keys that only Belay owns, except `kept`, as server-side apply does.
 fn release_keys(object: &mut ScalerFacts, kept: Option<PauseKind>) {
     object.pauses.retain(|key| key.is_others || !key.is_ours || Some(key.kind) == kept);
     for key in &mut object.pauses {
@@ -282,7 +281,7 @@ fn keda_acts(object: &mut ScalerFacts, is_old: bool) {
     });
 }
 
-/// What steps do to pauses, and where they apply.
+/// Summarizes the steps that change a pause or apply an image.
 pub(crate) fn brief(steps: &[Step]) -> Vec<String> {
     steps
         .iter()

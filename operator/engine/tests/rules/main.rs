@@ -1,6 +1,6 @@
-//! The operator's rules, one by one: who may act, forward moves, what others
-//! write, Rollbacks, what is kept. Each test builds the facts of one moment, lets passes decide as
-//! long as they find something to do, and looks at what was done.
+//! The operator's rules, one by one: who may act, updates, changes by others, Rollbacks and garbage
+//! collection. Each test builds an observed state, reconciles until nothing is left to do, and
+//! checks the result.
 
 #![expect(clippy::unwrap_used, reason = "helpers of tests")]
 

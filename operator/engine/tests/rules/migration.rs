@@ -12,7 +12,7 @@ use rstest::rstest;
 
 use crate::case::{Case, DAY, at, image};
 
-/// The namespace's Jobs, and how often one was started.
+/// The namespace's Jobs, and the number of starts.
 #[derive(Default)]
 pub(crate) struct Jobs {
     all: BTreeMap<String, Job>,

@@ -1,4 +1,4 @@
-//! Which notifications the planner's writes give rise to.
+//! Which notifications the planner's writes trigger.
 
 use belay_api::{
     annotations::TargetAnnotation,
@@ -15,7 +15,7 @@ use serde_json::{from_value, json};
 
 use crate::case::{Case, DAY, Fate, HOUR, at};
 
-/// One reconcile, and the events in what it wrote.
+/// Runs one reconcile, and collects the notification events for its writes.
 fn pass(case: &mut Case, events: &mut Vec<Event>) -> bool {
     let before = case.observed.clone();
     let (_, moved) = case.pass();

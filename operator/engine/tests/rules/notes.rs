@@ -1,4 +1,4 @@
-//! What is said of how the operator does without something.
+//! How the operator reports that it is working without something it normally uses.
 
 use belay_api::{
     annotations::TargetAnnotation,

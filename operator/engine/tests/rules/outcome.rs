@@ -1,4 +1,4 @@
-//! What came of it.
+//! Helpers that read the results of a test.
 
 use belay_api::{
     Release, Rollback,
@@ -79,7 +79,7 @@ impl Case {
         found.unwrap_or_else(|| panic!("there is no Rollback {name}")).clone()
     }
 
-    /// How a Rollback ended, or that it has not.
+    /// The outcome of a Rollback, which may still be running.
     pub(crate) fn outcome(&mut self, name: &str) -> String {
         let status = self.rollback(name).status.unwrap_or_default();
         find(&status.conditions, "Succeeded").map(|one| one.reason.clone()).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! Failures that pass by themselves.
+//! Transient failures.
 
 use belay_api::{annotations::TargetAnnotation, gates::Verdict};
 use belay_engine::{neighbours, observed::Fact};

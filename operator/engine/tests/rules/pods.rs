@@ -5,7 +5,7 @@ use belay_engine::observed::Fact;
 
 use crate::case::{Case, Fate, HOUR, at, image};
 
-/// Passes until a plan asks for the pods, or none is left.
+/// Reconciles until a plan asks for pods, or nothing is left to do.
 fn asks(case: &mut Case) -> bool {
     for _ in 0..40 {
         let (decided, moved) = case.pass();
@@ -28,7 +28,7 @@ fn from_the_apply_to_the_verdict_they_are() {
     while case.live() != image("1.1.0") {
         case.pass();
     }
-    // At every pass until the bake is over.
+    // Every reconcile asks for pods until the bake ends.
     let end = case.now + 60;
     while case.now < end {
         let (decided, moved) = case.pass();

@@ -1,4 +1,4 @@
-//! What the registry says about a candidate's image.
+//! How the registry's response for a candidate's image is handled.
 
 use belay_api::{
     annotations::TargetAnnotation,
@@ -83,7 +83,7 @@ fn an_answer_is_a_gate(
     let shown = case.status().candidates[0].message.clone().unwrap();
     assert!(shown.contains(message), "{shown}");
     assert_eq!((case.stalled().as_deref(), waiting(&mut case)), (stalled, wait));
-    // What runs is none the worse for it.
+    // The running Release is unaffected.
     if stalled.is_none() {
         assert_eq!(case.reason("Ready").as_deref(), Some("Ready"));
     }

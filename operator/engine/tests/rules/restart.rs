@@ -1,5 +1,5 @@
-//! A process that has just begun knows less than the one before it, for a moment: neither GitHub nor
-//! the pods. What it decides then must not be worse for ever, and takes nothing back.
+//! Just after a restart, the operator has no data from GitHub or about pods. Its decisions in that
+//! time must do no lasting harm, and must not undo earlier ones.
 
 use belay_engine::{judge::PodFacts, observed::Fact};
 
@@ -52,7 +52,7 @@ fn what_was_said_of_pods_stands_while_they_are_not_known() {
     assert_eq!(case.condition("Progressing"), said);
     case.observed.pods = pods;
     assert!(case.passes().is_empty());
-    // Pods that are known and without trouble take it back.
+    // The report is withdrawn once the pods are known to be fine.
     case.observed.pods = Fact::known(Vec::new(), at(case.now));
     assert_eq!(case.passes().len(), 1);
     assert_eq!(case.reason("Progressing").as_deref(), Some("Rolling"));

@@ -1,4 +1,4 @@
-//! Rollbacks: where they go, which goes first, attempts.
+//! Rollbacks: their destination, their order, and retries.
 
 use belay_api::{
     annotations::TargetAnnotation,
@@ -42,7 +42,7 @@ pub(crate) fn history() -> Case {
     case
 }
 
-// --- Where to.
+// --- Destination.
 
 #[rstest]
 #[case::healthy("v1.2.0", false, Ok("1.2.0"))]
@@ -168,7 +168,7 @@ fn a_blocked_release_is_gone_to_by_force_only(#[case] force: bool) {
     assert_eq!(case.gate("v1.3.0"), Some(Gate::Blocked));
     case.ask_back(OWN, &name_of("v1.2.0"), User).force = force;
     case.work(200);
-    // It lies between what was left and what was gone to.
+    // 1.2.0 lies between the two Releases of the first Rollback.
     if force {
         assert_eq!(case.outcome(OWN), "DeploymentSucceeded");
     } else {
@@ -233,7 +233,7 @@ fn what_a_gitops_controller_owns_is_rejected() {
     assert_eq!(rejection(&mut case), Some(Rejection::ManagedByGitOps));
 }
 
-// --- Which one.
+// --- Order.
 
 #[test]
 fn the_older_one_goes_first_and_the_other_then() {
@@ -374,7 +374,7 @@ fn an_attempt_is_counted_before_it_is_made_and_three_are_made() {
     }
     let [first, second, third] = tries.as_slice() else { panic!("{tries:?}") };
     assert!(*first < 10);
-    // 15 s and 30 s, and up to a quarter more.
+    // The delays are 15 s and 30 s, plus up to 25% of jitter.
     assert!((15..=25).contains(&(second - first)), "{tries:?}");
     assert!((30..=45).contains(&(third - second)), "{tries:?}");
     assert_eq!(case.outcome(OWN), "DeploymentFailed");

@@ -22,7 +22,7 @@ fn it_must_end_in_time() {
     case.work(1);
     assert_eq!(case.outcome(OWN), "DeadlineExceeded");
     assert_eq!(case.stalled().as_deref(), Some("RollbackFailed"));
-    // What it went to is judged all the same.
+    // The Release that the Rollback went to still gets a verdict.
     case.work(HOUR);
     assert_eq!(case.verdict("v1.2.0"), Some(Verdict::Failed));
 }
@@ -44,7 +44,7 @@ fn one_that_did_not_end_in_time_admits_what_is_above_its_block_at_once(
     assert_eq!(case.outcome(OWN), "DeadlineExceeded");
     let expected = if starts { vec![(image("1.4.0"), false)] } else { Vec::new() };
     assert_eq!(applies(&steps), expected);
-    // What took its place is waited for like any other.
+    // The next release waits for the replacing rollout, as for any other.
     if starts {
         case.publish("v1.5.0");
         assert!(!writes_workload(&case.work(300)));

@@ -1,4 +1,4 @@
-//! Rollbacks of a target that no workload has.
+//! Rollbacks of a target without a workload.
 
 use belay_api::{
     Rollback,

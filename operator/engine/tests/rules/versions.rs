@@ -1,4 +1,4 @@
-//! Which release is newer, whose it is, and what counts as a step back.
+//! Which release is newer, which target it belongs to, and what counts as a downgrade.
 
 mod schemes;
 mod tags;
@@ -93,7 +93,7 @@ fn a_rollback_does_not_block_a_later_hotfix(#[case] age: i64, #[case] is_taken: 
     case.work(HOUR);
     let good = image(if is_taken { "1.0.1" } else { "1.0.0" });
     assert_eq!(case.live(), good);
-    // The hotfix is also the way back, when GitHub is no longer asked about it.
+    // A Rollback still goes to the hotfix after the operator has stopped requesting it from GitHub.
     case.publish("v1.2.0");
     case.fate = Fate::Hangs;
     case.work(100);

@@ -1,4 +1,4 @@
-//! Who may act, first sight and restore, leaving.
+//! Which operator may act, recording the baseline, restoring, and leaving a target.
 
 use belay_api::annotations::TargetAnnotation;
 use belay_engine::{
@@ -14,7 +14,7 @@ use crate::{
 
 const OTHER: &str = "other/belay";
 
-/// A target that another operator has followed, and a release that waits.
+/// A target that another operator has followed, with a pending release.
 fn of_another(held: bool) -> Case {
     let mut case = Case::new();
     case.publish("v1.1.0");
@@ -77,7 +77,7 @@ fn a_second_workload_of_a_target_says_so_by_an_event() {
     case.publish("v1.1.0");
     case.neighbours().duplicate_of = Some("Deployment/older".to_owned());
     let Plan { step, status, notices, .. } = case.plan();
-    // The record is the older one's.
+    // The status belongs to the older workload.
     assert_eq!((step, status), (None, None));
     assert_eq!(notices[0].reason, "DuplicateTarget");
     assert!(notices[0].message.contains("Deployment/older"));
@@ -150,7 +150,7 @@ fn misspelt_annotations_are_shown_and_stop_nothing() {
     assert_eq!(case.condition("UnknownAnnotation"), None);
 }
 
-// --- First sight.
+// --- Recording the baseline.
 
 #[rstest]
 #[case::complete((2, 2, 2, 2), true)]
@@ -199,7 +199,7 @@ fn a_broken_workload_without_a_newer_release_is_said_to_be_broken() {
     case.hang();
     assert_eq!(case.work(HOUR), []);
     assert_eq!(case.stalled().as_deref(), Some("Broken"));
-    // What cannot be read in between does not start the clock anew.
+    // A failed read in between does not restart the clock.
     let now = at(case.now);
     let known = std::mem::replace(
         &mut case.observed.neighbours,

@@ -1,4 +1,4 @@
-//! What the driver `argocd` makes of an Application.
+//! How the `argocd` driver handles an Application.
 
 use belay_api::rollback::Driver;
 use belay_engine::driver::{Deployment, Request, argocd::Action};
@@ -28,7 +28,7 @@ fn source(revision: &str) -> Value {
     json!({ "repoURL": URL, "targetRevision": revision })
 }
 
-/// The next action but for storing journals.
+/// The next action, skipping those that only store a journal.
 fn next(request: &mut Request, application: &Value) -> Action {
     let Deployment::Argocd(deployment) = &request.deployment else { panic!() };
     match deployment.next(application, request) {
@@ -50,7 +50,7 @@ fn shown(action: &Action) -> String {
     }
 }
 
-/// An operation since the start: `PHASE REVISION WHO`.
+/// Builds an operation that began after the Rollback started, from `PHASE REVISION WHO`.
 fn operation(words: &str) -> Value {
     let [phase, revision, who] = words.split(' ').collect::<Vec<_>>()[..] else {
         return Value::Null;
@@ -73,7 +73,7 @@ fn operation(words: &str) -> Value {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Stage {
-    /// The patch was sent, and its answer is not known.
+    /// The patch was sent, but the response is unknown.
     Sent,
     Patched,
     Withdrawing,

@@ -1,4 +1,4 @@
-//! Who is paused, and when: before any image is applied that moves pods.
+//! Which ScaledObjects are paused, and when: before any apply that replaces pods.
 
 use belay_api::{
     annotations::{PauseMode, TargetAnnotation},
@@ -50,7 +50,7 @@ fn every_way_of_applying_an_image_is_paused(
     let apply = steps.iter().position(|step| step.starts_with("apply"));
     assert!(claim.is_some() && claim < apply, "{steps:?}");
     assert_ne!(case.live(), before);
-    // No image moves pods unseen by KEDA, and in the end nothing is paused.
+    // Every apply that replaces pods waits for KEDA, and no pause remains at the end.
     assert_eq!(steps.last().map(String::as_str), Some("drop"), "{steps:?}");
     assert_eq!(case.pauses(), []);
 }
@@ -89,7 +89,7 @@ fn what_is_not_applied_is_not_paused(#[case] change: fn(&mut Case)) {
 #[test]
 fn an_apply_that_moves_no_pod_is_not_paused() {
     let mut case = Case::scaled();
-    // The Release runs already, under another hand.
+    // The Release is already running, and another manager owns the image.
     case.write("helm", false, &crate::case::image("1.0.0"));
     assert!(!brief(&case.work(1_000)).contains(&"claim scale-in".to_owned()));
 }
@@ -110,11 +110,11 @@ fn while_the_pause_is_awaited_the_status_says_so() {
     let pause = case.status().pause.clone().unwrap();
     assert_eq!(pause.scaled_object, "web");
     assert_eq!((pause.mode.known(), pause.release), (Some(PauseMode::ScaleIn), name_of("v1.1.0")));
-    // Twice the deadline and five minutes.
+    // The claim lasts twice the deadline plus five minutes.
     assert_eq!(pause.expires.0.as_second(), start + 2 * 600 + 300);
     assert_eq!(case.status().candidates[0].tag, "v1.1.0");
     assert_eq!(case.plan().lookups, [Lookup::Scaler]);
-    // Its Release says it too, from the write of its intent on.
+    // The Release reports the pause too, starting with the write that records the intent.
     let status = case.release_mut("v1.1.0").status.clone().unwrap();
     assert_eq!(find(&status.conditions, "Ready").unwrap().reason, "Pausing");
 }
@@ -198,7 +198,7 @@ fn a_claim_of_others_serves_while_it_lasts(
     case.fate = Fate::Hangs;
     let now = case.now;
     case.claimed(instance, target, "some", now - 60, now + lasts);
-    // The watch shows what is claimed for this target alone.
+    // The watch delivers only this target's claims.
     case.observed.claims.retain(|facts| facts.claim.as_ref().unwrap().target == "web");
     case.publish("v1.1.0");
     let steps = brief(&case.passes());
@@ -251,7 +251,7 @@ fn one_that_is_taken_away_meanwhile_is_claimed_again() {
     case.somebody_strips();
     assert_eq!(claims(&case.passes()), claimed_for("v1.1.0", start));
     assert!(case.told.contains("PauseLost"));
-    // But not without end.
+    // The wait is limited.
     case.wait(30);
     case.somebody_strips();
     assert_eq!(brief(&case.passes())[0], "apply 1.1.0");
@@ -267,7 +267,7 @@ fn a_claim_that_waits_long_is_renewed() {
     case.publish("v1.1.0");
     let start = case.now;
     let steps = case.work(1_100);
-    // 500 s each, renewed at half.
+    // Each claim lasts 500 s, and is renewed halfway through.
     assert_eq!(brief(&steps).len(), 5, "{:?}", brief(&steps));
     assert!(claims(&steps).iter().all(|(_, _, since)| *since == start));
     assert!(case.status().pause.clone().unwrap().expires.0.as_second() > case.now);

@@ -1,4 +1,4 @@
-//! How long a claim is kept, what becomes of one that is taken away, and what ends it.
+//! How long a claim is kept, what happens if someone removes it, and what ends it.
 
 use belay_api::{annotations::TargetAnnotation, gates::Verdict, rollback::InitiatorType};
 use belay_engine::{
@@ -21,12 +21,12 @@ fn it_is_renewed_at_half() {
     case.annotate(TargetAnnotation::Deadline, "2h");
     let start = case.now;
     case.passes();
-    // It was claimed for 600 s of deadline; at once it is too short for two hours.
+    // The claim was made for a deadline of 600 s, so a deadline of two hours renews it immediately.
     let expires = |case: &mut Case| case.status().pause.clone().unwrap().expires.0.as_second();
     let lasts = 4 * HOUR + 300;
     assert_eq!(expires(&mut case), start + lasts);
     assert_eq!(brief(&case.work(2 * HOUR - 60)), [] as [&str; 0]);
-    // One more new pod: the deadline begins anew.
+    // Another new pod restarts the deadline.
     case.workload().rollout.updated = 2;
     case.changed();
     assert_eq!(brief(&case.work(60 + 149)), [] as [&str; 0]);
@@ -55,7 +55,7 @@ fn what_is_taken_away_in_mid_rollout_is_claimed_again(#[case] take: fn(&mut Case
     assert_eq!(claims(&steps)[0].1, name_of("v1.1.0"));
     assert_eq!(case.pauses(), OURS);
     assert!(case.told.contains("PauseLost"));
-    // It was not waited for.
+    // The rollout did not wait for the pause.
     assert_eq!(case.reason("Progressing").as_deref(), Some("Rolling"));
 }
 
@@ -109,7 +109,7 @@ fn the_mode_may_be_changed_in_mid_rollout() {
     assert!(!case.told.contains("PauseLost"));
 }
 
-/// What happens in mid-rollout, and that the pause goes with the next mutation.
+/// After each of these changes in mid-rollout, the next mutation drops the pause.
 #[rstest]
 #[case::observe(|case: &mut Case| case.annotate(TargetAnnotation::Mode, "observe"))]
 #[case::mode_none(|case: &mut Case| case.annotate(TargetAnnotation::Pause, "none"))]
@@ -138,7 +138,7 @@ fn it_is_dropped(#[case] change: fn(&mut Case)) {
     let steps = case.passes();
     assert_eq!(brief(&steps), ["drop"]);
     assert_eq!(case.pauses(), []);
-    // Nothing but that the activity or the success was recorded goes before.
+    // Only the write that records the activity or the success may come first.
     let before = steps.iter().position(|step| matches!(step, Step::DropPause { .. })).unwrap();
     assert!(before <= 1, "{steps:?}");
     assert_eq!(brief(&case.work(200)).first(), None);
@@ -167,7 +167,7 @@ fn when_somebody_changes_the_image_it_goes_in_the_next_mutation() {
     let brief = brief(&steps);
     assert_eq!(brief, ["drop"]);
     let dropped = steps.iter().position(|step| matches!(step, Step::DropPause { .. }));
-    // The Release that took its place begins first, at most.
+    // Only the activation of the replacing Release may come first.
     assert!(dropped.unwrap() <= 3, "{steps:?}");
     assert_eq!(case.pauses(), []);
 }
@@ -249,7 +249,7 @@ fn a_rollback_of_a_paused_workload_waits_without_a_pause() {
     assert_eq!(brief(&case.work(300)), ["claim scale-in", "apply 1.0.0", "drop"]);
 }
 
-/// What keeps the candidate back while its pause is awaited.
+/// Changes that block the candidate while it waits for its pause.
 #[rstest]
 #[case::a_hold(|case: &mut Case| case.annotate(TargetAnnotation::Hold, "true"))]
 #[case::the_limit_of_rollouts(|case: &mut Case| case.neighbours().rollouts_elsewhere = 10)]
@@ -335,7 +335,7 @@ fn two_targets_with_one_scaled_object_do_not_share_it() {
     let message = "Deployment/old has the ScaledObject web and is older; to follow this one too: \
                    another belay.dev/scaledobject";
     assert_eq!(case.message("Stalled"), message);
-    // Its record is its own, and what runs is still said.
+    // The target keeps its own status, which still reports the active Release.
     assert_eq!(case.status().active, Some(name_of("v1.0.0")));
     case.strip(TargetAnnotation::ScaledObject);
     assert_eq!(brief(&case.work(300)), ["apply 1.1.0"]);

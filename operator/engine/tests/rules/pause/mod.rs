@@ -1,5 +1,5 @@
-//! The pause of a ScaledObject around a rollout: whom it is for, its proof, how long it is kept,
-//! and that autoscaling resumes.
+//! Pausing a ScaledObject during a rollout: which rollouts are paused, how the pause is proven, how
+//! long it is kept, and how autoscaling resumes.
 
 mod freeze;
 mod live;
@@ -17,17 +17,17 @@ use belay_engine::plan::Step;
 
 use crate::case::{Case, Fate, name_of};
 
-/// The ways in which images come to be applied.
+/// The reasons for which the operator applies an image.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Way {
     Forward,
-    /// What Helm put back is applied again.
+    /// Helm reverted the image, and the operator applies it again.
     Reassert,
-    /// The workload came back with a lower version.
+    /// The workload was recreated with a lower version.
     Restore,
-    /// A person's Rollback.
+    /// A user's Rollback.
     Rollback,
-    /// What follows a failure.
+    /// The automatic Rollback after a failure.
     SystemRollback,
 }
 
@@ -36,7 +36,7 @@ impl Way {
         matches!(self, Self::Rollback | Self::SystemRollback)
     }
 
-    /// A scaled target on which this is about to happen.
+    /// Builds a target that KEDA scales, just before this kind of apply.
     fn begin(self) -> Case {
         let mut case = match self {
             Self::Forward => Case::new(),
@@ -50,7 +50,7 @@ impl Way {
             Self::Restore => come_back_lower(&mut case),
             Self::Rollback => _ = case.ask_back("by-hand", "", InitiatorType::User),
             Self::SystemRollback => {
-                // It was begun by an operator that paused nothing.
+                // The operator started the rollout without a pause.
                 case.annotate(TargetAnnotation::Pause, "none");
                 case.annotate(OnFailure, "stop");
                 case.work(700);
@@ -62,7 +62,7 @@ impl Way {
     }
 }
 
-/// 1.1.0 was good on the workload before this one, which came with 1.0.0.
+/// 1.1.0 was healthy on the previous workload, and the new workload starts with 1.0.0.
 fn come_back_lower(case: &mut Case) {
     let now = case.now;
     let workload = case.workload();
@@ -76,7 +76,7 @@ fn come_back_lower(case: &mut Case) {
     case.changed();
 }
 
-/// Two replicas of 1.0.0, and 1.1.0 rolling under a pause; it hangs.
+/// Two replicas of 1.0.0, and a paused rollout of 1.1.0 that hangs.
 fn rolling() -> Case {
     let mut case = Case::scaled();
     case.fate = Fate::Hangs;
@@ -86,7 +86,7 @@ fn rolling() -> Case {
     case
 }
 
-/// The claim among steps: mode, Release, since.
+/// The mode, Release and start time of each claim in `steps`.
 fn claims(steps: &[Step]) -> Vec<(String, String, i64)> {
     let brief = |step: &Step| match step {
         Step::ClaimPause(intent) => {

@@ -1,4 +1,5 @@
-//! Claims that nobody needs: of operators that died, of others, and pauses of an earlier operator.
+//! Orphaned claims: those of crashed operators and of other operators, and pauses of an earlier
+//! operator.
 
 use belay_api::{Duration, annotations::TargetAnnotation};
 use belay_engine::{
@@ -14,11 +15,11 @@ use crate::{
     keda::{INSTANCE, brief, facts_of, scaled_object},
 };
 
-/// Whose claim was found at a start, when it ends, and whether it goes.
+/// A claim is found at startup. Each case gives its owner, its expiry, and whether it is dropped.
 #[rstest]
 #[case::ours(INSTANCE, 900, true)]
 #[case::ours_and_over(INSTANCE, -900, true)]
-// The record names us, so the claims of the operator before us are ours.
+// The status names this operator, so it inherits its predecessor's claims.
 #[case::of_the_operator_before("ops/other", 900, true)]
 fn a_claim_that_is_not_live_is_dropped(
     #[case] instance: &str,
@@ -129,7 +130,7 @@ fn claim(instance: &str) -> Claim {
     }
 }
 
-/// A claim of a target that no workload has, at second 1000.
+/// A claim for a target without a workload, checked at second 1000.
 #[rstest]
 #[case::ours(Some(claim(INSTANCE)), Some(2_000), true, &[], "drop")]
 #[case::ours_stripped(Some(claim(INSTANCE)), Some(2_000), false, &[], "drop")]

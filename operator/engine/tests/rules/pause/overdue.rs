@@ -1,4 +1,4 @@
-//! A claim that is there after its time.
+//! Claims that remain after they expire.
 
 use belay_engine::observed::Refusal;
 use rstest::rstest;
@@ -9,10 +9,10 @@ use crate::{
     keda::brief,
 };
 
-/// How long a claim lasts with the usual deadline.
+/// How long a claim lasts with the default deadline.
 const LASTS: i64 = 2 * 600 + 300;
 
-/// The rollout has succeeded, and so many drops of its pause are refused.
+/// The rollout has succeeded, and the API server refuses `drops` attempts to drop its pause.
 fn refused(drops: usize) -> Case {
     let mut case = rolling();
     case.keda.refusals = vec![Refusal::Denied { message: "no".to_owned() }; drops];
@@ -41,14 +41,14 @@ fn it_is_told_once_with_its_cause_until_it_is_gone() {
         told += decided.notices.iter().filter(|one| one.reason == "PauseOverdue").count();
     }
     assert_eq!(told, 1);
-    // It hinders nothing.
+    // An overdue pause does not affect readiness.
     assert_eq!(case.reason("Ready").as_deref(), Some("Ready"));
     case.work(HOUR);
     assert_eq!(case.pauses(), []);
     assert_eq!(case.reason("PauseOverdue"), None);
 }
 
-/// What there is nothing to be said of.
+/// Claims that are not overdue.
 #[rstest]
 #[case::before_its_time(refused(2), 600)]
 #[case::dropped_in_time(refused(2), LASTS + 1)]
@@ -59,7 +59,7 @@ fn nothing_is_told(#[case] mut case: Case, #[case] seconds: i64) {
     assert!(!case.told.contains("PauseOverdue"));
 }
 
-/// A claim of a rollout that is under way, whose renewal is refused.
+/// The API server refuses to renew the claim of a running rollout.
 #[test]
 fn a_renewal_that_is_refused_is_told_when_the_time_is_over() {
     let mut case = rolling();

@@ -1,4 +1,4 @@
-//! What proves that scale-in is held.
+//! The evidence that scale-in is paused.
 
 use belay_api::annotations::TargetAnnotation;
 use belay_engine::observed::{HpaFacts, PauseKind, ScalerFacts};
@@ -16,7 +16,7 @@ fn hpa(policy: Option<&str>, generation: Option<i64>, observed: Option<i64>) -> 
 
 const OFF: Option<&str> = Some("Disabled");
 
-/// What was read after the claim, and whether it is applied under it.
+/// Each case gives the state read after the claim, and whether the image is then applied.
 #[rstest]
 #[case::seen(Some(hpa(OFF, Some(2), Some(2))), true, 0, true)]
 #[case::seen_later(Some(hpa(OFF, Some(2), Some(3))), true, 0, true)]
@@ -55,7 +55,7 @@ fn in_full(#[case] hpa: Option<HpaFacts>, #[case] is_paused: bool, #[case] is_pr
     assert_eq!(is_applied, is_proven);
 }
 
-/// Whether the image is applied at once, when KEDA has come as far as `change` says.
+/// Whether the image is applied immediately, given the KEDA state that `change` sets up.
 fn is_applied(mode: &str, later: i64, change: impl FnOnce(&mut ScalerFacts)) -> bool {
     let mut case = Case::scaled();
     case.annotate(TargetAnnotation::Pause, mode);
@@ -77,7 +77,7 @@ fn the_annotation_must_still_be_there() {
         case.pass();
     }
     case.look_at_scaler();
-    // KEDA has done it, and then it is taken away.
+    // KEDA has acted on the pause, and then someone removes the pause.
     case.object().pauses.clear();
     let object = case.object().clone();
     assert_eq!(object.hpa, Some(hpa(OFF, Some(2), Some(2))));

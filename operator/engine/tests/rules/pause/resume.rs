@@ -1,4 +1,5 @@
-//! After success: autoscaling is seen to resume before the bake starts, or it is said that it was not.
+//! After a successful rollout, the operator confirms that autoscaling has resumed before it starts
+//! the bake, or reports that it could not.
 
 use belay_api::{
     annotations::TargetAnnotation,
@@ -78,7 +79,7 @@ fn without_proof_it_starts_after_half_a_minute_and_says_so_until_there_is() {
     case.work(3_600);
     assert_eq!(case.message("ResumeUnproven"), message);
     assert_eq!(case.reason("Ready").as_deref(), Some("Ready"));
-    // Looked at every half minute.
+    // The operator polls every 30 seconds.
     let wake = case.plan().wake.unwrap().as_second() - case.now;
     assert!((1..=30).contains(&wake), "{wake}");
     case.keda.is_down = false;
@@ -88,7 +89,8 @@ fn without_proof_it_starts_after_half_a_minute_and_says_so_until_there_is() {
     assert_eq!(case.work(DAY), []);
 }
 
-/// What is read after the pause was dropped, and whether autoscaling goes on by it.
+/// Each case gives the state read after the pause was dropped, and whether it proves that
+/// autoscaling has resumed.
 #[rstest]
 #[case::as_it_was(None, Some((None, Some(3), Some(3))), true)]
 #[case::by_the_servers_default(None, Some((Some("Max"), Some(3), Some(3))), true)]
@@ -118,7 +120,7 @@ fn what_proves_it(
     assert_eq!(is_baking(&mut case), is_proven);
 }
 
-/// What leaves nothing to be proven.
+/// Cases that need no proof that autoscaling has resumed.
 #[rstest]
 #[case::a_pause_of_somebody_else(|case: &mut Case| case.somebody_pauses(PauseKind::Paused, "true"))]
 #[case::keda_is_gone(|case: &mut Case| case.keda.is_absent = true)]
@@ -138,7 +140,7 @@ fn there_is_nothing_to_prove(#[case] change: fn(&mut Case)) {
     assert_eq!(case.reason("ResumeUnproven"), None);
 }
 
-/// What a Rollback brings back is paused, bakes, and is looked at in the same way.
+/// A Rollback's rollout is paused, baked and checked in the same way.
 #[test]
 fn after_a_failure_and_its_rollback_it_is_proven_too() {
     let mut case = rolling();

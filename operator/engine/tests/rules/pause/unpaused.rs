@@ -1,4 +1,4 @@
-//! Where scale-in cannot be held: a rollout waits or goes on, a Rollback goes on.
+//! If scale-in cannot be paused, a rollout waits or continues, and a Rollback always continues.
 
 use belay_api::annotations::TargetAnnotation;
 use belay_engine::{
@@ -25,7 +25,8 @@ fn failed() -> Refusal {
     Refusal::Failed { message: "timeout".to_owned() }
 }
 
-/// What hinders, the sentence that says so, after how many seconds nothing is waited for any more.
+/// Each case gives the obstacle, its message, and the seconds after which the operator stops
+/// waiting.
 #[rstest]
 #[case::no_keda(|case: &mut Case| case.keda.is_absent = true,
     "the cluster serves no ScaledObjects (KEDA is not installed), so web cannot be paused", 0)]
@@ -65,7 +66,7 @@ fn what_hinders_a_pause(
     hinder(&mut case);
     case.fate = Fate::Hangs;
     let before = case.live();
-    // The steps before, such as a person's revert that is waited for.
+    // Get past the earlier steps, such as the wait after a user's revert.
     if way == Way::Reassert {
         case.work(60);
     }
@@ -83,7 +84,7 @@ fn what_hinders_a_pause(
         let command = "kubectl annotate -n shop deployment/web belay.dev/pause-";
         assert!(message.ends_with(command), "{message}");
         assert_eq!(case.reason("RolledUnpaused"), None);
-        // It is looked at again.
+        // The operator checks again later.
         let wake = case.plan().wake.unwrap().as_second() - case.now;
         assert!((1..=30).contains(&wake), "{wake}");
     } else {

@@ -1,4 +1,4 @@
-//! Tag schemes of the kinds that popular applications use, from the first sight through two updates.
+//! Tag schemes that popular applications use, from the baseline through two updates.
 
 use std::collections::BTreeSet;
 
@@ -57,7 +57,7 @@ const SCHEMES: &str = "
     v5.0.0 v5.1.0 v5.2.0     | sha-c0ffee0 sha-c0ffee1 sha-c0ffee2       | sha-{short-commit}
 ";
 
-/// Publishes the releases, and lets Belay work with only what it asks the source for.
+/// Publishes the releases, and runs Belay with only those that it requests from the source.
 fn publish(case: &mut Case, source: &mut Vec<ListedVersion>, tags: &str) {
     for tag in tags.split(',').filter(|tag| !tag.is_empty()) {
         case.wait(1);
@@ -92,7 +92,8 @@ fn every_scheme_gets_its_own_images_and_no_other() {
     for row in rows {
         let releases: Vec<_> = row[0].split(' ').collect();
         let images: Vec<_> = row[usize::from(row[1] != "=")].split(' ').collect();
-        // Belay comes when the running release is the newest, and when it no longer is.
+        // Belay is installed either while the running release is the newest, or after a newer one
+        // exists.
         for is_late in [false, true] {
             let (mut case, mut source) = (Case::bare(images[0]), Vec::new());
             for tag in &images {

@@ -12,7 +12,7 @@ use crate::{
     case::{Case, HOUR, at, image, name_of},
 };
 
-/// What most repositories hold beside their releases.
+/// Tags that most repositories have besides their releases.
 const STRAY: &str = "latest main 9999 20260101 9 9.9 pr-123 sha-0a1b2c3 9.9.9-0a1b2c3 9.9.9-rc.1";
 
 fn following(running: &str, annotations: &[(&str, &str)]) -> Case {
@@ -24,7 +24,7 @@ fn following(running: &str, annotations: &[(&str, &str)]) -> Case {
     case
 }
 
-/// Lets Belay work with the shortlist that it asks for.
+/// Runs Belay with the shortlist that it requests.
 fn list(case: &mut Case, tags: &str) {
     let signature = format!("sha256-{}.sig", "1".repeat(64));
     let all: Vec<_> = tags.split(' ').chain(STRAY.split(' ')).chain([&*signature]).collect();
