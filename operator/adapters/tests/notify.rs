@@ -98,13 +98,13 @@ impl Scene {
             let own = counts.iter().filter(|one| one.0 == self.name(webhook) && one.1 == outcome);
             own.map(|one| one.2).sum::<usize>()
         };
-        let look = || async { if sum() == expected { Ok(()) } else { Err(sum()) } };
-        wait::until(outcome.as_str(), wait::SOON, look).await.unwrap();
+        let probe = || async { if sum() == expected { Ok(()) } else { Err(sum()) } };
+        wait::until(outcome.as_str(), wait::SOON, probe).await.unwrap();
     }
 
     /// Waits until a failed attempt of the first webhook is logged with these words.
     async fn logged(&self, words: &str) {
-        let look = || async {
+        let probe = || async {
             let log = String::from_utf8_lossy(&fs::read(LOG.path()).unwrap()).into_owned();
             assert!(!log.contains(PATH) && !log.contains(receiver::key().trim()), "{log}");
             let own = log.lines().filter(|line| line.contains(self.name(0)));
@@ -112,7 +112,7 @@ impl Scene {
             assert!(!own.contains(&self.host), "{own}");
             if own.contains(words) { Ok(()) } else { Err(own) }
         };
-        wait::until(words, wait::SOON, look).await.unwrap();
+        wait::until(words, wait::SOON, probe).await.unwrap();
     }
 }
 

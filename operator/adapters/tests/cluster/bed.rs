@@ -91,7 +91,7 @@ impl Bed {
     /// wait for, has finished writing the status.
     pub(crate) async fn at_rest(&self, name: &str) -> Result<Deployment> {
         let api = self.api::<Deployment>();
-        let look = || async {
+        let probe = || async {
             let deployment = api.get(name).await.map_err(|error| error.to_string())?;
             let seen = deployment.status.as_ref().and_then(|status| status.observed_generation);
             let has_pods = deployment.spec.as_ref().is_some_and(|spec| spec.replicas != Some(0));
@@ -102,7 +102,7 @@ impl Bed {
             let rests = seen == deployment.metadata.generation && (has_pods || is_complete);
             if rests { Ok(deployment) } else { Err(format!("{:?}", deployment.status)) }
         };
-        Ok(wait::until("the controller to have seen the Deployment", wait::SOON, look).await?)
+        Ok(wait::until("the controller to have seen the Deployment", wait::SOON, probe).await?)
     }
 
     /// The facts of the Deployment `web`.

@@ -27,12 +27,12 @@ fn start(bed: &Bed, holder: &str, duration: Duration) -> Election {
 
 async fn held_by(bed: &Bed, holder: Option<&str>) -> Result<Lease> {
     let api = bed.api::<Lease>();
-    let look = || async {
+    let probe = || async {
         let lease = api.get("op").await.map_err(|error| error.to_string())?;
         let found = lease.spec.as_ref().and_then(|spec| spec.holder_identity.clone());
         if found.as_deref() == holder { Ok(lease) } else { Err(format!("{found:?}")) }
     };
-    Ok(wait::until(&format!("the Lease to be held by {holder:?}"), wait::SOON, look).await?)
+    Ok(wait::until(&format!("the Lease to be held by {holder:?}"), wait::SOON, probe).await?)
 }
 
 const MINUTE: Duration = Duration::from_mins(1);
@@ -76,22 +76,22 @@ async fn an_instance_that_ends_without_a_word_is_held_until_its_lease_has_not_ch
     let before = held_by(&bed, Some("pod-1")).await?;
     // The holder keeps renewing the Lease.
     let api = bed.api::<Lease>();
-    let look = || async {
+    let probe = || async {
         let lease = api.get("op").await.map_err(|error| error.to_string())?;
         let renewed = |lease: &Lease| lease.spec.clone().and_then(|spec| spec.renew_time);
         if renewed(&lease) > renewed(&before) { Ok(()) } else { Err(format!("{lease:?}")) }
     };
-    wait::until("a renewal", wait::SOON, look).await?;
+    wait::until("a renewal", wait::SOON, probe).await?;
     drop(election);
     let leases = LeaseObserver::new(bed.client.clone());
     assert!(leases.look(&instance).await.is_held());
-    let look = || async {
+    let probe = || async {
         match leases.look(&instance).await {
             LeaseState::NotHeld => Ok(()),
             other => Err(format!("{other:?}")),
         }
     };
-    wait::until("the Lease to be held no more", wait::SOON, look).await?;
+    wait::until("the Lease to be held no more", wait::SOON, probe).await?;
     held_by(&bed, Some("pod-1")).await?;
     Ok(())
 }

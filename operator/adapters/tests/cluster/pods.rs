@@ -173,13 +173,13 @@ async fn without_the_right_to_list_pods_are_unknown() -> Result<()> {
     let access = bed.with_rights(&[("list,watch", "apps/replicasets")]).await?;
     let watched = Watched::open(&client(&access)?, &deployment)?;
     let of = facts(&deployment);
-    let look = || {
+    let probe = || {
         let known = watched.watch.facts(&of);
         let why = known.get().err().map(str::to_owned);
         let is_told = why.as_deref().is_some_and(|why| why.contains("cannot list resource"));
         std::future::ready(if is_told { Ok(()) } else { Err(format!("{known:?}")) })
     };
-    wait::until("the reason to be told", wait::SOON, look).await?;
+    wait::until("the reason to be told", wait::SOON, probe).await?;
     Ok(())
 }
 
@@ -192,10 +192,10 @@ async fn a_dropped_watch_tells_nothing_any_more() -> Result<()> {
     let Watched { watch, changed } = watched;
     drop(watch);
     // Ending the tasks drops the callback, which holds the other reference to the `Notify`.
-    let look = || {
+    let probe = || {
         let owners = Arc::strong_count(&changed);
         std::future::ready(if owners == 1 { Ok(()) } else { Err(owners) })
     };
-    wait::until("the tasks to end", wait::SOON, look).await?;
+    wait::until("the tasks to end", wait::SOON, probe).await?;
     Ok(())
 }

@@ -10,7 +10,7 @@ use tokio::{
     net::TcpListener,
 };
 
-use crate::support::{anonymous, github, hurried, latest, settings, word};
+use crate::support::{anonymous, github, latest, settings, short_timeout_client, word};
 
 #[rstest]
 #[case::not_json("<html>", "unreadable")]
@@ -97,7 +97,7 @@ async fn a_body_is_read_whole_or_not_at_all(#[case] reply: Reply, #[case] expect
 async fn a_request_that_hangs_ends_by_its_deadline() {
     let github = github();
     github.script(Matching::any(), Times::Next(1), Reply::Hang).unwrap();
-    let client = hurried(&github);
+    let client = short_timeout_client(&github);
     assert_eq!(word(&latest(&client).await), "deadline");
     assert_eq!(word(&latest(&client).await), "fresh v1.0.0");
 }

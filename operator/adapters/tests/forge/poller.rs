@@ -15,7 +15,9 @@ use belay_testkit::{
 use rstest::rstest;
 use tokio::sync::oneshot;
 
-use crate::support::{LATEST, REPO, TokenFile, forge, github, hurried, settings, slug};
+use crate::support::{
+    LATEST, REPO, TokenFile, forge, github, settings, short_timeout_client, slug,
+};
 
 type Changes = Arc<Mutex<Vec<(String, Vec<String>)>>>;
 
@@ -163,7 +165,8 @@ async fn what_is_wanted_while_a_reading_is_under_way_does_not_wait_for_the_next(
         let limit = Reply::SecondaryLimit { status: 429, retry_after: Some(3600) };
         github.script(Matching::any(), Times::Always, limit).unwrap();
     }
-    let running = Running::every(Duration::from_hours(1), Forge::new(hurried(&github)));
+    let running =
+        Running::every(Duration::from_hours(1), Forge::new(short_timeout_client(&github)));
     running.follow("a", REPO, latest());
     wait::until("the first request", wait::SOON, || {
         std::future::ready(if github.log().is_empty() { Err("none") } else { Ok(()) })

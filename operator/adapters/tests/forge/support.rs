@@ -32,7 +32,7 @@ pub(crate) fn anonymous(github: &GitHub) -> Client {
 }
 
 /// A client whose timeout is shorter than the test's.
-pub(crate) fn hurried(github: &GitHub) -> Client {
+pub(crate) fn short_timeout_client(github: &GitHub) -> Client {
     let settings = settings(github, Credential::Anonymous);
     Client::new(Settings { timeout: Duration::from_millis(300), ..settings }).unwrap()
 }

@@ -6,9 +6,9 @@ use belay_operator::admin::Bounds;
 use belay_testkit::wait;
 use rstest::rstest;
 
-use crate::support::{SOON, Server};
+use crate::support::{Server, TIMEOUT};
 
-const HASTY: Bounds = Bounds {
+const SHORT_BOUNDS: Bounds = Bounds {
     head: Duration::from_millis(100),
     connection: Duration::from_mins(10),
     connections: 64,
@@ -20,7 +20,7 @@ const HASTY: Bounds = Bounds {
 #[case::half_a_head("GET /healthz HTTP/1.1\r\nhost: test\r\n")]
 #[tokio::test]
 async fn a_slow_request_is_given_up(#[case] sent: &str) {
-    let server = Server::health(HASTY).await;
+    let server = Server::health(SHORT_BOUNDS).await;
     let mut client = server.connect().await;
     client.send(sent).await;
     let rest = client.rest().await;
@@ -62,7 +62,7 @@ async fn a_long_path_is_refused() {
 #[case("\u{16}\u{3}\u{1}\u{2}")]
 #[tokio::test]
 async fn what_is_no_http_does_no_harm(#[case] sent: &str) {
-    let server = Server::health(HASTY).await;
+    let server = Server::health(SHORT_BOUNDS).await;
     let mut client = server.connect().await;
     client.send(sent).await;
     let rest = client.rest().await;
@@ -89,7 +89,7 @@ async fn a_second_request_needs_a_second_connection() {
 
 #[tokio::test]
 async fn those_who_hold_connections_for_nothing_make_room() {
-    let bounds = Bounds { head: SOON * 10, connection: SOON * 10, connections: 8 };
+    let bounds = Bounds { head: TIMEOUT * 10, connection: TIMEOUT * 10, connections: 8 };
     let server = Server::health(bounds).await;
     let mut idle = Vec::new();
     for _ in 0..50 {

@@ -19,7 +19,7 @@ use tokio::{
 };
 
 /// The timeout for operations that should finish immediately.
-pub(crate) const SOON: Duration = Duration::from_mins(1);
+pub(crate) const TIMEOUT: Duration = Duration::from_mins(1);
 
 /// The size in bytes of a page that is too large for any buffer.
 pub(crate) const LARGE: usize = 8 << 20;
@@ -89,7 +89,7 @@ impl Server {
     /// Stops the server and waits for it to exit.
     pub(crate) async fn stop(mut self) {
         drop(self.stop.take());
-        tokio::time::timeout(SOON, self.task).await.unwrap().unwrap();
+        tokio::time::timeout(TIMEOUT, self.task).await.unwrap().unwrap();
     }
 
     pub(crate) async fn connect(&self) -> Client {
@@ -133,7 +133,7 @@ impl Client {
     /// Reads until the server closes the connection.
     pub(crate) async fn rest(&mut self) -> String {
         let mut bytes = Vec::new();
-        let read = tokio::time::timeout(SOON, self.0.read_to_end(&mut bytes)).await.unwrap();
+        let read = tokio::time::timeout(TIMEOUT, self.0.read_to_end(&mut bytes)).await.unwrap();
         // A reset also ends the response. Keep the bytes that arrived before it.
         drop(read);
         String::from_utf8(bytes).unwrap()

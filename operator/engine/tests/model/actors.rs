@@ -8,7 +8,7 @@ use belay_engine::observed::Refusal;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 
 use crate::{
-    operator::{Crash, Did},
+    operator::{Crash, Effects},
     world::{Person, REPOSITORY, World, at, value_mut},
 };
 
@@ -19,8 +19,8 @@ const VERSIONS: [&str; 12] = [
 
 impl World {
     pub(crate) fn random_move(&mut self) -> Result<(), String> {
-        match self.dice.roll(51) {
-            0..=7 => self.passes()?,
+        match self.rng.roll(51) {
+            0..=7 => self.reconcile_several()?,
             8..=11 => self.work()?,
             12 => self.crash(Crash::BeforeTheStep)?,
             13 | 14 => self.crash(Crash::AfterTheStep)?,
@@ -36,20 +36,19 @@ impl World {
             }
             19..=21 => self.settle(),
             22..=24 => {
-                let seconds =
-                    *self.dice.pick(&[1, 5, 29, 31, 60, 61, 120, 600, 601, 3_600, 90_000]);
+                let seconds = *self.rng.pick(&[1, 5, 29, 31, 60, 61, 120, 600, 601, 3_600, 90_000]);
                 self.now += seconds;
                 self.show(|| format!("time passes: {seconds} s"));
             }
             25..=27 => {
-                let version = (*self.dice.pick(&VERSIONS)).to_owned();
-                let has_image = self.dice.roll(4) > 0;
+                let version = (*self.rng.pick(&VERSIONS)).to_owned();
+                let has_image = self.rng.roll(4) > 0;
                 self.show(|| format!("GitHub publishes {version}, image: {has_image}"));
                 self.publish(&version, has_image);
             }
             28 => {
                 let tags: Vec<_> = self.github.iter().map(|one| one.tag.clone()).collect();
-                let tag = self.dice.pick(&tags).trim_start_matches('v').to_owned();
+                let tag = self.rng.pick(&tags).trim_start_matches('v').to_owned();
                 self.registry.insert(format!("{REPOSITORY}:{tag}"));
             }
             29 => self.person_edits(),
@@ -58,7 +57,7 @@ impl World {
             33 => self.person_rolls_back(),
             34 => self.person_annotates(),
             35 => {
-                let wanted = *self.dice.pick(&[0, 1, 2, 3]);
+                let wanted = *self.rng.pick(&[0, 1, 2, 3]);
                 self.scale_to(wanted);
             }
             36 => {
@@ -66,13 +65,13 @@ impl World {
                 self.show(|| format!("paused: {}", self.deployment.paused));
                 self.touch(true);
             }
-            37 => match self.dice.roll(9) {
-                0 => self.made_anew(),
+            37 => match self.rng.roll(9) {
+                0 => self.recreate_workload(),
                 8 => self.twin(),
                 1 => self.argocd(),
                 2 => {
                     let images: Vec<_> = self.registry.iter().cloned().collect();
-                    let image = self.dice.pick(&images).clone();
+                    let image = self.rng.pick(&images).clone();
                     self.show(|| format!("{image} is another image now"));
                     self.moved.insert(image);
                 }
@@ -99,9 +98,9 @@ impl World {
         Ok(())
     }
 
-    fn passes(&mut self) -> Result<(), String> {
-        for _ in 0..=self.dice.roll(6) {
-            self.pass(Crash::Never)?;
+    fn reconcile_several(&mut self) -> Result<(), String> {
+        for _ in 0..=self.rng.roll(6) {
+            self.reconcile(Crash::Never)?;
         }
         Ok(())
     }
@@ -111,9 +110,9 @@ impl World {
         let end = self.now + 120;
         for _ in 0..60 {
             self.settle();
-            let (did, plan) = self.pass(Crash::Never)?;
+            let (effects, plan) = self.reconcile(Crash::Never)?;
             let wake = plan.wake.map_or(end, |wake| wake.as_second().max(self.now + 1));
-            if did == Did::default() {
+            if effects == Effects::default() {
                 if wake > end {
                     return Ok(());
                 }
@@ -125,17 +124,17 @@ impl World {
 
     fn crash(&mut self, crash: Crash) -> Result<(), String> {
         self.show(|| format!("crash {crash:?}"));
-        self.pass(crash).map(|_| ())
+        self.reconcile(crash).map(|_| ())
     }
 
     fn person_edits(&mut self) {
         let version =
-            (*self.dice.pick(&["1.0.0", "1.1.0", "1.2.0", "3.0.0", "1.2.5", "main"])).to_owned();
+            (*self.rng.pick(&["1.0.0", "1.1.0", "1.2.0", "3.0.0", "1.2.5", "main"])).to_owned();
         let image = format!("{REPOSITORY}:{version}");
         self.show(|| format!("a person sets {image}"));
         self.registry.insert(image.clone());
         if self.image() != image {
-            match self.dice.roll(3) {
+            match self.rng.roll(3) {
                 0 => self.write_some("kubectl-edit", &image, |index| index == 0),
                 _ => self.write_image("kubectl-edit", &image),
             }
@@ -169,7 +168,7 @@ impl World {
         if known.is_empty() {
             return;
         }
-        let (name, image) = self.dice.pick(&known).clone();
+        let (name, image) = self.rng.pick(&known).clone();
         self.show(|| format!("a person undoes to {image}"));
         if self.image() != image {
             self.write_image("kubectl", &image);
@@ -181,7 +180,7 @@ impl World {
 
     /// `helm upgrade` puts the chart's image back, or `helm rollback` an earlier one.
     fn helm(&mut self) {
-        let version = (*self.dice.pick(&["1.0.0", "1.0.0", "1.1.0", "1.2.0", "2.0.0"])).to_owned();
+        let version = (*self.rng.pick(&["1.0.0", "1.0.0", "1.1.0", "1.2.0", "2.0.0"])).to_owned();
         let image = format!("{REPOSITORY}:{version}");
         self.show(|| format!("helm sets {image}"));
         if self.image() != image {
@@ -204,11 +203,11 @@ impl World {
 
     fn applies_fail(&mut self) {
         let message = "because".to_owned();
-        let cause = match self.dice.roll(3) {
+        let cause = match self.rng.roll(3) {
             0 => Refusal::Denied { message },
             _ => Refusal::Failed { message },
         };
-        let times = 1 + self.dice.roll(4);
+        let times = 1 + self.rng.roll(4);
         self.show(|| format!("{times} applies fail: {cause:?}"));
         self.trouble = vec![cause; times];
     }
@@ -222,19 +221,19 @@ impl World {
     fn person_rolls_back(&mut self) {
         let names: Vec<_> =
             self.releases().iter().filter_map(|release| release.metadata.name.clone()).collect();
-        let name = if self.dice.roll(2) == 0 || names.is_empty() {
+        let name = if self.rng.roll(2) == 0 || names.is_empty() {
             String::new()
         } else {
-            self.dice.pick(&names).clone()
+            self.rng.pick(&names).clone()
         };
         self.next += 1;
         let own = format!("web-by-hand-{}", self.next);
-        let force = self.dice.roll(3) == 0;
-        self.ask_back(&own, name, force);
+        let force = self.rng.roll(3) == 0;
+        self.request_rollback(&own, name, force);
     }
 
     /// A user creates a Rollback. An empty `name` selects the latest healthy Release.
-    pub(crate) fn ask_back(&mut self, own: &str, name: String, force: bool) {
+    pub(crate) fn request_rollback(&mut self, own: &str, name: String, force: bool) {
         let own = own.to_owned();
         self.show(|| format!("a person creates the Rollback {own} to {name:?}"));
         let spec = RollbackSpec {
@@ -260,12 +259,12 @@ impl World {
     }
 
     fn person_annotates(&mut self) {
-        match self.dice.roll(6) {
+        match self.rng.roll(6) {
             0 => self.annotate("hold", Some("true")),
             1 | 2 => self.annotate("hold", None),
             3 => {
                 let tags: Vec<_> = self.github.iter().map(|one| one.tag.clone()).collect();
-                let tag = self.dice.pick(&tags).clone();
+                let tag = self.rng.pick(&tags).clone();
                 self.show(|| format!("allow {tag}"));
                 self.annotate("allow", Some(&tag));
             }
@@ -284,14 +283,14 @@ impl World {
     /// takes over the target and its status.
     fn twin(&mut self) {
         let record = self.target().cloned();
-        self.made_anew();
+        self.recreate_workload();
         self.show(|| "it is a twin".to_owned());
         *value_mut(&mut self.seen.target) = record;
         self.deployment.created -= 1_000;
     }
 
     /// `helm uninstall` and `helm install`.
-    pub(crate) fn made_anew(&mut self) {
+    pub(crate) fn recreate_workload(&mut self) {
         self.show(|| "the workload is made anew".to_owned());
         self.now += 1;
         *value_mut(&mut self.seen.target) = None;
@@ -314,7 +313,7 @@ impl World {
     }
 
     /// Runs only the operator and Kubernetes, until neither has work left.
-    pub(crate) fn come_to_rest(&mut self) -> Result<(), String> {
+    pub(crate) fn converge(&mut self) -> Result<(), String> {
         self.show(|| "now the world is left alone".to_owned());
         self.forge_is_down = false;
         self.show_forge();
@@ -324,33 +323,33 @@ impl World {
         // Longer than all of the operator's delays combined: a day after repeated reverts, and an
         // hour for each missing image.
         let end = self.now + 48 * 3_600;
-        let mut in_vain = 0;
+        let mut idle_lookups = 0;
         for _ in 0..2_000 {
             self.settle();
-            let (did, plan) = self.pass(Crash::Never)?;
-            if did.wrote && self.now > end - 3_600 {
+            let (effects, plan) = self.reconcile(Crash::Never)?;
+            if effects.wrote && self.now > end - 3_600 {
                 return Err(format!("it still writes: {:?} {:?}", plan.step, plan.status));
             }
-            if did != Did::default() {
-                in_vain = if did.wrote { 0 } else { in_vain + 1 };
+            if effects != Effects::default() {
+                idle_lookups = if effects.wrote { 0 } else { idle_lookups + 1 };
                 continue;
             }
             let ahead = plan.wake.map(|wake| wake.as_second().max(self.now + 1));
             let Some(wake) = ahead.filter(|wake| *wake <= end) else {
                 self.check_rest().map_err(|error| format!("{error}; {plan:?}"))?;
-                return self.stay_at_rest();
+                return self.check_stays_idle();
             };
             // After ten lookups that led to no write, assume that the answer will not change, and
             // skip ahead.
-            self.now = if in_vain > 10 { wake.max(self.now + 3_601) } else { wake };
+            self.now = if idle_lookups > 10 { wake.max(self.now + 3_601) } else { wake };
         }
         Err("it does not come to rest".to_owned())
     }
 
-    fn stay_at_rest(&mut self) -> Result<(), String> {
+    fn check_stays_idle(&mut self) -> Result<(), String> {
         for pass in 0..50 {
-            let (did, plan) = self.pass(Crash::Never)?;
-            if did.wrote {
+            let (effects, plan) = self.reconcile(Crash::Never)?;
+            if effects.wrote {
                 return Err(format!("quiet pass {pass} wrote: {:?} {:?}", plan.step, plan.status));
             }
             self.now += 1;

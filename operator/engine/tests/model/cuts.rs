@@ -7,7 +7,7 @@ use rstest::rstest;
 
 use crate::{
     keda::ScaledObject,
-    operator::{Crash, Did},
+    operator::{Crash, Effects},
     scenarios::{image, ready, verdict, work, world},
     world::{Person, World},
 };
@@ -121,17 +121,17 @@ fn cut_in(world: &mut World, cut: Cut) {
 
 /// Runs a scenario to its end, with an optional interruption at one reconcile. Returns the number
 /// of reconciles.
-fn tell(world: &mut World, story: Story, cut: Option<(u32, Cut)>) -> Result<u32, String> {
+fn run_story(world: &mut World, story: Story, cut: Option<(u32, Cut)>) -> Result<u32, String> {
     let end = world.now + 2 * 3_600;
     let mut has_acted = false;
     let mut back = i64::MAX;
-    for pass in 0..3_000 {
+    for iteration in 0..3_000 {
         let moved = tick(world);
         if !has_acted && is_active(world, FAILS) {
             has_acted = true;
             person_acts(world, story);
         }
-        let now = cut.filter(|(at, _)| *at == pass).map(|(_, cut)| cut);
+        let now = cut.filter(|(at, _)| *at == iteration).map(|(_, cut)| cut);
         if let Some(cut) = now {
             cut_in(world, cut);
             if cut == Cut::KedaRestarts {
@@ -145,13 +145,13 @@ fn tell(world: &mut World, story: Story, cut: Option<(u32, Cut)>) -> Result<u32,
             Some(Cut::Crash(crash)) => crash,
             _ => Crash::Never,
         };
-        let (did, plan) = world.pass(crash)?;
-        if moved || did != Did::default() || now.is_some() {
+        let (effects, plan) = world.reconcile(crash)?;
+        if moved || effects != Effects::default() || now.is_some() {
             continue;
         }
         match next(&plan, world.now, back).filter(|next| *next <= end) {
             Some(next) => world.now = next,
-            None => return Ok(pass),
+            None => return Ok(iteration),
         }
     }
     Err("it does not end".to_owned())
@@ -182,12 +182,12 @@ fn person_acts(world: &mut World, story: Story) {
             world.deployment.release_by = ["kubectl".to_owned()].into();
             world.by_person = Some(Person::Undo);
         }
-        Story::Rollback => world.ask_back("web-by-hand", String::new(), false),
+        Story::Rollback => world.request_rollback("web-by-hand", String::new(), false),
     }
 }
 
 /// Checks the final state, which no interruption may change.
-fn came_to(world: &World, story: Story) -> Result<(), String> {
+fn check_outcome(world: &World, story: Story) -> Result<(), String> {
     let wanted = if story == Story::Roll { "1.1.0" } else { "1.0.0" };
     if world.image() != image(wanted) {
         return Err(format!("{} runs", world.image()));
@@ -228,12 +228,13 @@ fn wherever_it_is_cut_it_ends_as_it_would_have_and_no_pause_stays(
     cut: Cut,
 ) {
     let mut reference = begin(story, mode);
-    let passes = tell(&mut reference, story, None).unwrap();
-    came_to(&reference, story).unwrap();
-    assert!(reference.met.contains_key("step ClaimPause"));
-    for at in 0..=passes {
+    let reconciles = run_story(&mut reference, story, None).unwrap();
+    check_outcome(&reference, story).unwrap();
+    assert!(reference.coverage.contains_key("step ClaimPause"));
+    for at in 0..=reconciles {
         let mut world = begin(story, mode);
-        let end = tell(&mut world, story, Some((at, cut))).and_then(|_| came_to(&world, story));
+        let end = run_story(&mut world, story, Some((at, cut)))
+            .and_then(|_| check_outcome(&world, story));
         assert_eq!(end, Ok(()), "{story:?} {mode:?} {cut:?} at {at}");
     }
 }
@@ -246,11 +247,11 @@ fn without_keda_it_goes_on_by_default_and_a_rollback_always(
     #[values(None, Some("scale-in"))] mode: Option<&str>,
 ) {
     let mut reference = begin(story, mode);
-    let passes = tell(&mut reference, story, None).unwrap();
-    for at in 0..=passes {
+    let reconciles = run_story(&mut reference, story, None).unwrap();
+    for at in 0..=reconciles {
         let mut world = begin(story, mode);
-        tell(&mut world, story, Some((at, cut))).unwrap();
-        let waits = world.met.contains_key("Progressing CouldNotFreeze");
+        run_story(&mut world, story, Some((at, cut))).unwrap();
+        let waits = world.coverage.contains_key("Progressing CouldNotFreeze");
         assert!(mode.is_some() || !waits, "{story:?} {cut:?} at {at}");
         // Undo the interruption: KEDA or the ScaledObject comes back.
         world.keda.is_down = false;
@@ -264,7 +265,7 @@ fn without_keda_it_goes_on_by_default_and_a_rollback_always(
             Some(_) => {}
             None => world.keda.objects = vec![ScaledObject::new("web", 9)],
         }
-        let end = tell(&mut world, story, None).and_then(|_| came_to(&world, story));
+        let end = run_story(&mut world, story, None).and_then(|_| check_outcome(&world, story));
         assert_eq!(end, Ok(()), "{story:?} {mode:?} {cut:?} at {at}");
     }
 }

@@ -296,7 +296,7 @@ impl World {
         if self.deployment.pods.is_empty() {
             return;
         }
-        let index = self.dice.roll(self.deployment.pods.len());
+        let index = self.rng.roll(self.deployment.pods.len());
         let pod = &mut self.deployment.pods[index];
         if pod.ready {
             pod.ready = false;

@@ -10,9 +10,9 @@ use belay_engine::{
 use rstest::rstest;
 
 use crate::{
-    operator::{Crash, Did},
+    operator::{Crash, Effects},
     scenarios::{image, ready, world},
-    world::{Dice, REPOSITORY, World, value_mut},
+    world::{REPOSITORY, Rng, World, value_mut},
 };
 
 const WEB: usize = 0;
@@ -93,13 +93,13 @@ impl Group {
         self.members.iter_mut().for_each(|one| one.now = now);
     }
 
-    fn pass(&mut self, index: usize, crash: Crash) -> Result<(Did, Plan), String> {
+    fn reconcile(&mut self, index: usize, crash: Crash) -> Result<(Effects, Plan), String> {
         let others = self.members.iter().enumerate().filter(|(other, _)| *other != index);
         let peers = others.map(|(_, other)| peer(other)).collect();
         value_mut(&mut self.members[index].seen.neighbours).peers = peers;
         let before = self.members[index].image().to_owned();
-        let (did, plan) = self.members[index].pass(crash)?;
-        if self.is_crashing && did.wrote && self.members[index].seen.refused.is_none() {
+        let (effects, plan) = self.members[index].reconcile(crash)?;
+        if self.is_crashing && effects.wrote && self.members[index].seen.refused.is_none() {
             self.members[index].forget();
         }
         if self.members[index].image() != before {
@@ -108,7 +108,7 @@ impl Group {
                 self.check_update(index)?;
             }
         }
-        Ok((did, plan))
+        Ok((effects, plan))
     }
 
     fn check_update(&self, index: usize) -> Result<(), String> {
@@ -142,8 +142,8 @@ impl Group {
             let (mut is_busy, mut wake) = (false, i64::MAX);
             for index in 0..self.members.len() {
                 self.members[index].settle();
-                let (did, plan) = self.pass(index, Crash::Never)?;
-                is_busy |= did != Did::default();
+                let (effects, plan) = self.reconcile(index, Crash::Never)?;
+                is_busy |= effects != Effects::default();
                 wake = wake.min(plan.wake.map_or(i64::MAX, jiff::Timestamp::as_second));
             }
             if !is_busy {
@@ -156,41 +156,45 @@ impl Group {
         Err("the group does not come to rest".to_owned())
     }
 
-    fn random_move(&mut self, dice: &mut Dice, next: &mut u32) -> Result<(), String> {
-        let index = dice.roll(self.members.len());
-        match dice.roll(20) {
+    fn random_move(&mut self, rng: &mut Rng, next: &mut u32) -> Result<(), String> {
+        let index = rng.roll(self.members.len());
+        match rng.roll(20) {
             0..=5 => {
-                (0..=dice.roll(8)).try_for_each(|_| self.pass(index, Crash::Never).map(drop))?;
+                (0..=rng.roll(8))
+                    .try_for_each(|_| self.reconcile(index, Crash::Never).map(drop))?;
             }
-            6 => _ = self.pass(index, *dice.pick(&[Crash::BeforeTheStep, Crash::AfterTheStep]))?,
+            6 => {
+                let crash = *rng.pick(&[Crash::BeforeTheStep, Crash::AfterTheStep]);
+                _ = self.reconcile(index, crash)?;
+            }
             7 | 8 => self.members[index].settle(),
-            9..=11 => self.work(*dice.pick(&[0, 20, 70, 700]))?,
-            12 => self.set_time(self.members[0].now + *dice.pick(&[1, 31, 61, 601, 3_700])),
+            9..=11 => self.work(*rng.pick(&[0, 20, 70, 700]))?,
+            12 => self.set_time(self.members[0].now + *rng.pick(&[1, 31, 61, 601, 3_700])),
             13..=15 => {
                 *next += 1;
                 let version = format!("1.{next}.0");
                 self.publish(&version);
-                match dice.roll(4) {
+                match rng.roll(4) {
                     0 => _ = self.members[index].registry.remove(&image(&version)),
-                    1 => _ = self.members[dice.roll(2)].crashing.insert(image(&version)),
+                    1 => _ = self.members[rng.roll(2)].crashing.insert(image(&version)),
                     _ => {}
                 }
             }
             16 => {
                 let name = format!("by-hand-{}", self.members[index].rollbacks().len());
-                self.members[index].ask_back(&name, String::new(), false);
+                self.members[index].request_rollback(&name, String::new(), false);
             }
             17 => self.members[index].annotate("hold", Some("true")),
             18 => self.members.iter_mut().for_each(|one| one.annotate("hold", None)),
-            _ => self.members[dice.roll(2)].scale_to(*dice.pick(&[0, 2, 2])),
+            _ => self.members[rng.roll(2)].scale_to(*rng.pick(&[0, 2, 2])),
         }
         Ok(())
     }
 }
 
 fn run(seed: u64) -> Result<(), String> {
-    let (mut group, mut dice, mut next) = (Group::new(), Dice::new(seed), 0);
-    (0..40).try_for_each(|_| group.random_move(&mut dice, &mut next))?;
+    let (mut group, mut rng, mut next) = (Group::new(), Rng::new(seed), 0);
+    (0..40).try_for_each(|_| group.random_move(&mut rng, &mut next))?;
     group.work(2_000)?;
     let is_split = |group: &Group| group.versions().iter().any(|one| *one != group.versions()[0]);
     if is_split(&group) && group.members.iter().any(|one| ready(one).starts_with('R')) {
@@ -289,7 +293,7 @@ fn when_one_goes_back_all_go_back_and_allow_on_that_one_frees_all(
     match cause {
         Cause::Crash => {}
         Cause::Rollback | Cause::RollbackOfCronJob => {
-            member.ask_back("by-hand", String::new(), false);
+            member.request_rollback("by-hand", String::new(), false);
         }
         Cause::Undo => {
             member.write_image("kubectl", &image("1.0.0"));
@@ -368,7 +372,7 @@ fn a_person_s_rollbacks_do_not_open_the_breakers_of_the_followers() {
         group.publish(version);
         group.work(200).unwrap();
         assert_eq!(group.versions(), [version; 3]);
-        group.members[JOBS].ask_back(version, String::new(), false);
+        group.members[JOBS].request_rollback(version, String::new(), false);
         group.work(200).unwrap();
         assert_eq!(group.versions(), ["1.0.0"; 3]);
     }
@@ -403,7 +407,7 @@ fn a_member_without_the_old_release_stalls_and_names_the_cause() {
     group.publish("1.1.0");
     group.work(200).unwrap();
     value_mut(&mut group.members[WEB].seen.releases).retain(|one| tag(one) != "v1.0.0");
-    group.members[JOBS].ask_back("by-hand", String::new(), false);
+    group.members[JOBS].request_rollback("by-hand", String::new(), false);
     group.work(200).unwrap();
     assert_eq!(group.versions(), ["1.1.0", "1.0.0", "1.0.0"]);
     let stalled = condition(&group.members[WEB], "Stalled");
@@ -423,7 +427,7 @@ fn a_member_that_disappears_in_mid_rollout_does_not_hold_the_others(
     group.work(200).unwrap();
     assert!(group.versions().iter().all(|one| *one == "1.1.0"), "{:?}", group.versions());
 
-    group.members[WEB].ask_back("by-hand", String::new(), false);
+    group.members[WEB].request_rollback("by-hand", String::new(), false);
     group.work(200).unwrap();
     assert!(group.versions().iter().all(|one| *one == "1.0.0"), "{:?}", group.versions());
 }

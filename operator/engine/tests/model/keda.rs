@@ -202,7 +202,7 @@ impl World {
         let wanted = self.deployment.wanted;
         let object = self.keda.objects.iter().find(|object| object.scales == "web");
         let Some(hpa) = object.and_then(|object| object.hpa) else { return };
-        let new = if self.dice.roll(2) == 0 { wanted + 1 } else { wanted - 1 };
+        let new = if self.rng.roll(2) == 0 { wanted + 1 } else { wanted - 1 };
         if wanted == 0 || !(1..=3).contains(&new) || (new < wanted && hpa.holds()) {
             return;
         }
@@ -236,7 +236,7 @@ impl World {
     }
 
     /// Reads the ScaledObject that the workload names. Returns whether anything changed.
-    pub(crate) fn look_at_scaler(&mut self) -> bool {
+    pub(crate) fn poll_scaler(&mut self) -> bool {
         let now = at(self.now);
         let fact = if self.keda.is_unreadable {
             Fact::Unknown { why: "forbidden".to_owned(), read: now }

@@ -39,7 +39,7 @@ const MANY_SEQUENCES: u64 = 20_000;
 const MOVES: u32 = 40;
 
 /// Situations that a run of `SEQUENCES` sequences must reach.
-const MUST_MEET: &[&str] = &[
+const REQUIRED_COVERAGE: &[&str] = &[
     "ChangedByAdmission ChangedByAdmission",
     "Held Mismatch",
     "Held OnHold",
@@ -77,7 +77,7 @@ const MUST_MEET: &[&str] = &[
 ];
 
 /// Further situations that a run of `MANY_SEQUENCES` sequences must reach.
-const RARE: &[&str] = &[
+const RARE_COVERAGE: &[&str] = &[
     "Stalled BreakerOpen",
     "block Superseded",
     "gate TagMoved",
@@ -98,24 +98,23 @@ fn run(seed: u64, is_shown: bool, settings: &Settings) -> (World, Result<(), Str
         .deployment
         .annotations
         .insert("belay.dev/fail-fast".to_owned(), seed.is_multiple_of(2).to_string());
-    let result =
-        (0..MOVES).try_for_each(|_| world.random_move()).and_then(|()| world.come_to_rest());
+    let result = (0..MOVES).try_for_each(|_| world.random_move()).and_then(|()| world.converge());
     (world, result)
 }
 
 /// The combined results of many sequences.
 #[derive(Default)]
 struct Sum {
-    passes: u64,
-    met: BTreeMap<String, u32>,
+    reconciles: u64,
+    coverage: BTreeMap<String, u32>,
     broken: Vec<String>,
 }
 
 impl Sum {
     fn add(&mut self, seed: u64, (world, result): (World, Result<(), String>)) {
-        self.passes += u64::from(world.passes);
-        for (what, count) in world.met {
-            *self.met.entry(what).or_default() += count;
+        self.reconciles += u64::from(world.reconciles);
+        for (what, count) in world.coverage {
+            *self.coverage.entry(what).or_default() += count;
         }
         if let Err(error) = result {
             self.broken.push(format!("BELAY_MODEL_SEED={seed}: {error}"));
@@ -136,8 +135,8 @@ fn run_all(seeds: std::ops::RangeInclusive<u64>, is_shown: bool, settings: &Sett
                     if seed > *seeds.end() || sum.lock().unwrap().broken.len() >= 10 {
                         return;
                     }
-                    let came_to = run(seed, is_shown, settings);
-                    sum.lock().unwrap().add(seed, came_to);
+                    let outcome = run(seed, is_shown, settings);
+                    sum.lock().unwrap().add(seed, outcome);
                 }
             });
         }
@@ -159,13 +158,16 @@ fn whatever_happens_the_rules_hold_and_the_world_comes_to_rest() {
             ..Settings::default()
         },
     );
-    println!("{sequences} sequences, {} passes; {:#?}", sum.passes, sum.met);
+    println!("{sequences} sequences, {} passes; {:#?}", sum.reconciles, sum.coverage);
     assert!(sum.broken.is_empty(), "{}", sum.broken.join("\n"));
     // An invariant proves nothing if no sequence exercises it.
     if sequences >= SEQUENCES && one.is_none() {
-        let rare = if sequences >= MANY_SEQUENCES { RARE } else { &[] };
-        let missing: Vec<_> =
-            MUST_MEET.iter().chain(rare).filter(|what| !sum.met.contains_key(**what)).collect();
+        let rare = if sequences >= MANY_SEQUENCES { RARE_COVERAGE } else { &[] };
+        let missing: Vec<_> = REQUIRED_COVERAGE
+            .iter()
+            .chain(rare)
+            .filter(|what| !sum.coverage.contains_key(**what))
+            .collect();
         assert!(missing.is_empty(), "never met: {missing:?}");
     }
 }

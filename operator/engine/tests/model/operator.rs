@@ -22,60 +22,60 @@ pub(crate) enum Crash {
 
 /// The effects of one reconcile.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Did {
+pub(crate) struct Effects {
     pub(crate) wrote: bool,
     /// The reconcile got new data from a lookup, or started to watch pods.
-    pub(crate) looked: bool,
+    pub(crate) fetched: bool,
 }
 
 impl World {
-    pub(crate) fn pass(&mut self, crash: Crash) -> Result<(Did, Plan), String> {
-        self.passes += 1;
+    pub(crate) fn reconcile(&mut self, crash: Crash) -> Result<(Effects, Plan), String> {
+        self.reconciles += 1;
         self.show_workload();
         self.show_claims();
         let now = at(self.now);
         let decided = plan(&self.seen, &self.settings, now);
-        if self.passes.is_multiple_of(512) {
+        if self.reconciles.is_multiple_of(512) {
             replayed(&self.seen, &self.settings, now, &decided)?;
         }
-        let mut did = Did::default();
+        let mut effects = Effects::default();
         if crash == Crash::BeforeTheStep {
             self.forget();
-            return Ok((did, decided));
+            return Ok((effects, decided));
         }
-        did.looked = decided.pods && !self.watches_pods;
+        effects.fetched = decided.pods && !self.watches_pods;
         self.watches_pods = decided.pods;
         if let Some(step) = &decided.step {
             self.show(|| format!("  step {}", brief(step)));
             self.check_step(step)?;
-            self.meet(kind(step));
+            self.cover(kind(step));
             for notice in decided.notices.iter().filter(|one| one.reason == "PauseLost") {
-                self.meet(&format!("told {}", notice.reason));
+                self.cover(&format!("told {}", notice.reason));
             }
-            did.wrote |= self.act(step)?;
+            effects.wrote |= self.act(step)?;
         } else if let Some(status) = &decided.status {
             self.check_status(status, &decided)?;
-            did.wrote |= self.report(status);
+            effects.wrote |= self.report(status);
         }
         if crash == Crash::AfterTheStep {
             self.forget();
-            return Ok((did, decided));
+            return Ok((effects, decided));
         }
         for lookup in &decided.lookups {
             let Lookup::Image(image) = lookup else {
-                did.looked |= self.look_at_scaler();
+                effects.fetched |= self.poll_scaler();
                 continue;
             };
-            did.looked = true;
+            effects.fetched = true;
             let answer = self.answer(image);
             self.seen.images.insert(image.clone(), answer);
         }
         self.check_world()?;
         self.check_claims()?;
-        if did == Did::default() && decided.wake.is_some_and(|wake| wake <= now) {
+        if effects == Effects::default() && decided.wake.is_some_and(|wake| wake <= now) {
             return Err(format!("nothing to do, and a wake in the past: {decided:?}"));
         }
-        Ok((did, decided))
+        Ok((effects, decided))
     }
 
     fn report(&mut self, status: &belay_api::target::TargetStatus) -> bool {
@@ -85,13 +85,13 @@ impl World {
         let record = TargetRecord { uid: "target".to_owned(), status: status.clone() };
         self.show(|| format!("  status {}", brief_status(&record)));
         for condition in &status.conditions {
-            self.meet(&format!("{} {}", condition.type_, condition.reason));
+            self.cover(&format!("{} {}", condition.type_, condition.reason));
         }
         for gate in status.candidates.iter().filter_map(|one| one.gate.as_ref()?.known()) {
-            self.meet(gate_name(gate));
+            self.cover(gate_name(gate));
         }
         for block in &status.blocked {
-            self.meet(&format!("block {}", block.reason));
+            self.cover(&format!("block {}", block.reason));
         }
         *value_mut(&mut self.seen.target) = Some(record);
         true
@@ -179,7 +179,7 @@ impl World {
                 let Some(old) = self.rollback(name) else { return Ok(false) };
                 self.check_rollback(status, old)?;
                 for condition in &status.conditions {
-                    self.meet(&format!("rollback {}", condition.reason));
+                    self.cover(&format!("rollback {}", condition.reason));
                 }
                 let all = value_mut(&mut self.seen.rollbacks);
                 let is_named = |one: &&mut Rollback| one.metadata.name.as_ref() == Some(name);

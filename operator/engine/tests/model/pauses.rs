@@ -16,7 +16,7 @@ use crate::{
 };
 
 /// The limit on reconciles for which a claim may exist without being live.
-const PATIENCE: u32 = 15;
+const MAX_STALE_RECONCILES: u32 = 15;
 
 fn holds(key: &PauseKey) -> bool {
     key.value != "false" && key.kind != PauseKind::ScaleOut
@@ -49,7 +49,7 @@ impl World {
             return Ok(true);
         }
         let Some(object) = self.object_mut(&intent.scaled_object) else { return Ok(false) };
-        let_go(object, Some(kind));
+        release_keys(object, Some(kind));
         if !object.keys.iter().any(|key| key.kind == kind) {
             let value = "true".to_owned();
             object.keys.push(PauseKey { kind, value, is_ours: true, is_others: false });
@@ -70,7 +70,7 @@ impl World {
         }
         let version = self.version;
         let Some(object) = self.object_mut(name) else { return false };
-        let_go(object, None);
+        release_keys(object, None);
         object.claim = None;
         object.changed(version);
         true
@@ -98,10 +98,10 @@ impl World {
     // --- Other actors.
 
     pub(crate) fn keda_moves(&mut self) {
-        if self.annotation("scaledobject").is_none() && self.dice.roll(8) > 0 {
+        if self.annotation("scaledobject").is_none() && self.rng.roll(8) > 0 {
             return;
         }
-        match self.dice.roll(12) {
+        match self.rng.roll(12) {
             0..=2 => self.person_pauses(),
             3 => self.object_changes(),
             4 => {
@@ -110,7 +110,7 @@ impl World {
                 self.show(|| format!("KEDA is down: {is_down}"));
             }
             5 => {
-                let mode = *self.dice.pick(&[
+                let mode = *self.rng.pick(&[
                     None,
                     None,
                     Some("scale-in"),
@@ -122,7 +122,7 @@ impl World {
                 self.annotate("pause", mode);
             }
             6 => {
-                let name = *self.dice.pick(&[Some("web"), Some("web"), Some("other"), None]);
+                let name = *self.rng.pick(&[Some("web"), Some("web"), Some("other"), None]);
                 self.show(|| format!("scaledobject: {name:?}"));
                 self.annotate("scaledobject", name);
                 // The last lookup was for the previous name.
@@ -136,11 +136,11 @@ impl World {
     }
 
     fn person_pauses(&mut self) {
-        let roll = self.dice.roll(6);
+        let roll = self.rng.roll(6);
         self.version += 1;
         let version = self.version;
         let Some(index) =
-            (!self.keda.objects.is_empty()).then(|| self.dice.roll(self.keda.objects.len()))
+            (!self.keda.objects.is_empty()).then(|| self.rng.roll(self.keda.objects.len()))
         else {
             return;
         };
@@ -197,7 +197,7 @@ impl World {
         let version = self.version;
         self.next += 1;
         let uid = self.next;
-        match self.dice.roll(5) {
+        match self.rng.roll(5) {
             0 => {
                 self.show(|| "ScaledObjects are deleted".to_owned());
                 self.keda.objects.clear();
@@ -228,19 +228,19 @@ impl World {
 
     fn writes_fail(&mut self) {
         let message = "because".to_owned();
-        let cause = match self.dice.roll(3) {
+        let cause = match self.rng.roll(3) {
             0 => Refusal::Denied { message },
             _ => Refusal::Failed { message },
         };
-        let times = 1 + self.dice.roll(3);
+        let times = 1 + self.rng.roll(3);
         self.keda.trouble = vec![cause; times];
     }
 
     /// Another operator claims the ScaledObject for another target.
     fn another_operator(&mut self) {
         let (now, version) = (self.now, self.version + 1);
-        let lasts = *self.dice.pick(&[-1, 60, 900]);
-        let target = *self.dice.pick(&["web", "shop"]);
+        let lasts = *self.rng.pick(&[-1, 60, 900]);
+        let target = *self.rng.pick(&["web", "shop"]);
         let Some(object) = self.object_mut("web").filter(|object| object.keys.is_empty()) else {
             return;
         };
@@ -344,7 +344,7 @@ impl World {
             self.keda.dead = 0;
             return Ok(());
         }
-        if self.keda.dead >= PATIENCE {
+        if self.keda.dead >= MAX_STALE_RECONCILES {
             return Err(format!("a claim that is not live stays: {dead:?}"));
         }
         self.keda.dead += 1;
@@ -405,7 +405,7 @@ impl World {
 }
 
 /// Removes the keys that only Belay owns, except `kept`, as server-side apply does.
-fn let_go(object: &mut ScaledObject, kept: Option<PauseKind>) {
+fn release_keys(object: &mut ScaledObject, kept: Option<PauseKind>) {
     object.keys.retain(|key| key.is_others || !key.is_ours || Some(key.kind) == kept);
     for key in &mut object.keys {
         key.is_ours &= Some(key.kind) == kept;

@@ -11,7 +11,7 @@ use belay_engine::{
 use rstest::rstest;
 
 use crate::{
-    operator::{Crash, Did, kind},
+    operator::{Crash, Effects, kind},
     world::{REPOSITORY, World, at},
 };
 
@@ -38,9 +38,9 @@ pub(crate) fn work(world: &mut World, seconds: i64) -> Vec<&'static str> {
     let mut steps = Vec::new();
     for _ in 0..500 {
         world.settle();
-        let (did, plan) = world.pass(Crash::Never).unwrap();
+        let (effects, plan) = world.reconcile(Crash::Never).unwrap();
         steps.extend(plan.step.as_ref().map(kind));
-        if did == Did::default() {
+        if effects == Effects::default() {
             if let Some(wake) =
                 plan.wake.map(belay_engine::Timestamp::as_second).filter(|wake| *wake <= end)
             {
@@ -146,9 +146,9 @@ fn with_fail_fast_a_missing_image_never_costs_more_than_45_seconds() {
     world.publish("1.1.3", true);
     let back = (0..200).find_map(|_| {
         world.settle();
-        let (did, plan) = world.pass(Crash::Never).unwrap();
+        let (effects, plan) = world.reconcile(Crash::Never).unwrap();
         let is_back = matches!(&plan.step, Some(Step::Apply(intent)) if intent.attempt.is_some());
-        if did == Did::default() && !is_back {
+        if effects == Effects::default() && !is_back {
             world.now = plan.wake.unwrap().as_second();
         }
         is_back.then_some(world.now)
@@ -229,12 +229,12 @@ fn helm_is_answered_three_times_and_then_left_alone() {
         let start = world.now;
         for _ in 0..200 {
             world.settle();
-            let (did, plan) = world.pass(Crash::Never).unwrap();
+            let (effects, plan) = world.reconcile(Crash::Never).unwrap();
             if world.image() == image("1.1.0") {
                 waits.push(world.now - start);
                 break;
             }
-            if did == Did::default() {
+            if effects == Effects::default() {
                 match plan.wake.map(belay_engine::Timestamp::as_second) {
                     Some(wake) if wake < start + 4_000 => world.now = wake,
                     _ => break,
@@ -343,7 +343,7 @@ fn a_workload_that_came_back_lower_gets_the_good_release_back() {
     work(&mut world, 100);
     world.publish("1.1.0", true);
     work(&mut world, 100);
-    world.made_anew();
+    world.recreate_workload();
     let steps = work(&mut world, 200);
     assert!(steps.contains(&"step Apply"), "{steps:?}");
     assert_eq!(world.image(), image("1.1.0"));
@@ -360,17 +360,17 @@ fn an_automatic_rollback_asks_the_registry_and_survives_its_outage() {
     // Run until the rollout fails, then take the registry down.
     for _ in 0..100 {
         world.settle();
-        let (did, plan) = world.pass(Crash::Never).unwrap();
+        let (effects, plan) = world.reconcile(Crash::Never).unwrap();
         if matches!(plan.step, Some(Step::CreateRollback(_))) {
             break;
         }
-        if did == Did::default() {
+        if effects == Effects::default() {
             world.now = plan.wake.unwrap().as_second();
         }
     }
     world.forget();
     world.registry_is_down = true;
-    let (_, plan) = world.pass(Crash::Never).unwrap();
+    let (_, plan) = world.reconcile(Crash::Never).unwrap();
     assert_eq!(plan.lookups, [Lookup::Image(image("1.0.0"))]);
     assert_eq!(plan.step, None);
     work(&mut world, 100);

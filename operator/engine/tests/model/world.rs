@@ -36,15 +36,15 @@ pub(crate) fn mirrored(image: &str) -> String {
 }
 
 /// A seeded pseudorandom number generator.
-pub(crate) struct Dice(u64);
+pub(crate) struct Rng(u64);
 
-impl Dice {
+impl Rng {
     pub(crate) fn new(seed: u64) -> Self {
-        let mut dice = Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
+        let mut rng = Self(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
         for _ in 0..5 {
-            dice.roll(2);
+            rng.roll(2);
         }
-        dice
+        rng
     }
 
     pub(crate) fn roll(&mut self, sides: usize) -> usize {
@@ -60,7 +60,7 @@ impl Dice {
 }
 
 pub(crate) struct World {
-    pub(crate) dice: Dice,
+    pub(crate) rng: Rng,
     pub(crate) is_shown: bool,
     pub(crate) now: i64,
     pub(crate) version: u64,
@@ -90,9 +90,9 @@ pub(crate) struct World {
     /// How a user last changed the image.
     pub(crate) by_person: Option<Person>,
     pub(crate) next: u32,
-    pub(crate) passes: u32,
+    pub(crate) reconciles: u32,
     /// Counts the situations reached, to check the model's coverage.
-    pub(crate) met: BTreeMap<String, u32>,
+    pub(crate) coverage: BTreeMap<String, u32>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -111,7 +111,7 @@ fn known<T>(value: T) -> Fact<T> {
 
 impl World {
     pub(crate) fn new(seed: u64, is_shown: bool) -> Self {
-        let dice = Dice::new(seed);
+        let rng = Rng::new(seed);
         let deployment = Deployment::of(&[("app", &format!("{REPOSITORY}:1.0.0"))], START - 1000);
         let forge = SourceAnswer::Found {
             repository_id: Some(7),
@@ -138,7 +138,7 @@ impl World {
             automation: Automation::default(),
         };
         let mut world = Self {
-            dice,
+            rng,
             is_shown,
             now: START,
             version: 1,
@@ -162,24 +162,24 @@ impl World {
             watches_pods: false,
             by_person: None,
             next: 1,
-            passes: 0,
-            met: BTreeMap::new(),
+            reconciles: 0,
+            coverage: BTreeMap::new(),
         };
         world.publish("1.0.0", true);
-        if world.dice.roll(3) == 0 {
+        if world.rng.roll(3) == 0 {
             world.annotate("range", Some("^1"));
         }
-        world.mirrors = world.dice.roll(8) == 0;
-        if world.dice.roll(6) == 0 {
+        world.mirrors = world.rng.roll(8) == 0;
+        if world.rng.roll(6) == 0 {
             world.annotate("on-failure", Some("stop"));
         }
-        if world.dice.roll(8) == 0 {
+        if world.rng.roll(8) == 0 {
             world.annotate("digest", Some("true"));
         }
-        if world.dice.roll(2) == 0 {
+        if world.rng.roll(2) == 0 {
             world.scale();
         }
-        match world.dice.roll(6) {
+        match world.rng.roll(6) {
             0 => world.add_container("worker"),
             1 => world.add_container("init:migrate"),
             _ => {}
@@ -198,10 +198,10 @@ impl World {
     pub(crate) fn scale(&mut self) {
         self.settings.scaled_objects = true;
         self.keda.objects = vec![ScaledObject::new("web", 1)];
-        self.keda.is_old = self.dice.roll(8) == 0;
+        self.keda.is_old = self.rng.roll(8) == 0;
         self.annotate("scaledobject", Some("web"));
-        if self.dice.roll(3) == 0 {
-            let mode = *self.dice.pick(&["scale-in", "full"]);
+        if self.rng.roll(3) == 0 {
+            let mode = *self.rng.pick(&["scale-in", "full"]);
             self.annotate("pause", Some(mode));
         }
     }
@@ -221,11 +221,11 @@ impl World {
         }
     }
 
-    pub(crate) fn meet(&mut self, what: &str) {
-        if let Some(count) = self.met.get_mut(what) {
+    pub(crate) fn cover(&mut self, what: &str) {
+        if let Some(count) = self.coverage.get_mut(what) {
             *count += 1;
         } else {
-            self.met.insert(what.to_owned(), 1);
+            self.coverage.insert(what.to_owned(), 1);
         }
     }
 

@@ -15,12 +15,12 @@ impl Case {
     }
 
     /// Runs one reconcile. Returns its plan, and whether anything changed.
-    pub(crate) fn pass(&mut self) -> (Plan, bool) {
+    pub(crate) fn reconcile(&mut self) -> (Plan, bool) {
         let decided = self.plan();
         let mut moved = false;
         for lookup in &decided.lookups {
             let (Lookup::Image(image) | Lookup::RunningTag(image)) = lookup else {
-                moved |= self.ask_outside(lookup) || self.look_at_scaler();
+                moved |= self.ask_outside(lookup) || self.poll_scaler();
                 continue;
             };
             let answer = self.registry.get(image).cloned();
@@ -33,7 +33,7 @@ impl Case {
             moved |= self.observed.images.insert(image.clone(), fact.clone()) != Some(fact);
         }
         if let Some(step) = &decided.step {
-            self.told.extend(decided.notices.iter().map(|one| one.reason.clone()));
+            self.event_reasons.extend(decided.notices.iter().map(|one| one.reason.clone()));
             self.act(step);
             return (decided, true);
         }
@@ -43,7 +43,7 @@ impl Case {
             let Fact::Known { value: old, .. } = &mut self.observed.target else { panic!() };
             if old.as_ref() != Some(&record) {
                 *old = Some(record);
-                self.told.extend(decided.notices.iter().map(|one| one.reason.clone()));
+                self.event_reasons.extend(decided.notices.iter().map(|one| one.reason.clone()));
                 moved = true;
             }
         }
@@ -51,10 +51,10 @@ impl Case {
     }
 
     /// Reconciles without advancing the clock, until nothing changes. Returns the steps.
-    pub(crate) fn passes(&mut self) -> Vec<Step> {
+    pub(crate) fn reconcile_until_idle(&mut self) -> Vec<Step> {
         let mut steps = Vec::new();
         for _ in 0..60 {
-            let (decided, moved) = self.pass();
+            let (decided, moved) = self.reconcile();
             steps.extend(decided.step);
             if !moved {
                 return steps;
@@ -68,7 +68,7 @@ impl Case {
         let end = self.now + seconds;
         let mut steps = Vec::new();
         for _ in 0..2_000 {
-            steps.extend(self.passes());
+            steps.extend(self.reconcile_until_idle());
             let wake = self.plan().wake.map(belay_engine::Timestamp::as_second);
             let Some(wake) = wake.filter(|wake| *wake <= end) else {
                 self.now = end;

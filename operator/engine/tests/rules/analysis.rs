@@ -15,7 +15,7 @@ fn with(mut case: Case, templates: &[&str]) -> Case {
     for name in templates {
         case.template(name, &json!({ "metrics": [{ "name": "errors" }] }));
     }
-    case.passes();
+    case.reconcile_until_idle();
     case
 }
 
@@ -59,7 +59,7 @@ fn a_run_is_owned_by_its_release_and_has_its_arguments_filled_in() {
     let mut spec =
         json!({ "metrics": list, "dryRun": list, "measurementRetention": list, "args": args });
     case.template("health", &spec);
-    case.passes();
+    case.reconcile_until_idle();
     assert!(case.outside.runs.is_empty(), "its deployment has not ended");
     case.record("a", "deployment-end-time", &at(1_700_000_065).to_string());
     case.work(DAY);
@@ -158,7 +158,7 @@ fn no_rollback_goes_to_a_release_whose_analysis_failed_late(
     case.work(HOUR);
     end(&mut case, &["Failed"]);
     case.analysis().runs.clear();
-    case.ask_back("back", "", InitiatorType::User);
+    case.request_rollback("back", "", InitiatorType::User);
     case.work(HOUR);
     assert_eq!(case.live(), image("1.0.0"));
 }
@@ -183,7 +183,7 @@ fn a_result_outlives_its_run(#[case] phase: &str, #[case] healthy: &str) {
     let mut case = with(Case::pipeline(&["a"]), &["health"]);
     end(&mut case, &[phase]);
     case.analysis().runs.clear();
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!((&*case.says("a", "Healthy").0, case.outside.runs.len()), (healthy, 1));
 }
 
@@ -206,14 +206,14 @@ fn a_metric_that_can_end_gets_a_run(#[case] metric: Value) {
     let mut case = Case::pipeline(&["a"]);
     let args = json!([{ "name": "n", "value": "4" }, { "name": "token", "valueFrom": { "secretKeyRef": {} } }]);
     case.template("health", &json!({ "args": args, "metrics": [metric] }));
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.outside.runs[0]["spec"]["metrics"], json!([metric]));
 }
 
 /// The Release that a Rollback without a name goes to.
 fn way_back(case: &mut Case) -> Option<String> {
-    case.ask_back("back", "", InitiatorType::User).driver = Driver::Github;
-    case.passes();
+    case.request_rollback("back", "", InitiatorType::User).driver = Driver::Github;
+    case.reconcile_until_idle();
     case.rollback("back").status.unwrap().to_release_ref.map(|to| to.name)
 }
 
@@ -246,7 +246,7 @@ fn a_deleted_run_is_no_pass(#[values("Error", "Running")] phase: &str) {
 fn a_corrected_template_gets_its_run(#[case] faulty: Value) {
     let mut case = Case::pipeline(&["a"]);
     case.template("health", &faulty);
-    case.passes();
+    case.reconcile_until_idle();
     end(&mut case, &["Error"]);
     assert!(case.plan().wake.is_some(), "templates are not watched");
     let before = case.outside.runs.len();
@@ -257,7 +257,7 @@ fn a_corrected_template_gets_its_run(#[case] faulty: Value) {
         .iter_mut()
         .filter(|run| run.result == RunResult::InProgress)
         .for_each(|run| run.result = RunResult::Successful);
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(
         [case.says("a", "Healthy").0, case.says("a", "AnalysisStarted").0],
         ["True/AnalysisSuccessful", "True/Started"]
@@ -298,7 +298,7 @@ fn stored_checks_are_read() {
         "AnalysisTemplate/two": { "health": false, "rollback": true, "skipped": "why not" },
     });
     case.record("a", "checks", &json!({ "ordinal": 1, "templates": templates }).to_string());
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(
         [case.says("a", "Healthy").1, case.says("a", "RollbackRequired").1],
         ["AnalysisRun web-one is gone", "why not"]

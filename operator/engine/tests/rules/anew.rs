@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// 1.1.0 was healthy, then the workload was recreated with 1.0.0.
-fn made_anew(version: &str) -> Case {
+fn recreated(version: &str) -> Case {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     let now = case.now;
     let workload = case.workload();
@@ -27,10 +27,10 @@ fn made_anew(version: &str) -> Case {
 
 #[test]
 fn a_workload_that_came_back_lower_gets_the_good_release_back() {
-    let mut case = made_anew("1.0.0");
+    let mut case = recreated("1.0.0");
     let steps = case.work(120);
     assert_eq!(applies(&steps), [(image("1.1.0"), false), (image("1.1.0"), true)]);
-    assert!(case.told.contains("Restored"));
+    assert!(case.event_reasons.contains("Restored"));
     assert_eq!(case.verdict("v1.0.0"), Some(Verdict::Superseded));
     let conditions = case.release_mut("v1.1.0").status.clone().unwrap().conditions;
     assert_eq!(belay_api::conditions::find(&conditions, "Active").unwrap().reason, "Restored");
@@ -42,18 +42,18 @@ fn a_workload_that_came_back_lower_gets_the_good_release_back() {
 #[case::with_a_release("1.0.0")]
 #[case::without_one("0.9.0")]
 fn an_old_version_that_cannot_start_is_not_waited_for(#[case] version: &str) {
-    let mut case = made_anew(version);
+    let mut case = recreated(version);
     case.hang();
     case.work(2);
     assert_eq!(case.live(), image("1.1.0"));
-    assert!(case.told.contains("Restored"));
+    assert!(case.event_reasons.contains("Restored"));
 }
 
 #[rstest]
 #[case::higher("1.2.0")]
 #[case::the_same("1.1.0")]
 fn a_workload_that_came_back_no_lower_is_left(#[case] version: &str) {
-    let mut case = made_anew(version);
+    let mut case = recreated(version);
     assert!(!writes_workload(&case.work(DAY)));
     assert_eq!(case.live(), image(version));
 }
@@ -66,19 +66,19 @@ fn a_workload_that_came_back_no_lower_is_left(#[case] version: &str) {
     case.workload().containers[0].held_by = vec![held_by("argocd-controller", true, now)];
 })]
 fn what_speaks_against_a_move_speaks_against_restoring(#[case] change: fn(&mut Case)) {
-    let mut case = made_anew("1.0.0");
+    let mut case = recreated("1.0.0");
     change(&mut case);
     assert!(!writes_workload(&case.work(60)));
 }
 
 /// Reconciles until the first status write, by which time the active Release is recorded.
 fn recorded(case: &mut Case) {
-    while case.pass().0.step.is_some() {}
+    while case.reconcile().0.step.is_some() {}
 }
 
 #[test]
 fn a_workload_that_came_back_with_the_same_image_is_judged_again() {
-    let mut case = made_anew("1.1.0");
+    let mut case = recreated("1.1.0");
     // The new workload has no pods yet.
     let rollout = &mut case.workload().rollout;
     (rollout.replicas, rollout.updated, rollout.available) = (1, 1, 0);
@@ -97,7 +97,7 @@ fn a_workload_that_came_back_with_the_same_image_is_judged_again() {
 
 #[test]
 fn what_came_back_with_the_same_image_and_fails_is_left_in_place() {
-    let mut case = made_anew("1.1.0");
+    let mut case = recreated("1.1.0");
     case.hang();
     assert!(!writes_workload(&case.work(HOUR)));
     assert_eq!(case.stalled().as_deref(), Some("Broken"));
@@ -107,7 +107,7 @@ fn what_came_back_with_the_same_image_and_fails_is_left_in_place() {
 /// The older of two workloads is deleted an hour after 1.1.0 was applied to it. The newer one
 /// existed all along with another image. Only the uid shows which of them the history describes.
 fn twin(version: &str) -> Case {
-    let mut case = made_anew(version);
+    let mut case = recreated(version);
     case.workload().created = at(case.now - 20 * DAY);
     // The activations record the uid of the workload that ran them.
     for tag in ["v1.0.0", "v1.1.0"] {
@@ -132,7 +132,7 @@ fn the_image_of_another_workload_is_no_move_back(#[case] manager: &str) {
     assert_eq!(case.block("v1.1.0"), None);
     let ended = case.release_mut("v1.1.0").status.clone().unwrap().activations.remove(0);
     assert_eq!(ended.message.as_deref(), Some("the workload was recreated"));
-    assert!(!case.told.contains("ImageChanged"), "{:?}", case.told);
+    assert!(!case.event_reasons.contains("ImageChanged"), "{:?}", case.event_reasons);
 }
 
 #[test]
@@ -140,7 +140,7 @@ fn a_twin_gets_the_good_release_of_the_older_one() {
     let mut case = twin("1.0.0");
     let steps = case.work(120);
     assert_eq!(applies(&steps), [(image("1.1.0"), false), (image("1.1.0"), true)]);
-    assert!(case.told.contains("Restored"));
+    assert!(case.event_reasons.contains("Restored"));
     assert_eq!(case.block("v1.1.0"), None);
     assert_eq!(case.last("v1.1.0").workload.map(|one| one.uid), Some("uid-new".to_owned()));
     assert!(!writes_workload(&case.work(DAY)));
@@ -167,7 +167,9 @@ fn a_twin_whose_older_one_a_person_had_changed_is_not_that_persons() {
     case.changed();
     let steps = case.work(120);
     assert_eq!(applies(&steps).last(), Some(&(image("1.1.0"), true)));
-    assert!(case.told.contains("Restored") && !case.told.contains("ImageReverted"));
+    assert!(
+        case.event_reasons.contains("Restored") && !case.event_reasons.contains("ImageReverted")
+    );
     assert_eq!((case.block("v1.1.0"), case.stalled()), (None, None));
     assert_eq!(case.status().active, Some(name_of("v1.1.0")));
 }

@@ -85,7 +85,7 @@ fn after_a_change_by_others_it_is_the_last_one_and_what_could_be_live() {
     case.write("kubectl-edit", false, &image("0.9.0"));
     // The request is the same before and after the end of the activation is recorded.
     assert_eq!(tags(&mut case), ["0.9.0", "v0.9.0", "v1.1.0"]);
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(tags(&mut case), ["0.9.0", "v0.9.0", "v1.1.0"]);
 }
 

@@ -45,7 +45,7 @@ impl Case {
     pub(crate) fn deploy(&mut self, id: &str) {
         self.wait(60);
         self.record(id, "active", "true");
-        self.passes();
+        self.reconcile_until_idle();
         self.wait(60);
     }
 

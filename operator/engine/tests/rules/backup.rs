@@ -87,7 +87,7 @@ fn rolled_back() -> Case {
         case.work(HOUR);
     }
     for (name, to) in [("first", "v1.0.0"), ("second", "v1.1.0")] {
-        case.ask_back(name, &name_of(to), InitiatorType::User).force = true;
+        case.request_rollback(name, &name_of(to), InitiatorType::User).force = true;
         case.work(HOUR);
     }
     back_up(&mut case);
@@ -116,7 +116,7 @@ fn a_restore_in_any_order_moves_nothing_and_leaves_a_way_back(
     assert_eq!(applies(&case.work(DAY)), []);
     assert_eq!((case.gate("v1.3.0"), case.releases().len()), (Some(Gate::Blocked), 4));
     assert_eq!(case.outcome("first"), "DeploymentSucceeded");
-    case.ask_back("new", "", InitiatorType::User);
+    case.request_rollback("new", "", InitiatorType::User);
     case.work(HOUR);
     assert_eq!(case.live(), image("1.0.0"));
 }
@@ -134,7 +134,7 @@ fn a_saved_status_that_is_damaged_or_forged_deploys_nothing() {
         .unwrap()
         .values_mut()
         .for_each(|text| text.truncate(20));
-    case.ask_back("new", "", InitiatorType::User);
+    case.request_rollback("new", "", InitiatorType::User);
     assert_eq!(applies(&case.work(DAY)), []);
     assert_eq!([case.outcome("first"), case.outcome("new")], ["DeploymentFailed", "Rejected"]);
 }
@@ -143,7 +143,8 @@ fn a_saved_status_that_is_damaged_or_forged_deploys_nothing() {
 fn a_restored_rollback_of_a_pipeline_does_not_deploy_again() {
     let mut case = Case::pipeline(&["a", "b", "c"]);
     case.outside.state = Some(belay_engine::driver::State::Succeeded);
-    case.ask_back("back", "", InitiatorType::User).driver = belay_api::rollback::Driver::Github;
+    case.request_rollback("back", "", InitiatorType::User).driver =
+        belay_api::rollback::Driver::Github;
     case.work(HOUR);
     let before = (case.outside.requests.len(), case.says("c", "Active"));
     assert_eq!(before.1.0, "False/RolledBack");
@@ -155,7 +156,7 @@ fn a_restored_rollback_of_a_pipeline_does_not_deploy_again() {
 #[test]
 fn a_rollback_that_claims_to_have_started_does_not_run() {
     let mut case = rolled_back();
-    case.ask_back("forged", "", InitiatorType::User);
+    case.request_rollback("forged", "", InitiatorType::User);
     let to = serde_json::json!({ "target": "web", "name": name_of("v1.3.0") });
     let saved = serde_json::json!({ "name": "forged", "status": { "startTime": at(case.now + 600), "toReleaseRef": to } });
     case.rollbacks().last_mut().unwrap().metadata.annotations =

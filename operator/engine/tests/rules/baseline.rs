@@ -62,7 +62,7 @@ fn an_undo_of_the_first_update_is_accepted(#[case] after: i64) {
 #[case::helm(|case: &mut Case| case.write("helm", false, &image("1.0.0")), true)]
 #[case::undo(|case: &mut Case| case.undo("v1.0.0"), true)]
 #[case::never_released(|case: &mut Case| case.write("kubectl-set", false, &image("0.7.0")), true)]
-#[case::a_rollback(|case: &mut Case| _ = case.ask_back("back", "", InitiatorType::User), false)]
+#[case::a_rollback(|case: &mut Case| _ = case.request_rollback("back", "", InitiatorType::User), false)]
 fn an_image_that_others_put_back_counts_as_reverted_while_it_runs(
     #[case] go_back: fn(&mut Case),
     #[case] expected: bool,

@@ -80,7 +80,7 @@ pub(crate) struct Case {
     pub(crate) refusals: Vec<belay_engine::observed::Refusal>,
     pub(crate) version: u64,
     /// The reasons of all emitted events.
-    pub(crate) told: BTreeSet<String>,
+    pub(crate) event_reasons: BTreeSet<String>,
     pub(crate) keda: Keda,
     pub(crate) outside: Outside,
     pub(crate) jobs: Jobs,
@@ -92,7 +92,7 @@ impl Case {
         let mut case = Self::bare("1.0.0");
         case.has_run("v1.0.0", -DAY, None, Some(Verdict::Healthy));
         case.run("v1.0.0", -DAY);
-        case.passes();
+        case.reconcile_until_idle();
         case
     }
 
@@ -108,7 +108,7 @@ impl Case {
         if healthy.is_none() {
             case.hang();
         }
-        case.passes();
+        case.reconcile_until_idle();
         case
     }
 
@@ -182,7 +182,7 @@ impl Case {
             registry: BTreeMap::new(),
             refusals: Vec::new(),
             version: 1,
-            told: BTreeSet::new(),
+            event_reasons: BTreeSet::new(),
             keda: Keda::default(),
             outside: Outside::default(),
             jobs: Jobs::default(),
@@ -314,7 +314,7 @@ impl Case {
         second.live.name = "worker".parse().unwrap();
         workload.containers.push(second);
         self.annotate(TargetAnnotation::Container, "app, worker");
-        self.passes();
+        self.reconcile_until_idle();
     }
 
     /// All pods are new and ready.
@@ -455,7 +455,7 @@ impl Case {
     }
 
     /// Creates a Rollback at the current time.
-    pub(crate) fn ask_back(
+    pub(crate) fn request_rollback(
         &mut self,
         own: &str,
         to: &str,

@@ -75,7 +75,7 @@ fn age_is_that_of_the_last_activation() {
     let mut case = many(4);
     case.has_run(&tag(0), -3 * HOUR, Some(-2 * HOUR), Some(Verdict::Healthy));
     case.limit_releases("3");
-    assert_eq!(deleted(&case.passes()), [name_of(&tag(1))]);
+    assert_eq!(deleted(&case.reconcile_until_idle()), [name_of(&tag(1))]);
 }
 
 /// Timestamps have a resolution of one second, and names are hashes, so neither gives a reliable
@@ -100,7 +100,7 @@ fn of_one_second_the_first_to_go_is_the_one(#[case] has_ends: bool) {
         expected.reverse();
     }
     expected.truncate(6);
-    assert_eq!(deleted(&case.passes()), expected);
+    assert_eq!(deleted(&case.reconcile_until_idle()), expected);
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn what_was_healthy_once_and_failed_since_is_not_the_newest_healthy_one() {
 #[test]
 fn what_a_block_left_is_kept_until_something_above_it_runs() {
     let mut case = many(4);
-    case.ask_back("by-hand", &name_of(&tag(1)), User);
+    case.request_rollback("by-hand", &name_of(&tag(1)), User);
     case.work(HOUR);
     assert_eq!(case.live(), image(&version(1)));
     case.limit_releases("1");
@@ -152,7 +152,7 @@ fn what_a_waiting_rollback_names_is_kept() {
     let mut case = many(6);
     case.limit_releases("2");
     case.workload().rollout.paused = true;
-    case.ask_back("waits", &name_of(&tag(0)), User);
+    case.request_rollback("waits", &name_of(&tag(0)), User);
     let gone = deleted(&case.work(60));
     assert!(!gone.contains(&name_of(&tag(0))), "{gone:?}");
     assert!(case.has_release(&tag(0)));
@@ -163,7 +163,7 @@ fn what_a_waiting_rollback_names_is_kept() {
 /// Creates `count` user Rollbacks, which are all rejected.
 fn rejected(case: &mut Case, count: usize) {
     for number in 0..count {
-        case.ask_back(&format!("r{number:02}"), "web-0000000", User);
+        case.request_rollback(&format!("r{number:02}"), "web-0000000", User);
         case.work(10);
     }
 }
@@ -181,7 +181,7 @@ fn ten_ended_rollbacks_are_kept_the_youngest_ones() {
 #[test]
 fn one_that_tells_how_the_active_release_came_does_not_keep_others() {
     let mut case = many(3);
-    case.ask_back("a-first", "", User);
+    case.request_rollback("a-first", "", User);
     case.work(HOUR);
     rejected(&mut case, 13);
     assert_eq!(case.rollbacks().len(), 10);
@@ -192,7 +192,7 @@ fn one_that_tells_how_the_active_release_came_does_not_keep_others() {
 fn those_that_the_breaker_counts_are_kept_for_a_day() {
     let mut case = many(4);
     for number in 0..2 {
-        case.ask_back(&format!("s{number}"), "", System);
+        case.request_rollback(&format!("s{number}"), "", System);
         case.work(100);
     }
     // A new release replaces the one that the Rollbacks went to.
@@ -206,7 +206,7 @@ fn those_that_the_breaker_counts_are_kept_for_a_day() {
     assert_eq!(case.stalled().as_deref(), Some("BreakerOpen"));
     case.work(2 * DAY);
     for number in 20..23 {
-        case.ask_back(&format!("r{number}"), "web-0000000", User);
+        case.request_rollback(&format!("r{number}"), "web-0000000", User);
         case.work(10);
     }
     assert!(case.rollbacks().iter().all(|one| one.metadata.name.as_deref() != Some("s0")));

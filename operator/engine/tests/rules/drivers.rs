@@ -15,7 +15,7 @@ use crate::case::{Case, DAY, at, name_of};
 /// A Rollback from `b` to `1234567` that the operator has not seen yet.
 fn asked(driver: Driver, options: Value) -> Case {
     let mut case = Case::pipeline(&["1234567", "b"]);
-    let spec = case.ask_back("back", "", User);
+    let spec = case.request_rollback("back", "", User);
     (spec.driver, spec.deployment_options, spec.reason) =
         (driver, from_value(options).unwrap(), "é".repeat(200));
     case
@@ -23,7 +23,7 @@ fn asked(driver: Driver, options: Value) -> Case {
 
 fn deployment(driver: Driver, options: Value) -> Deployment {
     let mut case = asked(driver, options);
-    case.passes();
+    case.reconcile_until_idle();
     case.outside.requests.remove(0).deployment
 }
 
@@ -62,7 +62,7 @@ fn a_rollback_ends_as_its_driver_says(
     let (active, event) =
         if state == State::Succeeded { ("1234567", "RolledBack") } else { ("b", "RollbackFailed") };
     assert_eq!(case.says(active, "Active").0, "True/Annotated");
-    assert!(case.told.contains("RollingBack") && case.told.contains(event));
+    assert!(case.event_reasons.contains("RollingBack") && case.event_reasons.contains(event));
 }
 
 #[rstest]
@@ -70,9 +70,9 @@ fn a_crash_at_any_point_asks_for_the_same_deployment(#[values(Github, Argocd)] d
     for passes in 0..16 {
         let mut case = asked(driver, json!({}));
         case.outside.state = Some(State::Succeeded);
-        (0..passes).for_each(|_| drop(case.pass()));
+        (0..passes).for_each(|_| drop(case.reconcile()));
         case.outside.answer = None;
-        case.passes();
+        case.reconcile_until_idle();
         assert_eq!(case.outcome("back"), "DeploymentSucceeded");
         case.outside.requests.dedup_by_key(|request| request.deployment.clone());
         assert_eq!(case.outside.requests.len(), 1);
@@ -83,12 +83,12 @@ fn a_crash_at_any_point_asks_for_the_same_deployment(#[values(Github, Argocd)] d
 #[case::its_release_is_deleted(|case: &mut Case| drop(case.releases().remove(0)), "DeploymentFailed")]
 #[case::the_pipeline_deploys_another(|case: &mut Case| case.deploy("c"), "Pending")]
 #[case::the_workflow_records_it(|case: &mut Case| case.deploy("1234567"), "Pending")]
-#[case::a_second_rollback_waits(|case: &mut Case| case.ask_back("again", "", User).driver = Argocd, "Pending")]
+#[case::a_second_rollback_waits(|case: &mut Case| case.request_rollback("again", "", User).driver = Argocd, "Pending")]
 fn the_world_may_move_meanwhile(#[case] change: fn(&mut Case), #[case] outcome: &str) {
     let mut case = asked(Github, json!({}));
-    case.passes();
+    case.reconcile_until_idle();
     change(&mut case);
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.outcome("back"), outcome);
     assert!(case.outside.requests.iter().all(|request| request.rollback == "uid-back"));
 }
@@ -121,7 +121,7 @@ fn when_the_pipeline_deploys_meanwhile_the_last_deployment_is_active(
     #[case] active: &str,
 ) {
     let mut case = asked(Github, json!({}));
-    case.passes();
+    case.reconcile_until_idle();
     case.deploy("c");
     (case.outside.state, case.outside.finished) = (Some(state), Some(at(case.now + finished)));
     case.work(DAY);
@@ -139,7 +139,7 @@ fn when_the_pipeline_deploys_meanwhile_the_last_deployment_is_active(
 #[case::consent_withdrawn(|case: &mut Case| case.outside.drivers.as_mut().unwrap().github = Some(vec![]))]
 fn an_end_without_an_outcome_says_what_is_left_behind(#[case] change: fn(&mut Case)) {
     let mut case = asked(Github, json!({}));
-    case.passes();
+    case.reconcile_until_idle();
     change(&mut case);
     case.work(DAY);
     let message = case.rollback("back").status.unwrap().message.unwrap();
@@ -164,7 +164,7 @@ fn what_cannot_be_deployed_is_rejected_without_a_call(
     let mut case = asked(driver, options);
     let revision = &mut case.release_mut("1234567").spec.config.revisions[0];
     (revision.type_, revision.source) = (Some(kind.to_owned()), Some(source.to_owned()));
-    case.passes();
+    case.reconcile_until_idle();
     let message = case.rollback("back").status.unwrap().message.unwrap();
     assert!(message.contains(why), "{message}");
     assert_eq!((&*case.outcome("back"), case.outside.requests.len()), ("Rejected", 0));

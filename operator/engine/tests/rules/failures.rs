@@ -47,7 +47,7 @@ fn a_failure_is_blocked_then_rolled_back_once() {
     case.work(599);
     case.fate = Fate::Succeeds;
     case.wait(1);
-    let steps = case.passes();
+    let steps = case.reconcile_until_idle();
     let kinds: Vec<_> = steps
         .iter()
         .map(|step| match step {
@@ -287,7 +287,7 @@ fn an_outage_of_the_registry_stops_no_rollback() {
     let mut case = about_to_go_back(|_| {});
     case.wait(1);
     while case.plan().lookups.is_empty() {
-        case.pass();
+        case.reconcile();
     }
     assert_eq!(case.plan().lookups, [Lookup::Image(image("1.1.0"))]);
     let unknown = Fact::Unknown { why: "connection refused".to_owned(), read: at(case.now) };
@@ -323,12 +323,12 @@ fn what_is_asked_now_is_never_too_old() {
     let mut case = about_to_go_back(|_| {});
     case.wait(1);
     while case.rollbacks().is_empty() {
-        case.pass();
+        case.reconcile();
     }
     let ahead = at(case.now + 2);
     let metadata = &mut case.rollbacks()[0].metadata;
     metadata.creation_timestamp = Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(ahead));
-    assert_eq!(applies(&case.passes()), [(image("1.1.0"), false)]);
+    assert_eq!(applies(&case.reconcile_until_idle()), [(image("1.1.0"), false)]);
 }
 
 #[test]
@@ -347,11 +347,11 @@ fn an_answer_lost_by_a_crash_is_asked_for_again_before_the_attempt() {
         rollback.and_then(|one| one.status.as_ref()?.attempt_count).is_some()
     };
     while !counted(&mut case) {
-        case.pass();
+        case.reconcile();
     }
     case.observed.images.clear();
     let pinned = format!("ghcr.io/acme/web@{}", digest('a'));
-    assert_eq!(applies(&case.passes()), [(pinned, false)]);
+    assert_eq!(applies(&case.reconcile_until_idle()), [(pinned, false)]);
 }
 
 // --- Breakers.
@@ -372,9 +372,9 @@ fn after_two_rollbacks_in_a_day_nothing_starts_until_the_older_is_a_day_old() {
     let command = "kubectl release resume web --allow v1.3.0";
     assert!(case.message("Stalled").contains(command));
     case.now = first + DAY - 1;
-    assert!(!writes_workload(&case.passes()));
+    assert!(!writes_workload(&case.reconcile_until_idle()));
     case.wait(1);
-    assert!(writes_workload(&case.passes()));
+    assert!(writes_workload(&case.reconcile_until_idle()));
 }
 
 #[test]
@@ -395,7 +395,8 @@ fn a_person_can_pass_the_breaker_with_one_release_once() {
 fn rollbacks_of_persons_do_not_open_the_breaker() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     for (name, to) in [("one", "v1.0.0"), ("two", "v1.1.0"), ("three", "v1.0.0")] {
-        let spec = case.ask_back(name, &name_of(to), belay_api::rollback::InitiatorType::User);
+        let spec =
+            case.request_rollback(name, &name_of(to), belay_api::rollback::InitiatorType::User);
         spec.force = true;
         case.work(HOUR);
         assert_eq!(case.outcome(name), "DeploymentSucceeded", "{name}");
@@ -467,7 +468,7 @@ fn scaled_to_zero_while_it_bakes_it_is_said_to_be_at_zero_at_once() {
     let rollout = &mut case.workload().rollout;
     rollout.wanted = 0;
     rollout.observed_generation -= 1;
-    case.passes();
+    case.reconcile_until_idle();
     let conditions = case.release_mut("v1.1.0").status.clone().unwrap().conditions;
     let ready = belay_api::conditions::find(&conditions, "Ready").unwrap().reason.clone();
     assert_eq!(ready, "ScaledToZero");

@@ -44,7 +44,7 @@ fn a_gitops_controller_that_owns_what_runs_is_told_before_anything_is_to_be_done
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     let now = case.now;
     case.workload().containers[0].held_by.push(held_by("argocd-controller", true, now));
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.stalled().as_deref(), Some("ManagedByGitOps"));
 }
 
@@ -64,7 +64,7 @@ fn with_tool(mut case: Case, reason: &str, manager: &str) -> Case {
         "migrate-from" => case.settings.migrate_from = Some(manager.to_owned()),
         _ => {}
     }
-    case.passes();
+    case.reconcile_until_idle();
     case
 }
 
@@ -108,7 +108,7 @@ fn anything_else_of_a_tool_is_put_right_after_a_while(
     assert!(!writes_workload(&case.work(59)));
     assert_eq!(case.reason("Progressing").as_deref(), Some("ImageReverted"));
     assert!(case.message("Progressing").contains(manager));
-    assert!(case.told.contains("ImageReverted"));
+    assert!(case.event_reasons.contains("ImageReverted"));
     let revert = case.status().reverts.last().unwrap().clone();
     assert_eq!((revert.manager.as_str(), revert.value), (manager, image(version)));
     let steps = case.work(2);
@@ -134,7 +134,7 @@ fn what_a_tool_puts_above_ours_is_not_taken_back() {
 #[test]
 fn a_refused_release_that_a_tool_puts_back_is_taken_away_again() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
-    case.ask_back("by-hand", "", belay_api::rollback::InitiatorType::User);
+    case.request_rollback("by-hand", "", belay_api::rollback::InitiatorType::User);
     // Run until the Release that was rolled back to counts as healthy for a long time.
     case.work(2 * HOUR);
     assert_eq!(case.live(), image("1.0.0"));
@@ -177,7 +177,7 @@ fn each_answer_waits_twice_as_long_and_the_fourth_is_none(
 fn a_hold_that_is_not_met_stops_answers_too(#[case] hold: &str, #[case] answers: bool) {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.annotate(TargetAnnotation::Hold, hold);
-    case.passes();
+    case.reconcile_until_idle();
     case.write("helm", false, &image(OTHER));
     assert_eq!(writes_workload(&case.work(HOUR)), answers);
     let reason = if answers { "OnHold" } else { "Mismatch" };
@@ -342,7 +342,7 @@ fn an_image_that_nobody_owns_is_a_persons() {
 fn an_image_that_somebody_wrote_into_a_release_is_not_put_in_place(#[case] asked: &str) {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.write("helm", false, &image(OTHER));
-    case.passes();
+    case.reconcile_until_idle();
     let images = &mut case.release_mut("v1.1.0").status.as_mut().unwrap().images;
     asked.clone_into(&mut images[0].asked);
     assert!(!writes_workload(&case.work(HOUR)));
@@ -382,7 +382,7 @@ fn force_needs_leave_against_all_that_conflict(#[case] managers: &[&str], #[case
     let owners = managers.iter().filter(|one| !one.starts_with("argocd"));
     let owners: Vec<_> = owners.map(|one| held_by(one, false, now)).collect();
     case.workload().annotation_held_by.extend(owners);
-    case.passes();
+    case.reconcile_until_idle();
     case.publish("v1.2.0");
     let managers = managers.iter().map(|one| (*one).to_owned()).collect();
     case.refusals = vec![Refusal::Conflict { managers }];
@@ -403,7 +403,7 @@ fn a_tool_that_applied_the_running_image_does_not_stop_the_next_update(
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     let now = case.now;
     case.workload().containers[0].held_by.push(held_by(manager, applies_it, now));
-    case.passes();
+    case.reconcile_until_idle();
     case.publish("v1.2.0");
     case.refusals = vec![Refusal::Conflict { managers: vec![manager.to_owned()] }];
     let steps = case.work(HOUR);
@@ -430,7 +430,7 @@ fn what_failed_is_refused_even_if_its_image_is_changed_before_that_is_written() 
     case.annotate(TargetAnnotation::OnFailure, "stop");
     case.wait(600);
     while case.verdict("v1.1.0").is_none() {
-        case.pass();
+        case.reconcile();
     }
     assert_eq!(case.block("v1.1.0"), None);
     case.write("helm", false, &image(OTHER));

@@ -45,7 +45,7 @@ fn and_without_one_it_is_said_to_be_broken() {
     assert_eq!(case.stalled().as_deref(), Some("Broken"));
     let rollout = &mut case.workload().rollout;
     (rollout.replicas, rollout.updated, rollout.available) = (2, 2, 2);
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!((case.stalled(), case.reason("Ready").as_deref()), (None, Some("Ready")));
 }
 

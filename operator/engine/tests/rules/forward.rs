@@ -108,7 +108,7 @@ fn a_paused_workload_is_not_moved() {
 fn a_pending_rollback_goes_first() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.fate = Fate::Hangs;
-    case.ask_back("by-hand", "", belay_api::rollback::InitiatorType::User);
+    case.request_rollback("by-hand", "", belay_api::rollback::InitiatorType::User);
     case.publish("v1.2.0");
     assert_eq!(applies(&case.work(60)), [(image("1.0.0"), false)]);
     assert_eq!(case.live(), image("1.0.0"));
@@ -179,7 +179,7 @@ fn what_runs_is_compared_by_its_release_and_not_by_its_tag() {
     // The template maps all releases of a channel to one image tag.
     let mut case = Case::new();
     case.annotate(TargetAnnotation::TagTemplate, "stable");
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.stalled().as_deref(), Some("InvalidConfig"));
     case.annotate(TargetAnnotation::TagTemplate, "{version}-alpine");
     case.serve("1.1.0-alpine", 'a');
@@ -214,7 +214,7 @@ fn what_github_says_is_shown_and_moves_nothing(
 ) {
     let mut case = Case::new();
     case.publish("v1.1.0");
-    case.passes();
+    case.reconcile_until_idle();
     let mut case = Case::new();
     let is_throttled = matches!(forge, SourceAnswer::Throttled { .. });
     case.observed.forge = Fact::known(forge, at(case.now));
@@ -252,7 +252,7 @@ fn an_apply_that_failed_is_tried_again_more_and_more_slowly() {
     let mut waits = Vec::new();
     let mut last = case.now;
     while case.live() != image("1.1.0") {
-        if writes_workload(&case.passes()) {
+        if writes_workload(&case.reconcile_until_idle()) {
             waits.push(case.now - last);
             last = case.now;
         }
@@ -292,7 +292,7 @@ fn a_release_left_by_a_crash_is_taken_up_again() {
     let mut case = Case::new();
     case.publish("v1.1.0");
     while !case.has_release("v1.1.0") {
-        case.pass();
+        case.reconcile();
     }
     // The operator loses its in-memory state.
     case.observed.images.clear();
@@ -306,11 +306,11 @@ fn an_activation_begins_with_its_apply_however_late_it_is_seen() {
     let mut case = Case::new();
     case.publish("v1.1.0");
     while case.live() != image("1.1.0") {
-        let _ = case.pass();
+        let _ = case.reconcile();
     }
     let applied = case.now;
     case.wait(7);
-    case.passes();
+    case.reconcile_until_idle();
     let (old, new) = (case.last("v1.0.0"), case.last("v1.1.0"));
     let ended = old.end_time.map(|time| time.0.as_second());
     assert_eq!((ended, new.start_time.0.as_second()), (Some(applied), applied));

@@ -71,7 +71,7 @@ fn work_in_flight_is_rolled_back_under_a_hold() {
 fn a_persons_rollback_works_under_a_hold() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.annotate(TargetAnnotation::Hold, "true");
-    case.ask_back("by-hand", "", InitiatorType::User);
+    case.request_rollback("by-hand", "", InitiatorType::User);
     case.work(100);
     assert_eq!(case.live(), image("1.0.0"));
     assert_eq!(case.outcome("by-hand"), "DeploymentSucceeded");
@@ -121,7 +121,7 @@ fn allow_is_used_up_by_one_activation() {
 
     // The value takes effect again after it is removed and set again.
     case.strip(TargetAnnotation::Allow);
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.block("v1.1.0").unwrap().allowed, None);
     case.annotate(TargetAnnotation::Allow, "v1.1.0");
     assert_eq!(applies(&case.work(100)), [(image("1.1.0"), false)]);
@@ -132,7 +132,7 @@ fn a_crash_between_the_note_and_the_move_does_not_cost_the_permission() {
     let mut case = rolled_back();
     case.annotate(TargetAnnotation::Allow, "v1.1.0");
     while case.block("v1.1.0").unwrap().allowed.is_none() {
-        case.pass();
+        case.reconcile();
     }
     case.observed.images.clear();
     assert_eq!(applies(&case.work(100)), [(image("1.1.0"), false)]);

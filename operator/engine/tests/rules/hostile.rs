@@ -35,7 +35,7 @@ fn situations() -> Vec<Observed> {
     });
     keep(&|case| {
         case.publish("v1.2.0");
-        case.passes();
+        case.reconcile_until_idle();
     });
     keep(&|case| {
         case.fate = Fate::Hangs;
@@ -62,15 +62,15 @@ fn situations() -> Vec<Observed> {
     });
     keep(&|case| case.undo("v1.0.0"));
     keep(&|case| {
-        case.ask_back("by-hand", "", User);
+        case.request_rollback("by-hand", "", User);
     });
     keep(&|case| {
         case.fate = Fate::Hangs;
-        case.ask_back("by-hand", &name_of("v1.0.0"), User);
+        case.request_rollback("by-hand", &name_of("v1.0.0"), User);
         case.work(10);
     });
     keep(&|case| {
-        case.ask_back("system", "", System);
+        case.request_rollback("system", "", System);
         case.refusals = vec![Refusal::Failed { message: "because".to_owned() }];
         case.work(1);
     });
@@ -146,7 +146,7 @@ fn leaves(value: &Value, path: &mut String, out: &mut Vec<String>) {
 }
 
 /// Replaces one leaf with another value of the same type.
-fn spoil(document: &mut Value, (leaf, choice, long): &(Index, Index, bool)) {
+fn corrupt(document: &mut Value, (leaf, choice, long): &(Index, Index, bool)) {
     let mut paths = Vec::new();
     leaves(document, &mut String::new(), &mut paths);
     let path = &paths[leaf.index(paths.len())];
@@ -245,15 +245,15 @@ proptest! {
     #[test]
     fn hostile_facts_come_to_a_plan(
         situation in any::<Index>(),
-        spoilt in vec(any::<(Index, Index, bool)>(), 1..8),
+        corruptions in vec(any::<(Index, Index, bool)>(), 1..8),
         later in prop_oneof![Just(0_i64), Just(61), Just(700), Just(100_000), Just(-50_000)],
     ) {
         let document = SITUATIONS.with(|all| situation.get(all).clone());
         let mut observed: Observed = serde_json::from_value(document.clone()).unwrap();
         let mut document = document;
-        for one in &spoilt {
+        for one in &corruptions {
             let mut next = document.clone();
-            spoil(&mut next, one);
+            corrupt(&mut next, one);
             // Skip changes that do not deserialize.
             if let Ok(read) = serde_json::from_value(next.clone()) {
                 document = next;

@@ -63,7 +63,7 @@ impl Case {
         self.settings.scaled_objects = true;
         self.keda.objects.push(scaled_object("web"));
         self.annotate(TargetAnnotation::ScaledObject, "web");
-        self.passes();
+        self.reconcile_until_idle();
     }
 
     pub(crate) fn object(&mut self) -> &mut ScalerFacts {
@@ -71,7 +71,7 @@ impl Case {
     }
 
     /// Another manager sets one of KEDA's annotations with an update.
-    pub(crate) fn somebody_pauses(&mut self, kind: PauseKind, value: &str) {
+    pub(crate) fn set_foreign_pause(&mut self, kind: PauseKind, value: &str) {
         self.version += 1;
         let version = self.version.to_string();
         let object = self.object();
@@ -83,7 +83,7 @@ impl Case {
     }
 
     /// Another manager removes every pause.
-    pub(crate) fn somebody_strips(&mut self) {
+    pub(crate) fn strip_pauses(&mut self) {
         self.version += 1;
         let version = self.version.to_string();
         let object = self.object();
@@ -132,7 +132,7 @@ impl Case {
     }
 
     /// Reads the ScaledObject that the workload names. Returns whether anything changed.
-    pub(crate) fn look_at_scaler(&mut self) -> bool {
+    pub(crate) fn poll_scaler(&mut self) -> bool {
         let now = at(self.now);
         let name = self.workload().annotations.get("belay.dev/scaledobject").cloned();
         if !self.keda.is_down {

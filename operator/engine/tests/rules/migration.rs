@@ -83,7 +83,7 @@ fn a_release_moves_after_its_migration_and_neither_a_rollback_nor_allow_repeats_
     case.end_job(JobState::Succeeded);
     assert_eq!(case.live(), image("1.1.0"));
     case.jobs.all.clear();
-    case.ask_back("back", "", InitiatorType::User);
+    case.request_rollback("back", "", InitiatorType::User);
     case.work(200);
     assert_eq!(case.live(), image("1.0.0"));
     case.annotate(TargetAnnotation::Allow, "v1.1.0");
@@ -104,7 +104,7 @@ fn a_failure_blocks_the_release_and_each_allow_gives_one_more_try() {
         let message = case.status().candidates[0].message.clone().unwrap();
         assert!(message.contains("Job web-migrate-") && message.contains("Backoff"), "{message}");
         case.strip(TargetAnnotation::Allow);
-        case.passes();
+        case.reconcile_until_idle();
         case.annotate(TargetAnnotation::Allow, "v1.1.0");
         case.work(10);
     }
@@ -118,7 +118,7 @@ fn no_crash_or_deletion_starts_it_twice(#[values(false, true)] deletes: bool) {
     for passes in 0..16 {
         let mut case = Case::with_migration();
         for _ in 0..passes {
-            case.pass();
+            case.reconcile();
         }
         case.observed.automation.migration = MigrationFacts::default();
         if deletes {

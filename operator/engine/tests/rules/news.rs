@@ -16,9 +16,9 @@ use serde_json::{from_value, json};
 use crate::case::{Case, DAY, Fate, HOUR, at};
 
 /// Runs one reconcile, and collects the notification events for its writes.
-fn pass(case: &mut Case, events: &mut Vec<Event>) -> bool {
+fn reconcile(case: &mut Case, events: &mut Vec<Event>) -> bool {
     let before = case.observed.clone();
-    let (_, moved) = case.pass();
+    let (_, moved) = case.reconcile();
     let after = &case.observed;
     let subject = Subject {
         namespace: "shop",
@@ -58,7 +58,7 @@ fn pass(case: &mut Case, events: &mut Vec<Event>) -> bool {
 fn news(case: &mut Case, seconds: i64) -> Vec<Event> {
     let (end, mut events) = (case.now + seconds, Vec::new());
     loop {
-        assert!((0..60).any(|_| !pass(case, &mut events)), "the plan never comes to rest");
+        assert!((0..60).any(|_| !reconcile(case, &mut events)), "the plan never comes to rest");
         let wake = case.plan().wake.map(Timestamp::as_second).filter(|wake| *wake <= end);
         case.now = wake.map_or(end, |wake| wake.max(case.now + 1));
         if wake.is_none() {
@@ -167,7 +167,7 @@ fn a_pipelines_rollback_is_told(
 ) {
     let mut case = Case::pipeline(&["a", "b"]);
     case.outside.state = Some(state);
-    case.ask_back("back", "", User).driver = driver;
+    case.request_rollback("back", "", User).driver = driver;
     assert_eq!(brief(&news(&mut case, HOUR)), expected);
 }
 

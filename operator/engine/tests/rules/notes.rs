@@ -14,11 +14,11 @@ fn pods_that_are_listed_instead_of_watched_are_noted_while_that_is_so() {
     let mut case = Case::new();
     let why = "the operator has no right to watch pods, and lists them every 10 s".to_owned();
     case.observed.limitations.pods_listed = Some(why.clone());
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.condition("PodsListed"), Some(("PodsListed".to_owned(), why)));
     assert_eq!(case.reason("Ready").as_deref(), Some("Ready"), "it hinders nothing");
     case.observed.limitations.pods_listed = None;
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.condition("PodsListed"), None);
 }
 
@@ -32,10 +32,10 @@ fn platforms_that_nobody_checks_are_noted_where_images_are_checked(
     let mut case = Case::new();
     case.settings.image_check_skip = true;
     case.annotate(TargetAnnotation::ImageCheck, check);
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.condition("PlatformsNotChecked"), None);
     case.observed.limitations.no_platforms = true;
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.condition("PlatformsNotChecked").is_some(), is_noted);
 }
 
@@ -49,10 +49,10 @@ fn what_is_left_of_githubs_limit_is_shown_in_one_word() {
         panic!("GitHub's answer is not known")
     };
     *is_low = true;
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(budget(&mut case), Some(Low));
     let until = at(case.now + 60);
     case.observed.forge = Fact::known(SourceAnswer::Throttled { until }, at(case.now));
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(budget(&mut case), Some(Exhausted));
 }

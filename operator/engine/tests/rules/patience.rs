@@ -16,7 +16,7 @@ fn fail_with(case: &mut Case, reason: &str) {
     let pods = json!([{ "name": "new", "isNew": true, "created": at(case.now), "ready": false, "containers": [container] }]);
     case.observed.pods = Fact::known(from_value(pods).unwrap(), at(case.now));
     case.fate = Fate::Hangs;
-    case.passes();
+    case.reconcile_until_idle();
     case.fate = Fate::Succeeds;
 }
 

@@ -28,12 +28,12 @@ fn active_follows_its_annotation_and_then_nothing_is_written(
     let mut case = Case::pipeline(&[]);
     for value in values {
         case.record("a", "active", value);
-        case.passes();
+        case.reconcile_until_idle();
     }
     assert_eq!([case.says("a", "Active").0, case.says("a", "AnnotationsValid").0], [active, valid]);
     assert_eq!(case.release_mut("a").status.clone().unwrap().signature.unwrap().len(), 10);
     case.wait(DAY);
-    assert_eq!(case.passes(), []);
+    assert_eq!(case.reconcile_until_idle(), []);
 }
 
 #[rstest]
@@ -50,7 +50,7 @@ fn times_follow_their_annotations(
     for text in ["1970-01-01T00:00:30Z", text] {
         case.record("a", "deployment-start-time", text);
         case.record("a", "deployment-end-time", text);
-        case.passes();
+        case.reconcile_until_idle();
     }
     let progress = case.release_mut("a").status.clone().unwrap().progress.unwrap_or_default();
     assert_eq!(
@@ -67,7 +67,7 @@ fn of_several_active_releases_the_last_to_turn_active_wins() {
         case.record(id, "active", "true");
         case.record(id, "deployment-end-time", &at(end).to_string());
     }
-    case.passes();
+    case.reconcile_until_idle();
     for (id, next) in [("a", "b"), ("b", "c"), ("c", "d")] {
         assert_eq!(
             case.says(id, "Active"),
@@ -98,12 +98,12 @@ fn releases_that_are_not_the_pipelines_are_left_alone() {
     let mut case = Case::pipeline(&["a"]);
     left_behind.outside.drivers.clone_from(&case.outside.drivers);
     left_behind.limit_releases("1");
-    assert_eq!(left_behind.passes(), []);
+    assert_eq!(left_behind.reconcile_until_idle(), []);
     case.record("b", "active", "true");
     case.release_mut("b").metadata.deletion_timestamp = Some(Time(at(9)));
-    assert_eq!(case.passes(), []);
+    assert_eq!(case.reconcile_until_idle(), []);
     case.settings.prefix = "other.example".parse().unwrap();
-    assert_eq!(case.passes(), []);
+    assert_eq!(case.reconcile_until_idle(), []);
 }
 
 #[rstest]
@@ -114,7 +114,7 @@ fn releases_that_are_not_the_pipelines_are_left_alone() {
 fn the_oldest_are_culled_at_the_limit(#[case] limit: &str, #[case] kept: &str) {
     let mut case = Case::pipeline(&["a", "b", "c", "d"]);
     case.limit_releases(limit);
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(
         case.releases().iter().map(|one| &*one.config().revisions[0].id).collect::<String>(),
         kept
@@ -138,8 +138,8 @@ fn a_rollback_goes_to_the_latest_healthy_release_or_where_it_says(
 ) {
     let mut case = Case::pipeline(deployed);
     case.judge("bad", "Healthy", "False");
-    case.ask_back("back", named, User).driver = Driver::Github;
-    case.passes();
+    case.request_rollback("back", named, User).driver = Driver::Github;
+    case.reconcile_until_idle();
     let status = case.rollback("back").status.unwrap();
     assert_eq!(
         status.to_release_ref.map(|to| to.name).ok_or_else(|| status
@@ -160,7 +160,7 @@ fn the_oldest_is_the_one_whose_deployment_ended_first() {
     }
     case.deploy("d");
     case.limit_releases("3");
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(["a", "b", "c"].map(|id| case.has_release(id)), [false, true, true]);
 }
 
@@ -178,13 +178,13 @@ fn after_a_half_failed_deployment_the_last_good_release_can_be_deployed_again(
     case.record(failed, "deployment-start-time", &at(case.now).to_string());
     case.outside.state = Some(State::Succeeded);
     case.wait(60);
-    case.ask_back("back", named, User).driver = Driver::Github;
-    case.passes();
+    case.request_rollback("back", named, User).driver = Driver::Github;
+    case.reconcile_until_idle();
     assert_eq!(
         (&*case.outcome("back"), &*case.says(to, "Active").0),
         ("DeploymentSucceeded", "True/Annotated")
     );
-    case.ask_back("again", &name_of(to), User).driver = Driver::Github;
-    case.passes();
+    case.request_rollback("again", &name_of(to), User).driver = Driver::Github;
+    case.reconcile_until_idle();
     assert_eq!((&*case.outcome("again"), case.outside.requests.len()), ("Rejected", 1));
 }

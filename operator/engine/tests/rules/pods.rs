@@ -8,7 +8,7 @@ use crate::case::{Case, Fate, HOUR, at, image};
 /// Reconciles until a plan asks for pods, or nothing is left to do.
 fn asks(case: &mut Case) -> bool {
     for _ in 0..40 {
-        let (decided, moved) = case.pass();
+        let (decided, moved) = case.reconcile();
         if decided.pods || !moved {
             return decided.pods;
         }
@@ -26,12 +26,12 @@ fn from_the_apply_to_the_verdict_they_are() {
     let mut case = Case::new();
     case.publish("v1.1.0");
     while case.live() != image("1.1.0") {
-        case.pass();
+        case.reconcile();
     }
     // Every reconcile asks for pods until the bake ends.
     let end = case.now + 60;
     while case.now < end {
-        let (decided, moved) = case.pass();
+        let (decided, moved) = case.reconcile();
         assert!(decided.pods, "{decided:?}");
         if !moved {
             case.wait(1);
@@ -46,7 +46,7 @@ fn the_apply_itself_asks_for_them() {
     let mut case = Case::new();
     case.publish("v1.1.0");
     let applies = loop {
-        let (decided, _) = case.pass();
+        let (decided, _) = case.reconcile();
         if let Some(belay_engine::plan::Step::Apply(_)) = decided.step {
             break decided;
         }
@@ -69,7 +69,7 @@ fn a_baseline_bakes_under_watch() {
 fn a_rollback_that_waits_is_under_way() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
     case.workload().rollout.paused = true;
-    case.ask_back("by-hand", "", User);
+    case.request_rollback("by-hand", "", User);
     case.work(60);
     assert!(case.plan().pods);
 }
@@ -83,7 +83,7 @@ fn what_cannot_be_read_for_a_moment_does_not_close_the_watch() {
     assert!(case.plan().pods);
     let read = at(case.now);
     case.observed.releases = Fact::Unknown { why: "because".to_owned(), read };
-    case.pass();
+    case.reconcile();
     assert!(case.plan().pods);
 }
 
@@ -91,6 +91,6 @@ fn what_cannot_be_read_for_a_moment_does_not_close_the_watch() {
 fn what_others_roll_out_is_none_of_our_business() {
     let mut case = Case::new();
     case.hang();
-    case.passes();
+    case.reconcile_until_idle();
     assert!(!case.plan().pods);
 }

@@ -82,7 +82,7 @@ fn it_fires_once_and_only_on_its_trigger(
 fn its_rollback_follows_the_template() {
     let mut case = pipeline(State::Succeeded);
     case.judge("b", "Smoke", "False");
-    case.passes();
+    case.reconcile_until_idle();
     let (made, policy) =
         (case.rollbacks()[0].clone(), case.observed.automation.policies[0].status.clone().unwrap());
     let expected = json!({
@@ -122,12 +122,12 @@ fn only_a_later_release_that_recovers_arms_it_again(#[case] status: &str, #[case
 fn it_stays_latched_without_an_active_release_until_it_is_switched_off_and_on() {
     let mut case = pipeline(State::Succeeded);
     case.judge("b", "Smoke", "False");
-    case.passes();
+    case.reconcile_until_idle();
     case.record("a", "active", "");
     assert_eq!(case.policies("Automated"), [LATCHED]);
     for enabled in [false, true] {
         case.observed.automation.policies[0].spec.enabled = enabled;
-        case.passes();
+        case.reconcile_until_idle();
     }
     assert_eq!(case.policies("Automated"), [ARMED]);
 }
@@ -146,7 +146,7 @@ fn a_failed_rollout_is_rolled_back_once_whatever_on_failure_says(
 #[test]
 fn it_leaves_a_release_alone_that_a_person_has_tried_to_roll_back() {
     let mut case = pipeline(State::Abandoned);
-    case.ask_back("by-hand", "", InitiatorType::User).driver = Driver::Github;
+    case.request_rollback("by-hand", "", InitiatorType::User).driver = Driver::Github;
     case.judge("b", "Smoke", "False");
     assert_eq!(case.policies("Automated"), [ARMED]);
     assert_eq!(case.rollbacks().len(), 1);

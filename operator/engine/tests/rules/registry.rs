@@ -77,7 +77,7 @@ fn an_answer_is_a_gate(
     let mut case = Case::new();
     case.publish("v1.1.0");
     case.registry.insert(image("1.1.0"), answer);
-    let steps = case.passes();
+    let steps = case.reconcile_until_idle();
     assert_eq!(steps, []);
     assert_eq!(case.gate("v1.1.0"), Some(gate));
     let shown = case.status().candidates[0].message.clone().unwrap();
@@ -96,7 +96,7 @@ fn a_registry_that_cannot_be_reached_is_a_gate_and_is_asked_again() {
     let unknown = Fact::Unknown { why: "connection refused".to_owned(), read: at(case.now) };
     case.observed.images.insert(image("1.1.0"), unknown);
     assert_eq!(case.plan().lookups, []);
-    case.pass();
+    case.reconcile();
     assert_eq!(case.gate("v1.1.0"), Some(Gate::RegistryUnavailable));
     case.wait(300);
     assert_eq!(case.plan().lookups, [Lookup::Image(image("1.1.0"))]);
@@ -111,7 +111,7 @@ fn a_missing_image_is_asked_for_after_15_seconds_and_then_more_slowly_up_to_5_mi
     let mut times = Vec::new();
     let end = case.now + 2 * HOUR;
     while case.now < end {
-        case.passes();
+        case.reconcile_until_idle();
         let read = case.observed.images[&image("1.1.0")].read().as_second();
         if times.last() != Some(&read) {
             times.push(read);
@@ -130,7 +130,7 @@ fn a_host_is_not_asked_before_the_time_it_named() {
     case.publish("v1.1.0");
     let until = case.now + 500;
     case.registry.insert(image("1.1.0"), ImageAnswer::Throttled { until: at(until) });
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.plan().wake, Some(at(until)));
     case.now = until - 1;
     assert_eq!(case.plan().lookups, []);
@@ -157,7 +157,7 @@ fn only_the_one_candidate_is_asked_for() {
     }
     let mut asked = Vec::new();
     for _ in 0..10 {
-        asked.extend(case.pass().0.lookups);
+        asked.extend(case.reconcile().0.lookups);
     }
     assert_eq!(asked, [Lookup::Image(image("1.3.0"))]);
 }

@@ -24,7 +24,7 @@ impl Case {
         case.workload().containers.push(second);
         case.annotate(TargetAnnotation::Container, "app,assets");
         case.serve_assets(tag, 'b');
-        case.passes();
+        case.reconcile_until_idle();
         case.publish("v1.1.0");
         case
     }

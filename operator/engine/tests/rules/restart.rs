@@ -22,11 +22,11 @@ fn a_block_that_was_written_without_github_gets_its_times_once_github_is_known()
     let block = case.block("v1.1.0").unwrap();
     assert_eq!((block.from.published, block.to.unwrap().published), (None, None));
     case.observed.forge = github;
-    case.passes();
+    case.reconcile_until_idle();
     let block = case.block("v1.1.0").unwrap();
     assert!(block.from.published.is_some());
     assert!(block.to.unwrap().published.is_some());
-    assert!(case.passes().is_empty());
+    assert!(case.reconcile_until_idle().is_empty());
 }
 
 #[test]
@@ -44,16 +44,16 @@ fn what_was_said_of_pods_stands_while_they_are_not_known() {
     };
     let pods = Fact::known(vec![pod], at(case.now));
     case.observed.pods = pods.clone();
-    assert_eq!(case.passes().len(), 1);
+    assert_eq!(case.reconcile_until_idle().len(), 1);
     let said = case.condition("Progressing");
     assert_eq!(said.as_ref().map(|(reason, _)| reason.as_str()), Some("Unschedulable"));
     case.observed.pods = unknown(&case);
-    assert!(case.passes().is_empty());
+    assert!(case.reconcile_until_idle().is_empty());
     assert_eq!(case.condition("Progressing"), said);
     case.observed.pods = pods;
-    assert!(case.passes().is_empty());
+    assert!(case.reconcile_until_idle().is_empty());
     // The report is withdrawn once the pods are known to be fine.
     case.observed.pods = Fact::known(Vec::new(), at(case.now));
-    assert_eq!(case.passes().len(), 1);
+    assert_eq!(case.reconcile_until_idle().len(), 1);
     assert_eq!(case.reason("Progressing").as_deref(), Some("Rolling"));
 }

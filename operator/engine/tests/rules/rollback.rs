@@ -38,7 +38,7 @@ pub(crate) fn history() -> Case {
     for tag in ["v1.1.0", "v1.2.0", "v1.3.0"] {
         case.publish(tag);
     }
-    case.passes();
+    case.reconcile_until_idle();
     case
 }
 
@@ -67,7 +67,7 @@ fn a_rollback_goes_where_it_may(
     assert_eq!(foreseen.from, Some(name_of("v1.3.0")));
     assert_eq!(foreseen.to, expected.map(|version| name_of(&format!("v{version}"))));
     assert_eq!(foreseen.ways, [name_of("v1.2.0"), name_of("v1.0.0")]);
-    case.ask_back(OWN, &name, User).force = force;
+    case.request_rollback(OWN, &name, User).force = force;
     let steps = case.work(200);
     match expected {
         Ok(version) => {
@@ -95,7 +95,7 @@ fn a_release_of_another_target_is_not_gone_to() {
     other.metadata.name = Some("api-1234567".to_owned());
     other.spec.config.target_name = "api".to_owned();
     case.releases().push(other);
-    case.ask_back(OWN, "api-1234567", User).force = true;
+    case.request_rollback(OWN, "api-1234567", User).force = true;
     assert!(!writes_workload(&case.work(100)));
     assert_eq!(rejection(&mut case), Some(Rejection::OtherTarget));
 }
@@ -106,7 +106,7 @@ fn a_release_of_another_repository_is_not_gone_to_even_by_force() {
     let images = &mut case.release_mut("v1.2.0").status.as_mut().unwrap().images;
     images[0].asked = "ghcr.io/evil/web:1.2.0".to_owned();
     images[0].stored = None;
-    case.ask_back(OWN, &name_of("v1.2.0"), User).force = true;
+    case.request_rollback(OWN, &name_of("v1.2.0"), User).force = true;
     assert!(!writes_workload(&case.work(100)));
     assert_eq!(rejection(&mut case), Some(Rejection::OtherRepository));
 }
@@ -148,7 +148,7 @@ fn a_release_on_another_host_is_gone_to_only_if_that_is_permitted(
     images[0].asked = "evil.example/acme/web:1.2.0".to_owned();
     images[0].stored = None;
     change(&mut case);
-    case.ask_back(OWN, &name_of("v1.2.0"), User).force = force;
+    case.request_rollback(OWN, &name_of("v1.2.0"), User).force = force;
     let steps = case.work(200);
     if is_refused {
         assert!(!writes_workload(&steps));
@@ -163,10 +163,10 @@ fn a_release_on_another_host_is_gone_to_only_if_that_is_permitted(
 #[case::forced(true)]
 fn a_blocked_release_is_gone_to_by_force_only(#[case] force: bool) {
     let mut case = history();
-    case.ask_back("first", &name_of("v1.0.0"), User);
+    case.request_rollback("first", &name_of("v1.0.0"), User);
     case.work(200);
     assert_eq!(case.gate("v1.3.0"), Some(Gate::Blocked));
-    case.ask_back(OWN, &name_of("v1.2.0"), User).force = force;
+    case.request_rollback(OWN, &name_of("v1.2.0"), User).force = force;
     case.work(200);
     // 1.2.0 lies between the two Releases of the first Rollback.
     if force {
@@ -181,7 +181,7 @@ fn an_empty_name_follows_the_chain_and_not_the_calendar() {
     let mut case = history();
     // 1.0.0 was active again after 1.2.0, but 1.3.0 came from 1.2.0.
     case.has_run("v1.0.0", -DAY, Some(-DAY + HOUR), Some(Verdict::Healthy));
-    case.ask_back(OWN, "", User);
+    case.request_rollback(OWN, "", User);
     assert_eq!(applies(&case.work(200)), [(image("1.2.0"), false)]);
 }
 
@@ -191,14 +191,14 @@ fn from_a_gap_in_the_chain_it_is_the_newest() {
     case.has_run("v1.0.0", -DAY, Some(-DAY + HOUR), Some(Verdict::Healthy));
     let status = case.release_mut("v1.3.0").status.as_mut().unwrap();
     status.previous_release.as_mut().unwrap().release_ref.name = "web-0000000".to_owned();
-    case.ask_back(OWN, "", User);
+    case.request_rollback(OWN, "", User);
     assert_eq!(applies(&case.work(200)), [(image("1.0.0"), false)]);
 }
 
 #[test]
 fn with_nothing_to_go_to_it_is_rejected() {
     let mut case = Case::new();
-    case.ask_back(OWN, "", User);
+    case.request_rollback(OWN, "", User);
     assert_eq!(case.work(100).len(), 1);
     assert_eq!(rejection(&mut case), Some(Rejection::NoReleaseToGoTo));
 }
@@ -208,7 +208,7 @@ fn with_nothing_to_go_to_it_is_rejected() {
 #[case::argocd(Driver::Argocd)]
 fn other_drivers_are_refused_for_a_followed_target(#[case] driver: Driver) {
     let mut case = history();
-    case.ask_back(OWN, "", User).driver = driver;
+    case.request_rollback(OWN, "", User).driver = driver;
     assert!(!writes_workload(&case.work(100)));
     assert_eq!(rejection(&mut case), Some(Rejection::Followed));
 }
@@ -216,7 +216,7 @@ fn other_drivers_are_refused_for_a_followed_target(#[case] driver: Driver) {
 #[test]
 fn the_driver_that_does_nothing_succeeds_under_its_own_id() {
     let mut case = history();
-    case.ask_back(OWN, "", User).driver = Driver::Noop;
+    case.request_rollback(OWN, "", User).driver = Driver::Noop;
     assert!(!writes_workload(&case.work(100)));
     assert_eq!(case.outcome(OWN), "DeploymentSucceeded");
     let status = case.rollback(OWN).status.unwrap();
@@ -228,7 +228,7 @@ fn what_a_gitops_controller_owns_is_rejected() {
     let mut case = history();
     let now = case.now;
     case.workload().containers[0].held_by.push(held_by("argocd-controller", true, now));
-    case.ask_back(OWN, "", User);
+    case.request_rollback(OWN, "", User);
     assert!(!writes_workload(&case.work(100)));
     assert_eq!(rejection(&mut case), Some(Rejection::ManagedByGitOps));
 }
@@ -238,9 +238,9 @@ fn what_a_gitops_controller_owns_is_rejected() {
 #[test]
 fn the_older_one_goes_first_and_the_other_then() {
     let mut case = history();
-    case.ask_back("zz", &name_of("v1.2.0"), User);
+    case.request_rollback("zz", &name_of("v1.2.0"), User);
     case.wait(1);
-    case.ask_back("aa", &name_of("v1.0.0"), User);
+    case.request_rollback("aa", &name_of("v1.0.0"), User);
     assert_eq!(applies(&case.work(HOUR)), [(image("1.2.0"), false), (image("1.0.0"), false)]);
     assert_eq!(case.outcome("zz"), "DeploymentSucceeded");
 }
@@ -248,18 +248,18 @@ fn the_older_one_goes_first_and_the_other_then() {
 #[test]
 fn of_two_of_one_moment_the_name_decides() {
     let mut case = history();
-    case.ask_back("zz", &name_of("v1.2.0"), User);
-    case.ask_back("aa", &name_of("v1.0.0"), User);
-    assert_eq!(applies(&case.passes()), [(image("1.0.0"), false)]);
+    case.request_rollback("zz", &name_of("v1.2.0"), User);
+    case.request_rollback("aa", &name_of("v1.0.0"), User);
+    assert_eq!(applies(&case.reconcile_until_idle()), [(image("1.0.0"), false)]);
 }
 
 #[test]
 fn one_that_has_begun_is_not_overtaken() {
     let mut case = history();
     case.fate = Fate::Hangs;
-    case.ask_back("zz", &name_of("v1.2.0"), User);
+    case.request_rollback("zz", &name_of("v1.2.0"), User);
     case.work(10);
-    case.ask_back("aa", &name_of("v1.0.0"), User);
+    case.request_rollback("aa", &name_of("v1.0.0"), User);
     case.rollbacks().last_mut().unwrap().metadata.creation_timestamp = None;
     assert!(!writes_workload(&case.work(10)));
 }
@@ -271,7 +271,7 @@ fn a_person_pre_empts_a_forward_move() {
     case.publish("v1.4.0");
     case.work(30);
     case.fate = Fate::Succeeds;
-    case.ask_back(OWN, "", User);
+    case.request_rollback(OWN, "", User);
     assert_eq!(applies(&case.work(100)), [(image("1.3.0"), false)]);
     assert_eq!(case.verdict("v1.4.0"), Some(Verdict::RolledBack));
     assert_eq!(case.block("v1.4.0").unwrap().reason, BlockedReason::Superseded);
@@ -283,11 +283,11 @@ fn a_person_pre_empts_a_forward_move() {
 fn a_person_pre_empts_a_system_rollback() {
     let mut case = history();
     case.fate = Fate::Hangs;
-    case.ask_back("system", "", System);
+    case.request_rollback("system", "", System);
     case.work(10);
     assert_eq!(case.live(), image("1.2.0"));
     case.fate = Fate::Succeeds;
-    case.ask_back(OWN, &name_of("v1.0.0"), User);
+    case.request_rollback(OWN, &name_of("v1.0.0"), User);
     case.work(100);
     assert_eq!(case.outcome("system"), "DeploymentSuperseded");
     assert_eq!((case.live(), case.outcome(OWN).as_str()), (image("1.0.0"), "DeploymentSucceeded"));
@@ -296,14 +296,14 @@ fn a_person_pre_empts_a_system_rollback() {
 #[test]
 fn what_was_left_is_blocked_before_the_image_goes() {
     let mut case = history();
-    case.ask_back(OWN, &name_of("v1.0.0"), User);
+    case.request_rollback(OWN, &name_of("v1.0.0"), User);
     while case.live() == image("1.3.0") {
         let blocked = case.block("v1.3.0").is_some();
         let decided = case.plan();
         if matches!(decided.step, Some(belay_engine::plan::Step::Apply(_))) {
             assert!(blocked);
         }
-        case.pass();
+        case.reconcile();
     }
     let block = case.block("v1.3.0").unwrap();
     assert_eq!((block.reason, block.to.unwrap().tag), (BlockedReason::RolledBack, "v1.0.0".into()));
@@ -328,8 +328,8 @@ fn it_is_forced_against_who_held_the_image_when_it_was_created(
     case.write("kubectl-edit", false, &image("1.0.7"));
     case.workload().containers[0].held_by = vec![held_by("kubectl-edit", false, created + written)];
     case.wait(10);
-    case.passes();
-    case.ask_back(OWN, &name_of("v1.0.0"), User);
+    case.reconcile_until_idle();
+    case.request_rollback(OWN, &name_of("v1.0.0"), User);
     let metadata = &mut case.rollbacks().last_mut().unwrap().metadata;
     metadata.creation_timestamp =
         Some(k8s_openapi::apimachinery::pkg::apis::meta::v1::Time(at(created)));
@@ -346,7 +346,7 @@ fn it_is_forced_against_who_held_the_image_when_it_was_created(
 #[test]
 fn a_system_rollback_is_forced_against_nobody_else() {
     let mut case = history();
-    case.ask_back("system", "", System);
+    case.request_rollback("system", "", System);
     case.refusals = vec![Refusal::Conflict { managers: vec!["kubectl-edit".to_owned()] }];
     let steps = case.work(100);
     assert_eq!(applies(&steps), [(image("1.2.0"), false)]);
@@ -359,11 +359,11 @@ fn a_system_rollback_is_forced_against_nobody_else() {
 fn an_attempt_is_counted_before_it_is_made_and_three_are_made() {
     let mut case = history();
     case.refusals = vec![Refusal::Failed { message: "timed out".to_owned() }; 9];
-    case.ask_back(OWN, "", User);
+    case.request_rollback(OWN, "", User);
     let start = case.now;
     let mut tries = Vec::new();
     for _ in 0..1_000 {
-        let (decided, _) = case.pass();
+        let (decided, _) = case.reconcile();
         if let Some(belay_engine::plan::Step::Apply(intent)) = decided.step {
             let counted = case.rollback(OWN).status.unwrap().attempt_count;
             assert_eq!(intent.attempt, counted);
@@ -386,7 +386,7 @@ fn an_attempt_is_counted_before_it_is_made_and_three_are_made() {
 fn a_refusal_that_stays_is_not_tried_again() {
     let mut case = history();
     case.refusals = vec![Refusal::Denied { message: "policy: no".to_owned() }];
-    case.ask_back(OWN, "", User);
+    case.request_rollback(OWN, "", User);
     assert_eq!(applies(&case.work(HOUR)).len(), 1);
     assert_eq!(case.outcome(OWN), "DeploymentFailed");
     assert_eq!(case.stalled().as_deref(), Some("RollbackFailed"));
@@ -396,7 +396,7 @@ fn a_refusal_that_stays_is_not_tried_again() {
 fn after_a_failed_rollback_what_is_above_the_block_is_free() {
     let mut case = history();
     case.refusals = vec![Refusal::Denied { message: "policy: no".to_owned() }];
-    case.ask_back(OWN, "", User);
+    case.request_rollback(OWN, "", User);
     case.work(HOUR);
     assert!(case.block("v1.3.0").is_some());
     case.publish("v1.4.0");
@@ -407,9 +407,9 @@ fn after_a_failed_rollback_what_is_above_the_block_is_free() {
 #[test]
 fn an_apply_whose_answer_was_lost_is_found_again() {
     let mut case = history();
-    case.ask_back(OWN, "", User);
+    case.request_rollback(OWN, "", User);
     while case.live() == image("1.3.0") {
-        case.pass();
+        case.reconcile();
     }
     case.observed.images.clear();
     case.observed.refused = None;

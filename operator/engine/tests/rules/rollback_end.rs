@@ -16,7 +16,7 @@ use crate::{
 fn it_must_end_in_time() {
     let mut case = history();
     case.fate = Fate::Hangs;
-    case.ask_back(OWN, "", User).timeout = seconds(120);
+    case.request_rollback(OWN, "", User).timeout = seconds(120);
     case.work(119);
     assert_eq!(case.outcome(OWN), "Pending");
     case.work(1);
@@ -36,7 +36,7 @@ fn one_that_did_not_end_in_time_admits_what_is_above_its_block_at_once(
 ) {
     let mut case = history();
     case.fate = Fate::Hangs;
-    case.ask_back(OWN, "", User).timeout = seconds(120);
+    case.request_rollback(OWN, "", User).timeout = seconds(120);
     case.publish(tag);
     assert_eq!(applies(&case.work(119)), [(image("1.2.0"), false)]);
     assert_eq!(case.gate(tag), Some(if starts { Gate::InFlight } else { Gate::Blocked }));
@@ -56,7 +56,7 @@ fn one_that_did_not_end_in_time_admits_what_is_above_its_block_at_once(
 fn while_the_workload_is_paused_it_waits_without_an_attempt() {
     let mut case = history();
     case.workload().rollout.paused = true;
-    case.ask_back(OWN, "", User);
+    case.request_rollback(OWN, "", User);
     assert!(!writes_workload(&case.work(1_700)));
     let status = case.rollback(OWN).status.unwrap();
     assert_eq!(status.attempt_count, None);
@@ -69,7 +69,7 @@ fn while_the_workload_is_paused_it_waits_without_an_attempt() {
 fn a_change_by_others_meanwhile_ends_it() {
     let mut case = history();
     case.fate = Fate::Hangs;
-    case.ask_back(OWN, "", User);
+    case.request_rollback(OWN, "", User);
     case.work(10);
     case.write("kubectl-edit", false, &image("1.0.7"));
     case.work(10);
@@ -81,7 +81,7 @@ fn a_change_by_others_meanwhile_ends_it() {
 fn what_was_gone_to_fails_and_nothing_more_is_tried() {
     let mut case = history();
     case.fate = Fate::Hangs;
-    case.ask_back(OWN, "", User);
+    case.request_rollback(OWN, "", User);
     case.work(2 * HOUR);
     assert_eq!(case.outcome(OWN), "DeploymentFailed");
     assert_eq!((case.live(), case.stalled().as_deref()), (image("1.2.0"), Some("RollbackFailed")));
@@ -91,7 +91,7 @@ fn what_was_gone_to_fails_and_nothing_more_is_tried() {
 #[test]
 fn an_ended_one_never_changes() {
     let mut case = history();
-    case.ask_back(OWN, "", User);
+    case.request_rollback(OWN, "", User);
     case.work(200);
     let ended = case.rollback(OWN).status;
     case.publish("v1.5.0");

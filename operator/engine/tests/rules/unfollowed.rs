@@ -14,7 +14,7 @@ use crate::case::{Case, at};
 
 fn rollback(driver: Driver) -> Rollback {
     let mut case = Case::new();
-    case.ask_back("by-hand", "", User).driver = driver;
+    case.request_rollback("by-hand", "", User).driver = driver;
     case.rollback("by-hand")
 }
 

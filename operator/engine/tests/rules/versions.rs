@@ -50,7 +50,7 @@ fn a_rollback_to_an_image_without_a_version_stays(
     if let Some(manager) = manager {
         case.write(manager, false, &first);
     } else {
-        case.ask_back("back", "", InitiatorType::User);
+        case.request_rollback("back", "", InitiatorType::User);
     }
     case.work(HOUR);
     assert_eq!(case.live(), first);
@@ -86,7 +86,7 @@ fn the_status_names_the_template_that_finds_the_image(
 #[case::published_before_it(2 * HOUR, false)]
 fn a_rollback_does_not_block_a_later_hotfix(#[case] age: i64, #[case] is_taken: bool) {
     let mut case = Case::moved(HOUR, Some(60));
-    case.ask_back("back", "", InitiatorType::User);
+    case.request_rollback("back", "", InitiatorType::User);
     case.work(HOUR);
     case.publish("v1.0.1");
     case.github().items.last_mut().unwrap().published = Some(at(case.now - age));
@@ -109,7 +109,7 @@ fn a_rollback_does_not_block_a_later_hotfix(#[case] age: i64, #[case] is_taken: 
 #[case::in_doubt("1.0.0-4f1c9a2", Some("unclear"))]
 fn only_the_plain_form_has_no_note(#[case] running: &str, #[case] expected: Option<&str>) {
     let mut case = Case::bare(running);
-    case.passes();
+    case.reconcile_until_idle();
     let note = find(&case.status().conditions, "TagFormDerived");
     assert_eq!(note.map(|note| note.message.as_str()), expected);
 }

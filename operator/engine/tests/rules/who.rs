@@ -91,7 +91,7 @@ fn nothing_is_done_before_it_is_written_whose_target_it_is() {
     let first = case.plan();
     assert_eq!(first.step, None);
     assert_eq!(first.status.unwrap().instance.as_deref(), Some("belay/belay-operator"));
-    case.pass();
+    case.reconcile();
     assert!(matches!(case.plan().step, Some(Step::CreateRelease(_))));
 }
 
@@ -100,7 +100,7 @@ fn observing_writes_the_status_alone() {
     let mut case = Case::new();
     case.annotate(TargetAnnotation::Mode, "observe");
     case.publish("v1.1.0");
-    case.ask_back("by-hand", "", belay_api::rollback::InitiatorType::User);
+    case.request_rollback("by-hand", "", belay_api::rollback::InitiatorType::User);
     assert_eq!(case.work(DAY), []);
     assert_eq!(case.gate("v1.1.0"), None);
     let wanted = case.status().wanted.clone().unwrap();
@@ -146,7 +146,7 @@ fn misspelt_annotations_are_shown_and_stop_nothing() {
     assert_eq!(case.reason("Ready").as_deref(), Some("Ready"));
     case.workload().annotations.remove("belay.dev/rage");
     case.workload().annotations.remove("belay.dev/team");
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.condition("UnknownAnnotation"), None);
 }
 
@@ -205,11 +205,11 @@ fn a_broken_workload_without_a_newer_release_is_said_to_be_broken() {
         &mut case.observed.neighbours,
         Fact::Unknown { why: "because".to_owned(), read: now },
     );
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.reason("Ready").as_deref(), Some("Unknown"));
     assert_eq!(case.stalled().as_deref(), Some("Broken"));
     case.observed.neighbours = known;
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.stalled().as_deref(), Some("Broken"));
 }
 
@@ -256,7 +256,7 @@ fn a_mirror_is_taken_for_the_repository_and_that_is_told() {
     let live = "mirror.local/acme/web:1.0.0".to_owned();
     case.workload().containers[0].live.image = live;
     case.work(100);
-    assert!(case.told.contains("MirrorHost"), "{:?}", case.told);
+    assert!(case.event_reasons.contains("MirrorHost"), "{:?}", case.event_reasons);
     case.publish("v1.1.0");
     assert_eq!(applies(&case.work(100)).last(), Some(&(image("1.1.0"), true)));
 }
@@ -268,7 +268,7 @@ fn another_path_is_another_repository() {
     case.publish("v1.1.0");
     assert!(!writes_workload(&case.work(HOUR)));
     assert_eq!(case.stalled().as_deref(), Some("RepositoryDiffers"));
-    assert!(!case.told.contains("MirrorHost"));
+    assert!(!case.event_reasons.contains("MirrorHost"));
 }
 
 // --- Leaving.

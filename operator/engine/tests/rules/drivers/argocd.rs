@@ -16,7 +16,7 @@ fn request(source: &str, more: &Value) -> Request {
     let revisions = &mut case.release_mut(OURS).spec.config.revisions;
     revisions[0].source = Some(source.to_owned());
     revisions.extend(from_value::<Vec<_>>(more.clone()).unwrap());
-    case.passes();
+    case.reconcile_until_idle();
     Request { journal: None, ..case.outside.requests.remove(0) }
 }
 

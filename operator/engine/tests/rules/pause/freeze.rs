@@ -35,7 +35,7 @@ fn a_rollout_is_paused_and_the_pause_dropped_after_it(
     assert_eq!(case.pauses(), []);
     assert_eq!(case.reason("Ready").as_deref(), Some("Ready"));
     assert_eq!(case.status().pause, None);
-    assert!(case.told.contains("Pausing") && case.told.contains("Resuming"));
+    assert!(case.event_reasons.contains("Pausing") && case.event_reasons.contains("Resuming"));
 }
 
 #[rstest]
@@ -100,7 +100,7 @@ fn while_the_pause_is_awaited_the_status_says_so() {
     case.keda.is_down = true;
     case.publish("v1.1.0");
     let start = case.now;
-    let steps = case.passes();
+    let steps = case.reconcile_until_idle();
     assert_eq!(claims(&steps), claimed_for("v1.1.0", start));
     assert_eq!(case.reason("Progressing").as_deref(), Some("Pausing"));
     assert_eq!(case.reason("Ready").as_deref(), Some("Progressing"));
@@ -125,15 +125,15 @@ fn a_reading_proves_nothing_after_ten_seconds() {
     case.fate = Fate::Hangs;
     case.keda.is_down = true;
     case.publish("v1.1.0");
-    case.passes();
+    case.reconcile_until_idle();
     case.keda.is_down = false;
     assert_eq!(case.plan().lookups, [Lookup::Scaler]);
-    case.look_at_scaler();
+    case.poll_scaler();
     assert!(case.plan().step.is_some());
     case.wait(11);
     let decided = case.plan();
     assert_eq!((decided.lookups, decided.step), (vec![Lookup::Scaler], None));
-    assert_eq!(brief(&case.passes()), ["apply 1.1.0"]);
+    assert_eq!(brief(&case.reconcile_until_idle()), ["apply 1.1.0"]);
 }
 
 #[rstest]
@@ -148,7 +148,7 @@ fn somebody_elses_pause_serves_and_stays(
 ) {
     let mut case = Case::scaled();
     case.annotate(TargetAnnotation::Pause, mode);
-    case.somebody_pauses(kind, value);
+    case.set_foreign_pause(kind, value);
     case.publish("v1.1.0");
     assert_eq!(brief(&case.work(1_000)), ["apply 1.1.0"]);
     assert_eq!(case.pauses(), [(kind, false, true)]);
@@ -164,7 +164,7 @@ fn somebody_elses_pause_serves_and_stays(
 #[case::scale_out(PauseKind::ScaleOut, "true")]
 fn what_does_not_hold_scale_in_is_no_pause(#[case] kind: PauseKind, #[case] value: &str) {
     let mut case = Case::scaled();
-    case.somebody_pauses(kind, value);
+    case.set_foreign_pause(kind, value);
     case.publish("v1.1.0");
     assert_eq!(brief(&case.work(1_000)), ["claim scale-in", "apply 1.1.0", "drop"]);
     assert_eq!(case.pauses(), [(kind, false, true)]);
@@ -201,7 +201,7 @@ fn a_claim_of_others_serves_while_it_lasts(
     // The watch delivers only this target's claims.
     case.observed.claims.retain(|facts| facts.claim.as_ref().unwrap().target == "web");
     case.publish("v1.1.0");
-    let steps = brief(&case.passes());
+    let steps = brief(&case.reconcile_until_idle());
     assert_eq!(steps.contains(&"claim scale-in".to_owned()), is_claimed, "{steps:?}");
     assert_eq!(steps.last().map(String::as_str), Some("apply 1.1.0"), "{steps:?}");
 }
@@ -212,15 +212,15 @@ fn another_candidate_begins_the_claim_anew() {
     case.fate = Fate::Hangs;
     case.keda.is_down = true;
     case.publish("v1.1.0");
-    case.passes();
+    case.reconcile_until_idle();
     case.wait(20);
     case.publish("v1.2.0");
     let now = case.now;
-    assert_eq!(claims(&case.passes()), claimed_for("v1.2.0", now));
+    assert_eq!(claims(&case.reconcile_until_idle()), claimed_for("v1.2.0", now));
     assert_eq!(case.reason("Progressing").as_deref(), Some("Pausing"));
     case.keda.is_down = false;
     case.wait(1);
-    assert_eq!(brief(&case.passes()), ["apply 1.2.0"]);
+    assert_eq!(brief(&case.reconcile_until_idle()), ["apply 1.2.0"]);
 }
 
 #[test]
@@ -228,10 +228,10 @@ fn another_mode_is_another_claim_with_its_own_proof() {
     let mut case = Case::scaled();
     case.keda.is_down = true;
     case.publish("v1.1.0");
-    case.passes();
+    case.reconcile_until_idle();
     case.wait(20);
     case.annotate(TargetAnnotation::Pause, "full");
-    let steps = case.passes();
+    let steps = case.reconcile_until_idle();
     assert_eq!(claims(&steps), [("full".to_owned(), name_of("v1.1.0"), case.now)]);
     assert_eq!(case.pauses(), [(PauseKind::Paused, true, false)]);
     case.keda.is_down = false;
@@ -246,15 +246,15 @@ fn one_that_is_taken_away_meanwhile_is_claimed_again() {
     case.keda.is_down = true;
     case.publish("v1.1.0");
     let start = case.now;
-    case.passes();
+    case.reconcile_until_idle();
     case.wait(5);
-    case.somebody_strips();
-    assert_eq!(claims(&case.passes()), claimed_for("v1.1.0", start));
-    assert!(case.told.contains("PauseLost"));
+    case.strip_pauses();
+    assert_eq!(claims(&case.reconcile_until_idle()), claimed_for("v1.1.0", start));
+    assert!(case.event_reasons.contains("PauseLost"));
     // The wait is limited.
     case.wait(30);
-    case.somebody_strips();
-    assert_eq!(brief(&case.passes())[0], "apply 1.1.0");
+    case.strip_pauses();
+    assert_eq!(brief(&case.reconcile_until_idle())[0], "apply 1.1.0");
     assert!(case.message("RolledUnpaused").contains("takes the pause"));
 }
 

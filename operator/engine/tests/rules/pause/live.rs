@@ -20,7 +20,7 @@ fn it_is_renewed_at_half() {
     let mut case = rolling();
     case.annotate(TargetAnnotation::Deadline, "2h");
     let start = case.now;
-    case.passes();
+    case.reconcile_until_idle();
     // The claim was made for a deadline of 600 s, so a deadline of two hours renews it immediately.
     let expires = |case: &mut Case| case.status().pause.clone().unwrap().expires.0.as_second();
     let lasts = 4 * HOUR + 300;
@@ -35,10 +35,10 @@ fn it_is_renewed_at_half() {
 }
 
 #[rstest]
-#[case::the_key(|case: &mut Case| case.somebody_strips())]
+#[case::the_key(|case: &mut Case| case.strip_pauses())]
 #[case::all_of_it(|case: &mut Case| {
     case.object().claim = None;
-    case.somebody_strips();
+    case.strip_pauses();
 })]
 #[case::the_object(|case: &mut Case| {
     case.keda.objects = vec![scaled_object("web")];
@@ -50,11 +50,11 @@ fn what_is_taken_away_in_mid_rollout_is_claimed_again(#[case] take: fn(&mut Case
     case.wait(60);
     take(&mut case);
     assert_eq!(case.plan().lookups, [Lookup::Scaler]);
-    let steps = case.passes();
+    let steps = case.reconcile_until_idle();
     assert_eq!(brief(&steps), ["claim scale-in"]);
     assert_eq!(claims(&steps)[0].1, name_of("v1.1.0"));
     assert_eq!(case.pauses(), OURS);
-    assert!(case.told.contains("PauseLost"));
+    assert!(case.event_reasons.contains("PauseLost"));
     // The rollout did not wait for the pause.
     assert_eq!(case.reason("Progressing").as_deref(), Some("Rolling"));
 }
@@ -62,27 +62,27 @@ fn what_is_taken_away_in_mid_rollout_is_claimed_again(#[case] take: fn(&mut Case
 #[test]
 fn what_is_claimed_again_is_told_once_each_time() {
     let mut case = rolling();
-    let mut told = 0;
+    let mut event_count = 0;
     for _ in 0..3 {
         case.wait(20);
-        case.somebody_strips();
+        case.strip_pauses();
         for _ in 0..10 {
-            let (decided, _) = case.pass();
-            told += decided.notices.iter().filter(|one| one.reason == "PauseLost").count();
+            let (decided, _) = case.reconcile();
+            event_count += decided.notices.iter().filter(|one| one.reason == "PauseLost").count();
         }
     }
-    assert_eq!(told, 3);
+    assert_eq!(event_count, 3);
 }
 
 #[test]
 fn somebody_who_says_no_in_mid_rollout_is_not_fought() {
     let mut case = rolling();
     case.wait(60);
-    case.somebody_pauses(PauseKind::ScaleIn, "false");
+    case.set_foreign_pause(PauseKind::ScaleIn, "false");
     let steps = case.work(120);
     assert_eq!(brief(&steps), [] as [&str; 0]);
     assert!(case.message("RolledUnpaused").starts_with("somebody else has set"));
-    assert!(case.told.contains("RolledUnpaused"));
+    assert!(case.event_reasons.contains("RolledUnpaused"));
     assert_eq!(case.pauses(), [(PauseKind::ScaleIn, false, true)]);
 }
 
@@ -90,7 +90,7 @@ fn somebody_who_says_no_in_mid_rollout_is_not_fought() {
 fn somebody_elses_pause_in_mid_rollout_serves() {
     let mut case = rolling();
     case.wait(60);
-    case.somebody_pauses(PauseKind::ScaleIn, "true");
+    case.set_foreign_pause(PauseKind::ScaleIn, "true");
     case.complete();
     case.changed();
     case.work(300);
@@ -104,9 +104,9 @@ fn the_mode_may_be_changed_in_mid_rollout() {
     let mut case = rolling();
     case.wait(60);
     case.annotate(TargetAnnotation::Pause, "full");
-    assert_eq!(brief(&case.passes()), ["claim full"]);
+    assert_eq!(brief(&case.reconcile_until_idle()), ["claim full"]);
     assert_eq!(case.pauses(), [(PauseKind::Paused, true, false)]);
-    assert!(!case.told.contains("PauseLost"));
+    assert!(!case.event_reasons.contains("PauseLost"));
 }
 
 /// After each of these changes in mid-rollout, the next mutation drops the pause.
@@ -135,7 +135,7 @@ fn it_is_dropped(#[case] change: fn(&mut Case)) {
     let mut case = rolling();
     case.wait(60);
     change(&mut case);
-    let steps = case.passes();
+    let steps = case.reconcile_until_idle();
     assert_eq!(brief(&steps), ["drop"]);
     assert_eq!(case.pauses(), []);
     // Only the write that records the activity or the success may come first.
@@ -149,7 +149,7 @@ fn success_is_recorded_before_it_is_dropped() {
     let mut case = rolling();
     case.complete();
     case.changed();
-    let steps = case.passes();
+    let steps = case.reconcile_until_idle();
     let Some(Step::ReleaseStatus { status, .. }) = steps.first() else { panic!("{steps:?}") };
     assert!(status.progress.as_ref().unwrap().succeeded_time.is_some());
     assert!(matches!(steps[1], Step::DropPause { .. }), "{steps:?}");
@@ -160,7 +160,7 @@ fn when_somebody_changes_the_image_it_goes_in_the_next_mutation() {
     let mut case = rolling();
     case.wait(60);
     case.write("kubectl-edit", false, &image("1.0.0"));
-    let steps = case.passes();
+    let steps = case.reconcile_until_idle();
     let Some(Step::ReleaseStatus { status, .. }) = steps.first() else { panic!("{steps:?}") };
     let last = status.activations.last().unwrap();
     assert_eq!(last.verdict.as_ref().unwrap().known(), Some(Verdict::Superseded));
@@ -182,9 +182,9 @@ fn a_workload_that_goes_on_after_a_stop_is_paused_again_without_waiting() {
     assert_eq!(case.reason("Progressing").as_deref(), Some("TargetPaused"));
     case.workload().rollout.paused = false;
     case.changed();
-    assert_eq!(brief(&case.passes()), ["claim scale-in"]);
+    assert_eq!(brief(&case.reconcile_until_idle()), ["claim scale-in"]);
     assert_eq!(case.reason("Progressing").as_deref(), Some("Rolling"));
-    assert!(!case.told.contains("PauseLost"));
+    assert!(!case.event_reasons.contains("PauseLost"));
 }
 
 #[test]
@@ -225,8 +225,8 @@ fn a_failure_that_stays_in_place_drops_it(#[case] change: fn(&mut Case)) {
 #[test]
 fn a_persons_rollback_in_mid_rollout_keeps_it() {
     let mut case = rolling();
-    case.ask_back("by-hand", "", InitiatorType::User);
-    let steps = case.passes();
+    case.request_rollback("by-hand", "", InitiatorType::User);
+    let steps = case.reconcile_until_idle();
     assert_eq!(brief(&steps), ["apply 1.0.0"]);
     assert_eq!(case.status().pause.clone().unwrap().release, name_of("v1.1.0"));
     case.complete();
@@ -242,7 +242,7 @@ fn a_rollback_of_a_paused_workload_waits_without_a_pause() {
     case.work(300);
     case.workload().rollout.paused = true;
     case.changed();
-    case.ask_back("by-hand", "", InitiatorType::User);
+    case.request_rollback("by-hand", "", InitiatorType::User);
     assert_eq!(brief(&case.work(300)), [] as [&str; 0]);
     case.workload().rollout.paused = false;
     case.changed();
@@ -263,9 +263,9 @@ fn a_claim_for_what_is_not_applied_after_all_is_dropped(#[case] change: fn(&mut 
     let mut case = Case::scaled();
     case.keda.is_down = true;
     case.publish("v1.1.0");
-    assert_eq!(brief(&case.passes()), ["claim scale-in"]);
+    assert_eq!(brief(&case.reconcile_until_idle()), ["claim scale-in"]);
     change(&mut case);
-    assert_eq!(brief(&case.passes()), ["drop"]);
+    assert_eq!(brief(&case.reconcile_until_idle()), ["drop"]);
     assert_eq!(case.pauses(), []);
     assert_eq!(case.reason("Progressing").as_deref(), Some("Idle"));
 }
@@ -282,7 +282,7 @@ fn an_apply_that_is_denied_drops_it_and_one_that_failed_keeps_it() {
         let mut case = Case::scaled();
         case.refusals = vec![refusal];
         case.publish("v1.1.0");
-        assert_eq!(brief(&case.passes()), expected);
+        assert_eq!(brief(&case.reconcile_until_idle()), expected);
     }
 }
 
@@ -292,7 +292,7 @@ fn until_github_has_answered_a_claim_for_a_candidate_is_kept_for_a_minute() {
     case.keda.is_down = true;
     case.publish("v1.1.0");
     let start = case.now;
-    case.passes();
+    case.reconcile_until_idle();
     let found = case.observed.forge.clone();
     let why = "not asked yet".to_owned();
     case.observed.forge = Fact::Unknown { why, read: crate::case::at(case.now) };
@@ -301,7 +301,7 @@ fn until_github_has_answered_a_claim_for_a_candidate_is_kept_for_a_minute() {
     assert_eq!(case.plan().wake.unwrap().as_second(), start + 60);
     assert_eq!(brief(&case.work(1)), ["drop"]);
     case.observed.forge = found;
-    assert_eq!(brief(&case.passes()), ["claim scale-in"]);
+    assert_eq!(brief(&case.reconcile_until_idle()), ["claim scale-in"]);
 }
 
 #[test]

@@ -48,7 +48,7 @@ impl Way {
             Self::Forward => case.publish("v1.1.0"),
             Self::Reassert => case.write("helm", false, &crate::case::image("1.0.0")),
             Self::Restore => come_back_lower(&mut case),
-            Self::Rollback => _ = case.ask_back("by-hand", "", InitiatorType::User),
+            Self::Rollback => _ = case.request_rollback("by-hand", "", InitiatorType::User),
             Self::SystemRollback => {
                 // The operator started the rollout without a pause.
                 case.annotate(TargetAnnotation::Pause, "none");
@@ -81,7 +81,7 @@ fn rolling() -> Case {
     let mut case = Case::scaled();
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.live(), crate::case::image("1.1.0"));
     case
 }

@@ -41,13 +41,13 @@ fn one_that_nobody_can_read_is_dropped_if_our_manager_wrote_it() {
     case.claimed(INSTANCE, "web", "x", now, now + 900);
     case.object().claim.as_mut().unwrap().claim = None;
     case.show_claims();
-    assert_eq!(brief(&case.passes()), ["drop"]);
+    assert_eq!(brief(&case.reconcile_until_idle()), ["drop"]);
 
     case.claimed(INSTANCE, "web", "x", now, now + 900);
     case.object().claim.as_mut().unwrap().claim = None;
     case.object().pauses[0].is_ours = false;
     case.show_claims();
-    assert_eq!(brief(&case.passes()), [] as [&str; 0]);
+    assert_eq!(brief(&case.reconcile_until_idle()), [] as [&str; 0]);
 }
 
 #[test]
@@ -55,7 +55,7 @@ fn one_on_another_scaled_object_is_dropped_even_in_mid_rollout() {
     let mut case = super::rolling();
     case.keda.objects.push(scaled_object("other"));
     case.annotate(TargetAnnotation::ScaledObject, "other");
-    assert_eq!(brief(&case.passes()), ["drop", "claim scale-in"]);
+    assert_eq!(brief(&case.reconcile_until_idle()), ["drop", "claim scale-in"]);
     let claimed: Vec<_> = case.observed.claims.iter().map(|one| &one.scaled_object).collect();
     assert_eq!(claimed, ["other"]);
 }
@@ -88,7 +88,7 @@ fn what_is_not_known_drops_nothing() {
 }
 
 fn marked(case: &mut Case, marks: &[&str]) {
-    case.somebody_pauses(belay_engine::observed::PauseKind::Paused, "true");
+    case.set_foreign_pause(belay_engine::observed::PauseKind::Paused, "true");
     let mut facts = facts_of(case.object(), None, None);
     facts.marks = marks.iter().map(|mark| (*mark).to_owned()).collect();
     case.object().claim = Some(facts);
@@ -99,7 +99,7 @@ fn marked(case: &mut Case, marks: &[&str]) {
 fn a_pause_that_an_earlier_operator_marked_is_removed() {
     let mut case = Case::scaled();
     marked(&mut case, &["release.example.com/paused-by", "release.example.com/since"]);
-    let steps = case.passes();
+    let steps = case.reconcile_until_idle();
     let Some(Step::RemovePause { scaled_object, from, marks }) = steps.first() else {
         panic!("{steps:?}")
     };

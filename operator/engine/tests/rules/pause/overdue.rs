@@ -10,7 +10,7 @@ use crate::{
 };
 
 /// How long a claim lasts with the default deadline.
-const LASTS: i64 = 2 * 600 + 300;
+const CLAIM_SECONDS: i64 = 2 * 600 + 300;
 
 /// The rollout has succeeded, and the API server refuses `drops` attempts to drop its pause.
 fn refused(drops: usize) -> Case {
@@ -25,22 +25,22 @@ fn refused(drops: usize) -> Case {
 #[test]
 fn it_is_told_once_with_its_cause_until_it_is_gone() {
     let mut case = refused(8);
-    let ends = case.now + LASTS;
-    case.work(LASTS - 1);
+    let ends = case.now + CLAIM_SECONDS;
+    case.work(CLAIM_SECONDS - 1);
     assert_eq!(case.reason("PauseOverdue"), None);
-    assert!(!case.told.contains("PauseOverdue"));
+    assert!(!case.event_reasons.contains("PauseOverdue"));
     case.work(1);
     assert_eq!(case.now, ends);
     let message = case.message("PauseOverdue");
     assert!(message.starts_with("the pause of the ScaledObject web ended at "), "{message}");
     assert!(message.ends_with("Z, and it cannot be dropped: no"), "{message}");
-    let mut told = usize::from(case.told.contains("PauseOverdue"));
+    let mut event_count = usize::from(case.event_reasons.contains("PauseOverdue"));
     for _ in 0..20 {
         case.wait(1);
-        let (decided, _) = case.pass();
-        told += decided.notices.iter().filter(|one| one.reason == "PauseOverdue").count();
+        let (decided, _) = case.reconcile();
+        event_count += decided.notices.iter().filter(|one| one.reason == "PauseOverdue").count();
     }
-    assert_eq!(told, 1);
+    assert_eq!(event_count, 1);
     // An overdue pause does not affect readiness.
     assert_eq!(case.reason("Ready").as_deref(), Some("Ready"));
     case.work(HOUR);
@@ -51,12 +51,12 @@ fn it_is_told_once_with_its_cause_until_it_is_gone() {
 /// Claims that are not overdue.
 #[rstest]
 #[case::before_its_time(refused(2), 600)]
-#[case::dropped_in_time(refused(2), LASTS + 1)]
+#[case::dropped_in_time(refused(2), CLAIM_SECONDS + 1)]
 #[case::renewed_in_time(rolling(), 599)]
 fn nothing_is_told(#[case] mut case: Case, #[case] seconds: i64) {
     case.work(seconds);
     assert_eq!(case.reason("PauseOverdue"), None);
-    assert!(!case.told.contains("PauseOverdue"));
+    assert!(!case.event_reasons.contains("PauseOverdue"));
 }
 
 /// The API server refuses to renew the claim of a running rollout.
@@ -65,7 +65,7 @@ fn a_renewal_that_is_refused_is_told_when_the_time_is_over() {
     let mut case = rolling();
     case.annotate(belay_api::annotations::TargetAnnotation::Deadline, "2h");
     case.keda.refusals = vec![Refusal::Denied { message: "no".to_owned() }; 100];
-    let steps = brief(&case.work(LASTS));
+    let steps = brief(&case.work(CLAIM_SECONDS));
     assert!(steps.iter().all(|step| step == "claim scale-in"), "{steps:?}");
     let message = case.message("PauseOverdue");
     assert!(message.ends_with("Z, and it cannot be renewed: no"), "{message}");

@@ -62,28 +62,28 @@ fn is_applied(mode: &str, later: i64, change: impl FnOnce(&mut ScalerFacts)) -> 
     case.keda.is_down = true;
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");
-    assert_eq!(brief(&case.passes()), [format!("claim {mode}")]);
+    assert_eq!(brief(&case.reconcile_until_idle()), [format!("claim {mode}")]);
     change(case.object());
     case.wait(later);
-    brief(&case.passes()) == ["apply 1.1.0"]
+    brief(&case.reconcile_until_idle()) == ["apply 1.1.0"]
 }
 
 #[test]
 fn the_annotation_must_still_be_there() {
     let mut case = Case::scaled();
     case.publish("v1.1.0");
-    case.pass();
+    case.reconcile();
     while case.pauses().is_empty() {
-        case.pass();
+        case.reconcile();
     }
-    case.look_at_scaler();
+    case.poll_scaler();
     // KEDA has acted on the pause, and then someone removes the pause.
     case.object().pauses.clear();
     let object = case.object().clone();
     assert_eq!(object.hpa, Some(hpa(OFF, Some(2), Some(2))));
     case.keda.is_down = true;
     case.show_claims();
-    case.look_at_scaler();
+    case.poll_scaler();
     assert_eq!(brief(&case.plan().step.into_iter().collect::<Vec<_>>()), ["claim scale-in"]);
 }
 
@@ -93,9 +93,9 @@ fn on_a_server_that_does_not_say_what_was_seen_it_takes_two_seconds() {
     case.keda.is_old = true;
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.pauses(), [(PauseKind::ScaleIn, true, false)]);
     assert_eq!(case.live(), crate::case::image("1.0.0"));
     case.wait(2);
-    assert_eq!(brief(&case.passes()), ["apply 1.1.0"]);
+    assert_eq!(brief(&case.reconcile_until_idle()), ["apply 1.1.0"]);
 }

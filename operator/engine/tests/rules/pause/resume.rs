@@ -23,7 +23,7 @@ fn dropped() -> Case {
     case.keda.is_down = true;
     case.complete();
     case.changed();
-    assert_eq!(brief(&case.passes()), ["drop"]);
+    assert_eq!(brief(&case.reconcile_until_idle()), ["drop"]);
     case
 }
 
@@ -50,10 +50,10 @@ fn the_bake_starts_when_autoscaling_has_resumed() {
     assert_eq!(waiting.until.unwrap().0.as_second(), start + 30);
     assert_eq!(case.plan().lookups, [Lookup::Scaler]);
     case.wait(20);
-    case.passes();
+    case.reconcile_until_idle();
     assert!(!is_baking(&mut case));
     case.keda.is_down = false;
-    case.passes();
+    case.reconcile_until_idle();
     assert!(is_baking(&mut case));
     assert_eq!(case.reason("Progressing").as_deref(), Some("Baking"));
     case.work(59);
@@ -61,7 +61,7 @@ fn the_bake_starts_when_autoscaling_has_resumed() {
     case.work(1);
     assert_eq!(case.verdict("v1.1.0"), Some(Verdict::Healthy));
     assert_eq!(case.reason("ResumeUnproven"), None);
-    assert!(!case.told.contains("ResumeUnproven"));
+    assert!(!case.event_reasons.contains("ResumeUnproven"));
 }
 
 #[test]
@@ -73,7 +73,7 @@ fn without_proof_it_starts_after_half_a_minute_and_says_so_until_there_is() {
     let message = "the pause of the ScaledObject web was dropped, and KEDA has not been seen to \
                    resume";
     assert_eq!(case.message("ResumeUnproven"), message);
-    assert!(case.told.contains("ResumeUnproven"));
+    assert!(case.event_reasons.contains("ResumeUnproven"));
     case.work(60);
     assert_eq!(case.verdict("v1.1.0"), Some(Verdict::Healthy));
     case.work(3_600);
@@ -116,13 +116,13 @@ fn what_proves_it(
         observed_generation,
     });
     case.wait(1);
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(is_baking(&mut case), is_proven);
 }
 
 /// Cases that need no proof that autoscaling has resumed.
 #[rstest]
-#[case::a_pause_of_somebody_else(|case: &mut Case| case.somebody_pauses(PauseKind::Paused, "true"))]
+#[case::a_pause_of_somebody_else(|case: &mut Case| case.set_foreign_pause(PauseKind::Paused, "true"))]
 #[case::keda_is_gone(|case: &mut Case| case.keda.is_absent = true)]
 #[case::the_scaled_object_is_gone(|case: &mut Case| case.keda.objects.clear())]
 #[case::it_is_being_deleted(|case: &mut Case| case.object().deleting = true)]
@@ -133,7 +133,7 @@ fn there_is_nothing_to_prove(#[case] change: fn(&mut Case)) {
     let mut case = dropped();
     change(&mut case);
     case.wait(1);
-    case.passes();
+    case.reconcile_until_idle();
     assert!(is_baking(&mut case));
     case.work(300);
     assert_eq!(case.verdict("v1.1.0"), Some(Verdict::Healthy));
@@ -151,10 +151,10 @@ fn after_a_failure_and_its_rollback_it_is_proven_too() {
     assert_eq!(case.verdict("v1.1.0"), Some(Verdict::Failed));
     assert!(!is_baking_back(&mut case));
     case.work(29);
-    assert!(!case.told.contains("ResumeUnproven"));
+    assert!(!case.event_reasons.contains("ResumeUnproven"));
     case.work(1);
     assert!(is_baking_back(&mut case));
-    assert!(case.told.contains("ResumeUnproven"));
+    assert!(case.event_reasons.contains("ResumeUnproven"));
     case.work(60);
     assert_eq!(case.verdict("v1.0.0"), Some(Verdict::Healthy));
     assert!(case.reason("ResumeUnproven").is_some());
@@ -190,11 +190,11 @@ fn a_restart_forgets_nothing_of_it() {
     case.observed.scaler = None;
     assert!(!is_baking(&mut case));
     case.wait(10);
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.reason("Progressing").as_deref(), Some("Resuming"));
     case.work(600);
     case.observed.scaler = None;
-    case.passes();
+    case.reconcile_until_idle();
     assert!(case.reason("ResumeUnproven").is_some());
 }
 
@@ -217,6 +217,6 @@ fn another_object_of_that_name_is_looked_at_as_it_is() {
     case.keda.objects = vec![scaled_object("web")];
     case.object().uid = "uid-anew".to_owned();
     case.wait(1);
-    case.passes();
+    case.reconcile_until_idle();
     assert!(is_baking(&mut case));
 }

@@ -48,7 +48,7 @@ fn failed() -> Refusal {
 #[case::keda_is_down(|case: &mut Case| case.keda.is_down = true,
     "the pause of the ScaledObject web was not proven within 30s: KEDA has not disabled scale-in \
      of its HPA", 30)]
-#[case::somebody_says_no(|case: &mut Case| case.somebody_pauses(PauseKind::ScaleIn, "false"),
+#[case::somebody_says_no(|case: &mut Case| case.set_foreign_pause(PauseKind::ScaleIn, "false"),
     "somebody else has set autoscaling.keda.sh/paused-scale-in to \"false\" on the ScaledObject \
      web", 0)]
 fn what_hinders_a_pause(
@@ -70,7 +70,7 @@ fn what_hinders_a_pause(
     if way == Way::Reassert {
         case.work(60);
     }
-    case.passes();
+    case.reconcile_until_idle();
     if waits > 0 {
         assert_eq!(case.live(), before);
         assert_eq!(case.reason("Progressing").as_deref(), Some("Pausing"));
@@ -90,7 +90,7 @@ fn what_hinders_a_pause(
     } else {
         assert_ne!(case.live(), before);
         assert_eq!(case.message("RolledUnpaused"), sentence);
-        assert!(case.told.contains("RolledUnpaused"));
+        assert!(case.event_reasons.contains("RolledUnpaused"));
     }
 }
 
@@ -128,7 +128,7 @@ fn what_waits_goes_on_when_the_annotation_is_removed() {
     case.work(3_600);
     case.fate = Fate::Hangs;
     case.strip(TargetAnnotation::Pause);
-    assert_eq!(brief(&case.passes()), ["apply 1.1.0"]);
+    assert_eq!(brief(&case.reconcile_until_idle()), ["apply 1.1.0"]);
 }
 
 #[test]
@@ -153,15 +153,15 @@ fn it_is_said_before_the_image_is_applied_and_told_once() {
     let mut case = Case::scaled();
     case.keda.is_absent = true;
     case.publish("v1.1.0");
-    let mut told = 0;
+    let mut event_count = 0;
     for _ in 0..20 {
-        let (decided, _) = case.pass();
-        told += decided.notices.iter().filter(|one| one.reason == "RolledUnpaused").count();
+        let (decided, _) = case.reconcile();
+        event_count += decided.notices.iter().filter(|one| one.reason == "RolledUnpaused").count();
         if case.live() == image("1.1.0") {
             break;
         }
     }
-    assert_eq!(told, 1);
+    assert_eq!(event_count, 1);
     assert!(case.reason("RolledUnpaused").is_some());
 }
 
@@ -186,15 +186,15 @@ fn what_is_missing_in_mid_rollout_is_looked_at_now_and_then() {
     case.keda.is_absent = true;
     case.fate = Fate::Hangs;
     case.publish("v1.1.0");
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(case.plan().lookups, []);
     case.wait(15);
     assert_eq!(case.plan().lookups, []);
     case.wait(16);
     assert_eq!(case.plan().lookups, [Lookup::Scaler]);
     case.keda.is_absent = false;
-    assert_eq!(brief(&case.passes()), ["claim scale-in"]);
-    assert!(!case.told.contains("PauseLost"));
+    assert_eq!(brief(&case.reconcile_until_idle()), ["claim scale-in"]);
+    assert!(!case.event_reasons.contains("PauseLost"));
 }
 
 #[rstest]
@@ -207,11 +207,11 @@ fn a_refused_claim_is_tried_again_later(#[case] refusal: Refusal, #[case] after:
     case.keda.refusals = vec![refusal];
     case.publish("v1.1.0");
     let start = case.now;
-    assert_eq!(brief(&case.passes()), ["claim scale-in"]);
+    assert_eq!(brief(&case.reconcile_until_idle()), ["claim scale-in"]);
     while case.pauses().is_empty() {
         assert!(case.now <= start + 400);
         case.wait(1);
-        case.passes();
+        case.reconcile_until_idle();
     }
     let took = case.now - start;
     assert!((after..after + 32).contains(&took), "{took}");

@@ -106,7 +106,7 @@ fn a_rollback_blocks_the_tags_that_existed_and_not_a_later_hotfix() {
     list(&mut case, "1.5.0");
     list(&mut case, "1.5.0 1.5.1 1.6.0 1.7.0");
     assert_eq!(case.live(), image("1.7.0"));
-    case.ask_back("back", &name_of("1.5.0"), InitiatorType::User);
+    case.request_rollback("back", &name_of("1.5.0"), InitiatorType::User);
     list(&mut case, "1.5.0 1.5.1 1.6.0 1.7.0");
     assert_eq!(case.live(), image("1.5.0"));
     list(&mut case, "1.5.0 1.5.1 1.5.2 1.6.0 1.7.0");
@@ -132,7 +132,7 @@ fn a_target_that_changes_from_github_to_tags_keeps_its_history() {
 #[case::no_host(&[("repo", "oci://acme/web")], "oci://HOST/PATH")]
 fn what_tags_cannot_do_is_refused(#[case] annotations: &[(&str, &str)], #[case] words: &str) {
     let mut case = following("1.6.0", annotations);
-    case.passes();
+    case.reconcile_until_idle();
     assert_eq!(query(&mut case), None);
     let stalled = find(&case.status().conditions, "Stalled").unwrap();
     assert!(stalled.reason == "InvalidConfig" && stalled.message.contains(words), "{stalled:?}");
