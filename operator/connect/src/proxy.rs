@@ -78,8 +78,8 @@ impl Proxy {
             _ => ["HTTPS_PROXY", "https_proxy"],
         };
         let first = |names: [&'static str; 2]| {
-            let told = |name: &'static str| Some((name, environment.get(name)?.as_str()));
-            names.into_iter().filter_map(told).find(|(_, text)| !text.is_empty())
+            let read_variable = |name: &'static str| Some((name, environment.get(name)?.as_str()));
+            names.into_iter().filter_map(read_variable).find(|(_, text)| !text.is_empty())
         };
         let Some((variable, text)) = first(variables) else { return Ok(None) };
         let exceptions = first(["NO_PROXY", "no_proxy"]).map_or("", |(_, list)| list);

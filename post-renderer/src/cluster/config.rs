@@ -74,14 +74,14 @@ fn normalize_url(url: &str) -> String {
 }
 
 fn load(access: &Access) -> Result<Destination, ConfigError> {
-    fn value<T>(told: Option<Sourced<T>>) -> Option<T> {
-        told.map(|told| told.value)
+    fn value<T>(setting: Option<Sourced<T>>) -> Option<T> {
+        setting.map(|setting| setting.value)
     }
     let access = access.clone();
-    let context_from = (access.context.as_ref().map(|told| told.from))
-        .or(access.kubeconfig.as_ref().map(|told| told.from))
+    let context_from = (access.context.as_ref().map(|setting| setting.from))
+        .or(access.kubeconfig.as_ref().map(|setting| setting.from))
         .unwrap_or(Source::HelmDefault);
-    let server_from = access.server.as_ref().map_or(context_from, |told| told.from);
+    let server_from = access.server.as_ref().map_or(context_from, |setting| setting.from);
     let overrides = Overrides {
         kubeconfig: value(access.kubeconfig),
         context: value(access.context),

@@ -141,7 +141,7 @@ pub fn locate(
         }
     }
     // `--kube-context ''` selects the current context.
-    access.context.take_if(|told| told.value.is_empty());
+    access.context.take_if(|setting| setting.value.is_empty());
     let helm_access = helm.and_then(|_| helm_access(&access));
     // If the namespace is belay's, Helm has none. Otherwise the two were already compared.
     let ours = namespace.as_ref().is_some_and(Sourced::is_belays);
@@ -225,9 +225,9 @@ fn access(from: &Sources<'_>) -> Result<Access, LocateError> {
 /// Returns the settings that Helm uses, if belay's options could select a different server.
 fn helm_access(access: &Access) -> Option<Access> {
     let mut helms = access.clone();
-    helms.kubeconfig.take_if(|told| told.is_belays());
-    helms.context.take_if(|told| told.is_belays());
-    helms.server.take_if(|told| told.is_belays());
+    helms.kubeconfig.take_if(|setting| setting.is_belays());
+    helms.context.take_if(|setting| setting.is_belays());
+    helms.server.take_if(|setting| setting.is_belays());
     (helms != *access).then_some(helms)
 }
 

@@ -24,13 +24,13 @@ impl Sources<'_> {
         field: fn(&KubeFlags) -> Option<&T>,
     ) -> Result<Option<Sourced<T>>, LocateError> {
         let ours = self.given.sourced(flag, field(&self.given.kube).cloned());
-        let told = |flags, from| Some(Sourced::new(field(flags)?.clone(), from));
-        let variable = told(&self.environment.kube, Source::HelmVariable(variable));
+        let setting_from = |flags, from| Some(Sourced::new(field(flags)?.clone(), from));
+        let variable = setting_from(&self.environment.kube, Source::HelmVariable(variable));
         // Without a visible Helm, belay's option wins.
         let Some(helm) = self.helm else { return Ok(ours.or(variable)) };
         // A flag with an empty value is unset, but still overrides the variable.
         let variable = variable.filter(|_| !helm.given.contains(&flag));
-        agreed(what, ours, told(&helm.kube, Source::HelmCommandLine).or(variable))
+        agreed(what, ours, setting_from(&helm.kube, Source::HelmCommandLine).or(variable))
     }
 }
 

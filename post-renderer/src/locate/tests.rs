@@ -173,7 +173,7 @@ fn without_a_visible_helm_an_option_wins_over_helms_variable() {
 fn an_option_that_replaces_a_default_of_helms_must_lead_to_the_same_server() {
     let given = with_context(Options::default(), "copy");
     let place = locate(&given, &nothing(), &helm(|_| {}), false).unwrap();
-    assert_eq!(place.access.context.map(|told| told.value).as_deref(), Some("copy"));
+    assert_eq!(place.access.context.map(|setting| setting.value).as_deref(), Some("copy"));
     assert_eq!(place.helm_access, Some(Access::default()));
 }
 

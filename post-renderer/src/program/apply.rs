@@ -24,7 +24,7 @@ pub(super) fn known_method(
     };
     let helm_3 = !context.cli.explain && !is_marked;
     let helm = context.parent.helm();
-    let told = |server_side| match server_side {
+    let method_of = |server_side| match server_side {
         ServerSide::Auto => None,
         ServerSide::True => Some(Apply::ServerSide),
         ServerSide::False => Some(Apply::ClientSide),
@@ -35,7 +35,7 @@ pub(super) fn known_method(
              applies, so make them agree or leave --server-side out"
         ))
     };
-    match (told(context.cli.server_side), helm.and_then(|helm| told(helm.server_side?))) {
+    match (method_of(context.cli.server_side), helm.and_then(|helm| method_of(helm.server_side?))) {
         (Some(Apply::ServerSide), _) if helm_3 && helm.is_some() => {
             contradiction("true", "this is Helm 3, which applies on the client side")
         }

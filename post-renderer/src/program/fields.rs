@@ -35,15 +35,16 @@ pub(super) struct Decided {
 impl Decided {
     fn new(object: Reference<'_>, at: (usize, FieldPath), verdict: FieldVerdict) -> Self {
         let Reference { kind, namespace, name, .. } = object;
-        let told = |value: &Value| (!is_secret(kind) && !value.is_null()).then(|| value.clone());
+        let reportable =
+            |value: &Value| (!is_secret(kind) && !value.is_null()).then(|| value.clone());
         let line = FieldLine {
             decision: verdict.decision.into(),
             kind: kind.to_owned(),
             namespace: namespace.to_owned(),
             name: name.to_owned(),
             path: verdict.path.to_string(),
-            chart_value: told(&verdict.chart),
-            live_value: told(&verdict.live),
+            chart_value: reportable(&verdict.chart),
+            live_value: reportable(&verdict.live),
             reason: verdict.reason.clone(),
             sentence: verdict.sentence(kind, namespace, name),
         };

@@ -226,7 +226,7 @@ pub(super) fn observe(
     targets: &[&Target],
     report: &mut Report,
 ) -> Result<Observed, String> {
-    let told =
+    let configured =
         locate::release(context.cli.place(), &context.parent).map_err(|error| error.to_string())?;
     let mut observed = match &context.cli.live {
         Some(path) => from_file(context, path, targets, report)?,
@@ -235,9 +235,9 @@ pub(super) fn observe(
     if context.cli.keeps(Fields::All) {
         observed.read_all(manifest)?;
     }
-    let release = release(told, &observed)?;
+    let release = release(configured, &observed)?;
     report.release = release.as_ref().map(Fact::from);
-    Ok(Observed { release: release.map(|told| told.value), ..observed })
+    Ok(Observed { release: release.map(|configured| configured.value), ..observed })
 }
 
 fn all_name_their_namespace(context: &Context, targets: &[&Target]) -> bool {
@@ -293,15 +293,15 @@ fn from_file(
             "read the owners of fields from {file}: it has no managedFields; save it with --show-managed-fields"
         ));
     }
-    let told =
+    let configured =
         locate::namespace(cli.place(), environment, parent).map_err(|error| error.to_string())?;
     let mut namespaces: BTreeSet<_> = saved.keys().map(|key| key.namespace.clone()).collect();
     if cli.keeps(Fields::All) && namespaces.is_empty() {
         let named = all.iter().filter_map(|object| object["metadata"]["namespace"].as_str());
         namespaces.extend(named.map(str::to_owned));
     }
-    let namespace = match (told, &Vec::from_iter(namespaces)[..]) {
-        (Some(told), _) => told,
+    let namespace = match (configured, &Vec::from_iter(namespaces)[..]) {
+        (Some(configured), _) => configured,
         (None, [only]) => Sourced::new(only.clone(), Source::LiveObjects),
         (None, several @ [_, _, ..]) if !all_name_their_namespace(context, targets) => {
             return Err(format!(
@@ -322,11 +322,11 @@ fn from_file(
 
 /// Returns the given release name, or else the one that all live objects agree on.
 fn release(
-    told: Option<Sourced<String>>,
+    configured: Option<Sourced<String>>,
     observed: &Observed,
 ) -> Result<Option<Sourced<String>>, String> {
-    if told.is_some() {
-        return Ok(told);
+    if configured.is_some() {
+        return Ok(configured);
     }
     let found = observed.objects.values().filter_map(|fetched| fetched.as_ref().ok()?.as_ref());
     let mut names: Vec<&str> = found.filter_map(cluster::Found::release_name).collect();

@@ -87,15 +87,15 @@ fn failures(verdicts: &[(ContainerIndex, Verdict)], fields: &[Decided]) -> Optio
             None => lines.push((why, &verdict.sentence, 0)),
         }
     }
-    let told = lines.iter().map(|(_, sentence, more)| match more {
+    let summary = lines.iter().map(|(_, sentence, more)| match more {
         0 => (*sentence).to_owned(),
         1 => format!("{sentence} and 1 more container"),
         more => format!("{sentence} and {more} more containers"),
     });
     let failed = fields.iter().filter(|one| one.verdict.decision == FieldDecision::Fail);
-    let told =
-        told.chain(failed.map(|one| one.line.sentence.clone())).collect::<Vec<_>>().join("; ");
-    (!told.is_empty()).then_some(told)
+    let summary =
+        summary.chain(failed.map(|one| one.line.sentence.clone())).collect::<Vec<_>>().join("; ");
+    (!summary.is_empty()).then_some(summary)
 }
 
 /// Checks the number of documents. `verify` already has, but losing all documents deletes the

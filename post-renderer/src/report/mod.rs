@@ -78,8 +78,8 @@ impl Fact {
 }
 
 impl From<&Sourced<String>> for Fact {
-    fn from(told: &Sourced<String>) -> Self {
-        Self::new(&told.value, told.from.to_string())
+    fn from(setting: &Sourced<String>) -> Self {
+        Self::new(&setting.value, setting.from.to_string())
     }
 }
 

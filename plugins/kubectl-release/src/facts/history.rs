@@ -40,13 +40,13 @@ pub struct Entry {
 impl Entry {
     /// Summarizes a Release. `rollbacks` are the Rollbacks of its target.
     pub fn of<'r>(release: &Release, rollbacks: impl Iterator<Item = &'r Rollback>) -> Self {
-        let told = release.status.clone().unwrap_or_default();
-        let last = told.activations.last();
-        let image = told.images.first();
+        let recorded = release.status.clone().unwrap_or_default();
+        let last = recorded.activations.last();
+        let image = recorded.images.first();
         let spelled = image.map(|image| image.stored.as_deref().unwrap_or(&image.asked));
         let id = history::tag(release);
-        let is_active =
-            status(&told.conditions, ReleaseCondition::Active.as_str()) == ConditionStatus::True;
+        let is_active = status(&recorded.conditions, ReleaseCondition::Active.as_str())
+            == ConditionStatus::True;
         let created = release.metadata.creation_timestamp.as_ref().map(|time| time.0);
         Self {
             name: release.metadata.name.clone().unwrap_or_default(),
@@ -200,17 +200,17 @@ fn note<'r>(
     if let Some(why) = analysis_failure(release) {
         return Some(why.to_owned());
     }
-    let told = release.status.as_ref()?;
+    let recorded = release.status.as_ref()?;
     let verdict = last.and_then(|last| last.verdict.as_ref()?.known());
     if verdict == Some(Verdict::Failed) {
-        let healthy = find(&told.conditions, ReleaseCondition::Healthy.as_str());
+        let healthy = find(&recorded.conditions, ReleaseCondition::Healthy.as_str());
         let words = healthy.filter(|healthy| healthy.status == "False").map(|healthy| {
             let message = healthy.message.trim();
             if message.is_empty() { healthy.reason.clone() } else { message.to_owned() }
         });
         return words.or_else(|| last?.message.clone());
     }
-    let blocked = find(&told.conditions, ReleaseCondition::Blocked.as_str());
+    let blocked = find(&recorded.conditions, ReleaseCondition::Blocked.as_str());
     let Some(last) = last else {
         // A failed migration blocks a Release before it was ever active.
         return Some(blocked?.message.clone()).filter(|message| !message.is_empty());
@@ -237,7 +237,7 @@ fn note<'r>(
     let blocked = blocked.filter(|blocked| {
         blocked.status == "True" && !blocked.message.trim().is_empty() && last.end_time.is_some()
     });
-    let first = told.activations.first().and_then(|first| first.initiator.as_ref());
+    let first = recorded.activations.first().and_then(|first| first.initiator.as_ref());
     let first = first.filter(|first| last.initiator.as_ref() != Some(first));
     from.or_else(|| Some(blocked?.message.clone()))
         .or_else(|| last.message.clone())

@@ -318,8 +318,8 @@ pub fn followed<'l>(
     live: &'l Live,
     prefix: &AnnotationPrefix,
 ) -> Vec<&'l super::live::LiveContainer> {
-    let told = snapshot.status();
-    let names = told.map(|status| status.containers.clone()).unwrap_or_default();
+    let target_status = snapshot.status();
+    let names = target_status.map(|status| status.containers.clone()).unwrap_or_default();
     live.followed(&names, prefix)
 }
 

@@ -55,18 +55,18 @@ impl Summary {
         let reason = parse::<TargetReadyReason>(&ready.reason).ok();
         // The transition time of `Ready` does not change when only its reason does, so prefer the
         // condition that matches the reason.
-        let told = match reason {
+        let matching = match reason {
             Some(TargetReadyReason::Progressing) => condition(TargetCondition::Progressing),
             Some(TargetReadyReason::Stalled) => condition(TargetCondition::Stalled),
             Some(TargetReadyReason::Held) => condition(TargetCondition::Held),
             _ => None,
         };
         let is_true = |one: &&Condition| one.status == "True";
-        let told = told.filter(is_true);
+        let matching = matching.filter(is_true);
         Self {
             word: ready.reason.clone(),
             reason,
-            since: Some(told.unwrap_or(ready).last_transition_time.0),
+            since: Some(matching.unwrap_or(ready).last_transition_time.0),
             message: ready.message.clone(),
             stalled: condition(TargetCondition::Stalled).filter(is_true).map(Cause::of),
             progressing: condition(TargetCondition::Progressing).filter(is_true).map(Cause::of),

@@ -62,7 +62,7 @@ impl Cluster {
         let target = target.and_then(|found| found.map(Object::read).transpose());
         let status = target.as_ref().ok().and_then(Option::as_ref);
         let status = status.and_then(|object: &Object<ReleaseTarget>| object.value.status.as_ref());
-        let told = status.and_then(|status| status.workload.clone());
+        let declared = status.and_then(|status| status.workload.clone());
         let instance = status.and_then(|status| status.instance.clone());
         // A pipeline's target has only these objects.
         let parts = match target {
@@ -70,7 +70,7 @@ impl Cluster {
             _ => parts,
         };
         let (behind, releases, rollbacks, policies, operator) = join!(
-            self.workload_and_below(namespace, name, told, parts),
+            self.workload_and_below(namespace, name, declared, parts),
             self.records::<Release>(namespace, name, "config.targetName", parts.releases),
             self.records::<Rollback>(namespace, name, "spec.toReleaseRef.target", parts.rollbacks),
             self.records(namespace, name, "spec.targetName", parts.policies),
@@ -96,20 +96,21 @@ impl Cluster {
         &self,
         namespace: &str,
         name: &str,
-        told: Option<Workload>,
+        declared: Option<Workload>,
         parts: Parts,
     ) -> Snapshot {
         // Without a status, assume that the target is a Deployment of the same name.
-        let told = told.unwrap_or_else(|| Workload {
+        let declared = declared.unwrap_or_else(|| Workload {
             api_version: "apps/v1".to_owned(),
             kind: "Deployment".to_owned(),
             name: name.to_owned(),
             uid: String::new(),
         });
         let mut behind = Snapshot::default();
-        let workload: Fact<_> = match self.resource_of(&told.api_version, &told.kind).await {
+        let workload: Fact<_> = match self.resource_of(&declared.api_version, &declared.kind).await
+        {
             Ok(kind) => {
-                let read = self.get(&kind, Some(namespace), &told.name).await;
+                let read = self.get(&kind, Some(namespace), &declared.name).await;
                 behind.resource = Some(kind);
                 read.into()
             }
@@ -212,9 +213,9 @@ impl Cluster {
 
     /// Reads Helm's newest record, and the newest deployed one if that is different.
     async fn helm(&self, namespace: &str, workload: &DynamicObject) -> Result<Vec<Secret>, Why> {
-        let told = |key| workload.annotations().get(key).map(String::as_str);
-        let Some(release) = told(RELEASE_NAME) else { return Ok(Vec::new()) };
-        Ok(self.helm_records(told(RELEASE_NAMESPACE).unwrap_or(namespace), release).await?)
+        let declared = |key| workload.annotations().get(key).map(String::as_str);
+        let Some(release) = declared(RELEASE_NAME) else { return Ok(Vec::new()) };
+        Ok(self.helm_records(declared(RELEASE_NAMESPACE).unwrap_or(namespace), release).await?)
     }
 
     /// Lists the operator's Deployments in all namespaces.
@@ -269,10 +270,10 @@ pub fn revision(replica_set: &ReplicaSet) -> Option<u64> {
 /// Returns a workload's pod selector. It fails if the selector is missing or matches every pod.
 pub fn selector_of(workload: &DynamicObject) -> Result<Selector, Why> {
     let failed = |why: String| Why::Failed(format!("read the workload's selector: {why}"));
-    let told = workload.data.get("spec").and_then(|spec| spec.get("selector"));
-    let told = told.ok_or_else(|| failed("it has none".to_owned()))?;
-    let told: LabelSelector = typed(told).map_err(|error| failed(error.message.clone()))?;
-    let selector = Selector::try_from(told).map_err(|error| failed(error.to_string()))?;
+    let declared = workload.data.get("spec").and_then(|spec| spec.get("selector"));
+    let declared = declared.ok_or_else(|| failed("it has none".to_owned()))?;
+    let declared: LabelSelector = typed(declared).map_err(|error| failed(error.message.clone()))?;
+    let selector = Selector::try_from(declared).map_err(|error| failed(error.to_string()))?;
     if selector.selects_all() {
         return Err(failed("it is empty".to_owned()));
     }

@@ -103,8 +103,8 @@ impl Cluster {
         let mut kinds: BTreeMap<(String, String), Vec<&mut Member>> = BTreeMap::new();
         for member in members {
             let status = member.target.value.status.as_ref();
-            if let Some(told) = status.and_then(|status| status.workload.as_ref()) {
-                let kind = (told.api_version.clone(), told.kind.clone());
+            if let Some(recorded) = status.and_then(|status| status.workload.as_ref()) {
+                let kind = (recorded.api_version.clone(), recorded.kind.clone());
                 kinds.entry(kind).or_default().push(member);
             } else {
                 let why = "the operator has not named its workload yet".to_owned();
@@ -155,8 +155,8 @@ impl Cluster {
 
 /// Returns a target's annotation prefix: from the flag, then from its status, then the default.
 pub fn prefix_of(target: &ReleaseTarget, asked: Option<&AnnotationPrefix>) -> AnnotationPrefix {
-    let told = target.status.as_ref().and_then(|status| status.annotation_prefix.as_ref());
-    asked.cloned().or_else(|| told?.parse().ok()).unwrap_or_default()
+    let recorded = target.status.as_ref().and_then(|status| status.annotation_prefix.as_ref());
+    asked.cloned().or_else(|| recorded?.parse().ok()).unwrap_or_default()
 }
 
 fn key(member: &Member) -> Option<(String, String)> {

@@ -143,8 +143,8 @@ impl Snapshot {
 
     /// Returns the annotation prefix: from the flag, then from the ReleaseTarget, then the default.
     pub fn prefix(&self, asked: Option<&AnnotationPrefix>) -> AnnotationPrefix {
-        let told = self.status().and_then(|status| status.annotation_prefix.clone());
-        asked.cloned().or_else(|| told?.parse().ok()).unwrap_or_default()
+        let recorded = self.status().and_then(|status| status.annotation_prefix.clone());
+        asked.cloned().or_else(|| recorded?.parse().ok()).unwrap_or_default()
     }
 }
 

@@ -137,17 +137,20 @@ fn source(
     prefix: &belay_api::AnnotationPrefix,
 ) -> String {
     let Some(live) = live else { return "the workload could not be read".to_owned() };
-    let told = |annotation| live.annotation(prefix, annotation);
-    let mut text = match told(TargetAnnotation::Repo) {
+    let value_of = |annotation| live.annotation(prefix, annotation);
+    let mut text = match value_of(TargetAnnotation::Repo) {
         Some(repo) => annotations::Source::describe(repo),
         None => "not followed any more".to_owned(),
     };
-    if let Some(range) = told(TargetAnnotation::Range) {
+    if let Some(range) = value_of(TargetAnnotation::Range) {
         text = format!("{text}, range {range}");
     }
     // The operator notes every other derived form. Candidates show that it has read the source.
     let has_note = selection_note(status, SelectionNote::TagFormDerived).is_some();
-    if !has_note && !status.candidates.is_empty() && told(TargetAnnotation::TagTemplate).is_none() {
+    if !has_note
+        && !status.candidates.is_empty()
+        && value_of(TargetAnnotation::TagTemplate).is_none()
+    {
         text.push_str(", image tag {version}");
     }
     text

@@ -46,7 +46,7 @@ fn ours(value: &str) -> Sourced<String> {
 fn the_current_context_tells_server_and_namespace() {
     let found = resolve(&place(bed().access), None).unwrap();
     assert_eq!(found.server.value, "https://Dev.example:6443");
-    assert_eq!(found.context.map(|told| told.value).as_deref(), Some("dev"));
+    assert_eq!(found.context.map(|setting| setting.value).as_deref(), Some("dev"));
     assert_eq!(found.namespace.value, "shop");
 }
 

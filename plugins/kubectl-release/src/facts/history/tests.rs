@@ -178,8 +178,8 @@ fn what_failed_before_the_active_one_is_told_with_its_cause() {
     let failed = release("web-2", &status(DAY_2, Some(DAY_3), "Failed"));
     let superseded = release("web-2", &status(DAY_2, Some(DAY_3), "Superseded"));
     let active = release("web-1", &status(DAY_3, None, "Healthy"));
-    let told = previous_failure(&[&failed, &active], &active);
-    assert_eq!(told.as_deref(), Some("2.0.0 failed: no such image"));
+    let advice = previous_failure(&[&failed, &active], &active);
+    assert_eq!(advice.as_deref(), Some("2.0.0 failed: no such image"));
     assert_eq!(remedy(&[&failed, &active], &active), Some("check the image and the pull secret"));
     assert_eq!(previous_failure(&[&superseded, &active], &active), None);
 }

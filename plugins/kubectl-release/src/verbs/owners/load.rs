@@ -20,8 +20,8 @@ pub(super) async fn subjects(
 ) -> Result<Vec<Subject>, Error> {
     let prefix = session.global.annotation_prefix.clone();
     if args.filename.is_empty() {
-        let (value, told) = live(&args.object, session).await?;
-        let prefix = prefix.or(told).unwrap_or_default();
+        let (value, recorded_prefix) = live(&args.object, session).await?;
+        let prefix = prefix.or(recorded_prefix).unwrap_or_default();
         return Ok(vec![Subject::new(value, true, prefix)?]);
     }
     let mut subjects = Vec::new();

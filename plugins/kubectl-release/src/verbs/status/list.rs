@@ -116,8 +116,12 @@ pub(super) fn row(member: &Member, options: &Options) -> Vec<Line> {
         summary.since.map(|since| options.age(since)).unwrap_or_default().into(),
         live.map(|live| live.resource.clone())
             .or_else(|| {
-                let told = status.workload.as_ref()?;
-                Some(crate::print::object::name(&told.api_version, &told.kind, &told.name))
+                let recorded = status.workload.as_ref()?;
+                Some(crate::print::object::name(
+                    &recorded.api_version,
+                    &recorded.kind,
+                    &recorded.name,
+                ))
             })
             .unwrap_or_default()
             .into(),

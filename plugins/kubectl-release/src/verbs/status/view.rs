@@ -226,9 +226,10 @@ impl<'s> TargetView<'s> {
     }
 
     pub(super) fn target(&self, options: &Options) -> Line {
-        let told = self.status.workload.as_ref();
-        let name =
-            told.map(|told| crate::print::object::name(&told.api_version, &told.kind, &told.name));
+        let recorded = self.status.workload.as_ref();
+        let name = recorded.map(|recorded| {
+            crate::print::object::name(&recorded.api_version, &recorded.kind, &recorded.name)
+        });
         match (&self.live, &self.snapshot.workload) {
             (Some(live), _) if !live.has_replicas() => {
                 options.line("Workload", live.resource.clone().into(), Line::new())
