@@ -4,10 +4,7 @@ use std::{fs, path::Path};
 
 use anyhow::{Context as _, Result};
 
-/// Copies a folder of text files, each as `change` makes it.
-///
-/// # Errors
-/// What could not be read or written.
+/// Copies a folder of text files, passing each through `change`.
 pub fn copy(from: &Path, to: &Path, change: &dyn Fn(String) -> String) -> Result<()> {
     fs::create_dir_all(to).with_context(|| format!("create {}", to.display()))?;
     for entry in fs::read_dir(from).with_context(|| format!("read {}", from.display()))? {

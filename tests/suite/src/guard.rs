@@ -5,19 +5,16 @@ use belay_components::Binary;
 use belay_testkit::{Cluster, operator::chart, wait};
 use serde_json::json;
 
-/// How each of the guard's messages begins.
+/// The prefix of every message of the guard.
 pub const MESSAGE: &str = "Belay updates the image of container";
 
-/// Sets `helmGuard` of the Helm release `belay` in `namespace`, and waits until the API server
-/// acts on it, which takes about a second.
-///
-/// # Errors
-/// What Helm or the API server said.
+/// Sets `helmGuard` of the Helm release `belay` in `namespace`, and waits until the API server acts
+/// on it, which takes about a second.
 pub async fn switch_to(cluster: &Cluster, namespace: &str, mode: &str) -> Result<()> {
     let tool = |binary| anyhow::Ok(cluster.tool(binary)?.args(["--namespace", namespace]));
     let upgrade = tool(Binary::Helm4)?.args(["upgrade", "belay"]).arg(chart());
     upgrade.args(["--reuse-values", "--set", &format!("helmGuard={mode}")]).ok().await?;
-    // The guard ignores dry runs, so this needs a Deployment of its own.
+    // The guard ignores dry runs, so the probe needs a real Deployment.
     let probe = json!({
         "apiVersion": "apps/v1", "kind": "Deployment",
         "metadata": { "name": "probe", "annotations": { "belay.dev/repo": "", "belay.dev/release": "" } },

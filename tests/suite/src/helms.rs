@@ -1,4 +1,4 @@
-//! Both Helms with `belay` where each of them finds it, and the people and programs beside Helm.
+//! Helm 3 and Helm 4 with `belay` installed for each, and the other actors in a cluster.
 
 use std::{
     fs,
@@ -22,19 +22,15 @@ pub const WEB: &str = "web";
 /// The field manager of Belay's operator.
 pub const OPERATOR: &str = "belay-operator";
 
-/// A major version of Helm.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 pub enum Major {
-    /// Helm 3.
     #[serde(rename = "3")]
     Three,
-    /// Helm 4.
     #[serde(rename = "4")]
     Four,
 }
 
 impl Major {
-    /// Its binary.
     pub fn binary(self) -> Binary {
         match self {
             Self::Three => Binary::Helm3,
@@ -43,10 +39,7 @@ impl Major {
     }
 }
 
-/// The program `belay`.
-///
-/// # Errors
-/// It was not built.
+/// The path of `belay`. Fails if it was not built.
 pub fn belay() -> Result<PathBuf> {
     beside_test("belay")
 }
@@ -60,7 +53,7 @@ pub fn suite(folder: &str) -> PathBuf {
 struct Installed {
     /// `PATH` with `belay` in front, for Helm 3.
     path: std::ffi::OsString,
-    /// A folder of plugins for Helm 4 alone: Helm 3 complains about every plugin of Helm 4.
+    /// A plugin folder for Helm 4 only, because Helm 3 complains about every Helm 4 plugin.
     plugins: PathBuf,
 }
 
@@ -87,17 +80,11 @@ async fn installed(cluster: &Cluster) -> Result<&'static Installed> {
 }
 
 /// The folder where Helm 4 finds the plugin `belay`, for `HELM_PLUGINS`.
-///
-/// # Errors
-/// `belay` was not built, or the folder cannot be made.
 pub async fn plugins(cluster: &Cluster) -> Result<&'static Path> {
     Ok(&installed(cluster).await?.plugins)
 }
 
-/// A command of one Helm, which knows the post-renderer `belay`. Its reports go below `state`.
-///
-/// # Errors
-/// The Helm or `belay` was not built.
+/// A Helm command that can use the post-renderer `belay`, which writes its reports under `state`.
 pub async fn helm(cluster: &Cluster, major: Major, state: &Path) -> Result<Tool> {
     let installed = installed(cluster).await?;
     let tool = cluster.tool(major.binary())?.env("XDG_STATE_HOME", state);
@@ -108,10 +95,7 @@ pub async fn helm(cluster: &Cluster, major: Major, state: &Path) -> Result<Tool>
     })
 }
 
-/// A ServiceAccount that has these rights in its namespace, and no others.
-///
-/// # Errors
-/// What the API server says.
+/// Creates a ServiceAccount with only these permissions in its namespace.
 pub async fn account(
     cluster: &Cluster,
     namespace: &str,
@@ -133,7 +117,7 @@ pub async fn account(
     Ok(Access { namespace: namespace.to_owned(), ..access })
 }
 
-/// The report that `belay` leaves below `$XDG_STATE_HOME`.
+/// The path of the report that `belay` writes under `$XDG_STATE_HOME`.
 pub fn report_below(state: &Path) -> PathBuf {
     state.join("belay/last-run.log")
 }

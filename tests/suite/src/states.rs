@@ -1,5 +1,5 @@
-//! All states that objects go through: the API server leaves nothing out of a watch, and all kinds share
-//! etcd's one count of revisions, so that what several watches show can be put in order.
+//! Follows every state of objects. A watch omits no event, and all kinds share etcd's revision
+//! counter, so the events of several watches can be ordered.
 
 use anyhow::{Context as _, Result, bail};
 use futures::StreamExt as _;
@@ -8,11 +8,11 @@ use kube::{
     api::{DynamicObject, WatchEvent, WatchParams},
 };
 
-/// The API server ends a watch after so long; the next one goes on where it ended.
+/// The timeout of one watch. The next watch resumes where it ended.
 const WATCH_SECONDS: u32 = 290;
 
-/// Shows `see` every state after the revision `from`, and whether it is the object's end. It comes back
-/// only with an error.
+/// Calls `see` with every state after the revision `from`, and whether it is a deletion. Returns
+/// only on error.
 pub(crate) async fn follow(
     api: &Api<DynamicObject>,
     mut from: String,

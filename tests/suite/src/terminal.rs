@@ -1,4 +1,4 @@
-//! A pseudo-terminal for programs that behave otherwise where a person looks.
+//! A pseudo-terminal, for programs that behave differently when run interactively.
 
 use std::{fs::File, os::fd::OwnedFd, path::PathBuf, process::Stdio};
 
@@ -11,16 +11,12 @@ use rustix::{
 /// Both ends of a pseudo-terminal.
 #[derive(Debug)]
 pub struct Pair {
-    /// The end of the person: what is read here was shown, what is written here was typed.
+    /// The user's end: reading returns the program's output, and writing types input.
     pub person: File,
     program: PathBuf,
 }
 
 impl Pair {
-    /// Opens one of a size.
-    ///
-    /// # Errors
-    /// When the system gives none.
     pub fn open(rows: u16, columns: u16) -> Result<Self> {
         let person = openpt(OpenptFlags::RDWR | OpenptFlags::NOCTTY)?;
         grantpt(&person)?;
@@ -32,10 +28,7 @@ impl Pair {
         Ok(Self { person: person.into(), program })
     }
 
-    /// The end of the program, for one of its streams.
-    ///
-    /// # Errors
-    /// When it cannot be opened.
+    /// The program's end, for one of its standard streams.
     pub fn stream(&self) -> Result<Stdio> {
         let file = File::options().read(true).write(true).open(&self.program)?;
         Ok(OwnedFd::from(file).into())

@@ -1,27 +1,28 @@
-//! Where a run is cut: after the n-th write of a kind of step.
+//! Crash points: the operator crashes after the n-th write of a kind of step.
 //!
-//! The operator keeps nothing in memory that its next step needs. A crash at a read, or before a write,
-//! therefore leaves the same objects as a crash after the write before it. Events are only messages.
-//! A cut is not named by what the write says, because that depends on how busy the machine is.
+//! The operator keeps nothing in memory that its next step needs. A crash at a read, or before a
+//! write, therefore leaves the same objects as a crash after the previous write. Events are only
+//! messages. A crash point is not identified by the body of the write, because that depends on how
+//! busy the machine is.
 
 use std::{collections::BTreeMap, fmt};
 
 use belay_testkit::fault::{Call, Calls, FaultPlan};
 use serde_json::Value;
 
-/// A crash point.
 #[derive(Debug, Clone)]
 pub(super) struct Cut {
     /// The kind of step: a verb and a resource.
     step: Calls,
-    /// Which write of that kind, from 1. Refused ones do not count: they may be lost races.
+    /// The number of the write, from 1. Rejected writes do not count, because they may be lost
+    /// races.
     nth: u32,
     /// Whether every run gets this far. A run that sees fewer states of a rollout writes fewer statuses.
     pub(super) is_certain: bool,
 }
 
 impl Cut {
-    /// Makes the operator crash there, counting from now.
+    /// Makes the operator crash at this point, counting writes from now.
     pub(super) fn arm(&self, plan: &FaultPlan) {
         plan.crash_after_taken(self.step.clone(), self.nth);
     }
@@ -33,12 +34,11 @@ impl fmt::Display for Cut {
     }
 }
 
-/// The writes of a run.
 #[derive(Debug, Default)]
 pub(super) struct Writes {
-    /// One after each write that the API server took.
+    /// One crash point after each write that the API server accepted.
     pub(super) cuts: Vec<Cut>,
-    /// By object: its writes, but of [reports](reported) only those that repeat the one before.
+    /// Writes per object. A [report](reported) counts only if it repeats the previous one.
     counts: BTreeMap<String, usize>,
 }
 
@@ -73,7 +73,7 @@ impl Writes {
         writes
     }
 
-    /// A line for each object that was written more often than in `reference` and once more.
+    /// One line for each object that has at least two more writes than in `reference`.
     pub(super) fn excess(&self, reference: &Self) -> Vec<String> {
         let line = |(object, count): (&String, &usize)| {
             let expected = reference.counts.get(object).copied().unwrap_or_default();
@@ -84,8 +84,8 @@ impl Writes {
     }
 }
 
-/// What a write reports, if it is a status, its saved copy or a block. How many of these there are depends
-/// on when facts arrive: a block gets its times once GitHub has answered.
+/// The content of a write of a status, its saved copy or a block. The number of such writes depends
+/// on timing: a block gets its timestamps once GitHub has answered.
 fn reported(call: &Call, resource: &str) -> Option<Value> {
     let mut body: Value = serde_json::from_slice(call.body.as_ref()?).ok()?;
     let pointer = match resource {
@@ -104,7 +104,7 @@ mod tests {
 
     use super::*;
 
-    /// Method, path, the answer's code, and the status or the block that is written.
+    /// Each call is a method, a path, the response code, and the status or block that it writes.
     fn writes(calls: &[(&str, &str, u16, &str)]) -> Writes {
         let call = |&(method, path, code, status): &(&str, &str, u16, &str)| {
             let request =

@@ -1,4 +1,4 @@
-//! What a run leaves behind: its objects.
+//! The objects at the end of a run.
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
@@ -12,18 +12,14 @@ use super::{
     timeline::{Kind, version},
 };
 
-/// The objects of a namespace, without what differs from run to run.
+/// The objects of a namespace, without the values that differ between runs.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Ends(BTreeMap<String, Value>);
 
-/// Which objects there are, and in which state.
+/// The kind, name and resourceVersion of each object.
 pub(super) type Versions = Vec<(Kind, String, u64)>;
 
 impl Ends {
-    /// Those of a run, now.
-    ///
-    /// # Errors
-    /// What the API server says.
     pub(super) async fn of(scene: &Scene) -> Result<(Self, Versions)> {
         let names = scene.names();
         let mut ends = BTreeMap::new();
@@ -39,7 +35,7 @@ impl Ends {
         Ok((Self(ends), versions))
     }
 
-    /// How these differ from those that are expected, a line for each difference; empty if they don't.
+    /// One line for each difference from the expected objects.
     pub(super) fn differences(&self, expected: &Self) -> String {
         let mut lines = String::new();
         let keys = self.0.keys().chain(expected.0.keys().filter(|key| !self.0.contains_key(*key)));
@@ -84,7 +80,7 @@ fn plain(kind: Kind, object: &Value, names: &Names) -> Value {
     plain.insert("owners".to_owned(), owners.map(|one| names.value(one)).collect());
     plain.insert("managers".to_owned(), managers(kind, metadata));
     for field in ["config", "spec", "status"] {
-        // How the controllers of others word a status is not ours.
+        // The status that other controllers write is not under test.
         if field != "status" || !matches!(kind, Kind::Deployment | Kind::ScaledObject) {
             let mut value = names.value(&object[field]);
             if let Some(conditions) = value["conditions"].as_array_mut() {
@@ -96,7 +92,7 @@ fn plain(kind: Kind, object: &Value, names: &Names) -> Value {
     Value::Object(plain)
 }
 
-/// Who owns fields; of an apply also which.
+/// The field managers, and for server-side apply also the fields that they own.
 fn managers(kind: Kind, metadata: &Value) -> Value {
     let entries = metadata["managedFields"].as_array().into_iter().flatten();
     let entries = entries.map(|entry| {

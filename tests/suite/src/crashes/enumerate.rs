@@ -1,4 +1,4 @@
-//! All crashes of a scenario.
+//! Runs a scenario once for each crash point.
 
 use std::{sync::Arc, time::Duration, time::Instant};
 
@@ -14,28 +14,25 @@ use super::{
     scene::{Disturbance, Scene},
 };
 
-/// Namespaces at once, over all scenarios of this process. A run waits most of its time.
+/// Limits concurrent namespaces across all scenarios of this process. A run mostly waits.
 static ROOM: Semaphore = Semaphore::const_new(8);
-/// With fewer writes than this a trace is not what it is taken for.
+/// A trace with fewer writes cannot have captured the scenario.
 const FEWEST_WRITES: usize = 4;
-/// How long an operator may rest on objects that are not the expected ones before that counts. Longer
-/// than every window and every interval of a run.
+/// How long an idle operator may leave unexpected objects before the run fails. Longer than every
+/// window and interval of a run.
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// What is enumerated, and with which settings.
 #[derive(Clone)]
 pub struct Enumeration {
-    /// The scenario.
     pub scenario: &'static Scenario,
-    /// What the operator decides by in the reference run.
+    /// The operator's settings in the reference run.
     pub settings: Settings,
-    /// What it decides by in the runs that are cut.
+    /// The operator's settings in the runs that crash.
     pub cut_settings: Settings,
-    /// Breaches that are looked for: with the first of them after a crash it ends.
+    /// The enumeration stops at the first crash that causes one of these breaches.
     pub wanted: &'static [Breach],
 }
 
-/// What a run came to.
 struct Outcome {
     was_cut: bool,
     findings: Vec<(Breach, String)>,
@@ -44,15 +41,13 @@ struct Outcome {
 }
 
 impl Enumeration {
-    /// Of a scenario, with the same settings for all runs.
+    /// Uses the same settings for all runs.
     pub fn of(scenario: &'static Scenario, settings: Settings) -> Self {
         Self { scenario, cut_settings: settings.clone(), settings, wanted: &[] }
     }
 
-    /// Plays all runs.
-    ///
-    /// # Errors
-    /// When there is no reference to compare with, or the test bed fails.
+    /// Plays all runs. Fails if there is no reference run to compare with, or if the test bed
+    /// fails.
     pub async fn run(self) -> Result<Report> {
         let begin = Instant::now();
         let mut report = Report { scenario: self.scenario.name, ..Report::default() };
@@ -80,7 +75,6 @@ impl Enumeration {
         Ok(report)
     }
 
-    /// One run.
     async fn play(&self, cut: Option<&Cut>, expected: Option<&Outcome>) -> Result<Outcome> {
         let _room = ROOM.acquire().await?;
         let settings = if cut.is_some() { &self.cut_settings } else { &self.settings };

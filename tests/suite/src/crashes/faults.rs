@@ -1,7 +1,8 @@
-//! The fault matrix: each call of a scenario fails in each way, once or for good.
+//! The fault matrix: each call of a scenario fails in each way, once or persistently.
 //!
-//! No rule may be broken meanwhile, the call is repeated at a bounded rate, and once the fault is gone the
-//! scenario comes to its end. A Deployment that cannot be patched may instead end with a message that says why.
+//! Meanwhile no rule may be broken and the operator must retry at a bounded rate. Once the fault is
+//! gone, the scenario must finish. If the Deployment cannot be patched, it may instead end with a
+//! message that says why.
 
 use std::{
     collections::BTreeMap,
@@ -25,14 +26,14 @@ use super::{
 };
 use crate::random::SplitMix64;
 
-/// How long "for good" lasts: longer than the Lease, and than a request may take.
+/// How long a persistent fault lasts: longer than the Lease and the request timeout.
 const OUTAGE: Duration = Duration::from_secs(6);
-/// Repetitions of a call in that time.
+/// The limit on attempts of a call during the outage.
 const MOST_TRIES: usize = 60;
 const AT_ONCE: usize = 16;
 const SEED: u64 = 21;
 
-/// Plays the whole matrix, or a seeded sample of so many cases.
+/// Plays the whole matrix, or a seeded sample of the given size.
 pub async fn fault_matrix(
     scenario: &'static Scenario,
     settings: &Settings,
@@ -64,7 +65,8 @@ pub async fn fault_matrix(
     Ok(report)
 }
 
-/// Each write of an object counts by itself. Of reads, events and renewals the first stands for all.
+/// Each write of an object is its own case. For reads, events and Lease renewals, the first
+/// represents all.
 fn cases(calls: &[Call]) -> Vec<Rule> {
     let mut kinds = BTreeMap::new();
     for call in calls {

@@ -1,5 +1,5 @@
-//! Crashes: the operator is cut off after each of its writes, and
-//! what it leaves behind is compared with a run that nothing disturbed. The fault matrix plays the same scenarios.
+//! Crash tests: the operator crashes after each of its writes, and the resulting objects are
+//! compared with those of an undisturbed run. The fault matrix plays the same scenarios.
 
 mod cuts;
 mod ends;

@@ -1,8 +1,8 @@
-//! Objects without what differs from run to run.
+//! Removes from objects the values that differ between runs.
 
 use serde_json::{Map, Value};
 
-/// Fields that hold times, identities and counts that the API server or the clock makes.
+/// Fields with timestamps, IDs and counters that come from the API server or the clock.
 const BY_CHANCE: [&str; 18] = [
     "belay.dev/saved-status",
     "uid",
@@ -24,12 +24,12 @@ const BY_CHANCE: [&str; 18] = [
     "deployment.kubernetes.io/revision",
 ];
 
-/// Names that differ from run to run, each with the one that it gets instead.
+/// Names that differ between runs, each with its constant replacement.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Names(pub(super) Vec<(String, &'static str)>);
 
 impl Names {
-    /// The text with the constant names, without digests and times.
+    /// Replaces the names, and removes digests and timestamps.
     pub(super) fn text(&self, text: &str) -> String {
         let mut text = text.to_owned();
         for (real, shown) in &self.0 {
@@ -40,8 +40,7 @@ impl Names {
         without_times_and_pods(&without_digests(&text))
     }
 
-    /// The value in the same way, without the fields that are made by chance. JSON within a string is
-    /// treated as what it is.
+    /// Like `text`, and also drops the volatile fields. JSON inside a string is normalized as JSON.
     pub(super) fn value(&self, value: &Value) -> Value {
         match value {
             Value::Object(fields) => {
@@ -65,7 +64,7 @@ impl Names {
     }
 }
 
-/// Images hold the name of the namespace, and so their digests differ.
+/// Images contain the namespace's name, so their digests differ between runs.
 fn without_digests(text: &str) -> String {
     const SIGN: &str = "sha256:";
     let mut parts = text.split(SIGN);
@@ -93,8 +92,8 @@ fn without_times_and_pods(text: &str) -> String {
     text.split(' ').map(word).collect::<Vec<_>>().join(" ")
 }
 
-/// Whether a part of a pod's name is one that controllers make: they use no vowels, and no digits that
-/// look like one.
+/// Whether a controller generated this part of a pod's name. Such parts have no vowels, and no
+/// digits that look like one.
 fn is_by_chance(part: &str) -> bool {
     part.bytes().all(|one| b"bcdfghjklmnpqrstvwxz2456789".contains(&one))
 }

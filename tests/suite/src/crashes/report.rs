@@ -1,48 +1,43 @@
-//! What an enumeration came to.
+//! The result of a crash enumeration or a fault matrix.
 
 use std::{fmt, time::Duration};
 
 use anyhow::{Result, ensure};
 
-/// Findings that are printed with their traces; of the others only what they are.
+/// How many findings are printed with their traces. The others get only a summary.
 const SHOWN: usize = 5;
 
-/// What came of it.
 #[derive(Debug, Default)]
 pub struct Report {
-    /// Its name.
     pub scenario: &'static str,
     /// Crash points or faults: one run for each.
     pub points: usize,
-    /// Runs that came to their point.
+    /// Runs that reached their crash point or fault.
     pub reached: usize,
-    /// What was breached.
     pub findings: Vec<Finding>,
-    /// How long all of it took.
     pub took: Duration,
 }
 
-/// A run that breached something.
+/// A run that failed a check.
 #[derive(Debug, Clone)]
 pub struct Finding {
     /// Its crash point.
     pub cut: String,
-    /// What was breached.
     pub what: Breach,
-    /// In words, with the trace.
+    /// A description, with the trace.
     pub text: String,
 }
 
-/// What was breached.
+/// The check that a run failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum Breach {
-    /// The run did not come to the scenario's end.
+    /// The run did not finish the scenario.
     End,
-    /// It came to other objects.
+    /// The final objects differ from the reference run's.
     Objects,
-    /// It wrote an object too often, or left a step out.
+    /// The operator wrote an object too often, or skipped a step.
     Writes,
-    /// A rule did not hold on the way.
+    /// An invariant was violated during the run.
     Rule,
 }
 
@@ -52,10 +47,7 @@ impl Report {
         self.findings.extend(findings.iter().cloned().map(finding));
     }
 
-    /// Whether nothing was breached.
-    ///
-    /// # Errors
-    /// All of it.
+    /// Fails with all findings, if there are any.
     pub fn check(&self) -> Result<()> {
         ensure!(self.findings.is_empty(), "{self}");
         Ok(())

@@ -1,4 +1,4 @@
-//! What must hold at every moment of a run, whatever was cut.
+//! Invariants that must hold throughout a run, wherever the operator crashes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,16 +7,16 @@ use serde_json::Value;
 
 use super::timeline::{Kind, Seen};
 
-/// The pause that a rollout takes by default, and the annotation that says whose it is.
+/// The annotation of a rollout's default pause, followed by the one that names its owner.
 const PAUSED_SCALE_IN: &str = "autoscaling.keda.sh/paused-scale-in";
 const PAUSE_OWNER: &str = "belay.dev/pause-owner";
 
-/// What the rules depend on beside the objects.
+/// The inputs of the rules besides the objects.
 #[derive(Debug, Default)]
 pub(super) struct Terms {
-    /// Images that others than the operator wrote.
+    /// Images written by anyone but the operator.
     pub(super) foreign: BTreeSet<String>,
-    /// What admission makes of an image.
+    /// How admission mutates an image.
     pub(super) admission: Option<fn(&str) -> String>,
 }
 
@@ -96,7 +96,7 @@ impl<'t> World<'t> {
         }
     }
 
-    /// Nothing but a pause that says whose it is may be written to a ScaledObject.
+    /// The only write allowed on a ScaledObject is a pause that names its owner.
     fn see_scaled_object(&mut self, seen: &Seen) {
         let before = self.scaled.take();
         let annotations = &seen.object["metadata"]["annotations"];

@@ -1,4 +1,4 @@
-//! The reference runs: what happens to a target, step by step, each when the one before shows.
+//! The scenarios. Each step starts once the result of the previous one is visible.
 
 use anyhow::Result;
 use belay_api::Rollback;
@@ -11,13 +11,11 @@ use super::{
     timeline::{Kind, Objects, condition},
 };
 
-/// A reference run.
 pub struct Scenario {
-    /// Its name, the beginning of its namespaces.
+    /// Also the prefix of its namespaces.
     pub(super) name: &'static str,
-    /// What happens.
     pub(super) play: for<'s> fn(&'s Scene) -> BoxFuture<'s, Result<()>>,
-    /// What admission makes of an image.
+    /// How admission mutates an image.
     pub(super) admission: Option<fn(&str) -> String>,
 }
 
@@ -25,21 +23,21 @@ pub struct Scenario {
 pub const KEDA_ROLL: Scenario =
     Scenario { name: "crash-keda-roll", play: |scene| Box::pin(keda_roll(scene)), admission: None };
 
-/// The same with one that cannot be pulled.
+/// Like [`KEDA_ROLL`], but the image cannot be pulled.
 pub const KEDA_STUCK: Scenario = Scenario {
     name: "crash-keda-stuck",
     play: |scene| Box::pin(keda_stuck(scene)),
     admission: None,
 };
 
-/// The same, and a person rolls back in mid-rollout.
+/// A user rolls back a workload that KEDA scales in mid-rollout.
 pub const KEDA_UNDONE: Scenario = Scenario {
     name: "crash-keda-undone",
     play: |scene| Box::pin(keda_undone(scene)),
     admission: None,
 };
 
-/// A workload that Helm has installed is seen for the first time.
+/// The operator sees a workload that Helm installed for the first time.
 pub const FIRST_SIGHT: Scenario =
     Scenario { name: "crash-first", play: |scene| Box::pin(first_sight(scene)), admission: None };
 
@@ -47,11 +45,11 @@ pub const FIRST_SIGHT: Scenario =
 pub const ROLL: Scenario =
     Scenario { name: "crash-roll", play: |scene| Box::pin(roll(scene)), admission: None };
 
-/// A release is published that cannot be pulled.
+/// A release is published whose image cannot be pulled.
 pub const STUCK: Scenario =
     Scenario { name: "crash-stuck", play: |scene| Box::pin(stuck(scene)), admission: None };
 
-/// A person rolls back.
+/// A user rolls back.
 pub const ROLLBACK: Scenario =
     Scenario { name: "crash-rollback", play: |scene| Box::pin(rollback(scene)), admission: None };
 
@@ -59,11 +57,11 @@ pub const ROLLBACK: Scenario =
 pub const LATE_IMAGE: Scenario =
     Scenario { name: "crash-late", play: |scene| Box::pin(late_image(scene)), admission: None };
 
-/// A person sets another image while a release rolls out.
+/// A user sets another image while a release rolls out.
 pub const CHANGED: Scenario =
     Scenario { name: "crash-changed", play: |scene| Box::pin(changed(scene)), admission: None };
 
-/// Admission gives the image another host.
+/// Admission rewrites the image's registry host.
 pub const REWRITTEN: Scenario = Scenario {
     name: "crash-rewritten",
     play: |scene| Box::pin(rewritten(scene)),
@@ -82,7 +80,7 @@ async fn first_sight(scene: &Scene) -> Result<()> {
     healthy(scene, "v1.0.0").await
 }
 
-/// The state that the other runs begin with; how it comes about is [`FIRST_SIGHT`].
+/// The initial state of the other scenarios. [`FIRST_SIGHT`] tests how it is reached.
 async fn settled(scene: &Scene) -> Result<()> {
     scene.bed.release("v1.0.0").await?;
     scene.install(&scene.web("1.0.0")).await?;
@@ -108,7 +106,7 @@ async fn stuck(scene: &Scene) -> Result<()> {
     healthy(scene, "v1.0.0").await
 }
 
-/// The same with a ScaledObject.
+/// Like `settled`, with a ScaledObject.
 async fn scaled(scene: &Scene) -> Result<()> {
     scene.bed.release("v1.0.0").await?;
     scene.install(&scene.web("1.0.0").annotation("belay.dev/scaledobject", "web")).await?;
@@ -150,7 +148,7 @@ async fn keda_undone(scene: &Scene) -> Result<()> {
     let_go(scene).await
 }
 
-/// Waits until no pause is held.
+/// Waits until the operator holds no pause.
 async fn let_go(scene: &Scene) -> Result<()> {
     scene
         .until("the pause to be dropped", |objects| {
@@ -176,7 +174,7 @@ async fn ask_for_rollback(scene: &Scene) -> Result<()> {
     Ok(())
 }
 
-/// Waits until a release is in mid-rollout: the target says so, and the new pod does not become ready.
+/// Waits until the target reports the rollout of a release whose new pod does not become ready.
 async fn rolling(scene: &Scene, tag: &str) -> Result<()> {
     scene
         .until(&format!("{tag} to roll"), |objects| {

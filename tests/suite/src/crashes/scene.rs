@@ -1,5 +1,5 @@
-//! One run: a namespace with its own GitHub, an operator whose every call passes a plan, and who
-//! starts it again when it crashes.
+//! One run: a namespace with its own GitHub, and an operator whose calls all go through a fault
+//! plan. The operator is restarted when it crashes.
 
 use std::{
     collections::BTreeSet,
@@ -35,42 +35,39 @@ use crate::{
     operator::{Bed, Running, Wiring, World, describe},
 };
 
-/// How GitHub is called in traces.
+/// GitHub's name in traces.
 const GITHUB: &str = "github";
-/// How the registry is called in traces.
+/// The registry's name in traces.
 const REGISTRY: &str = "registry";
-/// How the namespace is called in traces.
+/// The namespace's name in traces.
 const NAMESPACE: &str = "ns";
 
-/// How long nothing may be written before a run counts as over. Longer than what an operator waits
-/// for by itself: an interval of GitHub's, a wake-up at the next whole second.
+/// A run is over after this long without a write. Longer than the operator's own timers: the GitHub
+/// poll interval, and a requeue at the next whole second.
 const QUIET: Duration = Duration::from_millis(1500);
-/// The same at the end of the set-up.
+/// Like `QUIET`, for the end of the set-up.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Longer than a run: renewals of the Lease come with time and would be calls by chance.
+/// Longer than a run, because Lease renewals would add calls at unpredictable points.
 const LEASE: Duration = Duration::from_mins(10);
-/// Bodies that are kept, as far as names and writes are told by them.
+/// The size limit for recorded bodies, which are needed to identify names and writes.
 const BODY: usize = 64 << 10;
-/// How often objects that are not the expected ones are looked at again.
+/// Poll interval while the objects differ from the expected ones.
 const LOOK: Duration = Duration::from_millis(250);
 const CONTAINER: &str = "app";
 
-/// The Lease of a run with faults, whose renewals are among its calls, and the time that a request has there.
+/// The Lease duration and the request timeout in a run with faults, where renewals are among the
+/// calls.
 const SHORT: Duration = Duration::from_secs(5);
 
-/// What goes wrong in a run.
 pub(super) enum Disturbance {
     Crash(Cut),
     Fault(Rule),
 }
 
-/// A run.
 pub(super) struct Scene {
-    /// Its namespace, GitHub and objects.
     pub(super) bed: Bed,
-    /// What becomes of its calls.
+    /// Records the operator's calls and injects faults.
     pub(super) plan: FaultPlan,
-    /// What the operator decides by.
     settings: Settings,
     github: Relay,
     registry: Relay,
@@ -82,16 +79,13 @@ pub(super) struct Scene {
     disturbance: Option<Disturbance>,
     /// How many calls the set-up made.
     begun: Mutex<usize>,
-    /// Images that others than the operator wrote.
+    /// Images written by anyone but the operator.
     foreign: Mutex<BTreeSet<String>>,
     started: watch::Sender<bool>,
 }
 
 impl Scene {
-    /// A run in a namespace of its own, with one disturbance or none.
-    ///
-    /// # Errors
-    /// What could not be had.
+    /// Creates a run in its own namespace, with at most one disturbance.
     pub(super) async fn open(
         scenario: &Scenario,
         settings: &Settings,
@@ -139,10 +133,7 @@ impl Scene {
         })
     }
 
-    /// Plays `play`, while an operator runs as soon as it is started, and again after each crash.
-    ///
-    /// # Errors
-    /// What `play` says, or why there is no operator.
+    /// Runs `play`. Meanwhile runs the operator, from `start` on, and restarts it after each crash.
     pub(super) async fn run<T, E>(
         &self,
         play: impl Future<Output = Result<T, E>>,
@@ -155,7 +146,7 @@ impl Scene {
     }
 
     async fn supervise(&self) -> anyhow::Error {
-        // The sender is ours.
+        // Cannot fail, because `self` holds the sender.
         let _ = self.started.subscribe().wait_for(|started| *started).await;
         loop {
             let running = match self.operator() {
@@ -168,18 +159,19 @@ impl Scene {
         }
     }
 
-    /// An operator as a new process of the plan.
+    /// Starts an operator, which the fault plan counts as a new process.
     fn operator(&self) -> Result<Running> {
         let clock = ServerClock::new();
         let service = self.plan.kubernetes().layer(cluster::transport(&self.config)?);
-        // Images whose host is rewritten are of a registry that no workload runs.
+        // A rewritten image is on a registry that no workload uses.
         let allow = match self.admission {
             Some(_) => Allow::new(false, Vec::new(), vec![self.registry.host().parse()?]),
             None => Allow::default(),
         };
         let has_faults = matches!(self.disturbance, Some(Disturbance::Fault(_)));
         let (lease, patience) = if has_faults { (SHORT, SHORT) } else { (LEASE, wait::SOON) };
-        // A fault that hangs sits above the connection, so this stands in for the connection's own timeout.
+        // A hanging fault is injected above the connection, so this replaces the connection's own
+        // timeout.
         let service = service
             .map_future(move |answer| async move { tokio::time::timeout(patience, answer).await? });
         let client = cluster::over(&self.config, &clock, service);
@@ -200,12 +192,12 @@ impl Scene {
         )
     }
 
-    /// From now on there is an operator.
+    /// Lets `run` start the operator.
     pub(super) fn start(&self) {
         self.started.send_replace(true);
     }
 
-    /// The set-up is over: writes from now on are crash points.
+    /// Ends the set-up. Later writes are crash points.
     pub(super) fn begin(&self) {
         *lock(&self.begun) = self.plan.look(<[_]>::len);
         match &self.disturbance {
@@ -223,11 +215,11 @@ impl Scene {
         self.plan.look(|calls| calls[begun..].to_vec())
     }
 
-    /// Ends the run. Returns its objects, and the rules that were broken on the way.
+    /// Ends the run. Returns its objects and the rules that it broke.
     pub(super) async fn close(&self) -> Result<(Ends, Vec<String>)> {
         let (ends, versions) = Ends::of(self).await?;
         let history = self.timeline.close(&self.bed.namespace, &versions).await?;
-        // Its pods would be in the way of the others.
+        // Its pods would take capacity from other runs.
         self.bed.deployments().delete("web", &kube::api::DeleteParams::background()).await?;
         Ok((
             ends,
@@ -243,12 +235,12 @@ impl Scene {
         Writes::of(&self.calls())
     }
 
-    /// Whether the cut was made.
+    /// Whether the run reached its crash point.
     pub(super) fn was_cut(&self) -> bool {
         self.plan.look(|calls| calls.iter().any(|call| call.fault.is_some()))
     }
 
-    /// An image of the run's repository, by way of its relay.
+    /// An image of the run's repository, addressed through its relay.
     pub(super) fn image(&self, tag: &str) -> String {
         format!("{}/{}/web:{tag}", self.registry.host(), self.bed.namespace)
     }
@@ -265,50 +257,39 @@ impl Scene {
     }
 
     /// Installs a workload as Helm does.
-    ///
-    /// # Errors
-    /// What the API server says.
     pub(super) async fn install(&self, workload: &Workload) -> Result<()> {
         let containers = workload.json().pointer("/spec/template/spec/containers/0/image");
         self.allow(containers.and_then(serde_json::Value::as_str).unwrap_or_default());
         self.bed.create(workload, "helm").await.map(drop)
     }
 
-    /// Has the workload scaled by KEDA, and waits until its HPA is there and has been seen.
-    ///
-    /// # Errors
-    /// What was there instead.
+    /// Adds a ScaledObject, and waits until the HPA controller has observed its HPA.
     pub(super) async fn scale(&self) -> Result<()> {
-        // One for all runs, which ends with the process.
+        // All runs share one KEDA, which ends with the process.
         static KEDA: OnceCell<Keda> = OnceCell::const_new();
         KEDA.get_or_try_init(|| Keda::start(self.bed.world.cluster)).await?;
         keda::settle(&self.bed.client, &self.bed.namespace, &ScaledObject::of("web")).await
     }
 
-    /// Sets the image as a person does.
-    ///
-    /// # Errors
-    /// What the API server says.
+    /// Sets the image as a user does.
     pub(super) async fn set_image(&self, image: &str) -> Result<()> {
         self.allow(image);
         self.bed.set_image("web", image, "kubectl-edit").await
     }
 
-    /// An image that others than the operator write.
+    /// Declares an image that someone other than the operator writes.
     fn allow(&self, image: &str) {
         let image = self.admission.map_or_else(|| image.to_owned(), |rule| rule(image));
         lock(&self.foreign).insert(image);
     }
 
-    /// What differs from run to run, with the names it has in traces.
+    /// The names that differ between runs, with their replacements in traces.
     pub(super) fn names(&self) -> &Names {
         &self.names
     }
 
-    /// Waits until `look` finds what it wants among the objects; what it says else is in the error.
-    ///
-    /// # Errors
-    /// What was there instead.
+    /// Waits until `look` accepts the objects. On timeout, the error includes what `look` last
+    /// reported.
     pub(super) async fn until(
         &self,
         what: &str,
@@ -324,19 +305,13 @@ impl Scene {
         }
     }
 
-    /// Waits until what was begun has been written down, before the scenario goes on.
-    ///
-    /// # Errors
-    /// What is there instead.
+    /// Waits until the operator has finished its pending writes, before the scenario continues.
     pub(super) async fn pause(&self) -> Result<()> {
         self.rest_for(PAUSE, Duration::ZERO, || std::future::ready(Ok(()))).await
     }
 
-    /// Waits until the operator that runs now has read GitHub and written nothing for a while, and
-    /// `look` holds; or until `look` does not hold after `patience` more without a write.
-    ///
-    /// # Errors
-    /// What was there instead.
+    /// Waits until the current operator has read GitHub and stopped writing, and `look` holds.
+    /// Gives up if `look` still fails after a further `patience` without a write.
     pub(super) async fn rest_on<F>(&self, patience: Duration, look: impl FnMut() -> F) -> Result<()>
     where
         F: Future<Output = Result<()>>,
@@ -380,10 +355,10 @@ impl Scene {
     }
 }
 
-/// Since when nothing was written.
+/// Tracks the time since the last write.
 #[derive(Default)]
 struct Quiet {
-    /// The process and the writes of all processes, when that was noticed.
+    /// The current process, the number of writes by all processes, and when both were first seen.
     since: Option<(u64, usize, Instant)>,
 }
 

@@ -1,7 +1,7 @@
-//! Every state that the objects of a run went through, in the order in which the API server took them.
+//! Every state of a run's objects, in the order in which the API server stored them.
 //!
-//! One watch of each kind for all runs: the API server leaves nothing out of a watch, and all kinds
-//! share etcd's one count of revisions, so that the events of several watches can be put in order.
+//! All runs share one watch per kind. A watch omits no event, and all kinds share etcd's revision
+//! counter, so the events of several watches can be ordered.
 
 use std::{
     collections::{BTreeMap, HashMap},
@@ -24,23 +24,16 @@ use tokio::task::JoinSet;
 
 use crate::{keda, operator::World, rollouts, states};
 
-/// The kinds that are watched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(super) enum Kind {
-    /// What is rolled.
     Deployment,
-    /// Belay's record of a release.
     Release,
-    /// Belay's record of a way back.
     Rollback,
-    /// Belay's view of a workload.
     Target,
-    /// What KEDA scales it by.
     ScaledObject,
 }
 
 impl Kind {
-    /// All of them.
     pub(super) const ALL: [Self; 5] =
         [Self::Deployment, Self::Release, Self::Rollback, Self::Target, Self::ScaledObject];
 
@@ -54,12 +47,10 @@ impl Kind {
         }
     }
 
-    /// All objects of this kind in a namespace.
     pub(super) fn api(self, client: Client, namespace: &str) -> Api<DynamicObject> {
         Api::namespaced_with(client, namespace, &self.resource())
     }
 
-    /// Its plural, as in paths.
     pub(super) fn plural(self) -> String {
         self.resource().plural
     }
@@ -68,15 +59,12 @@ impl Kind {
 /// A state of an object.
 #[derive(Debug, Clone)]
 pub(super) struct Seen {
-    /// The revision of the whole store with which it began.
+    /// The etcd revision at which this state began.
     pub(super) version: u64,
-    /// Its kind.
     pub(super) kind: Kind,
-    /// Its name.
     pub(super) name: String,
-    /// Whether the object is gone with it.
+    /// Whether this event deleted the object.
     pub(super) gone: bool,
-    /// The object.
     pub(super) object: Value,
 }
 
@@ -91,13 +79,12 @@ struct History {
 pub(super) struct Objects(BTreeMap<(Kind, String), Value>);
 
 impl Objects {
-    /// All of a kind, by name.
     pub(super) fn all(&self, kind: Kind) -> impl Iterator<Item = (&str, &Value)> {
         let of_kind = self.0.iter().filter(move |((one, _), _)| *one == kind);
         of_kind.map(|((_, name), object)| (name.as_str(), object))
     }
 
-    /// One of them; null if there is none.
+    /// Returns null if the object does not exist.
     pub(super) fn one(&self, kind: Kind, name: &str) -> &Value {
         self.0.get(&(kind, name.to_owned())).unwrap_or(&Value::Null)
     }
@@ -113,23 +100,20 @@ pub(super) fn condition(object: &Value, kind: &str) -> String {
     })
 }
 
-/// The states of the objects of open namespaces.
+/// The history of the objects in all open namespaces.
 #[derive(Default)]
 pub(super) struct Timeline(Mutex<State>);
 
 #[derive(Default)]
 struct State {
     open: HashMap<String, History>,
-    /// Why nothing can be said any more.
+    /// Why the timeline stopped recording.
     broken: Option<String>,
 }
 
 impl Timeline {
-    /// The one of this process. It watches from a thread of its own, for the runtime of a test ends
+    /// The timeline of this process. It watches on its own thread, because a test's runtime ends
     /// with the test.
-    ///
-    /// # Errors
-    /// What could not be begun.
     pub(super) async fn shared() -> Result<&'static Self> {
         static SHARED: tokio::sync::OnceCell<()> = tokio::sync::OnceCell::const_new();
         static TIMELINE: OnceLock<Timeline> = OnceLock::new();
@@ -158,22 +142,20 @@ impl Timeline {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Keeps what happens in a namespace from now on.
+    /// Starts recording a namespace.
     pub(super) fn open(&self, namespace: &str) {
         self.lock().open.insert(namespace.to_owned(), History::default());
     }
 
-    /// Looks at the objects of a namespace.
+    /// Calls `look` with the current objects of a namespace.
     pub(super) fn look<T>(&self, namespace: &str, look: impl FnOnce(&Objects) -> T) -> T {
         let state = self.lock();
         let nothing = Objects::default();
         look(state.open.get(namespace).map_or(&nothing, |history| &history.now))
     }
 
-    /// All that happened in a namespace, up to these states of its objects, in order.
-    ///
-    /// # Errors
-    /// What was not seen in time, or why nothing is seen any more.
+    /// Returns a namespace's history in order, up to the given object versions. Fails if a watch
+    /// has broken or does not deliver them in time.
     pub(super) async fn close(
         &self,
         namespace: &str,
@@ -236,7 +218,7 @@ async fn watch_all(
             states::follow(&api, from, see).await
         });
     }
-    // Whoever asked may have given up.
+    // The caller may have given up.
     let _ = begun.send(());
     match watches.join_next().await {
         Some(ended) => ended?,
@@ -244,7 +226,6 @@ async fn watch_all(
     }
 }
 
-/// The revision of an object.
 pub(super) fn version(object: &impl Resource) -> Result<u64> {
     rollouts::objects::version(object.meta().resource_version.as_deref())
 }

@@ -1,4 +1,4 @@
-//! What became of the objects of a namespace, in the order in which the API server stored it.
+//! The history of a namespace's objects, in the order in which the API server stored it.
 
 use std::{
     collections::BTreeMap,
@@ -15,21 +15,16 @@ use serde_json::Value;
 
 use crate::{rollouts::objects::version, states};
 
-/// What is watched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
-    /// KEDA's.
     ScaledObject,
-    /// What KEDA makes of it.
     Hpa,
-    /// What is scaled.
     Deployment,
 }
 
 impl Kind {
     const ALL: [Self; 3] = [Self::ScaledObject, Self::Hpa, Self::Deployment];
 
-    /// How it is asked for.
     pub fn resource(self) -> ApiResource {
         let (group, version, kind) = match self {
             Self::ScaledObject => ("keda.sh", "v1alpha1", "ScaledObject"),
@@ -40,26 +35,23 @@ impl Kind {
     }
 }
 
-/// One stored state of an object.
 #[derive(Debug, Clone)]
 pub struct Change {
-    /// The revision of the store: those of two kinds can be compared, times of arrival cannot.
+    /// The etcd revision. Unlike arrival times, revisions are comparable across kinds.
     pub version: u64,
-    /// What it is of.
     pub kind: Kind,
-    /// Its name.
     pub name: String,
-    /// Whether this is its end.
+    /// Whether this event deleted the object.
     pub gone: bool,
-    /// The object.
     pub object: Value,
 }
 
 impl Change {
-    /// Whether the Deployment's controller had carried out all that it was asked for.
+    /// Whether the Deployment controller had completed the rollout.
     ///
-    /// The first such state is the end of a rollout, and its revision can be compared with those of other
-    /// kinds. "The last state before a revision" cannot be told: each kind comes by a watch of its own.
+    /// The first such state marks the end of a rollout, and its revision is comparable with those
+    /// of other kinds. The last state before a revision cannot be determined, because each kind has
+    /// its own watch.
     pub fn is_complete(&self) -> bool {
         let (status, wanted) = (&self.object["status"], &self.object["spec"]["replicas"]);
         status["observedGeneration"] == self.object["metadata"]["generation"]
@@ -69,7 +61,7 @@ impl Change {
     }
 }
 
-/// The log of a namespace, from when it was opened. Its watches end with the test's runtime.
+/// The history of a namespace since `open`. Its watches end with the test's runtime.
 #[derive(Debug, Clone)]
 pub struct Log(Arc<Mutex<State>>);
 
@@ -80,10 +72,6 @@ struct State {
 }
 
 impl Log {
-    /// Begins to watch.
-    ///
-    /// # Errors
-    /// What the API server says.
     pub async fn open(client: &Client, namespace: &str) -> Result<Self> {
         let log = Self(Arc::default());
         for kind in Kind::ALL {
@@ -102,10 +90,7 @@ impl Log {
         Ok(log)
     }
 
-    /// Waits for the first state of an object, after a revision, that is as `look` wants it.
-    ///
-    /// # Errors
-    /// What was there instead.
+    /// Waits for the first state of an object after a revision that `look` accepts.
     pub async fn first(
         &self,
         after: u64,
@@ -125,10 +110,7 @@ impl Log {
         Ok(found?)
     }
 
-    /// All states of an object after a revision, up to now.
-    ///
-    /// # Errors
-    /// When a watch has ended.
+    /// All states of an object after a revision. Fails if a watch has ended.
     pub fn after(&self, version: u64, kind: Kind, name: &str) -> Result<Vec<Change>> {
         let state = self.lock();
         ensure!(state.broken.is_none(), "{:?}", state.broken);

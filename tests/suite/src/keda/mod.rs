@@ -1,5 +1,5 @@
-//! KEDA beside a namespace of a test: its ScaledObjects, the HPAs that it makes of them, a metric that
-//! the test moves, and a log of all that became of them.
+//! KEDA for a test's namespace: ScaledObjects, their HPAs, a metric that the test sets, and a log
+//! of all changes.
 
 mod log;
 mod scaling;

@@ -1,4 +1,4 @@
-//! A KEDA of a namespace's own, and what tests do to its ScaledObjects and read of them.
+//! Runs KEDA for one namespace, and reads and changes its ScaledObjects.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_testkit::{Cluster, keda::Keda, metrics::ExternalMetrics, objects::ScaledObject, wait};
@@ -13,35 +13,29 @@ use tokio::sync::OnceCell;
 use super::{Kind, Log};
 use crate::rollouts::objects::version;
 
-/// The annotation that holds scale-in still.
+/// The annotation that pauses scale-in.
 pub const SCALE_IN: &str = "autoscaling.keda.sh/paused-scale-in";
-/// The annotation that holds everything still.
+/// The annotation that pauses all scaling.
 pub const FULL: &str = "autoscaling.keda.sh/paused";
 /// The field manager of the operator's pauses.
 pub const MANAGER: &str = "belay-operator-pause";
-/// The field manager of who wrote a ScaledObject.
+/// The field manager of a ScaledObject's author.
 const AUTHOR: &str = "author";
-/// How much of the metric one pod is to have.
+/// The metric's target value per pod.
 const EACH: u32 = 10;
 
-/// KEDA in a namespace.
 pub struct Scaling {
-    /// The operator of KEDA, for this namespace alone.
+    /// The KEDA operator, which watches only this namespace.
     pub keda: Keda,
-    /// The metric that moves.
     pub metrics: &'static ExternalMetrics,
-    /// What became of all objects.
     pub log: Log,
     client: Client,
     namespace: String,
 }
 
 impl Scaling {
-    /// Starts KEDA for a namespace of a cluster. All tests of a process must use the same cluster, for
-    /// they share the metrics.
-    ///
-    /// # Errors
-    /// What could not be had.
+    /// Starts KEDA for a namespace. All tests of a process must use the same cluster, because they
+    /// share the metrics.
     pub async fn start(cluster: &'static Cluster, namespace: &str) -> Result<Self> {
         static METRICS: OnceCell<ExternalMetrics> = OnceCell::const_new();
         let metrics = METRICS.get_or_try_init(|| ExternalMetrics::start(cluster)).await?;
@@ -51,51 +45,38 @@ impl Scaling {
         Ok(Self { keda, metrics, log, client, namespace: namespace.to_owned() })
     }
 
-    /// A ScaledObject of a Deployment and of its name, between 1 and 6 replicas, that follows the metric:
-    /// one replica for each ten.
+    /// A ScaledObject named after its Deployment, with 1 to 6 replicas: one for every 10 of the
+    /// metric.
     pub fn of(&self, deployment: &str) -> ScaledObject {
         let trigger = self.metrics.trigger(&self.namespace, deployment, EACH);
         ScaledObject::of(deployment).replicas(1, 6).trigger(trigger)
     }
 
-    /// Applies a ScaledObject as its author does; returns it.
-    ///
-    /// # Errors
-    /// What the API server says.
+    /// Applies a ScaledObject as its author.
     pub async fn apply(&self, object: &ScaledObject) -> Result<DynamicObject> {
         let params = PatchParams::apply(AUTHOR).force();
         Ok(self.objects().patch(object.name(), &params, &Patch::Apply(object.json())).await?)
     }
 
-    /// Applies a ScaledObject, and waits until KEDA has made its HPA and the HPA controller has seen
-    /// it.
-    ///
-    /// # Errors
-    /// What was there instead.
+    /// Applies a ScaledObject, and waits until the HPA controller has observed its HPA.
     pub async fn settle(&self, object: &ScaledObject) -> Result<()> {
         self.apply(object).await?;
         self.until_resumed(object.name()).await
     }
 
-    /// Sets the metric of a ScaledObject.
     pub fn metric(&self, scaled_object: &str, value: u32) {
         self.metrics.set(&self.namespace, scaled_object, value);
     }
 
-    /// Waits until the HPA controller has looked at the metric as it is now, and acted on it.
-    ///
-    /// # Errors
-    /// [`belay_testkit::TestbedError::Timeout`].
+    /// Waits until the HPA controller has read the current metric and acted on it.
     pub async fn passes(&self, scaled_object: &str) -> Result<()> {
-        // The first may have begun before, and the third has begun after the second acted.
+        // The first sync may have started earlier. The third starts only after the second has
+        // acted.
         Ok(self.metrics.passes(&self.namespace, scaled_object, 3).await?)
     }
 
-    /// Applies one annotation as `manager`, or nothing, which drops what it applied before. Returns the
-    /// object's revision.
-    ///
-    /// # Errors
-    /// What the API server says.
+    /// Applies one annotation as `manager`. `None` drops what that manager applied before. Returns
+    /// the resourceVersion.
     pub async fn claim(&self, name: &str, manager: &str, key: Option<(&str, &str)>) -> Result<u64> {
         let mut body = json!({
             "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "metadata": { "name": name },
@@ -109,10 +90,8 @@ impl Scaling {
         version(applied.metadata.resource_version.as_deref())
     }
 
-    /// Annotates as `kubectl annotate` does; null removes. Returns the object's revision.
-    ///
-    /// # Errors
-    /// What the API server says.
+    /// Annotates as `kubectl annotate` does; null removes the annotation. Returns the
+    /// resourceVersion.
     pub async fn annotate(&self, name: &str, key: &str, value: Value) -> Result<u64> {
         let params = PatchParams {
             field_manager: Some("kubectl-annotate".to_owned()),
@@ -123,18 +102,11 @@ impl Scaling {
         version(patched.metadata.resource_version.as_deref())
     }
 
-    /// An annotation of a ScaledObject.
-    ///
-    /// # Errors
-    /// What the API server says.
     pub async fn annotation(&self, name: &str, key: &str) -> Result<Option<String>> {
         Ok(self.objects().get(name).await?.annotations().get(key).cloned())
     }
 
-    /// The ScaledObjects on which `manager` owns anything: how many pauses are held.
-    ///
-    /// # Errors
-    /// What the API server says.
+    /// The ScaledObjects on which `manager` owns a field, that is, holds a pause.
     pub async fn owned_by(&self, manager: &str) -> Result<Vec<String>> {
         let all = self.objects().list(&ListParams::default()).await?;
         let is_owned = |object: &&DynamicObject| {
@@ -144,35 +116,25 @@ impl Scaling {
         Ok(all.items.iter().filter(is_owned).map(ResourceExt::name_any).collect())
     }
 
-    /// The namespace's ScaledObjects.
     pub fn objects(&self) -> Api<DynamicObject> {
         Api::namespaced_with(self.client.clone(), &self.namespace, &Kind::ScaledObject.resource())
     }
 
-    /// The HPA that KEDA made of a ScaledObject, if it is there.
-    ///
-    /// # Errors
-    /// What the API server says.
+    /// The HPA that KEDA created for a ScaledObject.
     pub async fn hpa(&self, name: &str) -> Result<Option<HorizontalPodAutoscaler>> {
         let api: Api<HorizontalPodAutoscaler> =
             Api::namespaced(self.client.clone(), &self.namespace);
         Ok(api.get_opt(&hpa_name(name)).await?)
     }
 
-    /// How many replicas a Deployment is to have.
-    ///
-    /// # Errors
-    /// What the API server says.
+    /// The desired replicas of a Deployment.
     pub async fn replicas(&self, deployment: &str) -> Result<i32> {
         let api: Api<Deployment> = Api::namespaced(self.client.clone(), &self.namespace);
         let found = api.get(deployment).await?;
         Ok(found.spec.and_then(|spec| spec.replicas).unwrap_or(1))
     }
 
-    /// Waits until a Deployment is to have so many replicas.
-    ///
-    /// # Errors
-    /// What was there instead.
+    /// Waits until a Deployment's desired replicas are `wanted`.
     pub async fn until_replicas(&self, deployment: &str, wanted: i32) -> Result<()> {
         self.until(&format!("{deployment} to have {wanted} replicas"), || async {
             let found = self.replicas(deployment).await?;
@@ -182,10 +144,7 @@ impl Scaling {
         .await
     }
 
-    /// Waits until the HPA holds scale-in still, and the HPA controller has seen that.
-    ///
-    /// # Errors
-    /// What was there instead.
+    /// Waits until the HPA disables scale-in, and the HPA controller has observed that.
     pub async fn until_frozen(&self, name: &str) -> Result<()> {
         self.until(&format!("scale-in of {name} to be held still"), || async {
             let hpa = self.hpa(name).await?.context("no HPA")?;
@@ -195,10 +154,7 @@ impl Scaling {
         .await
     }
 
-    /// Waits until the HPA is there, does not hold scale-in still, and the HPA controller has seen that.
-    ///
-    /// # Errors
-    /// What was there instead.
+    /// Waits until the HPA exists and allows scale-in, and the HPA controller has observed that.
     pub async fn until_resumed(&self, name: &str) -> Result<()> {
         self.until(&format!("{name} to scale again"), || async {
             let hpa = self.hpa(name).await?.context("no HPA")?;
@@ -209,10 +165,7 @@ impl Scaling {
         .await
     }
 
-    /// Waits until KEDA says that everything is held still, and the HPA is gone.
-    ///
-    /// # Errors
-    /// What was there instead.
+    /// Waits until KEDA reports a full pause and has deleted the HPA.
     pub async fn until_stopped(&self, name: &str) -> Result<()> {
         self.until(&format!("{name} to be held still"), || async {
             let object = serde_json::to_value(self.objects().get(name).await?)?;
@@ -223,10 +176,7 @@ impl Scaling {
         .await
     }
 
-    /// Waits until a pause by this annotation has taken hold.
-    ///
-    /// # Errors
-    /// What was there instead.
+    /// Waits until the pause with this annotation has taken effect.
     pub async fn until_held(&self, name: &str, key: &str) -> Result<()> {
         if key == FULL { self.until_stopped(name).await } else { self.until_frozen(name).await }
     }
@@ -243,11 +193,7 @@ impl Scaling {
     }
 }
 
-/// Applies a ScaledObject as its author does, and waits until KEDA has made its HPA and the HPA
-/// controller has seen it: what [`Scaling::settle`] does, for a KEDA of all namespaces.
-///
-/// # Errors
-/// What was there instead.
+/// Like [`Scaling::settle`], for a KEDA that watches all namespaces.
 pub async fn settle(client: &Client, namespace: &str, object: &ScaledObject) -> Result<()> {
     let objects: Api<DynamicObject> =
         Api::namespaced_with(client.clone(), namespace, &Kind::ScaledObject.resource());
@@ -283,15 +229,15 @@ pub fn scale_down(hpa: &HorizontalPodAutoscaler) -> Option<&str> {
     behavior.scale_down.as_ref()?.select_policy.as_deref()
 }
 
-/// Whether the HPA controller has seen an HPA as it is. Before Kubernetes 1.37 an HPA has no
-/// generation, and this only says that the controller has seen it at all.
+/// Whether the HPA controller has observed the current spec. Before Kubernetes 1.37 an HPA has no
+/// generation, so this only shows that the controller has seen the HPA at all.
 pub fn is_observed(hpa: &HorizontalPodAutoscaler) -> bool {
     hpa.status.as_ref().is_some_and(|status| {
         status.conditions.is_some() && status.observed_generation >= hpa.metadata.generation
     })
 }
 
-/// Whether an HPA holds scale-in still.
+/// Whether an HPA disables scale-in.
 pub fn is_frozen(hpa: &HorizontalPodAutoscaler) -> bool {
     scale_down(hpa) == Some("Disabled") && is_observed(hpa)
 }

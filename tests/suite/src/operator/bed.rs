@@ -1,4 +1,4 @@
-//! A namespace of its own on the control plane that all tests share, with a GitHub and a registry.
+//! A test's own namespace on the shared control plane, with a GitHub and a registry.
 
 use std::sync::Arc;
 
@@ -25,37 +25,29 @@ use super::{Running, Wiring, policies, views::describe};
 
 /// The repository on GitHub.
 const REPO: &str = "acme/web";
-/// The container that is moved.
+/// The container whose image Belay updates.
 const CONTAINER: &str = "app";
 
 /// What all tests of a process share.
 pub struct World {
     /// The control plane, with Belay's CRDs.
     pub cluster: &'static Cluster,
-    /// The registry.
     pub registry: Registry,
-    /// The operator's access: every right, under the admission policies of the chart.
+    /// The operator's credentials: all permissions, but subject to the chart's admission policies.
     pub operator: Access,
 }
 
-/// That of a process's tests.
 static WORLD: OnceCell<World> = OnceCell::const_new();
 
 impl World {
-    /// The one of this process.
-    ///
-    /// # Errors
-    /// What could not be started.
+    /// The world that this process shares.
     pub async fn shared() -> Result<&'static Self> {
         let start = || async { Self::on(Cluster::shared().await?).await };
         WORLD.get_or_try_init(start).await
     }
 
-    /// The one of this process, which serves KEDA's objects if this is asked for before anything else
-    /// is: all tests of a process have it in the same way.
-    ///
-    /// # Errors
-    /// What could not be started.
+    /// The shared world with KEDA's CRDs. Call this first, because the first call decides for all
+    /// tests of the process.
     pub async fn with_keda() -> Result<&'static Self> {
         let start = || async {
             let cluster = Cluster::shared().await?;
@@ -65,19 +57,13 @@ impl World {
         WORLD.get_or_try_init(start).await
     }
 
-    /// One with a control plane of its own, until the process ends: for tests that change what all
-    /// namespaces share.
-    ///
-    /// # Errors
-    /// What could not be started.
+    /// A world with its own control plane, for tests that change cluster-wide state. It lasts until
+    /// the process ends.
     pub async fn apart() -> Result<&'static Self> {
         Self::apart_with(Options::default()).await
     }
 
-    /// The same, with a control plane that is started in another way.
-    ///
-    /// # Errors
-    /// What could not be started.
+    /// Like `apart`, with options for the control plane.
     pub async fn apart_with(options: Options) -> Result<&'static Self> {
         let cluster = Box::leak(Box::new(Cluster::start(options).await?));
         Ok(Box::leak(Box::new(Self::on(cluster).await?)))
@@ -95,31 +81,22 @@ impl World {
 
 /// A namespace, a repository, and a Deployment `web`.
 pub struct Bed {
-    /// The world around it.
     pub world: &'static World,
-    /// Its namespace.
     pub namespace: String,
-    /// Its GitHub.
     pub github: Arc<GitHub>,
-    /// A client with all rights.
+    /// A client with all permissions.
     pub client: Client,
-    /// The file of a token for GitHub.
+    /// The file with the GitHub token.
     pub token: tempfile::NamedTempFile,
 }
 
 impl Bed {
-    /// An empty namespace, and a repository without releases.
-    ///
-    /// # Errors
-    /// What could not be had.
+    /// Creates an empty namespace, and a repository without releases.
     pub async fn new(prefix: &str) -> Result<Self> {
         Self::in_world(World::shared().await?, prefix).await
     }
 
-    /// The same in any world.
-    ///
-    /// # Errors
-    /// What could not be had.
+    /// Like `new`, in the given world.
     pub async fn in_world(world: &'static World, prefix: &str) -> Result<Self> {
         let namespace = world.cluster.namespace(prefix).await?;
         let github = GitHub::start().await?;
@@ -131,35 +108,26 @@ impl Bed {
         Ok(Self { world, namespace, github: Arc::new(github), client, token })
     }
 
-    /// An image of this bed's repository. A word of [`belay_testkit::fate::Fate`] in the tag decides
-    /// what becomes of its pods.
+    /// An image of this bed's repository. A [`belay_testkit::fate::Fate`] keyword in the tag
+    /// decides how its pods behave.
     pub fn image(&self, tag: &str) -> String {
         format!("{}/{}/web:{tag}", self.world.registry.host(), self.namespace)
     }
 
-    /// Pushes the image, and publishes the release that it belongs to.
-    ///
-    /// # Errors
-    /// What the registry or GitHub says.
+    /// Pushes the image and publishes its release.
     pub async fn release(&self, tag: &str) -> Result<()> {
         self.push(tag).await?;
         self.publish(tag)
     }
 
     /// Pushes the image of a tag; returns its digest.
-    ///
-    /// # Errors
-    /// What the registry says.
     pub async fn push(&self, tag: &str) -> Result<String> {
         let image_tag = tag.trim_start_matches('v').replace('+', "_");
         let repository = format!("{}/web", self.namespace);
         Ok(self.world.registry.push(&repository, &image_tag).await?)
     }
 
-    /// Publishes a release, whether its image is there or not.
-    ///
-    /// # Errors
-    /// What GitHub says.
+    /// Publishes a release without pushing its image.
     pub fn publish(&self, tag: &str) -> Result<()> {
         self.github.publish(REPO, NewRelease::new(tag))?;
         Ok(())
@@ -170,7 +138,7 @@ impl Bed {
         self.workload("web", tag)
     }
 
-    /// A Deployment that follows the repository, with short times.
+    /// A Deployment that follows the repository, with short durations.
     pub fn workload(&self, name: &str, tag: &str) -> Workload {
         Workload::deployment(name)
             .replicas(1)
@@ -181,10 +149,7 @@ impl Bed {
             .annotation("belay.dev/deadline", "20s")
     }
 
-    /// Creates a Deployment as `manager` does by POST.
-    ///
-    /// # Errors
-    /// What the API server says.
+    /// Creates a Deployment by POST, as `manager`.
     pub async fn create(&self, workload: &Workload, manager: &str) -> Result<Deployment> {
         let deployment: Deployment = serde_json::from_value(workload.json().clone())?;
         let params =
@@ -192,10 +157,7 @@ impl Bed {
         Ok(self.deployments().create(&params, &deployment).await?)
     }
 
-    /// Sets the image of the container as `manager` does by an update.
-    ///
-    /// # Errors
-    /// What the API server says.
+    /// Sets the container's image by an update, as `manager`.
     pub async fn set_image(&self, name: &str, image: &str, manager: &str) -> Result<()> {
         let containers = json!([{ "name": CONTAINER, "image": image }]);
         self.patch(
@@ -209,9 +171,6 @@ impl Bed {
     }
 
     /// Annotates a Deployment; null removes an annotation.
-    ///
-    /// # Errors
-    /// What the API server says.
     pub async fn annotate(&self, name: &str, key: &str, value: Value) -> Result<()> {
         self.patch(
             name,
@@ -223,10 +182,7 @@ impl Bed {
         .await
     }
 
-    /// Patches a Deployment strategically.
-    ///
-    /// # Errors
-    /// What the API server says.
+    /// Sends a strategic merge patch to a Deployment.
     pub async fn patch(&self, name: &str, manager: &str, patch: &Value) -> Result<()> {
         let params =
             PatchParams { field_manager: Some(manager.to_owned()), ..PatchParams::default() };
@@ -234,30 +190,23 @@ impl Bed {
         Ok(())
     }
 
-    /// The namespace's Deployments.
     pub fn deployments(&self) -> Api<Deployment> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// The namespace's Releases.
     pub fn releases(&self) -> Api<Release> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// The namespace's Rollbacks.
     pub fn rollbacks(&self) -> Api<Rollback> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
-    /// The namespace's ReleaseTargets.
     pub fn targets(&self) -> Api<ReleaseTarget> {
         Api::namespaced(self.client.clone(), &self.namespace)
     }
 
     /// The image of a Deployment's container.
-    ///
-    /// # Errors
-    /// What the API server says.
     pub async fn live(&self, name: &str) -> Result<String> {
         let deployment = self.deployments().get(name).await?;
         let pod = deployment.spec.and_then(|spec| spec.template.spec).context("no pod template")?;
@@ -265,10 +214,7 @@ impl Bed {
         image.and_then(|one| one.image).context("no image")
     }
 
-    /// Waits until `look` finds what it wants; the error shows the target as it is.
-    ///
-    /// # Errors
-    /// What was there instead.
+    /// Waits until `look` returns a value. On timeout, the error shows the target's state.
     pub async fn wait<T, F>(&self, what: &str, mut look: impl FnMut() -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
@@ -285,9 +231,6 @@ impl Bed {
     }
 
     /// Waits until an image is live.
-    ///
-    /// # Errors
-    /// What was there instead.
     pub async fn wait_for_image(&self, name: &str, image: &str) -> Result<()> {
         self.wait(&format!("{name} to run {image}"), || async {
             let live = self.live(name).await?;
@@ -298,9 +241,6 @@ impl Bed {
     }
 
     /// Waits until the Release of a tag is healthy.
-    ///
-    /// # Errors
-    /// What was there instead.
     pub async fn wait_for_healthy(&self, target: &str, tag: &str) -> Result<Release> {
         self.wait(&format!("{tag} of {target} to be healthy"), || async {
             let releases = self.releases().list(&kube::api::ListParams::default()).await?;
@@ -319,9 +259,6 @@ impl Bed {
     }
 
     /// Waits until a condition of a ReleaseTarget has this reason and is True.
-    ///
-    /// # Errors
-    /// What was there instead.
     pub async fn wait_for_condition(&self, target: &str, kind: &str, reason: &str) -> Result<()> {
         self.wait(&format!("{kind} of {target} to be {reason}"), || async {
             let found = self.targets().get(target).await?;
@@ -335,18 +272,13 @@ impl Bed {
         .await
     }
 
-    /// An operator for this namespace.
-    ///
-    /// # Errors
-    /// What could not be set up.
+    /// Starts an operator for this namespace.
     pub fn operator(&self) -> Result<Running> {
         Running::start(self, Wiring::default())
     }
 
-    /// An operator that follows `web`, which Helm has made with v1.0.0 and which is healthy.
-    ///
-    /// # Errors
-    /// What could not be set up, or was there instead.
+    /// Installs `web` at v1.0.0 as Helm does, starts an operator, and waits until the Release is
+    /// healthy.
     pub async fn following(&self, wiring: Wiring) -> Result<Running> {
         self.release("v1.0.0").await?;
         self.create(&self.web("1.0.0"), "helm").await?;

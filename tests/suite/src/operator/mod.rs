@@ -1,5 +1,5 @@
-//! The operator in the process of a test, on the real control plane: its world, and words to say what
-//! must become of it.
+//! Runs the operator inside the test process against the real control plane, with helpers to wait
+//! for its results.
 
 mod bed;
 mod policies;

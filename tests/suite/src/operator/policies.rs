@@ -1,5 +1,5 @@
-//! The admission policies of the chart, and the account that they hold to its word: an operator of the
-//! tests may write nothing that an installed one may not.
+//! The chart's admission policies and the ServiceAccount that they restrict, so that an operator in
+//! a test can write only what an installed one can.
 
 use anyhow::Result;
 use belay_components::Binary;
@@ -10,28 +10,22 @@ use kube::{
 };
 use serde_json::json;
 
-/// The release of the chart, and the namespace that it is rendered for: no test installs it there.
+/// The Helm release name and the namespace for rendering the chart. No test installs it there.
 const RELEASE: &str = "belay";
 const NAMESPACE: &str = "belay-under-test";
-/// The same for an operator that removes pauses of an earlier one.
+/// Like `RELEASE`, for an operator that removes the pauses of an earlier one.
 const MIGRATING: &str = "belay-migrating";
-/// What the chart calls the operator's ServiceAccount.
+/// The name of the operator's ServiceAccount in the chart.
 const ACCOUNT: &str = "belay-operator";
 
-/// Installs the policies in a cluster, and returns access for the account that they are about. It has
-/// every right, so that nothing but them stands in its way.
-///
-/// # Errors
-/// What Helm or the API server says, or that they do not take hold.
+/// Installs the policies, and returns credentials for the ServiceAccount that they restrict. It has
+/// all permissions, so only the policies can deny a request.
 pub(super) async fn install(cluster: &Cluster) -> Result<Access> {
     install_as(cluster, NAMESPACE, &[]).await
 }
 
-/// The same for an account of its own, which may also remove pauses with these marks
+/// Like `install`, for a separate ServiceAccount that may also remove pauses with these marks
 /// (`migrateFrom.pauseMarks`).
-///
-/// # Errors
-/// What Helm or the API server says, or that they do not take hold.
 pub async fn migrating(cluster: &Cluster, marks: &[&str]) -> Result<Access> {
     install_as(cluster, MIGRATING, marks).await
 }
@@ -56,8 +50,8 @@ async fn install_as(cluster: &Cluster, namespace: &str, marks: &[&str]) -> Resul
     Ok(access)
 }
 
-/// The API server hears of policies by a watch: waits until neither kind may be created, as far as
-/// there is such a kind.
+/// The API server loads policies through a watch. Waits until it denies the creation of both kinds,
+/// where they exist.
 async fn take_hold(cluster: &Cluster, access: &Access) -> Result<()> {
     let client = cluster.client(access)?;
     let workload = json!({

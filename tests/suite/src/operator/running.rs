@@ -1,4 +1,4 @@
-//! An operator that runs in the process of a test.
+//! An operator that runs inside the test process.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,38 +21,36 @@ use tokio::sync::oneshot;
 
 use super::Bed;
 
-/// How an operator is wired, where it is not as usual.
+/// The configuration of a test's operator.
 pub struct Wiring {
-    /// What decisions depend on.
     pub settings: Settings,
-    /// How often GitHub is asked.
+    /// The GitHub poll interval.
     pub interval: Duration,
-    /// How long the Lease holds; it is renewed every third of that.
+    /// The Lease duration. The operator renews the Lease after a third of it.
     pub lease: Duration,
-    /// The client of the API server; by default one with all rights, under the chart's policies.
+    /// The API client. The default has all permissions, subject to the chart's policies.
     pub client: Option<kube::Client>,
-    /// The time of the API server that this client tells.
+    /// The API server's time, as this client observes it.
     pub clock: ServerClock,
-    /// Where GitHub is; by default the bed's.
+    /// GitHub's URL; by default the bed's.
     pub github: Option<String>,
-    /// Registries that may be asked beside the bed's, `http://HOST:PORT`.
+    /// Allowed registries besides the bed's, as `http://HOST:PORT`.
     pub registries: Vec<String>,
-    /// What tenants may have asked.
+    /// What tenants may make the operator contact.
     pub allow: Allow,
     /// Absent while analysis is switched off.
     pub analysis: Option<AnalysisConfig>,
     /// The server of the driver `argocd`.
     pub argocd: Option<ArgoCd>,
     pub notify: Option<belay_adapters::notify::Settings>,
-    /// The one namespace; by default the bed's, `Some(None)` for all.
+    /// The watched namespace; by default the bed's, `Some(None)` for all.
     pub only: Option<Option<String>>,
-    /// How long GitHub has for one answer.
+    /// The timeout of one GitHub request.
     pub github_patience: Duration,
-    /// How long a registry has for all answers about one image.
+    /// The timeout of all registry requests for one image.
     pub registry_patience: Duration,
-    /// How many workloads are looked at at a time.
+    /// How many workloads are reconciled concurrently.
     pub at_once: usize,
-    /// Where counts go.
     pub metrics: Arc<Metrics>,
 }
 
@@ -90,19 +88,15 @@ impl Default for Wiring {
     }
 }
 
-/// An operator. Dropping it ends it as a crash does.
+/// A running operator. Dropping it simulates a crash.
 pub struct Running {
     task: Option<tokio::task::JoinHandle<Result<()>>>,
     stop: Option<oneshot::Sender<()>>,
-    /// Whether it is ready, and what it knows.
+    /// Exposes the operator's readiness and state.
     pub handle: Handle,
 }
 
 impl Running {
-    /// Starts one for a bed.
-    ///
-    /// # Errors
-    /// What could not be set up.
     pub fn start(bed: &Bed, wiring: Wiring) -> Result<Self> {
         let parts = parts(bed, wiring)?;
         let (stop, stopped) = oneshot::channel::<()>();
@@ -114,20 +108,14 @@ impl Running {
         Ok(Self { task: Some(tokio::spawn(running)), stop: Some(stop), handle })
     }
 
-    /// Waits until it is ready.
-    ///
-    /// # Errors
-    /// Why it is not.
+    /// Waits until the operator is ready.
     pub async fn ready(&self) -> Result<()> {
         wait::until("the operator to be ready", wait::SOON, || async { self.handle.ready() })
             .await?;
         Ok(())
     }
 
-    /// Ends it in order.
-    ///
-    /// # Errors
-    /// What it ended with.
+    /// Shuts the operator down gracefully, and returns its result.
     pub async fn stop(mut self) -> Result<()> {
         if let Some(stop) = self.stop.take() {
             let _ = stop.send(());
@@ -138,7 +126,7 @@ impl Running {
         }
     }
 
-    /// Ends it at once, and waits until nothing of it is left.
+    /// Aborts the operator, and waits until it has ended.
     pub async fn kill(mut self) {
         if let Some(task) = self.task.take() {
             task.abort();

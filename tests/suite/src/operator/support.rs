@@ -1,4 +1,4 @@
-//! Scenes that several tests begin with, and words for what they wait for.
+//! Set-ups and waits that several tests share.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{
@@ -28,19 +28,19 @@ use kube::{
 
 use super::{Bed, Running, Wiring, condition};
 
-/// The container that the bed's workloads have.
+/// The container of the bed's workloads.
 pub const APP: &str = "app";
 /// The repository on the bed's GitHub.
 pub const REPO: &str = "acme/web";
 
-/// The bed's usual operator with other settings.
+/// The default wiring with changed settings.
 pub fn wired(change: impl FnOnce(&mut Settings)) -> Wiring {
     let mut wiring = Wiring::default();
     change(&mut wiring.settings);
     wiring
 }
 
-/// An operator that follows `web`, rolled on to these releases, each of them healthy.
+/// Starts an operator that follows `web`, and rolls out each of these releases until it is healthy.
 pub async fn following_to(bed: &Bed, wiring: Wiring, tags: &[&str]) -> Result<Running> {
     let operator = bed.following(wiring).await?;
     for tag in tags {
@@ -56,25 +56,25 @@ pub async fn roll(bed: &Bed, tag: &str) -> Result<Release> {
     bed.wait_for_healthy("web", tag).await
 }
 
-/// The tag of the image that belongs to a release.
+/// The image tag of a release.
 pub fn image_tag(tag: &str) -> String {
     tag.trim_start_matches('v').replace('+', "_")
 }
 
-/// A client of the operator that notes every call in `plan`.
+/// A client for the operator that records every call in `plan`.
 pub fn traced(bed: &Bed, plan: &FaultPlan) -> Result<kube::Client> {
     let config = cluster::config(&bed.world.operator)?;
     Ok(fault::client(config, plan, false)?)
 }
 
-/// The writes of a trace but for the renewals of the operator's Lease.
+/// The recorded writes, except renewals of the operator's Lease.
 pub fn writes(plan: &FaultPlan) -> Trace {
     let is_lease =
         |call: &fault::Call| call.id.resource().is_some_and(|it| it.resource == "leases");
     plan.trace().writes().filter(|call| !is_lease(call))
 }
 
-/// Waits until GitHub has been asked so many times more, whatever it answered.
+/// Waits until GitHub has received `count` more requests, whatever it answered.
 pub async fn polls(bed: &Bed, count: usize) -> Result<()> {
     let mark = bed.github.mark();
     bed.wait(&format!("{count} more questions to GitHub"), || async {
@@ -85,7 +85,6 @@ pub async fn polls(bed: &Bed, count: usize) -> Result<()> {
     .await
 }
 
-/// The Release of a tag.
 pub async fn release(bed: &Bed, target: &str, tag: &str) -> Result<Release> {
     let all = bed.releases().list(&ListParams::default()).await?;
     let is_it = |release: &Release| {
@@ -95,7 +94,6 @@ pub async fn release(bed: &Bed, target: &str, tag: &str) -> Result<Release> {
     all.items.into_iter().find(is_it).with_context(|| format!("{target} has no Release of {tag}"))
 }
 
-/// The name of the Release of a tag.
 pub async fn release_name(bed: &Bed, target: &str, tag: &str) -> Result<String> {
     release(bed, target, tag).await?.metadata.name.context("a Release without a name")
 }
@@ -118,7 +116,7 @@ pub async fn wait_for_release(
     .await
 }
 
-/// Waits until a Release is active for the how-manieth time, from 1.
+/// Waits for the given activation of a Release, counted from 1.
 pub async fn wait_for_activation(
     bed: &Bed,
     target: &str,
@@ -136,12 +134,11 @@ pub async fn wait_for_activation(
     .await
 }
 
-/// The status of a ReleaseTarget.
 pub async fn target(bed: &Bed, name: &str) -> Result<TargetStatus> {
     Ok(bed.targets().get(name).await?.status.unwrap_or_default())
 }
 
-/// Waits until the status of a ReleaseTarget is as `look` wants it.
+/// Waits until `look` accepts the status of a ReleaseTarget.
 pub async fn wait_for_target<T>(
     bed: &Bed,
     name: &str,
@@ -155,7 +152,7 @@ pub async fn wait_for_target<T>(
     .await
 }
 
-/// Waits until a target is stalled for this reason; returns what it says.
+/// Waits until a target is stalled for this reason, and returns the message.
 pub async fn stalled(bed: &Bed, name: &str, reason: StalledReason) -> Result<String> {
     wait_for_target(bed, name, &format!("Stalled/{}", reason.as_str()), |status| {
         let stalled = find(&status.conditions, "Stalled")?;
@@ -166,7 +163,7 @@ pub async fn stalled(bed: &Bed, name: &str, reason: StalledReason) -> Result<Str
     .await
 }
 
-/// Waits until nothing stalls a target.
+/// Waits until a target is not stalled.
 pub async fn going_on(bed: &Bed, name: &str) -> Result<()> {
     wait_for_target(bed, name, "not stalled", |status| {
         find(&status.conditions, "Stalled").is_none().then_some(())
@@ -174,7 +171,7 @@ pub async fn going_on(bed: &Bed, name: &str) -> Result<()> {
     .await
 }
 
-/// Waits until a candidate is kept back by this gate, or by none.
+/// Waits until this gate holds a candidate back or, for `None`, no gate does.
 pub async fn gated(
     bed: &Bed,
     name: &str,
@@ -190,7 +187,7 @@ pub async fn gated(
     .await
 }
 
-/// A Rollback of `web` that a person asks for; empty `to` for the latest that was healthy.
+/// A manual Rollback of `web`. An empty `to` means the latest healthy Release.
 pub fn rollback(name: &str, to: &str) -> Rollback {
     let spec = RollbackSpec {
         to_release_ref: ToReleaseRef { target: "web".to_owned(), name: to.to_owned() },
@@ -204,7 +201,7 @@ pub fn rollback(name: &str, to: &str) -> Rollback {
     Rollback::new(name, spec)
 }
 
-/// Creates a Rollback, changed before.
+/// Creates a Rollback after letting the caller change it.
 pub async fn ask_for(
     bed: &Bed,
     mut rollback: Rollback,
@@ -214,7 +211,7 @@ pub async fn ask_for(
     Ok(bed.rollbacks().create(&PostParams::default(), &rollback).await?)
 }
 
-/// Waits until the status of a Rollback is as `look` wants it.
+/// Waits until `look` accepts the status of a Rollback.
 pub async fn wait_for_rollback<T>(
     bed: &Bed,
     name: &str,
@@ -239,7 +236,7 @@ pub async fn ended(bed: &Bed, name: &str, reason: &str) -> Result<RollbackStatus
     Ok(end)
 }
 
-/// The events of this reason, each with its type before its text.
+/// The events with this reason, each as its type followed by its message.
 pub async fn events(bed: &Bed, reason: &str) -> Result<Vec<String>> {
     let api: Api<Event> = Api::namespaced(bed.client.clone(), &bed.namespace);
     let all = api.list(&ListParams::default()).await?.items.into_iter();
@@ -250,7 +247,7 @@ pub async fn events(bed: &Bed, reason: &str) -> Result<Vec<String>> {
     Ok(of_reason.map(line).collect())
 }
 
-/// Waits for an event of this reason whose text holds all of these words.
+/// Waits for an event with this reason whose message contains all of `words`.
 pub async fn told(bed: &Bed, reason: &str, words: &[&str]) -> Result<String> {
     bed.wait(&format!("an event {reason} with {words:?}"), || async {
         let all = events(bed, reason).await?;
@@ -280,7 +277,7 @@ pub async fn scale(bed: &Bed, name: &str, replicas: u32) -> Result<()> {
     Ok(())
 }
 
-/// Gives a tag to the image of another one.
+/// Adds a tag to the image of another tag.
 pub async fn retag(bed: &Bed, from: &str, to: &str) -> Result<()> {
     let http = reqwest::Client::new();
     let host = bed.world.registry.host();

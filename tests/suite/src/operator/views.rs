@@ -1,4 +1,4 @@
-//! What objects say, for assertions and for errors.
+//! Reads objects for assertions and error messages.
 
 use std::fmt::Write as _;
 
@@ -8,7 +8,6 @@ use kube::{Api, ResourceExt as _, api::ListParams};
 
 use super::Bed;
 
-/// A condition by type.
 pub fn condition<'c>(conditions: &'c [Condition], kind: &str) -> Option<&'c Condition> {
     find(conditions, kind)
 }
@@ -18,14 +17,13 @@ pub fn reason<'c>(conditions: &'c [Condition], kind: &str) -> &'c str {
     find(conditions, kind).map(|one| one.reason.as_str()).unwrap_or_default()
 }
 
-/// Whether a Release is active.
 pub fn active(release: &Release) -> bool {
     release.status.as_ref().is_some_and(|status| {
         find(&status.conditions, "Active").is_some_and(|one| one.status == "True")
     })
 }
 
-/// All of a bed's objects in a few lines each.
+/// Summarizes each object of a bed in a few lines.
 pub async fn describe(bed: &Bed) -> String {
     let mut text = String::new();
     let words = |conditions: &[Condition]| {

@@ -1,4 +1,4 @@
-//! What watches saw, with nothing left out.
+//! A complete log of watch events.
 
 use std::{
     collections::BTreeMap,
@@ -24,7 +24,7 @@ use super::{
     trim::{Kind, Raw, Seen},
 };
 
-/// Everything that was seen and done.
+/// All watch events and all actions of the scenario.
 #[derive(Debug, Default)]
 pub struct Log(Mutex<Entries>);
 
@@ -35,12 +35,12 @@ struct Entries {
 }
 
 impl Log {
-    /// Notes something that made a version.
+    /// Records something that produced a resourceVersion.
     pub fn note(&self, version: u64, what: Raw) {
         self.lock().seen.push(Seen { at: Timestamp::now(), version, what });
     }
 
-    /// Notes something that happens now and makes no version.
+    /// Records an action that produces no resourceVersion.
     pub fn did(&self, what: &str) {
         let mut log = self.lock();
         let version = log.seen.iter().map(|seen| seen.version).max().unwrap_or_default();
@@ -48,20 +48,16 @@ impl Log {
         log.seen.push(Seen { at: Timestamp::now(), version, what });
     }
 
-    /// All of it.
     pub fn seen(&self) -> Vec<Seen> {
         self.lock().seen.clone()
     }
 
-    /// When the last thing was seen.
+    /// The time of the last entry.
     pub fn last(&self) -> Option<Timestamp> {
         self.lock().seen.last().map(|seen| seen.at)
     }
 
     /// Every state of the Deployment, in order.
-    ///
-    /// # Errors
-    /// When one cannot be read.
     pub fn deployments(&self) -> Result<Vec<Deployment>> {
         let log = self.lock();
         let states = log.seen.iter().filter_map(|seen| match &seen.what {
@@ -72,9 +68,6 @@ impl Log {
     }
 
     /// The Deployment as last seen.
-    ///
-    /// # Errors
-    /// When none has been seen.
     pub fn deployment(&self) -> Result<Deployment> {
         let log = self.lock();
         let last = log.seen.iter().rev().find_map(|seen| match &seen.what {
@@ -87,9 +80,6 @@ impl Log {
     }
 
     /// The pods as last seen.
-    ///
-    /// # Errors
-    /// When one cannot be read.
     pub fn pods(&self) -> Result<Vec<Pod>> {
         let mut pods = BTreeMap::new();
         for seen in &self.lock().seen {
@@ -106,10 +96,7 @@ impl Log {
         pods.into_values().map(|pod| serde_json::from_value(pod).context("read a pod")).collect()
     }
 
-    /// Checks that nothing was missed.
-    ///
-    /// # Errors
-    /// Why a watch has ended.
+    /// Fails if a watch has ended, because events may then be missing.
     pub fn without_gap(&self) -> Result<()> {
         let log = self.lock();
         ensure!(log.trouble.is_empty(), "the recording has a gap: {}", log.trouble.join("; "));
@@ -121,11 +108,8 @@ impl Log {
     }
 }
 
-/// Watches the Deployment `web` of an empty namespace, its ReplicaSets and its pods, until the
-/// tasks are dropped.
-///
-/// # Errors
-/// When the namespace cannot be listed, or is not empty.
+/// Watches the Deployment `web`, its ReplicaSets and its pods until the tasks are dropped. The
+/// namespace must be empty.
 pub async fn watch_namespace(client: &Client, namespace: &str) -> Result<(Arc<Log>, JoinSet<()>)> {
     let (log, mut watches) = (Arc::new(Log::default()), JoinSet::new());
     for (kind, resource) in [

@@ -1,9 +1,9 @@
-//! Rollouts as the real controllers do them: recorded once, replayed by tests ever after.
+//! Rollouts of the real controllers, recorded once and replayed by tests.
 //!
-//! `cargo xtask record-rollouts` plays the [scenarios] on a real control plane
-//! and writes down every event of the Deployment, its ReplicaSets and its pods. The tests feed these
-//! recordings to the operator's judgement, and to the [predicates](traps::Naive) that others judge
-//! rollouts by: a recording is worth its place only as long as it shows where those are wrong.
+//! `cargo xtask record-rollouts` plays the [scenarios] on a real control plane and records every
+//! event of the Deployment, its ReplicaSets and its pods. The tests feed the recordings to the
+//! operator's verdict, and to the [predicates](traps::Naive) that other tools judge rollouts by. A
+//! recording is only worth keeping while it shows where those are wrong.
 
 pub mod log;
 pub mod node;

@@ -1,4 +1,4 @@
-//! The releases that are played on a real node, and what Belay must say of each. The group `node`
+//! The releases that run on a real node, and Belay's expected verdict on each. The group `node`
 //! plays and records them; the default groups replay the recordings.
 
 use std::path::{Path, PathBuf};
@@ -18,15 +18,14 @@ use belay_testkit::fate::Fate;
 pub struct Scenario {
     /// Names its namespace, repository and recording.
     pub name: &'static str,
-    /// What happens.
     pub about: &'static str,
-    /// The scripted kubelet's version of it.
+    /// How the scripted kubelet simulates it.
     pub fate: Fate,
-    /// The reason of the Release's `Healthy`.
+    /// The reason of the Release's `Healthy` condition.
     pub verdict: HealthyReason,
-    /// Parts of the stored cause.
+    /// Substrings of the stored cause.
     pub cause: &'static [&'static str],
-    /// Whether the block ends by itself.
+    /// Whether the block expires.
     pub is_temporary: bool,
 }
 
@@ -40,7 +39,6 @@ const fn scenario(
     Scenario { name, about, fate, verdict, cause, is_temporary: false }
 }
 
-/// All of them.
 pub const SCENARIOS: [Scenario; 12] = [
     scenario("good", "It runs.", Fate::Ready, Baked, &[]),
     scenario("evicted", "Its pod is evicted during the bake.", Fate::Ready, Baked, &[]),
@@ -128,15 +126,13 @@ impl Scenario {
         !matches!(self.fate, Fate::Ready | Fate::NoVolume | Fate::NeverReady | Fate::NotLive)
     }
 
-    /// Its `deadline`: short where only that ends the rollout, but enough for a busy node to start a pod.
+    /// The rollout's `deadline`: short if nothing else ends the rollout, but long enough for a busy
+    /// node to start a pod.
     pub fn deadline(&self) -> Duration {
         Duration::from_secs(if self.verdict == DeadlineExceeded { 100 } else { 600 })
     }
 
-    /// Compares a verdict with the expected one.
-    ///
-    /// # Errors
-    /// When it differs.
+    /// Fails if the verdict differs from the expected one.
     pub fn check(&self, reason: &str, cause: &str, is_temporary: bool) -> Result<()> {
         ensure!(
             reason == self.verdict.to_string()

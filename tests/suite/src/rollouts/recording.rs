@@ -1,4 +1,4 @@
-//! The files of recordings: one line of JSON for the head, and one for each thing that happened.
+//! The file format of recordings: one line of JSON for the head, and one for each event or action.
 
 use std::{fs, io::Write as _, path::Path, path::PathBuf};
 
@@ -7,48 +7,44 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// The longest that all files may be together, in bytes: they are read by people as well.
+/// The limit on the total size of all recordings, because people read them too.
 pub const MAX_BYTES: u64 = 1_000_000;
 
 const EXTENSION: &str = "jsonl";
 
-/// What happened in one scenario, in the order of the API server's versions.
+/// The events of one scenario, ordered by resourceVersion.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Recording {
-    /// What was recorded.
     pub head: Head,
-    /// What happened.
     pub moments: Vec<Moment>,
 }
 
 /// The first line of a file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Head {
-    /// The scenario's name; the file's, too.
+    /// The name of the scenario and of the file.
     pub scenario: String,
-    /// What it shows, in words for people.
+    /// A description for readers.
     pub about: String,
-    /// The version of Kubernetes whose controllers these were.
+    /// The Kubernetes version of the recorded controllers.
     pub kubernetes: String,
 }
 
-/// One thing that happened.
+/// One event or action.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Moment {
     /// When it was seen; all times of a recording are shifted by the same number of seconds.
     pub at: Timestamp,
-    /// What happened.
     #[serde(flatten)]
     pub what: What,
 }
 
-/// What can happen.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum What {
-    /// An image was written into the template; what comes now is the rollout of it.
+    /// An image was written to the pod template. Its rollout follows.
     Applied(Applied),
-    /// Somebody did something else, in words for people.
+    /// A description of any other action.
     Did(String),
     /// An event of the Deployment.
     Deployment(Change),
@@ -63,25 +59,23 @@ pub enum What {
 pub struct Applied {
     /// The field manager.
     pub by: String,
-    /// The image.
     pub image: String,
-    /// The generation that the write made.
+    /// The generation that the write produced.
     pub generation: i64,
     /// The API server's time of the write, in whole seconds.
     pub time: Timestamp,
 }
 
-/// An event of an object: those of its sections that are not as they were at its last event.
+/// A watch event, with only the sections that changed since the object's previous event.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Change {
-    /// Its name.
     pub name: String,
     /// Its resourceVersion, counted from the recording's first.
     pub version: u64,
-    /// Whether it is gone.
+    /// Whether this event deleted the object.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub gone: bool,
-    /// `metadata`, `spec` and `status`, as far as they matter and have changed.
+    /// The relevant parts of `metadata`, `spec` and `status`, if they changed.
     #[serde(flatten)]
     pub sections: Map<String, Value>,
 }
@@ -92,15 +86,11 @@ pub fn folder() -> PathBuf {
 }
 
 impl Recording {
-    /// The file of a scenario.
     pub fn file(folder: &Path, scenario: &str) -> PathBuf {
         folder.join(format!("{scenario}.{EXTENSION}"))
     }
 
-    /// The scenarios that a folder has files of, in order of name.
-    ///
-    /// # Errors
-    /// When the folder cannot be read.
+    /// The scenarios recorded in a folder, sorted by name.
     pub fn scenarios(folder: &Path) -> Result<Vec<String>> {
         let entries = fs::read_dir(folder)
             .with_context(|| format!("read the recordings in {}", folder.display()))?;
@@ -115,20 +105,12 @@ impl Recording {
         Ok(names)
     }
 
-    /// Reads the recording of a scenario.
-    ///
-    /// # Errors
-    /// When the file cannot be read, or a line is no moment.
     pub fn read(folder: &Path, scenario: &str) -> Result<Self> {
         let path = Self::file(folder, scenario);
         let text = fs::read_to_string(&path).with_context(|| format!("read {}", path.display()))?;
         Self::parse(&text).with_context(|| format!("read {}", path.display()))
     }
 
-    /// Reads a recording.
-    ///
-    /// # Errors
-    /// Which line is no moment.
     pub fn parse(text: &str) -> Result<Self> {
         let mut lines = text.lines().enumerate();
         let (_, head) = lines.next().context("the file is empty")?;
@@ -142,10 +124,6 @@ impl Recording {
         Ok(Self { head, moments })
     }
 
-    /// The file's text.
-    ///
-    /// # Errors
-    /// When something has no JSON, which nothing here lacks.
     pub fn print(&self) -> Result<String> {
         let mut text = serde_json::to_string(&self.head)?;
         text.push('\n');
@@ -156,10 +134,6 @@ impl Recording {
         Ok(text)
     }
 
-    /// Writes the file of the scenario.
-    ///
-    /// # Errors
-    /// When it cannot be written.
     pub fn write(&self, folder: &Path) -> Result<()> {
         let path = Self::file(folder, &self.head.scenario);
         let text = self.print()?;

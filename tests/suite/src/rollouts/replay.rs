@@ -1,5 +1,5 @@
-//! What a recording says at each of its moments: the numbers and pods that are judged, and what was
-//! true, read from the pods alone.
+//! Replays a recording. Each moment yields the facts that the operator judges, and the ground
+//! truth, which comes from the pods alone.
 
 use std::collections::BTreeMap;
 
@@ -22,49 +22,44 @@ use super::{
     recording::{Applied, Change, Moment, Recording, What},
 };
 
-/// How far what is written may lag behind what is so, and the resolution of Kubernetes' stamps.
+/// How far a status may lag behind the pods. Also the resolution of Kubernetes timestamps.
 pub const LAG: SignedDuration = SignedDuration::from_secs(1);
 
 /// One rollout of a recording: from a write of an image to the next one.
 #[derive(Debug, Clone)]
 pub struct Rollout {
-    /// The write.
     pub applied: Applied,
-    /// What was seen of it.
     pub samples: Vec<Sample>,
     /// Whether another rollout followed.
     pub is_superseded: bool,
 }
 
-/// What was seen at one moment.
+/// The state at one moment.
 #[derive(Debug, Clone)]
 pub struct Sample {
-    /// When.
     pub at: Timestamp,
-    /// Whether the Deployment was written, rather than a ReplicaSet or pod, or nothing.
+    /// Whether this moment is an event of the Deployment itself.
     pub is_write: bool,
-    /// The Deployment.
     pub deployment: Deployment,
-    /// What the engine reads from it and the pods. The images are those that were applied.
+    /// What the engine reads from the Deployment and the pods. The images are the applied ones.
     pub facts: Facts,
-    /// What was true.
     pub truth: Truth,
 }
 
-/// What the pods say, whatever the Deployment's status does.
+/// The ground truth from the pods, regardless of the Deployment's status.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Truth {
     /// `spec.replicas`.
     pub wanted: i32,
     /// `spec.paused`.
     pub is_paused: bool,
-    /// Pods of the current template that are neither ended nor being deleted.
+    /// Pods of the current template that have not terminated and are not being deleted.
     pub new: i32,
-    /// Those of them that have been ready for `minReadySeconds`.
+    /// New pods that have been ready for `minReadySeconds`.
     pub available: i32,
-    /// Pods of other templates that are neither ended nor being deleted.
+    /// Pods of other templates that have not terminated and are not being deleted.
     pub old: i32,
-    /// How many the rule of success asks for.
+    /// How many available pods success requires.
     pub needed: i32,
 }
 
@@ -80,8 +75,8 @@ impl Truth {
 }
 
 impl Rollout {
-    /// Whether what holds of the truth did so at this sample or shortly before, within this rollout:
-    /// a status that says it was right when the controller looked.
+    /// Whether `holds` was true at this sample or shortly before, within this rollout. If so, a
+    /// status that reports it was correct when the controller computed it.
     pub fn was(&self, sample: usize, holds: impl Fn(&Truth) -> bool) -> bool {
         let Some(now) = self.samples.get(sample).map(|sample| sample.at) else { return false };
         // A state lasts until the next one, so the last one before the window counts as well.
@@ -98,16 +93,13 @@ impl Rollout {
         false
     }
 
-    /// Whether it succeeded in the end, with nobody rolling anything else.
+    /// Whether the rollout succeeded in the end, without being superseded.
     pub fn ends_well(&self) -> bool {
         self.samples.last().is_some_and(|last| last.truth.has_succeeded())
     }
 }
 
 /// The rollouts of a recording, in order.
-///
-/// # Errors
-/// When an object in it is none.
 pub fn rollouts(recording: &Recording) -> Result<Vec<Rollout>> {
     let mut picture = Picture::default();
     let mut rollouts: Vec<Rollout> = Vec::new();
@@ -145,7 +137,7 @@ pub fn rollouts(recording: &Recording) -> Result<Vec<Rollout>> {
     Ok(rollouts)
 }
 
-/// Objects of one kind as they are now.
+/// The current objects of one kind.
 #[derive(Debug)]
 struct Objects<K>(BTreeMap<String, (Map<String, Value>, K)>);
 
@@ -188,7 +180,7 @@ struct Picture {
 }
 
 impl Picture {
-    /// `None` as long as there is no Deployment.
+    /// Returns `None` until the Deployment exists.
     fn sample(
         &self,
         moment: &Moment,
@@ -240,14 +232,14 @@ impl Picture {
     }
 }
 
-/// When a pod became ready, by its own stamp; `None` if it is not.
+/// When a pod became ready, by its own timestamp; `None` if it is not ready.
 fn ready_since(pod: &Pod) -> Option<Timestamp> {
     let conditions = pod.status.as_ref()?.conditions.as_ref()?;
     let ready = conditions.iter().find(|one| one.type_ == "Ready" && one.status == "True")?;
     ready.last_transition_time.as_ref().map(|time| time.0)
 }
 
-/// What a ReplicaSet and its pods have in common.
+/// The pod template hash, which a ReplicaSet shares with its pods.
 fn hash<K: ResourceExt>(object: &K) -> Option<&str> {
     object.labels().get("pod-template-hash").map(String::as_str)
 }

@@ -1,5 +1,5 @@
-//! Where a scenario is played: a namespace, one Deployment, a scripted kubelet, and watches that miss
-//! nothing.
+//! The environment of a scenario: a namespace, one Deployment, a scripted kubelet, and watches that
+//! miss no event.
 
 use std::{
     sync::Arc,
@@ -35,25 +35,22 @@ use super::{
     trim::{Raw, trim},
 };
 
-/// The Deployment's name.
 pub const WEB: &str = "web";
-/// The container's name.
 pub const APP: &str = "app";
 /// `progressDeadlineSeconds` of every Deployment.
 pub const DEADLINE: u32 = 10;
-/// The field manager that rolls images here, as the operator does.
+/// The field manager that writes images in place of the operator.
 pub const ROLLER: &str = "belay-operator";
 
-/// A node counts as lost after 50 s, and everything is recorded at once on a busy machine.
+/// A node counts as lost after 50 s, and all scenarios are recorded concurrently on a busy machine.
 const PATIENCE: Duration = Duration::from_mins(2);
-/// How long nothing may happen before a recording ends.
+/// A recording ends after this long without an event.
 const QUIET: Duration = Duration::from_millis(1500);
-/// The image with a tag; words in the tag decide what becomes of its pods.
+/// Keywords in the tag decide how the image's pods behave.
 pub fn image(tag: &str) -> String {
     format!("registry.example/shop/web:{tag}")
 }
 
-/// A place to play one scenario in.
 pub struct Stage<'c> {
     cluster: &'c Cluster,
     client: Client,
@@ -65,10 +62,7 @@ pub struct Stage<'c> {
 }
 
 impl<'c> Stage<'c> {
-    /// Makes a namespace and begins to watch it.
-    ///
-    /// # Errors
-    /// What the API server refused.
+    /// Creates a namespace and starts watching it.
     pub async fn open(cluster: &'c Cluster, scenario: &str) -> Result<Self> {
         let namespace = cluster.namespace(scenario).await?;
         let kubelet = Kubelet::start(cluster, &format!("kubelet-{namespace}"), Pace::AtOnce)?;
@@ -77,7 +71,6 @@ impl<'c> Stage<'c> {
         Ok(Self { cluster, client, namespace, kubelet, log, _watches: watches })
     }
 
-    /// The namespace.
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
@@ -87,7 +80,6 @@ impl<'c> Stage<'c> {
         &self.client
     }
 
-    /// An API of the namespace.
     pub fn api<K>(&self) -> Api<K>
     where
         K: Resource<Scope = k8s_openapi::NamespaceResourceScope>,
@@ -106,7 +98,7 @@ impl<'c> Stage<'c> {
         self.web_anywhere(tag, replicas).on_node(self.kubelet.node())
     }
 
-    /// The same, bound to no node.
+    /// Like `web`, but not bound to a node.
     pub fn web_anywhere(&self, tag: &str, replicas: u32) -> Workload {
         Workload::deployment(WEB)
             .replicas(replicas)
@@ -115,9 +107,6 @@ impl<'c> Stage<'c> {
     }
 
     /// Creates the Deployment, and waits until it is rolled out.
-    ///
-    /// # Errors
-    /// What was there instead.
     pub async fn install(&self, workload: &Workload) -> Result<()> {
         let params = PatchParams::apply(FIELD_MANAGER);
         let object = self.deployments().patch(WEB, &params, &Patch::Apply(workload.json())).await;
@@ -125,11 +114,8 @@ impl<'c> Stage<'c> {
         self.rolled_out().await
     }
 
-    /// Rolls to an image as the operator does: a minimal body, forced. Returns once the API server
-    /// has it.
-    ///
-    /// # Errors
-    /// What the API server refused.
+    /// Applies an image as the operator does: a minimal body, forced. Does not wait for the
+    /// rollout.
     pub async fn roll(&self, tag: &str) -> Result<()> {
         let body = json!({
             "apiVersion": "apps/v1", "kind": "Deployment",
@@ -141,10 +127,7 @@ impl<'c> Stage<'c> {
         self.note_image(ROLLER, &object.with_context(|| format!("roll to {tag}"))?)
     }
 
-    /// Runs kubectl on the Deployment and, if that changed the image, notes it as a new rollout.
-    ///
-    /// # Errors
-    /// Its own words.
+    /// Runs kubectl on the Deployment, and records a new rollout if that changed the image.
     pub async fn kubectl(&self, words: &[&str]) -> Result<()> {
         let before = self.log.deployment()?;
         let tool = self.cluster.tool(Binary::Kubectl)?;
@@ -158,7 +141,7 @@ impl<'c> Stage<'c> {
         if image_of(&before) == image_of(&self.log.deployment()?) {
             return Ok(());
         }
-        // The write itself, before the controllers' own.
+        // Find kubectl's own write, which precedes those of the controllers.
         let states = self.log.deployments()?;
         let written = states.into_iter().find(|state| state.metadata.generation > generation);
         let written = written.context("the write of kubectl was not seen")?;
@@ -171,9 +154,6 @@ impl<'c> Stage<'c> {
     }
 
     /// Changes the Deployment by a merge patch.
-    ///
-    /// # Errors
-    /// What the API server refused.
     pub async fn change(&self, what: &str, patch: Value) -> Result<()> {
         self.did(what);
         let api = self.deployments();
@@ -184,9 +164,6 @@ impl<'c> Stage<'c> {
     }
 
     /// Sets the number of replicas as an autoscaler does.
-    ///
-    /// # Errors
-    /// What the API server refused.
     pub async fn scale(&self, replicas: u32) -> Result<()> {
         self.did(&format!("scaled to {replicas}"));
         let patch = json!({ "spec": { "replicas": replicas } });
@@ -197,7 +174,7 @@ impl<'c> Stage<'c> {
         Ok(())
     }
 
-    /// Notes what happens now that no event tells.
+    /// Records an action that no watch event shows.
     pub fn did(&self, what: &str) {
         self.log.did(what);
     }
@@ -222,15 +199,12 @@ impl<'c> Stage<'c> {
         Ok(())
     }
 
-    /// Holds pods that are made from now on, until they are let go.
+    /// Keeps new pods from becoming ready until they are released.
     pub fn hold(&self) {
         self.kubelet.set_pace(Pace::WhenTold);
     }
 
-    /// Lets held pods be what their image says, and waits until they are ready.
-    ///
-    /// # Errors
-    /// What they were instead.
+    /// Releases held pods to behave as their image says, and waits until they are ready.
     pub async fn let_go(&self, pods: &[Pod]) -> Result<()> {
         for pod in pods {
             self.kubelet.let_go(pod);
@@ -241,22 +215,19 @@ impl<'c> Stage<'c> {
         self.pods_until(&what, |pods| pods.iter().filter(is_one).all(is_ready)).await
     }
 
-    /// Lets every pod be what its image says, from now on and those that are held.
+    /// Releases all held pods, and stops holding new ones.
     pub fn let_all_go(&self) {
         self.kubelet.set_pace(Pace::AtOnce);
     }
 
-    /// Waits for so many pods of an image that are not ready, and returns them.
-    ///
-    /// # Errors
-    /// What was there instead.
+    /// Waits for `count` unready pods of an image, and returns them.
     pub async fn held(&self, tag: &str, count: usize) -> Result<Vec<Pod>> {
         let what = format!("{count} held pods of {tag}");
         let image = image(tag);
         let is_held = |pod: &Pod| has_image(pod, &image) && !is_ready(pod) && is_alive(pod);
         self.pods_until(&what, |pods| pods.iter().filter(|pod| is_held(pod)).count() == count)
             .await?;
-        // The kubelet must have seen them too, to be told about them.
+        // The kubelet must have seen the pods before it can take instructions for them.
         for pod in self.pods()?.iter().filter(|pod| is_held(pod)) {
             let name = pod.name_any();
             self.kubelet.pod(&what, &self.namespace, |one| one.name_any() == name).await?;
@@ -264,10 +235,7 @@ impl<'c> Stage<'c> {
         Ok(self.pods()?.into_iter().filter(|pod| is_held(pod)).collect())
     }
 
-    /// Makes every ready pod of an image something else.
-    ///
-    /// # Errors
-    /// When a pod cannot be read.
+    /// Changes the fate of every ready pod of an image.
     pub fn all_become(&self, tag: &str, fate: Fate) -> Result<()> {
         let image = image(tag);
         self.did(&format!("every pod of {tag}: {fate:?}"));
@@ -277,10 +245,7 @@ impl<'c> Stage<'c> {
         Ok(())
     }
 
-    /// Writes a pod's status in the kubelet's place.
-    ///
-    /// # Errors
-    /// What the API server refused.
+    /// Writes a pod's status in place of the kubelet.
     pub async fn pod_status(&self, what: &str, pod: &Pod, status: Value) -> Result<()> {
         self.did(what);
         let patch = json!({ "status": status });
@@ -292,25 +257,15 @@ impl<'c> Stage<'c> {
     }
 
     /// The Deployment as last seen.
-    ///
-    /// # Errors
-    /// When none has been seen.
     pub fn deployment(&self) -> Result<Deployment> {
         self.log.deployment()
     }
 
     /// The pods as last seen.
-    ///
-    /// # Errors
-    /// When one cannot be read.
     pub fn pods(&self) -> Result<Vec<Pod>> {
         self.log.pods()
     }
 
-    /// Waits until the Deployment is as it should be.
-    ///
-    /// # Errors
-    /// What it was instead.
     pub async fn deployment_until(
         &self,
         what: &str,
@@ -327,10 +282,6 @@ impl<'c> Stage<'c> {
         Ok(())
     }
 
-    /// Waits until the pods are as they should be.
-    ///
-    /// # Errors
-    /// What they were instead.
     pub async fn pods_until(&self, what: &str, are: impl Fn(&[Pod]) -> bool) -> Result<()> {
         wait::until(what, PATIENCE, || {
             std::future::ready(match self.pods() {
@@ -343,10 +294,7 @@ impl<'c> Stage<'c> {
         Ok(())
     }
 
-    /// Waits until the present image runs everywhere.
-    ///
-    /// # Errors
-    /// What was there instead.
+    /// Waits until all pods run the current image.
     pub async fn rolled_out(&self) -> Result<()> {
         let wanted = image_of(&self.deployment_now().await?).unwrap_or_default();
         let what = format!("{wanted} to be rolled out");
@@ -365,10 +313,7 @@ impl<'c> Stage<'c> {
         .await
     }
 
-    /// Waits until Kubernetes gives up.
-    ///
-    /// # Errors
-    /// What was there instead.
+    /// Waits until the progress deadline is exceeded.
     pub async fn given_up(&self) -> Result<()> {
         self.deployment_until("ProgressDeadlineExceeded", |now| {
             reason_of(now, "Progressing").as_deref() == Some("ProgressDeadlineExceeded")
@@ -377,10 +322,7 @@ impl<'c> Stage<'c> {
         .await
     }
 
-    /// Lets time pass while things stay as they are: what is recorded is that nothing happens.
-    ///
-    /// # Errors
-    /// When a watch has failed.
+    /// Lets time pass, to record that nothing happens.
     pub async fn pass(&self, seconds: u64) -> Result<()> {
         let (start, time) = (Instant::now(), Duration::from_secs(seconds));
         wait::until("time to pass", time + PATIENCE, || {
@@ -391,10 +333,7 @@ impl<'c> Stage<'c> {
         self.log.without_gap()
     }
 
-    /// Waits until nothing happens any more, and returns what was recorded.
-    ///
-    /// # Errors
-    /// When a watch has failed.
+    /// Waits until the events stop, and returns the recording.
     pub async fn end(&self, scenario: &str, about: &str) -> Result<Recording> {
         wait::until("quiet", PATIENCE, || {
             let last = self.log.last().unwrap_or(Timestamp::MIN);
@@ -410,10 +349,7 @@ impl<'c> Stage<'c> {
         trim(head, &self.namespace, self.log.seen())
     }
 
-    /// Removes everything, so that others have its place on the nodes.
-    ///
-    /// # Errors
-    /// What is still there.
+    /// Deletes everything, to free the nodes for other scenarios.
     pub async fn clear(&self) -> Result<()> {
         let namespaces: Api<Namespace> = Api::all(self.client.clone());
         namespaces

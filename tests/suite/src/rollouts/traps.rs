@@ -1,7 +1,8 @@
-//! Predicates by which others judge rollouts, and where a recording shows that they are wrong.
+//! Predicates that other tools judge rollouts by, and the traps: places in a recording where they
+//! are wrong.
 //!
-//! A recording that no longer shows its traps proves nothing: the recorder refuses it, and the tests
-//! do so too.
+//! A recording that no longer shows its traps proves nothing, so the recorder and the tests reject
+//! it.
 
 use belay_engine::judge::Facts;
 use jiff::{SignedDuration, Timestamp};
@@ -16,41 +17,38 @@ use super::{
 pub enum Naive {
     /// Failed: `Progressing` says `ProgressDeadlineExceeded`.
     GaveUp,
-    /// The same, once the controller has seen the generation.
+    /// Like `GaveUp`, once the controller has observed the generation.
     GaveUpObserved,
-    /// The same, with a condition that is not older than the write.
+    /// Like `GaveUpObserved`, with a condition that is not older than the write.
     GaveUpSince,
     /// Failed: the deadline has passed since the write.
     DeadlineSinceWrite,
     /// Failed: a pod of the new template is not ready after success.
     PodUnready,
-    /// Success: as many are available as are wanted.
+    /// Success: the desired number of replicas is available.
     Available,
     /// Success: the condition `Available`.
     AvailableCondition,
-    /// Success: as many are updated and available as are wanted.
+    /// Success: the desired number of replicas is updated and available.
     Updated,
-    /// The same, once the controller has seen the generation.
+    /// Like `Updated`, once the controller has observed the generation.
     UpdatedObserved,
-    /// The same with ready ones, all of them updated.
+    /// Like `UpdatedObserved`, but counts ready replicas, all of which must be updated.
     ReadyObserved,
-    /// Success: `Progressing` says `NewReplicaSetAvailable` of the generation.
+    /// Success: `Progressing` says `NewReplicaSetAvailable` for this generation.
     Complete,
-    /// Success as `kubectl rollout status` has it, which is right but for zero replicas.
+    /// Success as `kubectl rollout status` defines it, which is correct except for zero replicas.
     RolloutStatus,
 }
 
-/// What a predicate claims.
+/// What a predicate claims about a rollout when it holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Claim {
-    /// That the rollout has failed.
     Failure,
-    /// That it has succeeded.
     Success,
 }
 
 impl Naive {
-    /// All of them.
     pub const ALL: [Self; 12] = [
         Self::GaveUp,
         Self::GaveUpObserved,
@@ -66,7 +64,6 @@ impl Naive {
         Self::RolloutStatus,
     ];
 
-    /// What it claims when it holds.
     pub fn claim(self) -> Claim {
         match self {
             Self::GaveUp
@@ -84,7 +81,6 @@ impl Naive {
         }
     }
 
-    /// Whether it holds.
     pub fn holds(self, rollout: &Rollout, sample: &Sample) -> bool {
         let facts = &sample.facts;
         let is_observed = facts.observed_generation >= facts.generation;
@@ -132,8 +128,8 @@ impl Naive {
         }
     }
 
-    /// The samples of a rollout at which it is wrong: it claims a failure although the rollout ended
-    /// well by itself, or a success that there was not.
+    /// The samples at which the predicate is wrong: it claims a failure although the rollout later
+    /// succeeded unaided, or a success that had not happened.
     pub fn is_wrong_at(self, rollout: &Rollout) -> Vec<usize> {
         let claims = |sample: &usize| self.holds(rollout, &rollout.samples[*sample]);
         let is_wrong = |sample: &usize| match self.claim() {
@@ -149,18 +145,17 @@ impl Naive {
 pub enum Trap {
     /// The predicate is wrong at one sample at least.
     Wrong(Naive),
-    /// The predicate is wrong for as long as Kubernetes' own deadline.
+    /// The predicate is wrong for as long as the progress deadline.
     WrongForLong(Naive),
-    /// Kubernetes' own deadline has passed, nothing came of the rollout, and no condition says so.
+    /// The progress deadline has passed without success, and no condition reports it.
     NeverGivesUp,
     /// The condition `ReplicaFailure` is True although the generation is observed.
     ReplicaFailure,
-    /// Pods of the old template are still being deleted when the first new one is there.
+    /// Old pods are still terminating when the first new pod exists.
     OldStillEnding,
 }
 
 impl Trap {
-    /// Whether the rollout shows it.
     pub fn is_shown_by(self, rollout: &Rollout) -> bool {
         let samples = &rollout.samples;
         match self {

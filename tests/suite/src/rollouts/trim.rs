@@ -1,4 +1,5 @@
-//! From what the watches saw to a recording: only what judging needs, under constant names and times.
+//! Turns watch events into a recording: only the fields that verdicts need, with constant names and
+//! times.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -8,56 +9,46 @@ use serde_json::{Map, Value};
 
 use super::recording::{Applied, Change, Head, Moment, Recording, What};
 
-/// The second in which every recording begins.
+/// The Unix time at which every recording begins.
 pub const BEGINNING: i64 = 946_684_800;
-/// What every namespace is called.
+/// The namespace's name in every recording.
 const NAMESPACE: &str = "shop";
 
 const HASH: &str = "pod-template-hash";
 
-/// Something the recorder saw or did.
+/// A watch event, or an action of the recorder.
 #[derive(Debug, Clone)]
 pub struct Seen {
-    /// When.
     pub at: Timestamp,
-    /// The resourceVersion that it made, or that was the last seen before it.
+    /// The resourceVersion that it produced, or else the last one seen before it.
     pub version: u64,
-    /// What.
     pub what: Raw,
 }
 
-/// What the recorder sees and does.
 #[derive(Debug, Clone)]
 pub enum Raw {
     /// An image was written.
     Applied(Applied),
-    /// Something else was done.
+    /// Any other action.
     Did(String),
     /// An event of an object.
     Object {
-        /// Which kind of object.
         kind: Kind,
-        /// Its name.
         name: String,
-        /// Whether it is gone.
+        /// Whether this event deleted the object.
         gone: bool,
-        /// All of it.
         object: Value,
     },
 }
 
-/// The kinds of objects that are watched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
-    /// A Deployment.
     Deployment,
-    /// A ReplicaSet.
     ReplicaSet,
-    /// A pod.
     Pod,
 }
 
-/// Which fields are kept; of lists, those of every element.
+/// The fields to keep. For a list, it applies to every element.
 enum Keep {
     All,
     Fields(&'static [(&'static str, Self)]),
@@ -164,7 +155,7 @@ impl Kind {
 }
 
 impl Keep {
-    /// The kept part, without what is null or empty then.
+    /// The kept fields, without those that end up null or empty.
     fn of(&self, value: &Value) -> Option<Value> {
         let kept = match (self, value) {
             (_, Value::Null) => return None,
@@ -191,13 +182,11 @@ impl Keep {
     }
 }
 
-/// Makes a recording of what was seen in a namespace.
-///
-/// # Errors
-/// When no Deployment was seen.
+/// Builds a recording from the events of a namespace. Fails if there was no Deployment.
 pub fn trim(head: Head, namespace: &str, mut seen: Vec<Seen>) -> Result<Recording> {
-    // Watches of different kinds reorder what happened by some milliseconds; versions do not. What
-    // was done stands before the event that it caused, what made no version after the last one.
+    // Watches of different kinds deliver events a few milliseconds out of order, so sort by
+    // version. An action goes before the event that it caused or, if it produced no version, after
+    // the latest event.
     seen.sort_by_key(|one| {
         let rank = match one.what {
             Raw::Applied(_) => 0,
@@ -240,7 +229,7 @@ pub fn trim(head: Head, namespace: &str, mut seen: Vec<Seen>) -> Result<Recordin
     Ok(Recording { head, moments })
 }
 
-/// Names and times that differ from run to run, and what is written instead.
+/// Names and times that differ between runs, and their replacements.
 struct Constants {
     shift: SignedDuration,
     words: Vec<(String, String)>,
@@ -277,7 +266,7 @@ impl Constants {
         }
         let created = created.context("no Deployment was seen")?;
         let beginning = Timestamp::from_second(BEGINNING).context("the constant beginning")?;
-        // Longer names first: those of pods begin with those of ReplicaSets.
+        // Longer names first, because a pod's name starts with its ReplicaSet's.
         let mut words = pods;
         words.extend(owners);
         words.push((namespace.to_owned(), NAMESPACE.to_owned()));
@@ -307,7 +296,7 @@ impl Constants {
     }
 }
 
-/// a, b, c and on.
+/// a, b, c and so on.
 fn letter(number: usize) -> String {
     let offset = u8::try_from(number % 26).unwrap_or_default();
     char::from(b'a' + offset).to_string()

@@ -146,7 +146,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
                 stage.pass(3).await?;
                 stage.scale(0).await?;
                 no_replicas(stage).await?;
-                // So long that what was ready before is not taken for what is.
+                // Long enough that earlier readiness is not mistaken for current readiness.
                 stage.pass(2).await?;
                 stage.scale(1).await?;
                 stage.rolled_out().await
@@ -168,12 +168,12 @@ pub(super) fn evicted() -> Value {
     })
 }
 
-/// A rollout that has succeeded, and one of its pods.
+/// Completes a rollout, and returns one of its pods.
 async fn succeeded(stage: &Stage<'_>, replicas: u32) -> Result<Pod> {
     stage.install(&stage.web("1.0.0", replicas)).await?;
     stage.roll("2.0.0").await?;
     stage.rolled_out().await?;
-    // What is made now is younger than the success, also by stamps of whole seconds.
+    // Timestamps have whole seconds, and pods created from now on must be newer than the success.
     stage.pass(2).await?;
     stage.pods()?.into_iter().find(is_alive).context("no pod is there")
 }
@@ -184,7 +184,7 @@ async fn unready(stage: &Stage<'_>) -> Result<()> {
     stage.roll("2.0.0").await?;
     for _ in 0..2 {
         let pods = stage.held("2.0.0", 1).await?;
-        // So that they are older than the success, also by stamps of whole seconds.
+        // Timestamps have whole seconds, and these pods must be older than the success.
         stage.pass(2).await?;
         stage.let_go(&pods).await?;
     }
@@ -204,7 +204,7 @@ async fn replaced_late(stage: &Stage<'_>) -> Result<()> {
 
 async fn preempted(stage: &Stage<'_>) -> Result<()> {
     let node = "node-2";
-    // There is no place for two, not even while one of them ends.
+    // The node has no room for two pods, even while one is terminating.
     stage.install(&large(stage, node).spec("strategy", json!({ "type": "Recreate" }))).await?;
     stage.roll("2.0.0").await?;
     stage.rolled_out().await?;
@@ -226,7 +226,7 @@ async fn preempted(stage: &Stage<'_>) -> Result<()> {
     }))?;
     stage.did("a more important pod comes");
     let pods: Api<Pod> = stage.api();
-    // Admission learns of the class a moment later.
+    // Admission sees the new PriorityClass after a short delay.
     wait::until("the more important pod to be admitted", wait::SOON, || async {
         let created = pods.create(&PostParams::default(), &urgent).await;
         created.map(drop).map_err(|error| error.to_string())
@@ -264,7 +264,7 @@ async fn node_lost(stage: &Stage<'_>) -> Result<()> {
     stage.rolled_out().await
 }
 
-/// Says once that a node is alive.
+/// Sends one heartbeat for a node.
 async fn report(nodes: &Api<Node>, name: &str) -> Result<()> {
     let now = jiff::Timestamp::now();
     let status = json!({ "status": { "conditions": [{

@@ -1,4 +1,4 @@
-//! Rollouts that fail, and some that only look as if.
+//! Rollouts that fail, and some that only appear to.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_testkit::fate::Fate;
@@ -88,10 +88,10 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
 ];
 
-/// More labels than can be written while a rollout begins.
+/// More label writes than fit into the start of a rollout.
 const LABELS: u32 = 300;
 
-/// Rolls from a good image to another, until Kubernetes gives up.
+/// Rolls from a good image to `tag`, and waits until the progress deadline is exceeded.
 pub(super) async fn stuck(stage: &Stage<'_>, replicas: u32, tag: &str) -> Result<()> {
     stage.install(&stage.web("1.0.0", replicas)).await?;
     stage.roll(tag).await?;
@@ -103,7 +103,7 @@ async fn never_given_up(stage: &Stage<'_>) -> Result<()> {
     let web = stage.web("1.0.0", 2).spec("strategy", json!({ "type": "Recreate" }));
     stage.install(&web).await?;
     stage.roll(BAD).await?;
-    // The controller's write of its own condition meets a conflict, and is not tried again.
+    // The controller's write of its condition hits a conflict and is not retried.
     let is_made = |pods: &[Pod]| pods.iter().any(|pod| has_image(pod, &image(BAD)));
     for number in 0..LABELS {
         if is_made(&stage.pods()?) {
@@ -123,7 +123,7 @@ async fn never_given_up(stage: &Stage<'_>) -> Result<()> {
 }
 
 async fn flapping(stage: &Stage<'_>) -> Result<()> {
-    // Less than this at a time, so that no pod ever counts as available.
+    // The pod is never ready for this long, so it never counts as available.
     let web = stage.web("1.0.0", 1).spec("minReadySeconds", json!(4));
     stage.install(&web).await?;
     stage.hold();
@@ -142,7 +142,7 @@ async fn flapping_availability(stage: &Stage<'_>) -> Result<()> {
     flap(stage, pods.first().context("no pod is held")?).await
 }
 
-/// Makes a pod ready and not, for longer than the deadline.
+/// Toggles a pod's readiness for longer than the deadline.
 async fn flap(stage: &Stage<'_>, pod: &Pod) -> Result<()> {
     for _ in 0..=DEADLINE / 3 {
         stage.kubelet().become_(pod, Fate::NeverReady);

@@ -136,7 +136,7 @@ pub(super) const SCENARIOS: &[Scenario] = &[
     },
 ];
 
-/// No pod more than are wanted, and one of them may be missing.
+/// A strategy with no surge and at most one unavailable pod.
 pub(super) fn no_surge() -> serde_json::Value {
     json!({ "type": "RollingUpdate", "rollingUpdate": { "maxSurge": 0, "maxUnavailable": 1 } })
 }
@@ -189,7 +189,7 @@ async fn recreate_beside_an_ended_pod(stage: &Stage<'_>) -> Result<()> {
     stage.rolled_out().await?;
     stage.roll("2.0.0").await?;
     stage.rolled_out().await?;
-    // What is left of it would be left for ever here.
+    // Nothing else here would remove these pods.
     for pod in stage.pods()?.iter().filter(|pod| !is_alive(pod)) {
         let api: Api<Pod> = stage.api();
         api.delete(&pod.name_any(), &DeleteParams::default()).await?;

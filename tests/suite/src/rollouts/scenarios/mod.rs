@@ -1,4 +1,4 @@
-//! The scenarios: each shows something that rollouts were judged wrongly by.
+//! The scenarios. Each shows a way to misjudge a rollout.
 
 mod bake;
 mod failing;
@@ -18,16 +18,14 @@ use super::{recording::Recording, replay::rollouts, stage::Stage, traps::Trap};
 
 /// A recording with fewer moments than this shows nothing.
 pub const MIN_MOMENTS: usize = 20;
-/// Some traps stand open for milliseconds: so often a scenario is played until it shows them.
+/// Some traps last only milliseconds, so a scenario may take several attempts to show them.
 const ATTEMPTS: u32 = 5;
 
-/// A scenario.
 pub struct Scenario {
-    /// Its name, which is the file's.
+    /// Also the name of the recording's file.
     pub name: &'static str,
-    /// What it shows, in words for people.
+    /// A description for readers.
     pub about: &'static str,
-    /// Where it is played.
     pub bed: Bed,
     /// What its rollouts must show; the install is rollout 0.
     pub traps: &'static [(usize, Trap)],
@@ -41,14 +39,13 @@ type Play = for<'s, 'c> fn(&'s Stage<'c>) -> LocalBoxFuture<'s, Result<()>>;
 pub enum Bed {
     /// With a scheduler and scripted nodes.
     Nodes,
-    /// Without scripted nodes, with which no node is ever taken for lost.
+    /// Without scripted nodes, because with them no node is ever marked as lost.
     NodesMayDie,
 }
 
-/// How many scripted nodes the scenarios share: one for all, and one each for those that fill it.
+/// The number of scripted nodes: one shared, and one for each scenario that fills a node.
 pub const NODES: u32 = 3;
 
-/// All scenarios.
 pub fn all() -> impl Iterator<Item = &'static Scenario> {
     [
         good::SCENARIOS,
@@ -64,10 +61,8 @@ pub fn all() -> impl Iterator<Item = &'static Scenario> {
 }
 
 impl Scenario {
-    /// Plays it until the recording shows what it must.
-    ///
-    /// # Errors
-    /// What went wrong the last time.
+    /// Plays the scenario until the recording shows its traps. Fails with the error of the last
+    /// attempt.
     pub async fn record(&self, cluster: &Cluster) -> Result<Recording> {
         let mut attempt = 1;
         loop {
@@ -89,7 +84,7 @@ impl Scenario {
         let stage = Stage::open(cluster, self.name).await?;
         let recording = self.record_on(&stage).await;
         if recording.is_err() {
-            // What is left would stand in the way of the next attempt.
+            // Leftover objects would disturb the next attempt.
             stage.clear().await?;
         }
         recording
@@ -102,10 +97,7 @@ impl Scenario {
         Ok(recording)
     }
 
-    /// Checks that a recording is of this scenario and shows what it must.
-    ///
-    /// # Errors
-    /// What it does not show.
+    /// Checks that a recording belongs to this scenario and shows its traps.
     pub fn check(&self, recording: &Recording) -> Result<()> {
         ensure!(recording.head.scenario == self.name, "it is of {}", recording.head.scenario);
         let count = recording.moments.len();
@@ -121,7 +113,7 @@ impl Scenario {
     }
 }
 
-/// A name of a cluster-wide object that no other scenario has.
+/// A name for a cluster-scoped object that no other scenario uses.
 fn unique(name: &str) -> String {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     format!("{name}-{}", NEXT.fetch_add(1, Ordering::Relaxed))

@@ -1,4 +1,4 @@
-//! `spec.paused`: nothing moves, and no deadline passes.
+//! `spec.paused`: the rollout stops, and so does its deadline.
 
 use anyhow::Result;
 use serde_json::json;

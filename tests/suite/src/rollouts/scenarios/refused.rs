@@ -1,4 +1,4 @@
-//! Pods that cannot be made, or find no node.
+//! Pods that cannot be created or scheduled.
 
 use anyhow::{Context as _, Result};
 use belay_testkit::{objects::Workload, wait};
@@ -81,7 +81,7 @@ pub(super) fn large(stage: &Stage<'_>, node: &str) -> Workload {
         .pod_spec("nodeSelector", json!({ "kubernetes.io/hostname": node }))
 }
 
-/// A Deployment that fills its quota, and a roll that is refused by it.
+/// A Deployment fills its quota, which then rejects the pods of a rollout.
 async fn quota(stage: &Stage<'_>) -> Result<()> {
     stage.install(&stage.web("1.0.0", 3)).await?;
     let quotas: Api<ResourceQuota> = stage.api();
@@ -118,7 +118,7 @@ async fn no_service_account(stage: &Stage<'_>) -> Result<()> {
     stage.install(&stage.web("1.0.0", 2).pod_spec("serviceAccountName", json!("web"))).await?;
     stage.did("the ServiceAccount is deleted");
     accounts.delete("web", &DeleteParams::default()).await.context("delete a ServiceAccount")?;
-    // Admission has a memory of its own.
+    // Admission reads from its own cache, which may lag.
     stage.pass(1).await?;
     stage.roll("2.0.0").await?;
     refused(stage).await?;

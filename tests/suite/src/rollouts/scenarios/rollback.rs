@@ -1,4 +1,4 @@
-//! Back from a rollout that Kubernetes has given up: its condition outlives it.
+//! Rollbacks after the progress deadline was exceeded. The condition outlives the failed rollout.
 
 use anyhow::Result;
 use belay_testkit::objects::Workload;

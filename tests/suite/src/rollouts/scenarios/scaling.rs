@@ -1,4 +1,4 @@
-//! Others scale the Deployment meanwhile, to zero too.
+//! The Deployment is scaled during a rollout, also to zero.
 
 use anyhow::Result;
 use k8s_openapi::api::apps::v1::Deployment;
@@ -92,7 +92,7 @@ fn count(deployment: &Deployment) -> i32 {
     status.and_then(|status| status.replicas).unwrap_or_default()
 }
 
-/// Waits until there is no pod any more.
+/// Waits until no pod is left.
 pub(super) async fn no_replicas(stage: &Stage<'_>) -> Result<()> {
     let what = "no replicas";
     stage.deployment_until(what, |now| is_observed(now) && count(now) == 0).await?;
