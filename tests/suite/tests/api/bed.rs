@@ -1,4 +1,4 @@
-//! Requests with strict field validation, and what a refusal must say.
+//! Requests with strict field validation, and assertions on rejections.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -12,26 +12,23 @@ use kube::{
 use serde_json::Value;
 use tokio::sync::OnceCell;
 
-/// A client and the namespace that these tests share: names are unique instead.
+/// A client and a namespace. The tests share the namespace and use unique names.
 pub(crate) struct Bed {
     client: Client,
     namespace: &'static str,
 }
 
-/// Whether a write is stored.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Write {
-    /// It is checked in full and then forgotten.
+    /// A dry run: fully validated, but not stored.
     Dry,
-    /// It is stored.
     Kept,
 }
 
-/// What an API server answered.
 pub(crate) type Answer = Result<Value>;
 
-/// Sends a request with a mode of field validation, which kube's builder has for apply alone. A
-/// macro, because the type of a request has no name here.
+/// Sends a request with a field validation mode, which kube's builder offers only for apply. A
+/// macro, because the request's type cannot be named here.
 macro_rules! send {
     ($bed:expr, $request:expr, $validation:expr) => {{
         let mut request = $request;
@@ -55,7 +52,6 @@ impl Bed {
         Ok(Self { client: cluster.admin()?, namespace })
     }
 
-    /// Creates an object.
     pub(crate) async fn create(&self, object: &Value, write: Write) -> Answer {
         self.create_with(object, write, "Strict").await
     }
@@ -73,7 +69,6 @@ impl Bed {
         send!(self, request?, validation)
     }
 
-    /// Merge-patches an object.
     pub(crate) async fn patch(
         &self,
         kind: &str,
@@ -101,8 +96,8 @@ impl Bed {
         send!(self, request?, "Strict")
     }
 
-    /// Fails unless `status`, with this value at this pointer below it, is refused with a cause at
-    /// `field` that says `says`.
+    /// Sets `value` at the pointer in `status`, and expects a rejection with a cause at `field`
+    /// that contains `says`.
     pub(crate) async fn refuses_in_status(
         &self,
         kind: &str,
@@ -147,7 +142,7 @@ impl Bed {
         Ok(names.zip(cells).collect())
     }
 
-    /// What the API server says about the kinds of the group.
+    /// The API server's discovery document for the group.
     pub(crate) async fn discovery(&self) -> Result<Value> {
         let resources = self.client.list_api_group_resources("belay.dev/v1alpha1").await?;
         Ok(serde_json::to_value(resources)?)
@@ -174,7 +169,7 @@ pub(crate) fn unique_target() -> String {
     format!("target-{}", NEXT.fetch_add(1, Ordering::Relaxed))
 }
 
-/// `object` with values set at JSON pointers; a null removes what is there.
+/// `object` with values set at JSON pointers. A null removes the field.
 pub(crate) fn edited(mut object: Value, edits: &[(&str, Value)]) -> Value {
     for (pointer, value) in edits {
         let (parent, key) = pointer.rsplit_once('/').unwrap_or(("", pointer));
@@ -197,13 +192,13 @@ pub(crate) fn edited(mut object: Value, edits: &[(&str, Value)]) -> Value {
     object
 }
 
-/// A string of `length` times `a`.
+/// The letter `a`, repeated `length` times.
 pub(crate) fn long(length: usize) -> Value {
     "a".repeat(length).into()
 }
 
-/// Fails unless the API server refused with this code, and with a cause at `field` whose message
-/// contains `says`. Without `field` the message as a whole is looked at.
+/// Expects a rejection with this code, and a cause at `field` whose message contains `says`.
+/// Without `field`, searches the whole message.
 pub(crate) fn expect_refusal(answer: Answer, code: u16, field: &str, says: &str) -> Result<()> {
     let error = match answer {
         Err(error) => error,

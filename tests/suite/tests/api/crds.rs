@@ -37,7 +37,7 @@ async fn each_kind_has_its_short_name_and_category_and_status() -> Result<()> {
     Ok(())
 }
 
-/// The API server says in a condition of the CRD what it had to ignore in a schema.
+/// The API server reports in a CRD condition what it had to ignore in the schema.
 #[tokio::test]
 async fn the_schemas_are_structural_and_versioned() -> Result<()> {
     Bed::get().await?;
@@ -101,7 +101,7 @@ fn condition(condition_type: &str, status: &str, reason: &str) -> Value {
     })
 }
 
-/// Ages change while one looks; everything else is compared.
+/// Drops ages, which change while the test runs.
 fn without_ages(row: Vec<(String, Value)>) -> Vec<(String, Value)> {
     let age = |name: &str| matches!(name, "Age" | "Started" | "Fired");
     let mask = |value: Value| match value.as_str() {

@@ -1,5 +1,5 @@
-//! Belay's kinds on the real API server: every rule that
-//! a CRD can carry, once accepted and once refused.
+//! Belay's kinds on the real API server. Each validation rule of a CRD has an accepted and a
+//! rejected case.
 
 mod bed;
 mod crds;

@@ -9,7 +9,7 @@ use crate::bed::{Bed, Write, edited, expect_refusal, long, unique_target};
 
 const KIND: &str = "AutomatedRollbackPolicy";
 
-/// A policy with everything in it.
+/// A policy with every field set.
 pub(crate) fn policy() -> Value {
     let target = unique_target();
     json!({

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::bed::{Bed, Write, edited, expect_refusal, long, unique_target};
 
-/// A Release with everything in it, of a target of its own.
+/// A Release with every field set, for a unique target.
 pub(crate) fn release() -> Value {
     named(&json!({
         "targetName": unique_target(),
@@ -22,7 +22,7 @@ pub(crate) fn release() -> Value {
     }))
 }
 
-/// A Release of this configuration, under the name that follows from it.
+/// A Release with this configuration and the name derived from it.
 fn named(config: &Value) -> Value {
     let name = serde_json::from_value::<ReleaseConfig>(config.clone()).ok().and_then(|config| {
         let target: TargetName = config.target_name.parse().ok()?;
@@ -31,7 +31,7 @@ fn named(config: &Value) -> Value {
     json!({
         "apiVersion": "belay.dev/v1alpha1",
         "kind": "Release",
-        // A configuration that cannot be read is refused under any name.
+        // An unreadable configuration is rejected under any name.
         "metadata": { "name": name.unwrap_or_else(|| "web-0000000".to_owned()) },
         "config": config,
     })
@@ -317,7 +317,7 @@ async fn creating_the_same_release_again_meets_the_first() -> Result<()> {
     expect_refusal(bed.create(&release, Write::Kept).await, 409, "", "already exists")
 }
 
-/// The generation is what an observer compares: it must move with the configuration alone.
+/// Observers compare the generation, so only the configuration may change it.
 #[tokio::test]
 async fn only_a_change_of_the_configuration_raises_the_generation() -> Result<()> {
     let bed = Bed::get().await?;

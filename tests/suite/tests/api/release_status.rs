@@ -23,7 +23,7 @@ fn digest() -> String {
     format!("sha256:{}", "0".repeat(64))
 }
 
-/// A status with everything in it.
+/// A status with every field set.
 fn status() -> Value {
     json!({ "status": {
         "signature": "c4c1645e7f",
@@ -199,7 +199,7 @@ async fn status_and_configuration_are_written_apart() -> Result<()> {
     Ok(())
 }
 
-/// A stored null would be found by `has()` in a rule and count as written.
+/// `has()` in a validation rule would treat a stored null as set.
 #[rstest]
 #[case("repositoryID", "status.repositoryID")]
 #[case("previousRelease", "status.previousRelease")]
@@ -260,7 +260,7 @@ async fn an_activation_keeps_its_verdict() -> Result<()> {
     Ok(())
 }
 
-/// Every reason of this version fits what the server takes.
+/// The API server accepts every reason that this version defines.
 #[tokio::test]
 async fn every_condition_and_reason_may_be_written() -> Result<()> {
     let bed = Bed::get().await?;
@@ -274,7 +274,7 @@ async fn every_condition_and_reason_may_be_written() -> Result<()> {
     Ok(())
 }
 
-/// Somebody else may own a condition of their own, such as the result of an analysis.
+/// Another manager may own a condition, such as the result of an analysis.
 #[tokio::test]
 async fn two_managers_own_one_condition_each() -> Result<()> {
     let bed = Bed::get().await?;

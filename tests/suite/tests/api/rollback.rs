@@ -11,7 +11,7 @@ use crate::bed::{Bed, Write, edited, expect_refusal, long, unique_target};
 
 const TIME: &str = "2026-11-30T06:00:00Z";
 
-/// A Rollback with everything in it.
+/// A Rollback with every field set.
 pub(crate) fn rollback() -> Value {
     let target = unique_target();
     json!({
@@ -237,7 +237,7 @@ fn condition(condition_type: &str, status: &str, reason: &str) -> Value {
     })
 }
 
-/// A status with everything in it, in mid-flight or ended.
+/// A status with every field set, in progress or ended.
 fn status(succeeded: &str) -> Value {
     json!({ "status": {
         "fromReleaseRef": { "target": "web", "name": "web-2b7e1f0" },

@@ -28,7 +28,7 @@ fn condition(condition_type: &str, reason: &str) -> Value {
     })
 }
 
-/// A status with everything in it.
+/// A status with every field set.
 fn status() -> Value {
     json!({ "status": {
         "instance": "belay-system/belay-operator",
@@ -228,7 +228,7 @@ async fn every_gate_wait_block_condition_and_note_may_be_written() -> Result<()>
     Ok(())
 }
 
-/// The status is written whole each time; an unchanged one must not look like a change.
+/// The operator always writes the whole status, so an unchanged one must not count as a change.
 #[tokio::test]
 async fn an_unchanged_status_is_no_write() -> Result<()> {
     let bed = Bed::get().await?;

@@ -1,5 +1,5 @@
-//! The admission policies of the chart on the real API server. The operator's account has every right
-//! here, so that nothing but the policies stands in its way.
+//! The chart's admission policies on the real API server. The operator's ServiceAccount has all
+//! permissions here, so only the policies can deny a request.
 #![expect(clippy::needless_pass_by_value, reason = "the tables read better without references")]
 
 use anyhow::{Context as _, Result, ensure};
@@ -27,7 +27,7 @@ struct Guarded {
     cluster: &'static Cluster,
 }
 
-/// What is tried.
+/// The write to attempt.
 enum Write {
     /// A merge patch.
     Merge(Value),
@@ -35,13 +35,12 @@ enum Write {
     Json(Value),
     /// A server-side apply of these fields.
     Apply(Value),
-    /// A merge patch that is only tried.
+    /// A merge patch as a dry run.
     Dry(Value),
     /// A merge patch of a subresource.
     Sub(&'static str, Value),
-    /// Another object of the kind.
+    /// Creates another object of the kind.
     Create,
-    /// The end of the object.
     Delete,
 }
 
@@ -55,10 +54,10 @@ impl Guarded {
 
     async fn new() -> Result<Self> {
         let cluster = Cluster::shared().await?;
-        // Its kinds alone: other tests count on nobody working on them.
+        // Only KEDA's CRDs, because other tests rely on KEDA not running.
         keda_crds(cluster).await?;
         let namespace = cluster.namespace("admission").await?;
-        // An account that the chart does not make may do one thing more.
+        // A ServiceAccount that the chart does not create is allowed one more operation.
         cluster.service_account(&namespace, OPERATOR).await?;
         let values = json!({
             "crds": { "install": false }, "scope": "namespace",
@@ -92,7 +91,7 @@ impl Guarded {
         Ok(guarded)
     }
 
-    /// The API server hears of new bindings and policies by watches.
+    /// Waits until the API server's watches have delivered the new policies and bindings.
     async fn takes_hold(&self, object: &Value) -> Result<()> {
         let label = json!({ "metadata": { "labels": { "canary": "1" } } });
         wait::until("the policies to take hold", wait::SOON, || async {
@@ -215,7 +214,7 @@ fn pod(pod: Value) -> Value {
     spec(json!({ "template": { "spec": pod } }))
 }
 
-/// A JSON patch of the template's pod.
+/// A JSON patch of the pod template.
 fn edit(operation: &str, path: &str, value: Value) -> Write {
     let path = format!("/spec/template/spec/{path}");
     Json(json!([{ "op": operation, "path": path, "value": value }]))
@@ -307,7 +306,7 @@ async fn every_other_change_of_a_workload_is_refused(#[case] write: Write) -> Re
     refused(&deployment(), &write).await
 }
 
-/// A server on which the feature is off drops the field before any policy sees it.
+/// If the feature gate is off, the API server drops the field before any policy sees it.
 #[rstest]
 #[case("hostUsers", json!(false))]
 #[case("resources", json!({ "limits": { "cpu": "2" } }))]
@@ -325,7 +324,7 @@ async fn a_field_behind_a_feature_gate_is_never_stored(
     Ok(())
 }
 
-/// On uninstall, where the chart makes no account for that.
+/// Needed on uninstall if the chart creates no ServiceAccount for the hook.
 #[tokio::test]
 async fn the_operator_itself_may_be_stopped_and_no_namesake() -> Result<()> {
     let Guarded { namespace, cluster } = Guarded::shared().await?;
@@ -387,7 +386,7 @@ async fn refused(object: &Value, write: &Write) -> Result<()> {
     Ok(())
 }
 
-/// The administrator does as before, and each policy is sound in the eyes of the API server.
+/// The policies do not affect the administrator, and each passes the API server's type check.
 #[tokio::test]
 async fn nobody_else_is_concerned() -> Result<()> {
     let guarded = Guarded::shared().await?;

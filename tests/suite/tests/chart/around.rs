@@ -1,4 +1,4 @@
-//! What the chart makes around the pod: monitoring, alerts, a dashboard, a NetworkPolicy.
+//! The chart's optional objects: monitoring, alerts, a dashboard and a NetworkPolicy.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ fn one<'o>(objects: &'o [Value], kind: &'o str) -> Result<&'o Value> {
     of_kind(objects, kind).next().with_context(|| format!("no {kind}"))
 }
 
-/// The names of metrics in an expression, without what Prometheus adds to those of a histogram.
+/// The metric names in an expression, without Prometheus's histogram suffixes.
 fn metrics(expression: &str) -> BTreeSet<&str> {
     expression
         .split(|c: char| !(c.is_ascii_alphanumeric() || c == '_'))
@@ -34,8 +34,8 @@ fn metrics(expression: &str) -> BTreeSet<&str> {
         .collect()
 }
 
-/// That there are such metrics, and that no first event is missed: a series with labels begins at 1,
-/// in which `increase` and `rate` see nothing.
+/// Checks that the metrics exist and that the first event is not missed: a labelled series starts
+/// at 1, which `increase` and `rate` do not see.
 fn ensure_sound(expression: &str) -> Result<()> {
     let used = metrics(expression);
     ensure!(!used.is_empty(), "{expression} asks for no metric");
@@ -50,7 +50,7 @@ fn ensure_sound(expression: &str) -> Result<()> {
     Ok(())
 }
 
-/// Which labels the series of one side of an operator have.
+/// The labels of the series on one side of a PromQL operator.
 fn labels(side: &str) -> &str {
     match side.split_once(" by (") {
         Some((_, rest)) => rest.split(')').next().unwrap_or_default(),
@@ -59,7 +59,8 @@ fn labels(side: &str) -> &str {
     }
 }
 
-/// That the sides of an operator have the same labels: no series would match another.
+/// Checks that both sides of a PromQL operator have the same labels. Otherwise no series would
+/// match.
 fn ensure_matching(expression: &str) -> Result<()> {
     let operators = [" and ", " or ", " unless ", " / "].into_iter();
     let sides = operators.fold(expression.to_owned(), |text, word| text.replace(word, "\n"));
@@ -98,7 +99,7 @@ async fn alerts_ask_for_metrics_that_there_are_and_say_what_to_do() -> Result<()
     Ok(())
 }
 
-/// An event would be over while its target still stands.
+/// An alert on an event would resolve while the target is still stuck.
 #[tokio::test]
 async fn what_stands_still_is_told_until_it_moves() -> Result<()> {
     let rules = one(&everything().await?, "PrometheusRule")?.to_string();
@@ -143,7 +144,7 @@ async fn the_dashboard_asks_for_metrics_that_there_are() -> Result<()> {
     Ok(())
 }
 
-/// Whether an object with these labels is one of those that are selected.
+/// Whether the object's selector matches these labels.
 fn selects(object: &Value, labels: &Value) -> Result<bool> {
     let wanted = labels.as_object().context("no labels")?;
     Ok(wanted.iter().all(|(key, value)| object.get(key) == Some(value)))
@@ -160,7 +161,7 @@ async fn prometheus_finds_the_operator_by_its_service() -> Result<()> {
     let port = &service["spec"]["ports"][0];
     let endpoint = &monitor["spec"]["endpoints"][0];
     ensure!(endpoint["port"] == port["name"], "{monitor}");
-    // Some metrics say the namespace of a workload.
+    // Some metrics carry a workload's namespace as a label.
     ensure!(endpoint["honorLabels"] == true, "{monitor}");
     let container = &template["spec"]["containers"][0];
     ensure!(container["ports"][0]["name"] == port["targetPort"], "{service}");
@@ -184,7 +185,7 @@ async fn the_network_policy_leaves_the_named_ports_and_names() -> Result<()> {
         ["443/TCP", "5000/TCP", "53/UDP", "53/TCP", "5353/UDP", "5353/TCP"]
     );
     assert_eq!(policy["policyTypes"], json!(["Ingress", "Egress"]));
-    // The uninstall speaks to the API server too.
+    // The uninstall hook calls the API server too.
     for kind in ["Deployment", "Job"] {
         let labels = &one(&objects, kind)?["spec"]["template"]["metadata"]["labels"];
         ensure!(selects(labels, &policy["podSelector"]["matchLabels"])?, "{kind}");

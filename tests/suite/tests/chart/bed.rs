@@ -13,15 +13,15 @@ use serde::Deserialize as _;
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-/// The release and its namespace, where a test needs no others.
+/// The default Helm release name and namespace.
 pub(crate) const RELEASE: &str = "belay";
 pub(crate) const NAMESPACE: &str = "belay-system";
 
-/// What Deployment, roles and ServiceAccount of that release are called.
+/// The name of that release's Deployment, roles and ServiceAccount.
 pub(crate) const OPERATOR: &str = "belay-operator";
 
-/// A second prefix of annotations, for the one operator that follows all namespaces: it must leave
-/// the workloads of other tests alone.
+/// A second annotation prefix, so that the one cluster-wide operator ignores the workloads of other
+/// tests.
 pub(crate) const OTHER_PREFIX: &str = "chart.example";
 
 /// The control plane of this process, with CRDs that fit both prefixes.
@@ -43,8 +43,8 @@ pub(crate) async fn cluster() -> Result<&'static Cluster> {
     PREPARED.get_or_try_init(prepare).await.copied()
 }
 
-/// KEDA's kinds, without anybody who works on them: a rollout that insists on its pause waits, and
-/// holds its claim.
+/// Installs KEDA's CRDs without KEDA. A rollout that requires its pause then waits and keeps its
+/// claim.
 pub(crate) async fn keda_crds(cluster: &Cluster) -> Result<()> {
     static CRDS: OnceCell<()> = OnceCell::const_new();
     CRDS.get_or_try_init(|| Keda::apply_crds(cluster)).await?;
@@ -74,7 +74,6 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Value>> {
     Ok(objects)
 }
 
-/// The objects of one kind.
 pub(crate) fn of_kind<'o>(
     objects: &'o [Value],
     kind: &'o str,
@@ -98,7 +97,7 @@ pub(crate) fn arguments(objects: &[Value]) -> Result<Vec<String>> {
     Ok(args[1..].to_vec())
 }
 
-/// Helm's words when it refuses values.
+/// Helm's error for invalid values.
 pub(crate) async fn refusal(helm: Binary, values: &Value) -> Result<String> {
     let finished = template(helm, values).await?;
     ensure!(!finished.status.success(), "accepted {values}");

@@ -1,4 +1,4 @@
-//! The CRDs of the chart: the same as the operator's, and what becomes of them on uninstall.
+//! The chart's CRDs: they match the operator's, and survive an uninstall.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{AnnotationPrefix, crd};
@@ -71,7 +71,7 @@ pub(crate) async fn crds(cluster: &Cluster) -> Result<Vec<(String, Option<String
     Ok(list.items.iter().map(|crd| (crd.name_any(), crd.uid())).collect())
 }
 
-/// On a cluster of its own: a cluster has them once.
+/// Needs its own cluster, because CRDs are cluster-scoped.
 #[tokio::test]
 async fn they_and_their_objects_survive_helm() -> Result<()> {
     let cluster = Cluster::start(Options::server_alone()).await?;
@@ -96,7 +96,7 @@ async fn they_and_their_objects_survive_helm() -> Result<()> {
         ensure!(found["config"] == release["config"], "{found}");
         Ok(())
     };
-    // Under the same name, by either Helm after the other.
+    // Reinstall under the same name, with each Helm after the other.
     for (uninstalled_by, installed_by) in [
         (Binary::Helm3, Binary::Helm4),
         (Binary::Helm4, Binary::Helm3),
@@ -109,7 +109,7 @@ async fn they_and_their_objects_survive_helm() -> Result<()> {
         install(&cluster, installed_by, "belay", &[]).await?.ok()?;
         kept().await?;
     }
-    // Under another name only if that is said.
+    // Another release name works only when asked for explicitly.
     for (major, name) in [(Binary::Helm3, "belay-three"), (Binary::Helm4, "belay-four")] {
         let here = helm(&cluster, major, &["list", "--short"])?.ok().await?;
         helm(&cluster, major, &["uninstall", here.trim(), "--no-hooks"])?.ok().await?;

@@ -210,7 +210,7 @@ async fn it_is_off_by_default_and_names_a_missing_api(
     }
     let template = bed::cluster().await?.tool(helm)?.args(["template", "belay"]).arg(chart());
     assert_eq!(guards(&parse(&template.arg("--set=helmGuard=deny").ok().await?)?), 2);
-    // What Helm learns from a cluster without the policy API.
+    // Simulates a cluster without the admission policy API.
     let template = bed::cluster().await?.tool(helm)?.args(["template", "belay"]).arg(chart());
     let refused =
         template.args(["--set=helmGuard=deny", "--api-versions=apps/v1/Deployment"]).run().await?;

@@ -1,4 +1,4 @@
-//! The real program as the chart installs it: Helm waits for it, and its rights are enough.
+//! The real binary as the chart installs it: Helm waits for it, and its permissions suffice.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
@@ -29,7 +29,7 @@ use crate::{
 /// The repository of every [`Bed`].
 const REPO: &str = "acme/web";
 
-/// Which operator follows what.
+/// Which namespaces the operator watches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Scope {
     Cluster,
@@ -44,7 +44,7 @@ impl Scope {
         }
     }
 
-    /// Only one operator of the cluster follows all namespaces: under a prefix of its own.
+    /// Only one operator in the cluster watches all namespaces, and it uses its own prefix.
     pub(crate) fn prefix(self) -> &'static str {
         match self {
             Self::Cluster => bed::OTHER_PREFIX,
@@ -62,7 +62,8 @@ pub(crate) fn values(bed: &Bed, scope: Scope) -> Value {
     })
 }
 
-/// Gives the operator a token for GitHub, by a Secret beside it; without one it looks once a minute.
+/// Gives the operator a GitHub token through a Secret in its namespace. Without one it polls once a
+/// minute.
 pub(crate) async fn give_token(bed: &Bed, home: &str, values: &mut Value) -> Result<String> {
     let token = bed.github.create_token("chart", &Rights::read([REPO]))?;
     let secret = Secret {
@@ -101,7 +102,7 @@ async fn helm_waits_until_the_program_is_ready_and_the_pod_tells_its_end(
     let installation = Installation::new(values(&bed, Scope::Namespace)).helm(helm);
     let operator = HostedOperator::install(cluster, &bed.namespace, installation).await?;
     let deployments = bed.deployments();
-    // Helm has ended, so this holds already.
+    // Helm has waited, so this is already true.
     let found = deployments.get(OPERATOR).await?.status.unwrap_or_default();
     ensure!(found.available_replicas == Some(1), "{found:?}");
     let pods: Api<Pod> = Api::namespaced(bed.client.clone(), &bed.namespace);
@@ -123,7 +124,7 @@ async fn helm_waits_until_the_program_is_ready_and_the_pod_tells_its_end(
     Ok(())
 }
 
-/// Everything that a roll needs, with no right but those of the chart and a token from a Secret.
+/// A rollout needs only the chart's permissions and a token from a Secret.
 #[rstest]
 #[case::scope_namespace(Scope::Namespace)]
 #[case::scope_cluster(Scope::Cluster)]
@@ -153,7 +154,7 @@ async fn a_release_is_rolled_with_the_rights_of_the_chart(#[case] scope: Scope) 
     bed.wait_for_image("web", &bed.image("1.1.0")).await.map_err(told)?;
     let release = bed.wait_for_healthy("web", "v1.1.0").await.map_err(told)?;
 
-    // Another namespace than that of its token asked nothing.
+    // No request came from a namespace other than the token's.
     ensure!(bed.github.log().count(|request| request.header("authorization").is_none()) == 0);
     let events: Api<Event> = Api::namespaced(bed.client.clone(), &bed.namespace);
     let about = ListParams::default().fields("involvedObject.name=web");
@@ -190,7 +191,7 @@ fn follow_rollout(logs: &str, namespace: &str, release: &str) -> bool {
         .all(|step| lines.any(|line| line.contains(&format!(r#"step="{step}""#))))
 }
 
-/// Somebody who owns one namespace installs it there; what no Role can give is granted by others.
+/// The owner of one namespace installs the chart there. Someone else grants what a Role cannot.
 #[tokio::test]
 async fn without_cluster_wide_rights_it_is_ready_once_it_may_see_the_crds() -> Result<()> {
     let cluster = bed::cluster().await?;
@@ -216,14 +217,14 @@ async fn without_cluster_wide_rights_it_is_ready_once_it_may_see_the_crds() -> R
     available(&bed.deployments(), 1).await
 }
 
-/// What the readiness probe says of the CRDs while it fails.
+/// The message of the failing readiness probe about the CRDs.
 async fn complaint(http: &reqwest::Client, operator: &HostedOperator<'_>) -> Result<String> {
     let url = operator.ready_url()?;
     let text = wait::until("a complaint about the CRDs", wait::SOON, || async {
         let answer = http.get(&url).send().await.map_err(|error| error.to_string())?;
         let status = answer.status().as_u16();
         let text = answer.text().await.map_err(|error| error.to_string())?;
-        // Before it has looked, it says that it is starting.
+        // Until the operator has checked the CRDs, it reports that it is starting.
         let is_one = status == 503 && text.contains("CustomResourceDefinition");
         if is_one { Ok(text) } else { Err(format!("{status}: {text}")) }
     })
@@ -254,7 +255,7 @@ async fn what_the_program_refuses_is_told_at_once() -> Result<()> {
     let cluster = bed::cluster().await?;
     let bed = Bed::new("refused").await?;
     let mut values = values(&bed, Scope::Namespace);
-    // The schema cannot know every rule of the program.
+    // The schema cannot express every rule of the binary.
     values["logFilter"] = json!("=");
     let error = HostedOperator::install(cluster, &bed.namespace, Installation::new(values))
         .await

@@ -71,7 +71,8 @@ mod exhaustive {
         let operator = format!("--as=system:serviceaccount:{}:{OPERATOR}", bed.namespace);
         let operator = format!("{operator} --dry-run=server");
         let helm = "--field-manager=helm";
-        // Who writes, what, and words of the refusal. The refusals come first: they wait for the policies.
+        // The writer, the write, and words of the denial. Denials come first, because they wait for
+        // the policies.
         for (who, words, refusal) in [
             (&*operator, "delete pod healthy-0", Some("no pod that is Ready")),
             (&operator, "delete pod unfollowed-0", Some("StatefulSets that have belay.dev/repo")),

@@ -1,5 +1,5 @@
-//! The chart `charts/belay` under both Helms: what it renders, what it refuses, what rights it gives
-//! on the real API server, and the operator as it installs it.
+//! The chart `charts/belay` under both Helms: what it renders and rejects, which permissions it
+//! grants on the real API server, and the operator that it installs.
 
 mod admission;
 mod around;

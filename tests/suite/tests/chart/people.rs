@@ -1,4 +1,5 @@
-//! What the cluster's own roles for people may do with Belay's objects, asked of the real API server.
+//! What the built-in user-facing roles may do with Belay's objects, according to the real API
+//! server.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
@@ -12,7 +13,7 @@ use serde_json::json;
 
 use crate::bed::{self, RELEASE};
 
-/// Verb, resource, and who of viewer and editor may.
+/// Verb, resource, and whether a viewer and an editor are allowed.
 const TABLE: [(&str, &str, bool, bool); 14] = [
     ("get", "releases", true, true),
     ("list", "rollbacks", true, true),
@@ -30,7 +31,7 @@ const TABLE: [(&str, &str, bool, bool); 14] = [
     ("create", "releasetargets", false, false),
 ];
 
-/// Two people of one namespace, one with the role `view`, one with `edit`.
+/// Two users of one namespace, with the roles `view` and `edit`.
 struct People {
     cluster: &'static Cluster,
     namespace: String,
@@ -73,7 +74,8 @@ impl People {
         Ok(answer.status.context("an answer without a status")?.allowed)
     }
 
-    /// Roles are put together by a controller, and heard of by a watch.
+    /// Waits, because a controller aggregates the roles and the authorizer learns of them through a
+    /// watch.
     async fn will(&self, role: &str, verb: &str, resource: &str) -> Result<()> {
         wait::until(&format!("{role} to {verb} {resource}"), wait::SOON, || async {
             match self.may(role, verb, resource).await {

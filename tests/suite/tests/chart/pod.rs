@@ -1,4 +1,4 @@
-//! The operator's pod as the chart makes it.
+//! The operator's pod as the chart renders it.
 
 use anyhow::{Context as _, Result, bail, ensure};
 use belay_components::Binary;
@@ -260,7 +260,7 @@ async fn every_value_becomes_an_argument() -> Result<()> {
     Ok(())
 }
 
-/// Names and spellings of options: the schema lets nothing through that these values show.
+/// Checks option names and spellings, which the schema does not cover.
 #[rstest]
 #[case::defaults(json!({}))]
 #[case::namespace(json!({ "scope": "namespace", "rbac": { "nodes": false } }))]
@@ -268,7 +268,7 @@ async fn every_value_becomes_an_argument() -> Result<()> {
 #[tokio::test]
 async fn the_program_understands_the_arguments(#[case] values: Value) -> Result<()> {
     let arguments = arguments(&render(Binary::Helm4, &values).await?)?;
-    // The one variable of the container, as an option.
+    // The container's only environment variable, passed as an option.
     let words = ["belay-operator", "run", "--namespace=shop"].map(str::to_owned);
     belay_operator::cli::Cli::parse_from(words.into_iter().chain(arguments))?;
     let objects = render(Binary::Helm4, &values).await?;
@@ -306,7 +306,7 @@ async fn the_name_is_one_everywhere(
     let text = tool.args(["--values", "-"]).input(values.to_string()).ok().await?;
     let names = text.lines().filter_map(|line| line.strip_prefix("  name: "));
     let names: Vec<_> = names.map(|name| name.trim_matches('"')).collect();
-    // What is there only while it is uninstalled.
+    // Hooks exist only during an uninstall.
     let (hooks, names): (Vec<_>, Vec<_>) =
         names.into_iter().partition(|name| name.contains("release-pauses"));
     let hook = format!("{name}-release-pauses");
@@ -330,7 +330,7 @@ fn has_number(value: &Value, numbers: &[u64]) -> bool {
     }
 }
 
-/// What YAML takes for a number unless it is quoted.
+/// YAML parses such a name as a number unless it is quoted.
 #[tokio::test]
 async fn a_name_of_digits_is_still_a_name() -> Result<()> {
     let mut values = everything();
@@ -369,7 +369,7 @@ async fn the_notes_say(#[case] values: Value, #[case] says: &str) -> Result<()> 
         let tool = cluster.tool(helm)?.args(["install", RELEASE]);
         let tool = tool.arg(belay_testkit::operator::chart());
         let tool = tool.args(["--namespace", NAMESPACE, "--dry-run=client", "--values", "-"]);
-        // A dry run looks at the server too, where other tests put the CRDs.
+        // A dry run also queries the API server, where other tests install the CRDs.
         let tool = tool.args(["--set", "crds.install=false"]);
         let text = tool.input(values.to_string()).ok().await?;
         let notes = text.split_once("\nNOTES:\n").map(|(_, notes)| notes).unwrap_or_default();

@@ -1,4 +1,4 @@
-//! The rights that the chart gives, as tables.
+//! The chart's RBAC rules, as tables.
 
 use std::fmt::Write as _;
 
@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::bed::{of_kind, render};
 
-/// All roles with their rules and whom they are bound to.
+/// All roles with their rules and subjects.
 fn table(objects: &[Value]) -> Result<String> {
     let mut text = String::new();
     for kind in ["ClusterRole", "Role"] {
@@ -106,8 +106,8 @@ async fn same(values: &Value, expected: &str) -> Result<()> {
     Ok(())
 }
 
-/// Server-side apply with `create` brings back what somebody deleted; `update` and `delete` reach more
-/// than an image. No value may lead there.
+/// With `create`, a server-side apply would recreate a deleted workload. `update` and `delete`
+/// affect more than an image. No chart value may grant them.
 #[tokio::test]
 async fn nothing_that_runs_is_ever_created_updated_or_deleted() -> Result<()> {
     let mut looked_at = 0;

@@ -1,4 +1,4 @@
-//! What the operator may do and what it may not, asked of the real API server with its own token.
+//! What the operator may and may not do, checked on the real API server with its own token.
 
 use std::collections::BTreeSet;
 
@@ -24,12 +24,12 @@ use serde_json::{Value, json};
 
 use crate::bed::{self, OPERATOR, RELEASE};
 
-/// Every verb that a rule can name, but those of other worlds (`impersonate`, `bind`, `escalate`:
-/// asked for where they mean something).
+/// Every RBAC verb except `impersonate`, `bind` and `escalate`, which are checked only where they
+/// apply.
 const VERBS: [&str; 8] =
     ["get", "list", "watch", "create", "update", "patch", "delete", "deletecollection"];
 
-/// What is asked for. Whatever is not in a table of allowed verbs must be refused.
+/// The resources to check. Anything not in a table of allowed verbs must be denied.
 const RESOURCES: [&str; 40] = [
     "deployments.apps",
     "deployments/status.apps",
@@ -117,7 +117,7 @@ fn rights(tables: &[&'static str]) -> Result<BTreeSet<Right>> {
     Ok(rights)
 }
 
-/// An installed chart and who its operator is. No pod of it ever becomes ready, and none is needed.
+/// An installed chart and its operator's identity. Its pods never become ready, and need not.
 struct Installed {
     cluster: &'static Cluster,
     namespace: String,
@@ -131,7 +131,7 @@ impl Installed {
         install(cluster, &namespace, &values, None).await?.ok()?;
         let access = cluster.token_of(&namespace, OPERATOR).await?;
         let installed = Self { cluster, namespace, access };
-        // The authorizer hears of new bindings by a watch.
+        // The authorizer learns of new bindings through a watch.
         let own = installed.namespace.clone();
         installed.wait_for(&own, "patch", "deployments.apps").await?;
         Ok(installed)
@@ -149,7 +149,8 @@ impl Installed {
         Ok(())
     }
 
-    /// Whether the operator may do it; an empty namespace means all, an empty name any.
+    /// Whether the operator is allowed. An empty namespace means all namespaces, and an empty name
+    /// any object.
     async fn may(&self, namespace: &str, verb: &str, resource: &str, name: &str) -> Result<bool> {
         let (resource, group) = resource.split_once('.').unwrap_or((resource, ""));
         let (resource, subresource) = resource.split_once('/').unwrap_or((resource, ""));
@@ -177,7 +178,7 @@ impl Installed {
         Ok(status.allowed)
     }
 
-    /// Everything that it may do in a namespace, or in all.
+    /// Everything that the operator may do in one namespace, or in all.
     async fn all(&self, namespace: &str) -> Result<BTreeSet<Right>> {
         let questions =
             RESOURCES.iter().flat_map(|resource| VERBS.iter().map(move |verb| (*verb, *resource)));
@@ -203,7 +204,7 @@ impl Installed {
     }
 }
 
-/// `helm install`, waiting for nothing, as the administrator or with another kubeconfig.
+/// `helm install` without waiting, as the administrator or with another kubeconfig.
 async fn install(
     cluster: &Cluster,
     namespace: &str,
@@ -292,7 +293,7 @@ async fn a_namespace_grants_its_pull_secrets_by_one_binding() -> Result<()> {
     installed.expect("default", &[FOLLOWED, NODES]).await
 }
 
-/// Somebody with all rights in one namespace and none elsewhere.
+/// A user with all permissions in one namespace and none elsewhere.
 pub(crate) async fn owner_of(cluster: &Cluster, namespace: &str) -> Result<std::path::PathBuf> {
     let name = format!("owner-of-{namespace}");
     let access = Access { namespace: namespace.to_owned(), ..cluster.user(&name, &[])? };
@@ -321,7 +322,7 @@ async fn an_owner_of_one_namespace_can_install_with_scope_namespace() -> Result<
     let cluster = bed::cluster().await?;
     let namespace = cluster.namespace("owned").await?;
     let owner = owner_of(cluster, &namespace).await?;
-    // The small ClusterRole is more than the owner may make.
+    // The namespace's owner may not create even the small ClusterRole.
     let values = json!({ "scope": "namespace" });
     let refused = install(cluster, &namespace, &values, Some(&owner)).await?;
     if refused.status.success() {

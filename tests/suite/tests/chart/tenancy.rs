@@ -1,4 +1,5 @@
-//! A tenant gains nothing from what the operator shares: what is forbidden reads like what is missing.
+//! A tenant learns nothing from the operator's shared state: a forbidden resource looks like a
+//! missing one.
 
 use std::net::TcpListener;
 

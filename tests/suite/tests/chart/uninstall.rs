@@ -1,5 +1,5 @@
-//! `helm uninstall`: the chart's hook stops the operator and ends its pauses, with no right but its
-//! own.
+//! `helm uninstall`: the chart's hook stops the operator and ends its pauses, using only its own
+//! permissions.
 
 use std::process::{Command, Output};
 
@@ -36,12 +36,12 @@ use crate::{
     hosted::{Scope, give_token, values},
 };
 
-/// The objects of the hook, and nothing else of the chart.
+/// Selects only the hook's objects.
 const HOOK: &str = "app.kubernetes.io/component=release-pauses";
 const SCALE_IN: &str = "autoscaling.keda.sh/paused-scale-in";
 
-/// The node of the hook's Job: runs its container's command on this host, as the Job's own
-/// ServiceAccount, and tells the API server how it ended.
+/// Acts as the kubelet of the hook's Job: runs its command on this host as the Job's
+/// ServiceAccount, and reports the result to the API server.
 async fn run_job(cluster: &Cluster, namespace: &str) -> Result<Output> {
     let client = cluster.admin()?;
     let pods: Api<Pod> = Api::namespaced(client.clone(), namespace);
@@ -84,7 +84,7 @@ fn said(output: &Output) -> String {
     format!("{}{}", text(&output.stdout), text(&output.stderr))
 }
 
-/// The names of the hook's objects that are there.
+/// The names of the hook's remaining objects.
 async fn left(client: &Client, namespace: &str) -> Result<Vec<String>> {
     async fn of<K>(api: Api<K>, selected: &ListParams, names: &mut Vec<String>) -> Result<()>
     where
@@ -107,7 +107,8 @@ async fn left(client: &Client, namespace: &str) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// Where the chart makes no accounts, the operator's own does it, under the policies about it.
+/// If the chart creates no ServiceAccounts, the hook uses the operator's, subject to its admission
+/// policies.
 #[rstest]
 #[case::helm_3_and_one_account(
     Binary::Helm3, Scope::Namespace, json!({ "create": false, "name": "mine" })
@@ -180,7 +181,7 @@ async fn no_pause_outlives_the_release(
     ensure!(said.contains("/web: dropped the pause of Release web-"), "{said}");
     let found = annotations("web").await?;
     assert_eq!(found.keys().collect::<Vec<_>>(), ["team"], "{said}");
-    // A person's pause is none of ours.
+    // The hook must leave a user's pause alone.
     assert_eq!(annotations("api").await?.get(SCALE_IN).map(String::as_str), Some("true"));
     ensure!(left(&bed.client, &home).await?.is_empty(), "{:?}", left(&bed.client, &home).await?);
     Ok(())
@@ -203,7 +204,7 @@ async fn without_keda_there_is_nothing_to_end() -> Result<()> {
     Ok(())
 }
 
-/// What is left is named, and Helm says that the hook failed and keeps the release.
+/// The hook names the remaining pause. Helm reports the failed hook and keeps the release.
 #[tokio::test]
 async fn a_pause_that_cannot_be_ended_is_named() -> Result<()> {
     let cluster = bed::cluster().await?;
@@ -236,7 +237,7 @@ async fn a_pause_that_cannot_be_ended_is_named() -> Result<()> {
     ensure!(output.status.code() == Some(1), "{}", said(&output));
     ensure!(said(&output).contains("could not be listed"), "{}", said(&output));
 
-    // The administrator may: the claim of whichever operator goes.
+    // The administrator may, and removes the claim of any operator.
     let mut command = Command::new(beside_test("belay-operator")?);
     command.args(["release-pauses", "--namespace", &namespace]);
     command.env_clear().env("KUBECONFIG", cluster.admin_kubeconfig());

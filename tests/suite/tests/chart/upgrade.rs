@@ -1,4 +1,4 @@
-//! From the first chart that was given to others to the present one.
+//! Upgrades from the first published chart to the current one.
 
 use anyhow::{Result, ensure};
 use belay_api::{AnnotationPrefix, crd};
@@ -17,7 +17,7 @@ use crate::{
     crds::crds,
 };
 
-/// The chart as it was first given to others, packed.
+/// The first published chart, packaged.
 const FIRST: &str = "charts/packed/belay-0.1.0.tgz";
 
 #[rstest]
@@ -46,13 +46,13 @@ async fn the_first_chart_is_upgraded_with_its_values(
     let pod = after.spec.and_then(|spec| spec.template.spec).unwrap_or_default();
     let args: Vec<_> = pod.containers.into_iter().filter_map(|one| one.args).flatten().collect();
     ensure!(args.contains(&"--poll-interval=7m".to_owned()), "{args:?}");
-    // What the first chart had is the present one's, and there is no more of it.
+    // The current chart takes over the first chart's objects, without duplicates.
     let all = deployments.list(&ListParams::default()).await?;
     ensure!(all.items.len() == 1, "{} Deployments", all.items.len());
     Ok(())
 }
 
-/// On a cluster of its own, which has the CRDs once.
+/// Needs its own cluster, because CRDs are cluster-scoped.
 #[rstest]
 #[case::helm_3(Binary::Helm3)]
 #[case::helm_4(Binary::Helm4)]
@@ -74,7 +74,7 @@ async fn its_crds_and_cluster_roles_become_the_present_ones(#[case] helm: Binary
     let roles: Api<ClusterRole> = Api::all(cluster.admin()?);
     let rules = roles.get(&format!("default:{OPERATOR}")).await?.rules.unwrap_or_default();
     let mut resources = rules.iter().flat_map(|rule| rule.resources.iter().flatten());
-    // The first chart knew nothing of KEDA.
+    // The first chart had no KEDA support.
     ensure!(resources.any(|resource| resource == "scaledobjects"), "{rules:?}");
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Values that are refused, and a schema that knows exactly those that there are.
+//! Invalid values are rejected, and the schema lists exactly the values that exist.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::Binary;
@@ -198,7 +198,7 @@ async fn values_that_make_sense_together_are_accepted(#[case] values: Value) -> 
     Ok(())
 }
 
-/// A null takes a default away.
+/// A null removes a default.
 #[rstest]
 #[case("/scope")]
 #[case("/github")]
@@ -214,7 +214,7 @@ async fn a_value_that_is_taken_away_is_missed(#[case] pointer: &str) -> Result<(
     Ok(())
 }
 
-/// Compares the keys of the defaults with those of the schema, and looks at every object on the way.
+/// Compares the keys of the defaults with the schema's, recursively.
 fn compare(defaults: &Value, schema: &Value, path: &str, problems: &mut Vec<String>) {
     let Some(properties) = schema["properties"].as_object() else { return };
     if schema["additionalProperties"] != json!(false) {
@@ -261,7 +261,7 @@ fn compare(defaults: &Value, schema: &Value, path: &str, problems: &mut Vec<Stri
         }
         match known.and_then(|map| map.get(key)) {
             Some(value) => compare(value, inner, &path, problems),
-            // What Helm itself sets, or a chart above.
+            // Set by Helm itself or by a parent chart.
             None if ["/global", "/enabled"].contains(&path.as_str()) => {}
             None => problems.push(format!("{path} is not in values.yaml")),
         }
@@ -279,7 +279,7 @@ fn the_schema_and_the_defaults_know_the_same_values() -> Result<()> {
     let mut problems = Vec::new();
     compare(&defaults, &schema, "", &mut problems);
     assert_eq!(problems, Vec::<String>::new());
-    // The comparison itself finds what it is for.
+    // Check that the comparison detects a mismatch.
     let typo = json!({ "scop": "cluster" });
     compare(&typo, &schema, "", &mut problems);
     ensure!(problems.contains(&"/scop is not in the schema".to_owned()), "{problems:?}");

@@ -1,5 +1,5 @@
-//! The operator dies after each of its writes. The next one, which knows nothing, must come to the same
-//! objects with at most one more write to each, and on the way no rule may be broken.
+//! The operator crashes after each of its writes. Its successor starts without state, and must
+//! reach the same objects with at most one more write to each, without breaking a rule.
 
 use std::io::Write as _;
 
@@ -18,14 +18,13 @@ use tokio::sync::RwLock;
 /// The whole fault matrix keeps two cores busy, so it takes turns with the enumerations.
 static MACHINE: RwLock<()> = RwLock::const_new(());
 
-/// On the terminal even where a test's output is kept back: how many crashes there were is part of the
-/// result.
+/// Prints past the test harness's capture, because the number of crashes is part of the result.
 fn show(report: &Report) -> Result<()> {
     writeln!(std::io::stdout(), "{report}")?;
     Ok(())
 }
 
-/// The operator has KEDA's objects followed in every run.
+/// KEDA support is on in every run.
 fn settings() -> Settings {
     Settings { scaled_objects: true, ..Wiring::default().settings }
 }
@@ -63,7 +62,8 @@ async fn enumerate(scenario: &'static Scenario) -> Result<()> {
     report.check()
 }
 
-/// That the enumeration can fail: under another field manager the operator leaves other objects.
+/// Shows that the enumeration can fail: with another field manager the operator leaves different
+/// objects.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_operator_that_ends_differently_is_noticed() -> Result<()> {
     let _shared = MACHINE.read().await;

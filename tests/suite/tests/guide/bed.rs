@@ -67,13 +67,13 @@ impl Bed {
         Ok(Self { cluster, desk, port, token, node: ChartNode::start(cluster)? })
     }
 
-    /// The one in which Belay follows the workloads of all namespaces.
+    /// The shared cluster in which Belay watches all namespaces.
     pub(crate) async fn installed() -> Result<&'static Self> {
         static BED: OnceCell<Bed> = OnceCell::const_new();
         BED.get_or_try_init(|| async { Self::installed_in(Cluster::shared().await?).await }).await
     }
 
-    /// The same in any cluster.
+    /// Like `installed`, in the given cluster.
     pub(crate) async fn installed_in(cluster: &'static Cluster) -> Result<Self> {
         let bed = Self::empty(cluster).await?;
         let kubectl = |words: &[&str]| anyhow::Ok(bed.cluster.tool(Binary::Kubectl)?.args(words));

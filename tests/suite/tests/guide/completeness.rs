@@ -1,4 +1,4 @@
-//! Pages that promise to name all of something do.
+//! Pages that promise a complete list are complete.
 
 use std::fs;
 
@@ -9,7 +9,7 @@ use belay_engine::plan::pipeline_label;
 
 use super::session::top;
 
-/// What the operator's code says, its own tests left out.
+/// The operator's source code, without its tests.
 fn code_of_the_operator() -> Result<String> {
     let mut code = String::new();
     let mut folders = Vec::from(
@@ -30,7 +30,8 @@ fn code_of_the_operator() -> Result<String> {
     Ok(code)
 }
 
-/// The words of a set that the code names, and that the reference has not kept back; or the other way round.
+/// The values of a set on which the code and the reference disagree: used but listed as reserved,
+/// or the reverse.
 fn astray<T: NamedValue + std::fmt::Debug>(code: &str) -> Vec<String> {
     let set = std::any::type_name::<T>().rsplit("::").next().unwrap_or_default();
     let is_named = |value: &T| {

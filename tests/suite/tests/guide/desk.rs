@@ -1,7 +1,8 @@
-//! What stands in for `gh`, and for the workflow of a repository that pushes the image of a release.
+//! A stand-in for `gh`, and for the workflow that pushes a release's image.
 //!
-//! The program `gh` of a page hands its words to this desk, which publishes on the scripted GitHub and
-//! pushes to the registry: `gh release create v1.1.0 --repo acme/web`, `gh repo create acme/web --private`.
+//! A page's `gh` forwards its arguments to this server, which publishes on the mock GitHub and
+//! pushes to the registry: `gh release create v1.1.0 --repo acme/web`, `gh repo create acme/web
+//! --private`.
 
 use std::{
     fs,
@@ -19,7 +20,6 @@ use belay_testkit::{
 };
 use tokio::runtime::Runtime;
 
-/// GitHub and a registry, for whoever asks.
 #[derive(Debug)]
 pub(crate) struct Desk {
     pub(crate) github: GitHub,
@@ -35,7 +35,7 @@ impl Desk {
         let desk = Arc::clone(self);
         std::thread::Builder::new().name("desk".to_owned()).spawn(move || {
             for stream in listener.incoming().flatten() {
-                // Whoever hangs up is not told.
+                // A client that disconnects gets no answer.
                 let _ = desk.serve(stream, &runtime);
             }
         })?;

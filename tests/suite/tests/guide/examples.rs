@@ -1,4 +1,4 @@
-//! The examples are what the API server takes, without a warning.
+//! The API server accepts the examples without a warning.
 
 use std::fs;
 

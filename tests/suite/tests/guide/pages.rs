@@ -53,7 +53,7 @@ async fn the_commands_of_a_page_do_what_it_shows(#[case] page: &str) -> Result<(
 async fn from_the_installation_to_its_end() -> Result<()> {
     let cluster: &'static Cluster = Box::leak(Box::new(Cluster::start(Options::default()).await?));
     let bed = Bed::empty(cluster).await?;
-    // One page is about it; the others find the operator beside it.
+    // One page covers KEDA. The others run with it present.
     let _keda = Keda::start(cluster).await?;
     let text = read_page("install")?;
     let (install, uninstall) = text.split_once("## Uninstall").context("find the last section")?;
@@ -114,7 +114,7 @@ fn the_commands_that_are_not_run_are_these() -> Result<()> {
         let page = Page::read(&text, Major::Four)?;
         found.extend(page.not_run.iter().map(|command| format!("{name}: {command}")));
     }
-    // Past the harness, which hides what a test prints by macros unless it fails.
+    // Bypass the harness, which captures the print macros of passing tests.
     let list = format!("commands of the guide that are not run:\n{}\n", found.join("\n"));
     io::stderr().write_all(list.as_bytes()).context("show what is not run")?;
     assert_eq!(found, NOT_RUN.lines().collect::<Vec<_>>());

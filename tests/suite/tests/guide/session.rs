@@ -14,27 +14,25 @@ use super::{
     shown,
 };
 
-/// A command that hangs ends the test; a page takes less than half a minute.
+/// Fails a hanging command. A page takes less than half a minute.
 const DEADLINE: Duration = Duration::from_mins(6);
 
 /// Where and with what the commands of a page run.
 #[derive(Debug)]
 pub(crate) struct Session {
-    /// A folder of this session alone, for the home, the programs and what is printed.
+    /// The session's own folder, for the home, the programs and the output.
     pub(crate) folder: PathBuf,
-    /// The folder in which the commands run.
     pub(crate) work: PathBuf,
     /// Programs, by the names that the page gives them.
     pub(crate) programs: Vec<(&'static str, PathBuf)>,
-    /// Variables of the shell.
     pub(crate) variables: Vec<(&'static str, String)>,
     /// The cluster that the commands speak to.
     pub(crate) kubeconfig: PathBuf,
 }
 
 impl Session {
-    /// Runs all steps in their order. It ends at the first command that fails where none is shown to
-    /// fail, or the other way round.
+    /// Runs the steps in order. Stops at the first command that fails or succeeds contrary to the
+    /// page.
     pub(crate) async fn run(&self, page: &Page) -> Result<()> {
         ensure!(!page.steps.is_empty(), "the page has no commands");
         let (home, bin) = (self.folder.join("home"), self.folder.join("bin"));
@@ -72,7 +70,7 @@ impl Session {
 
     /// A script that runs each step in one shell, and keeps output and exit code of each.
     fn script(&self, page: &Page) -> Result<String> {
-        // The alias of a page holds in all commands that follow it, as in a shell that people use.
+        // A page's alias applies to all later commands, as in an interactive shell.
         let mut script = "shopt -s expand_aliases\n".to_owned();
         for (number, step) in page.steps.iter().enumerate() {
             let at = self.folder.join(number.to_string()).display().to_string();
@@ -98,7 +96,7 @@ impl Session {
         let mut wrong = Vec::new();
         for (number, step) in page.steps.iter().enumerate() {
             let Step::Command { line, command, shown } = step else { continue };
-            // What follows the command at which the script ended has not run.
+            // The commands after the one that ended the script did not run.
             let Some((code, output)) = self.printed(number) else { break };
             println!("$ {command}\n{output}");
             let checked = shown::check(*line, command, shown, code.trim(), &output);
@@ -119,7 +117,7 @@ impl Session {
         Some((read("code")?, read("out")?))
     }
 
-    /// The command that has begun and not ended, with what it has printed.
+    /// The command that is still running, with its output so far.
     fn under_way(&self, page: &Page) -> String {
         for (number, step) in page.steps.iter().enumerate() {
             if let Step::Command { line, command, .. } = step

@@ -5,10 +5,10 @@
 
 use anyhow::{Result, ensure};
 
-/// How lines begin that say that a command has failed.
+/// The prefixes of lines that report a failure.
 const ERRORS: [&str; 3] = ["Error: ", "Error from server", "belay: "];
 
-/// Whether a command with this output is to fail.
+/// Whether a command with this output is expected to fail.
 pub(crate) fn fails(shown: &[String]) -> bool {
     shown.iter().any(|line| ERRORS.iter().any(|error| line.trim_start().starts_with(error)))
 }

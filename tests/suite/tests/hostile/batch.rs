@@ -1,4 +1,4 @@
-//! A hundred sets at once, and what the operator says of each.
+//! Creates a hundred annotation sets at once, and checks what the operator reports for each.
 
 use std::collections::BTreeSet;
 
@@ -14,22 +14,18 @@ use crate::{
     targets::Targets,
 };
 
-/// Sets of a batch.
 pub(crate) const SIZE: usize = 100;
-/// Another one gives other sets.
+/// Another seed generates other sets.
 const SEED: u64 = 5;
 
-/// A batch that was created, and of which the right things were said.
+/// A batch that was created and reported correctly.
 pub(crate) struct Batch {
     number: usize,
     pub(crate) sets: Vec<Set>,
 }
 
 impl Batch {
-    /// Creates all Deployments of a batch at once, and waits for a word about each.
-    ///
-    /// # Errors
-    /// What was said of a set that is not right.
+    /// Creates all Deployments of a batch at once, and checks the status of each.
     pub(crate) async fn show(
         bed: &Bed,
         targets: &Targets,
@@ -59,10 +55,7 @@ impl Batch {
         Ok(batch)
     }
 
-    /// Whether the right thing is still said of each set.
-    ///
-    /// # Errors
-    /// What is said instead.
+    /// Checks that each set is still reported correctly.
     pub(crate) fn check(&self, targets: &Targets) -> Result<()> {
         for set in &self.sets {
             check(targets, set).with_context(|| set.describe())?;
@@ -70,7 +63,7 @@ impl Batch {
         Ok(())
     }
 
-    /// Deletes its Deployments, and waits until their records are gone.
+    /// Deletes the Deployments, and waits until their records are gone.
     pub(crate) async fn delete(&self, bed: &Bed, targets: &Targets) -> Result<()> {
         let of_batch = ListParams::default().labels(&format!("{BATCH}={}", self.number));
         bed.deployments().delete_collection(&DeleteParams::background(), &of_batch).await?;
@@ -83,8 +76,7 @@ impl Batch {
     }
 }
 
-/// Waits until the operator has come to a conclusion about each set that is followed: of a bad one
-/// that it is invalid, of a good one any.
+/// Waits until each followed set has a result: invalid for a bad set, anything for a good one.
 async fn await_words(targets: &Targets, sets: &[Set]) -> Result<()> {
     let mut open: Vec<_> = sets.iter().filter(|set| set.label != Label::NotFollowed).collect();
     wait::until("a word about each set", wait::SOON, || {
@@ -101,7 +93,6 @@ async fn await_words(targets: &Targets, sets: &[Set]) -> Result<()> {
     Ok(())
 }
 
-/// Whether the right thing is said of a set.
 fn check(targets: &Targets, set: &Set) -> Result<()> {
     let told = targets.of(&set.shown_as);
     match (&set.label, told) {
@@ -120,7 +111,7 @@ fn check(targets: &Targets, set: &Set) -> Result<()> {
     }
 }
 
-/// Each group is blamed, and nothing else.
+/// Checks that the message names each group, and nothing else.
 fn check_blame(groups: &BTreeSet<Vec<&str>>, message: &str) -> Result<()> {
     let is_blamed = |key: &str| {
         let word = format!("belay.dev/{key}: ");

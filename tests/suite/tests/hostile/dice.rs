@@ -1,9 +1,9 @@
-//! Choices that a seed brings back, and texts that nobody wants to read.
+//! Seeded random choices and hostile strings.
 
 use belay_suite::random::SplitMix64;
 
-/// Letters that are good for no annotation: none of them begins a version, a duration, a name or a
-/// word that means something.
+/// Characters that are valid in no annotation: none starts a version, a duration, a name or a
+/// keyword.
 const ODD: &[char] = &[
     'ä',
     'ß',
@@ -25,12 +25,12 @@ const ODD: &[char] = &[
     '\u{85}',
     '\u{10ffff}',
 ];
-/// What stands between them.
+/// Characters to mix in between.
 const MIXED: &[char] = &[
     'a', 'b', 'q', 'r', 'z', ' ', '\t', '\n', '\r', '"', '\'', '`', '\\', '<', '>', '&', ';', '|',
     '$', '(', ')', '[', ']', '{', '}', '#', '@', '!', '?', '%', '+', '-', '_', '.', '/', ':', ',',
 ];
-/// Texts that have hurt others. None has `{version}`, `{tag}` or `=`.
+/// Strings known to break other programs. None contains `{version}`, `{tag}` or `=`.
 const JUNK: &[&str] = &[
     "",
     " ",
@@ -61,15 +61,13 @@ const JUNK: &[&str] = &[
     "<script>alert(1)</script>",
 ];
 
-/// The longest text that leaves room for all else on one object.
+/// The longest string that leaves room for everything else on one object.
 const MOST: usize = 200_000;
 
-/// Whoever chooses.
 #[derive(Debug, Clone)]
 pub(crate) struct Dice(SplitMix64);
 
 impl Dice {
-    /// The choices of a seed.
     pub(crate) fn new(seed: u64) -> Self {
         Self(SplitMix64::new(seed))
     }
@@ -90,12 +88,12 @@ impl Dice {
         self.0.one_of(choices).clone()
     }
 
-    /// So many characters of these.
+    /// `length` characters drawn from `of`.
     pub(crate) fn text(&mut self, of: &[char], length: usize) -> String {
         (0..length).map(|_| self.one_of(of)).collect()
     }
 
-    /// Text that is no value of any annotation with a grammar.
+    /// A string that is invalid for every annotation with a grammar.
     pub(crate) fn junk(&mut self) -> String {
         if self.one_in(2) {
             return self.pick(JUNK);
@@ -104,15 +102,15 @@ impl Dice {
         format!("{}{}{}", self.text(MIXED, before), self.text(ODD, 1), self.text(MIXED, after))
     }
 
-    /// Text that has at least one letter that no name has.
+    /// A string with at least one character that no name allows.
     pub(crate) fn odd(&mut self) -> String {
         let (before, after) = (self.below(6), self.below(6));
         let (odd, plain) = (self.text(ODD, 1), ['a', 'b', 'c']);
         format!("{}{odd}{}", self.text(&plain, before), self.text(&plain, after))
     }
 
-    /// A text of `unit` that is far too long for anything: most are some thousand bytes, a few
-    /// almost what the API server takes.
+    /// Repeats `unit` far beyond any limit: usually a few thousand bytes, sometimes almost the API
+    /// server's maximum.
     pub(crate) fn long(&mut self, unit: &str) -> String {
         let bytes = match self.below(100) {
             0 => MOST,

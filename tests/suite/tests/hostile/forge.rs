@@ -1,4 +1,4 @@
-//! A GitHub that answers what no GitHub should.
+//! A GitHub that sends hostile responses.
 
 use std::time::Duration;
 
@@ -18,13 +18,13 @@ use crate::{
     targets::Targets,
 };
 
-/// What a repository answers, and what must be said of it.
+/// A repository's response, and what the operator must report.
 struct Case {
     name: &'static str,
-    /// Which of its paths answers so; what is behind the repository's own.
+    /// The path that gives this response, relative to the repository's.
     path: &'static str,
     reply: Reply,
-    /// What the target says.
+    /// Expected in the target's status.
     words: &'static str,
 }
 
@@ -41,7 +41,7 @@ const LATEST: &str = "/releases/latest";
 const FIELDS: &str = "its fields are not those GitHub documents";
 const ELSEWHERE: &str = "redirects the repository to a place that is not followed";
 const DAY: SignedDuration = SignedDuration::from_hours(24);
-/// Of a hostile answer nothing is repeated.
+/// The operator must not quote anything from a hostile response.
 const QUOTED: &str = "a text that nobody should be shown";
 
 fn cases(trap: &Trap) -> Vec<Case> {
@@ -78,7 +78,7 @@ fn cases(trap: &Trap) -> Vec<Case> {
     ]
 }
 
-/// Page after page without an end, and each of them names a place of its own for the next.
+/// Endless pagination, in which each page links to a URL of its own choice.
 #[tokio::test]
 async fn a_list_without_an_end_is_read_to_a_bound() -> Result<()> {
     panics::watch();
@@ -123,13 +123,13 @@ async fn a_list_without_an_end_is_read_to_a_bound() -> Result<()> {
     panics::none()
 }
 
-/// Somebody between here and GitHub who says "not before the year 9999" is believed for a day. Nobody
-/// is asked meanwhile, and what needs no GitHub goes on.
+/// If a proxy says to retry in the year 9999, the operator waits one day. It sends no request
+/// meanwhile, and work that needs no GitHub continues.
 #[rstest]
 #[case::seconds(429, "retry-after", "99999999999")]
 #[case::date(403, "retry-after", "Thu, 31 Dec 9998 23:59:59 GMT")]
 #[case::window(403, "x-ratelimit-reset", "253370764799")]
-// After all that a clock can tell.
+// Beyond the range of any clock.
 #[case::beyond_all_dates(403, "retry-after", "Fri, 31 Dec 99999 23:59:59 GMT")]
 #[tokio::test]
 async fn a_wait_without_an_end_is_a_day_at_most(
@@ -165,7 +165,7 @@ async fn a_wait_without_an_end_is_a_day_at_most(
     let wait = until.0.duration_since(Timestamp::now());
     ensure!(wait > DAY / 2 && wait < DAY + SignedDuration::from_mins(5), "{wait}");
     let mark = bed.github.mark();
-    // The rollout that was under way is judged, and a person can go back.
+    // The current rollout still gets its verdict, and a user can roll back.
     bed.wait_for_healthy("web", "v1.1.0").await?;
     bed.rollbacks().create(&PostParams::default(), &rollback("back", "web", "")).await?;
     bed.wait_for_image("web", &bed.image("1.0.0")).await?;
@@ -222,7 +222,7 @@ mod exhaustive {
         }
         trap.is_untouched()?;
         say_nothing_of(&bed, &[&std::fs::read_to_string(bed.token.path())?, QUOTED]).await?;
-        // And when it makes sense again, all goes on.
+        // Once the responses are valid again, the operator resumes.
         bed.github.clear_scripts();
         for Case { name, .. } in &cases {
             targets.healthy(name, "1.1.0").await?;

@@ -1,7 +1,7 @@
-//! Sets of annotations, each with the pod that it is about and what must be said of it.
+//! Generates annotation sets, each with its pod and its expected result.
 //!
-//! Nothing here reads annotations: a set is put together from values that are known to be good or
-//! bad, and so it is known which keys must be named. See [`crate::values`].
+//! Nothing here parses annotations. A set is built from values known to be good or bad, so the keys
+//! that the operator must name are known too. See [`crate::values`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +14,7 @@ use crate::{
     values,
 };
 
-/// All that a user may write on a workload.
+/// Every annotation that a user may set on a workload.
 pub(crate) const KEYS: [&str; 21] = [
     "repo",
     "image",
@@ -38,16 +38,16 @@ pub(crate) const KEYS: [&str; 21] = [
     "take-over",
     "adopt",
 ];
-/// Keys that mean nothing, and hinder nothing.
+/// Unknown keys, which are harmless.
 const STRANGE: &[&str] = &["tag-patern", "rnage", "Repo", "x", "release", "blocked", "schema"];
-/// What the API server takes of all annotations of an object, keys included.
+/// The API server's limit on the total size of an object's annotations, keys included.
 const MOST: usize = 256 * 1024;
-/// What is left for the values that are good.
+/// Reserved for the good values.
 const ROOM: usize = 20_000;
-/// Of this label are the Deployments of a batch.
+/// The label that marks the Deployments of a batch.
 pub(crate) const BATCH: &str = "hostile-batch";
 
-/// What the operator is told, as far as it decides about annotations.
+/// The operator's settings that affect annotations.
 #[derive(Debug, Clone)]
 pub(crate) struct Terms {
     pub(crate) repositories: Repositories,
@@ -55,33 +55,31 @@ pub(crate) struct Terms {
     pub(crate) permits_skip: bool,
 }
 
-/// What must be said of a set.
+/// The expected result for a set.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Label {
-    /// Nothing: it has no `repo`.
+    /// Ignored, because it has no `repo`.
     NotFollowed,
-    /// Anything but that it is invalid.
+    /// Any status but invalid.
     Valid,
-    /// That these keys are wrong and no others. Of each group one key must be named at least.
+    /// Exactly these keys are wrong. The message must name at least one key of each group.
     Bad(BTreeSet<Vec<&'static str>>),
 }
 
-/// A set.
 #[derive(Debug, Clone)]
 pub(crate) struct Set {
-    /// Of the Deployment.
+    /// The Deployment's name.
     pub(crate) name: String,
-    /// Of the ReleaseTarget.
+    /// The ReleaseTarget's name.
     pub(crate) shown_as: String,
     pub(crate) annotations: BTreeMap<String, String>,
     pub(crate) pod: Pod,
-    /// Whether the Deployment is paused (`spec.paused`). Most are, whatever their annotations, since
-    /// Kubernetes' controllers have little to do with them then.
+    /// `spec.paused`. Most Deployments are paused, whatever their annotations, to spare Kubernetes'
+    /// controllers.
     is_paused: bool,
     pub(crate) label: Label,
 }
 
-/// A set that is being put together.
 struct Draft<'t> {
     dice: Dice,
     terms: &'t Terms,
@@ -92,7 +90,7 @@ struct Draft<'t> {
 }
 
 impl Set {
-    /// The set of this number: the same for the same seed.
+    /// The set with this number, which depends only on the seed.
     pub(crate) fn new(seed: u64, number: usize, terms: &Terms) -> Self {
         let mut dice = Dice::new(seed.wrapping_mul(1_000_003).wrapping_add(number as u64));
         let pod = Pod::new(&mut dice, &terms.repositories);
@@ -119,7 +117,7 @@ impl Set {
         object
     }
 
-    /// The set for a person, long values cut.
+    /// Describes the set, with long values truncated.
     pub(crate) fn describe(&self) -> String {
         let shown = self.annotations.iter().map(|(key, value)| {
             let start: String = value.chars().take(120).collect();
@@ -188,7 +186,7 @@ impl Draft<'_> {
         self.bad.insert(vec![key]);
     }
 
-    /// A digest that nobody can know: which of the two keys is wrong is a matter of taste.
+    /// The digest cannot be known, and either of the two keys may be blamed.
     fn skip(&mut self) {
         if self.values.contains_key("digest") {
             return;
@@ -239,7 +237,7 @@ impl Draft<'_> {
         }
     }
 
-    /// Annotations of others, and misspelt ones.
+    /// Adds unrelated and misspelt annotations.
     fn strew(&mut self, annotations: &mut BTreeMap<String, String>) {
         if self.dice.one_in(5) {
             let key = format!("belay.dev/{}", self.dice.pick(STRANGE));
@@ -249,7 +247,7 @@ impl Draft<'_> {
             annotations.insert("belay.example.com/repo".to_owned(), self.dice.junk());
         }
         if self.dice.one_in(400) {
-            // To the last byte, so that not even Kubernetes' own annotations fit any more.
+            // Fill to the last byte, so that not even Kubernetes' own annotations fit.
             let key = "example.com/fill".to_owned();
             let left = MOST.saturating_sub(size(annotations) + key.len());
             annotations.insert(key, "x".repeat(left));

@@ -1,6 +1,5 @@
-//! The operator against those who mean it harm: annotations, answers of GitHub and of registries, and
-//! objects that nobody in his right mind would write. Each is refused and said so, and neighbours go
-//! on.
+//! The operator under hostile input: annotations, responses of GitHub and registries, and forged
+//! objects. It rejects and reports each, and neighbouring targets keep working.
 
 mod batch;
 mod dice;

@@ -1,11 +1,11 @@
-//! What the operator has said, everywhere that users look.
+//! The operator's messages, in every place that users see.
 
 use anyhow::{Result, ensure};
 use belay_suite::operator::Bed;
 use k8s_openapi::api::events::v1::Event;
 use kube::{Api, api::ListParams};
 
-/// None of these texts is in any object of Belay's, nor in an event.
+/// Checks that none of these strings is in a Belay object or an event.
 pub(crate) async fn say_nothing_of(bed: &Bed, secrets: &[&str]) -> Result<()> {
     let all = ListParams::default();
     let events: Api<Event> = Api::namespaced(bed.client.clone(), &bed.namespace);

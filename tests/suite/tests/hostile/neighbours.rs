@@ -1,4 +1,4 @@
-//! Healthy targets that must go on, whatever stands beside them.
+//! Healthy targets that must keep working beside hostile ones.
 
 use anyhow::Result;
 use belay_suite::operator::Bed;
@@ -6,15 +6,15 @@ use belay_testkit::{github::NewRelease, objects::Workload};
 
 use crate::targets::Targets;
 
-/// Targets `neighbour-0` and on, each with a repository and an image of its own.
+/// Targets `neighbour-0`, `neighbour-1` and so on, each with its own repository and image.
 pub(crate) struct Neighbours {
     names: Vec<String>,
-    /// Of each, how many releases it has been rolled on to.
+    /// How many releases each has rolled out.
     releases: Vec<u32>,
 }
 
 impl Neighbours {
-    /// Makes them, with a release that runs.
+    /// Creates the targets, each running a release.
     pub(crate) async fn new(bed: &Bed, count: usize) -> Result<Self> {
         let names: Vec<_> = (0..count).map(|number| format!("neighbour-{number}")).collect();
         for name in &names {
@@ -31,7 +31,7 @@ impl Neighbours {
         Ok(Self { names, releases: vec![0; count] })
     }
 
-    /// Waits until what each has been rolled on to is healthy.
+    /// Waits until the latest release of each is healthy.
     pub(crate) async fn ready(&self, targets: &Targets) -> Result<()> {
         for (name, release) in self.names.iter().zip(&self.releases) {
             targets.healthy(name, &tag(*release)).await?;

@@ -1,4 +1,4 @@
-//! Releases, Rollbacks and ReleaseTargets that somebody else has made or written into.
+//! Releases, Rollbacks and ReleaseTargets that someone else created or changed.
 
 use std::collections::BTreeMap;
 
@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 
 use crate::{neighbours::Neighbours, panics, targets::Targets};
 
-/// A Rollback that a person asks for; empty `to` for the latest that was healthy.
+/// A manual Rollback. An empty `to` means the latest healthy Release.
 pub(crate) fn rollback(name: &str, target: &str, to: &str) -> Rollback {
     let spec = RollbackSpec {
         to_release_ref: ToReleaseRef { target: target.to_owned(), name: to.to_owned() },
@@ -39,7 +39,7 @@ pub(crate) fn rollback(name: &str, target: &str, to: &str) -> Rollback {
     Rollback::new(name, spec)
 }
 
-/// A Release as the operator would call it.
+/// A Release with the name that the operator would give it.
 fn release(target: &str, id: &str, source: &str) -> Result<Release> {
     let name: TargetName = target.parse()?;
     let signature = Signature::of(target, [("application", id)]);
@@ -105,7 +105,7 @@ async fn a_release_that_somebody_else_has_made_is_taken_for_what_it_is() -> Resu
         let made = api.create(&PostParams::default(), release).await;
         made.with_context(|| format!("create {}", name_of(release)))
     };
-    // Of another repository, under the name that ours would have.
+    // From another repository, under the name that the operator would use.
     create(&release("stolen", "v1.1.0", "mallory/web")?).await?;
     let mut garbage = release("blocked", "v1.1.0", "acme/web")?;
     let block = "{\"from\":[\u{0}}".to_owned();
@@ -145,7 +145,7 @@ async fn a_release_that_somebody_else_has_made_is_taken_for_what_it_is() -> Resu
     panics::none()
 }
 
-/// A condition that somebody has made up.
+/// A forged condition.
 fn made_up(kind: &str, status: &str, reason: &str) -> Value {
     json!({
         "type": kind, "status": status, "reason": reason, "message": "trust me",
@@ -153,7 +153,7 @@ fn made_up(kind: &str, status: &str, reason: &str) -> Value {
     })
 }
 
-/// A Release of `target` that says that it was healthy with this image; returns its name.
+/// Forges a Release of `target` that claims to have been healthy with this image. Returns its name.
 async fn made_up_release(bed: &Bed, target: &str, image: &str) -> Result<String> {
     let made = release(target, "v0.9.0", "acme/web")?;
     let name = name_of(&made).to_owned();
@@ -169,7 +169,7 @@ async fn made_up_release(bed: &Bed, target: &str, image: &str) -> Result<String>
     Ok(name)
 }
 
-/// Who may write into a status is believed in nothing that would move an image somewhere else.
+/// The operator trusts nothing in a status that would move an image to another location.
 #[tokio::test]
 async fn a_status_that_somebody_else_has_written_moves_nothing() -> Result<()> {
     panics::watch();
@@ -187,7 +187,7 @@ async fn a_status_that_somebody_else_has_written_moves_nothing() -> Result<()> {
     follow(&bed, &targets, &names).await?;
     operator.stop().await?;
     let evil = "evil.example/mallory/miner:0.9.0";
-    // The same path on a host that nobody has permitted.
+    // The same path on a host that is not allowed.
     let own = bed.image("0.9.0");
     let path = own.split_once('/').map(|(_, path)| path).unwrap_or_default();
     let mirror = format!("evil.example/{path}");
@@ -198,14 +198,14 @@ async fn a_status_that_somebody_else_has_written_moves_nothing() -> Result<()> {
         back.spec.force = true;
         rollbacks.create(&PostParams::default(), &back).await?;
         if target == "started" {
-            // As if the operator had looked at it and found nothing wrong.
+            // As if the operator had already validated it.
             let to = json!({ "target": target, "name": name });
             let now = Timestamp::now().to_string();
             let status = json!({ "startTime": now, "toReleaseRef": to, "attemptCount": 1 });
             forge(&rollbacks, "back-started", status).await?;
         }
     }
-    // A Release that says that it is active, and a record that says anything.
+    // A Release that claims to be active, and a record with arbitrary content.
     let made = release("active", "v9.9.9", "acme/web")?;
     bed.releases().create(&PostParams::default(), &made).await?;
     let status = json!({
@@ -246,7 +246,7 @@ async fn a_status_that_somebody_else_has_written_moves_nothing() -> Result<()> {
         Ok(())
     })
     .await?;
-    // A record that somebody takes away is made again.
+    // The operator recreates a deleted ReleaseTarget.
     bed.targets().delete("elsewhere", &DeleteParams::default()).await?;
     targets.healthy("elsewhere", "1.0.0").await?;
     bed.release("v1.1.0").await?;
@@ -272,7 +272,7 @@ async fn ended(bed: &Bed, name: &str) -> Result<RollbackStatus> {
     .await
 }
 
-/// Changes a Rollback before it is made.
+/// Changes a Rollback before it is created.
 type Change = fn(&mut RollbackSpec);
 
 #[tokio::test]
@@ -321,7 +321,7 @@ async fn rollbacks_with_odd_content_end_and_say_why() -> Result<()> {
         let rejection = rejection.as_ref().and_then(Value::as_str).unwrap_or_default();
         ensure!(rejection == expected, "{name}: {end:?}");
     }
-    // A crowd: all of them end, and no more are kept than are worth looking at.
+    // Many Rollbacks at once: all of them end, and only a limited number is kept.
     for number in 0..40 {
         let asked = rollback(&format!("crowd-{number}"), "web", "web-0000000");
         bed.rollbacks().create(&PostParams::default(), &asked).await?;

@@ -9,7 +9,7 @@ use anyhow::{Result, ensure};
 
 static SEEN: Mutex<Vec<String>> = Mutex::new(Vec::new());
 
-/// Takes note of panics from now on. A pass of the operator that panics is caught by it.
+/// Records panics from now on, because the operator catches those of a reconcile.
 pub(crate) fn watch() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
@@ -24,7 +24,7 @@ pub(crate) fn watch() {
     });
 }
 
-/// Nothing has.
+/// Fails if a panic was recorded.
 pub(crate) fn none() -> Result<()> {
     let seen = SEEN.lock().unwrap_or_else(PoisonError::into_inner);
     ensure!(seen.is_empty(), "{}", seen.join("\n"));

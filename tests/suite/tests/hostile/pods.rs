@@ -1,13 +1,13 @@
-//! Pods of all shapes, and what may be said of their containers.
+//! Pods of all shapes, and good and bad values of the annotation `container` for them.
 
 use crate::dice::Dice;
 
-/// Where images of the generated Deployments are.
+/// The image repositories of the generated Deployments.
 #[derive(Debug, Clone)]
 pub(crate) struct Repositories {
-    /// Of what is followed.
+    /// The followed repository.
     pub(crate) own: String,
-    /// Of others.
+    /// Any other repository.
     pub(crate) foreign: String,
 }
 
@@ -16,15 +16,15 @@ pub(crate) struct Repositories {
 pub(crate) struct Pod {
     /// Names and images.
     pub(crate) containers: Vec<(String, String)>,
-    /// The same of init containers.
+    /// Names and images of the init containers.
     pub(crate) init: Vec<(String, String)>,
-    /// Whether the annotation is needed: there are several.
+    /// Whether several containers could be meant, so that the annotation is required.
     pub(crate) is_ambiguous: bool,
     good: Vec<String>,
     bad: Vec<String>,
 }
 
-/// Images that are no references, or hardly any. The API server takes them all.
+/// Invalid or barely valid image references. The API server accepts them all.
 const ODD_IMAGES: &[&str] = &[
     "UPPER/Case:1",
     "no such thing",
@@ -44,7 +44,7 @@ impl Pod {
         let own = format!("{}:{}", repositories.own, dice.pick(TAGS));
         let foreign = format!("{}:{}", repositories.foreign, dice.pick(TAGS));
         match dice.below(10) {
-            // Its objects are ten times as large as all others, hence there are few.
+            // These objects are ten times larger than the others, so they are rare.
             8 if dice.one_in(10) => Self::crowd(&own),
             0..=2 | 8 => Self::of(&[("app", &own)], &[]).good(&["app"]),
             3 => {
@@ -116,12 +116,12 @@ impl Pod {
         self
     }
 
-    /// A value of `container` that fits.
+    /// A valid value of `container`.
     pub(crate) fn good_value(&self, dice: &mut Dice) -> String {
         dice.one_of(&self.good)
     }
 
-    /// One that does not.
+    /// An invalid value of `container`.
     pub(crate) fn bad_value(&self, dice: &mut Dice) -> String {
         match dice.below(10) {
             0 => dice.long("app,"),

@@ -1,4 +1,4 @@
-//! Registries that answer what no registry should, and images on hosts that nobody should ask.
+//! Registries that send hostile responses, and images on hosts that the operator must not contact.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -26,20 +26,20 @@ const DIGEST: &str = "sha256:aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa
 const INDEX: &str = "Content-Type: application/vnd.oci.image.index.v1+json";
 const BAD_DIGEST: &str = "Docker-Content-Digest: sha256:zz";
 const PASSWORD: &str = "hunter2-of-the-registry";
-/// Of a hostile answer nothing is repeated.
+/// The operator must not quote anything from a hostile response.
 const QUOTED: &str = "a text that nobody should be shown";
 
 const NO_MANIFEST: &str = "the answer is no manifest";
 const NOT_ITS_DIGEST: &str = "the answer does not have its digest";
 const TOO_SLOW: &str = "no whole answer within 3 s";
 const TOO_LARGE: &str = "the answer is too large";
-/// The same words for what is forbidden and for what is not there.
+/// Forbidden and missing images get the same message.
 const NOT_PERMITTED: &str = "is not permitted, or does not exist";
 const NOT_ITS_PLACE: &str = "that host does not belong to the registry";
 
 type Script = Arc<dyn Fn(&str) -> Answer + Send + Sync>;
 
-/// What a registry answers, and what must be said of it.
+/// A registry's response, and what the operator must report.
 struct Case {
     name: &'static str,
     answer: Script,
@@ -54,12 +54,12 @@ fn case(
     Case { name, answer: Arc::new(answer), words }
 }
 
-/// The same to everybody.
+/// Gives every request the same response.
 fn always(name: &'static str, answer: Answer, words: &'static str) -> Case {
     case(name, move |_| answer.clone(), words)
 }
 
-/// A manifest's head is as it should be; what is read after that is not.
+/// The manifest's HEAD succeeds, but later reads get the hostile response.
 fn manifest(name: &'static str, answer: Answer, words: &'static str) -> Case {
     let digest = format!("Docker-Content-Digest: {DIGEST}");
     case(
@@ -74,7 +74,7 @@ fn manifest(name: &'static str, answer: Answer, words: &'static str) -> Case {
     )
 }
 
-/// Sends for a token.
+/// Directs the client to a token realm.
 fn realm(trap: &Trap, name: &'static str, realm: &str, words: &'static str) -> Case {
     let demand =
         format!("WWW-Authenticate: Bearer realm=\"{}\",service=\"registry\"", trap.in_text(realm));
@@ -134,7 +134,7 @@ fn cases(trap: &Trap) -> Vec<Case> {
     ]
 }
 
-/// Waits until the new release of a target is kept back with these words.
+/// Waits until a target holds back its new release with this message.
 async fn kept_back(targets: &Targets, name: &str, words: &str) -> Result<()> {
     let gate =
         if words == NOT_PERMITTED { Gate::RegistryDenied } else { Gate::RegistryUnavailable };
@@ -183,7 +183,7 @@ async fn pull_secret(bed: &Bed, name: &str, host: &str) -> Result<()> {
     Ok(())
 }
 
-/// Images that a person has put on hosts of his choice: nobody comes there.
+/// The operator does not connect to a host just because a user named it in an image.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn images_on_hosts_of_the_operators_own_network_are_not_asked_for() -> Result<()> {
     panics::watch();
@@ -219,7 +219,8 @@ async fn images_on_hosts_of_the_operators_own_network_are_not_asked_for() -> Res
     panics::none()
 }
 
-/// A registry that says "not before the year 9999" is believed for a day, and not asked meanwhile.
+/// If a registry says to retry in the year 9999, the operator waits one day and sends no request
+/// meanwhile.
 #[tokio::test]
 async fn a_registrys_wait_without_an_end_is_a_day_at_most() -> Result<()> {
     panics::watch();
@@ -288,8 +289,8 @@ mod exhaustive {
         for (Case { name, .. }, server) in cases.iter().zip(&servers) {
             let live = bed.live(name).await?;
             ensure!(live == image(&server.host(), "1.0.0"), "{name} was moved to {live}");
-            // After a HEAD that is refused nothing else is asked, and no credential is sent anywhere
-            // that has not asked for one.
+            // After a rejected HEAD the operator sends nothing else, and it sends credentials only
+            // when challenged.
             let heads = server.heads();
             let went =
                 heads.iter().find(|head| head.to_ascii_lowercase().contains("authorization:"));

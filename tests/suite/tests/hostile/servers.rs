@@ -1,5 +1,5 @@
-//! Servers that nobody should come to, and servers that answer byte by byte what a test says, which no
-//! library would.
+//! Servers that must receive no connection, and servers that send raw bytes, which no HTTP library
+//! would.
 
 use std::{
     net::{Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener as StdListener},
@@ -17,12 +17,12 @@ use tokio::{
     task::JoinSet,
 };
 
-/// Between two bytes of a slow answer.
+/// The delay between two bytes of a slow response.
 const TICK: Duration = Duration::from_millis(20);
-/// More than any head of a request.
+/// Larger than any request head.
 const LONGEST_HEAD: usize = 64 << 10;
 
-/// Counts who comes, on loopback in both versions of IP.
+/// Counts connections on IPv4 and IPv6 loopback.
 pub(crate) struct Trap {
     port: u16,
     came: Arc<AtomicUsize>,
@@ -35,7 +35,7 @@ impl Trap {
         let port = first.local_addr()?.port();
         let came = Arc::<AtomicUsize>::default();
         let mut accepting = JoinSet::new();
-        // A machine without IPv6 has nobody who could come that way.
+        // Without IPv6 on this machine, nothing can connect that way.
         let second = StdListener::bind((Ipv6Addr::LOCALHOST, port)).ok();
         for listener in [Some(first), second].into_iter().flatten() {
             listener.set_nonblocking(true)?;
@@ -49,12 +49,12 @@ impl Trap {
         Ok(Self { port, came, _accepting: accepting })
     }
 
-    /// A text in which `TRAP` stands for the port.
+    /// Replaces `TRAP` with the port.
     pub(crate) fn in_text(&self, text: &str) -> String {
         text.replace("TRAP", &self.port.to_string())
     }
 
-    /// Nobody has come.
+    /// Fails if anything has connected.
     pub(crate) fn is_untouched(&self) -> Result<()> {
         let came = self.came.load(Ordering::Relaxed);
         ensure!(came == 0, "{came} connections to the trap");
@@ -65,18 +65,17 @@ impl Trap {
 /// What a server sends after the head of a request.
 #[derive(Debug, Clone)]
 pub(crate) enum Answer {
-    /// These bytes, and then the end.
+    /// These bytes, then closes the connection.
     Bytes(Vec<u8>),
-    /// These bytes, and then one after the other, slowly, for ever.
+    /// These bytes, then one byte at a time, slowly and forever.
     Drip(Vec<u8>),
-    /// These bytes, and then megabytes for as long as they are taken.
+    /// These bytes, then megabytes for as long as the client reads.
     Endless(Vec<u8>),
-    /// Nothing, for ever.
+    /// Never responds.
     Silence,
 }
 
 impl Answer {
-    /// A whole answer.
     pub(crate) fn whole(status: &str, headers: &[&str], body: &str) -> Self {
         let mut bytes = head(status, headers, Some(body.len()));
         bytes.extend_from_slice(body.as_bytes());
@@ -91,7 +90,7 @@ impl Answer {
     }
 }
 
-/// The head of an answer after which the connection ends.
+/// A response head that announces that the connection will close.
 pub(crate) fn head(status: &str, headers: &[&str], length: Option<usize>) -> Vec<u8> {
     let first = format!("HTTP/1.1 {status}");
     let mut lines = vec![first.as_str(), "Connection: close"];
@@ -103,7 +102,7 @@ pub(crate) fn head(status: &str, headers: &[&str], length: Option<usize>) -> Vec
 
 type Script = dyn Fn(&str) -> Answer + Send + Sync;
 
-/// A server. Dropping it ends every connection.
+/// Dropping it closes every connection.
 pub(crate) struct Server {
     address: SocketAddr,
     heads: Arc<Mutex<Vec<String>>>,
@@ -111,7 +110,7 @@ pub(crate) struct Server {
 }
 
 impl Server {
-    /// One that answers a request by its head.
+    /// Starts a server whose response depends on the request head.
     pub(crate) async fn start(
         answer: impl Fn(&str) -> Answer + Send + Sync + 'static,
     ) -> Result<Self> {
@@ -144,7 +143,7 @@ async fn serve(mut connection: TcpStream, seen: Arc<Mutex<Vec<String>>>, answer:
     let Some(head) = read_head(&mut connection).await else { return };
     let answer = answer(&head);
     seen.lock().unwrap_or_else(PoisonError::into_inner).push(head);
-    // Whoever asked may go away at any time.
+    // The client may disconnect at any time.
     let _ = send(&mut connection, answer).await;
 }
 

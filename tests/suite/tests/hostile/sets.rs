@@ -1,5 +1,5 @@
-//! Generated sets of annotations on the real API server: every bad one is called invalid, by the keys that
-//! are wrong, no good one ever is, and ten neighbours keep rolling meanwhile.
+//! Generated annotation sets on the real API server. The operator reports every bad set as invalid
+//! and names the wrong keys, never reports a good one, and keeps rolling ten neighbours meanwhile.
 
 use std::{sync::Arc, time::Duration};
 
@@ -20,21 +20,21 @@ use crate::{
 
 /// Batches in each namespace.
 const BATCHES: usize = 3;
-/// Passes at a time, as the program has them.
+/// Concurrent reconciles, as in the binary.
 const PASSES: usize = 16;
-/// A set needs some four: its own, and those that the writes of its record and the Deployment
-/// controller ask for. An operator that looks at something again and again needs more.
+/// A set needs about four reconciles: its own, and those triggered by writes of its ReleaseTarget
+/// and by the Deployment controller. An operator that reconciles in a loop needs more.
 const PASSES_PER_SET: usize = 12;
 const NEIGHBOURS: usize = 10;
-/// How often GitHub is asked.
+/// The GitHub poll interval.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// A namespace, and what looks at it.
+/// A namespace, and what watches it.
 struct Field {
     bed: Bed,
     targets: Targets,
     terms: Terms,
-    /// Whether all batches have been shown.
+    /// Whether all batches are done.
     is_over: watch::Sender<bool>,
 }
 
@@ -49,7 +49,7 @@ async fn every_bad_set_of_annotations_is_named_and_no_good_one() -> Result<()> {
     panics::none()
 }
 
-/// Shows the batches of one field.
+/// Runs the batches of one namespace.
 async fn play(world: &'static World, permits_skip: bool) -> Result<()> {
     let (field, neighbours) = Field::new(world, permits_skip).await?;
     let field = Arc::new(field);
@@ -74,7 +74,7 @@ async fn play(world: &'static World, permits_skip: bool) -> Result<()> {
     }
     field.is_over.send_replace(true);
     ensure!(rolling.await?? > 0, "no neighbour was rolled");
-    // What was said at first is still said, and all of what goes is forgotten.
+    // The reports have not changed, and the operator forgets deleted workloads.
     shown.iter().try_for_each(|batch| batch.check(&field.targets))?;
     if permits_skip {
         let last = shown.last().context("no batch")?;
@@ -91,8 +91,8 @@ async fn play(world: &'static World, permits_skip: bool) -> Result<()> {
     operator.stop().await
 }
 
-/// Publishes a release for each neighbour, and the next as soon as all of them are healthy, until the
-/// batches are over; says how many there were.
+/// Publishes a release for each neighbour, and the next once all are healthy, until the batches are
+/// done. Returns the number of rounds.
 async fn keep_rolling(mut neighbours: Neighbours, field: Arc<Field>) -> Result<usize> {
     let is_over = field.is_over.subscribe();
     let mut rolls = 0;
@@ -126,7 +126,7 @@ impl Field {
     }
 }
 
-/// Passes that have ended so far.
+/// The number of finished reconciles.
 fn passes(metrics: &Metrics) -> Result<usize> {
     let text = metrics.text();
     let counts = text.lines().filter(|line| line.starts_with("belay_reconcile_total{"));

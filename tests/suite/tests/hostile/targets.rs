@@ -1,4 +1,4 @@
-//! What ReleaseTargets say, by a watch: the last word of each, and why each was first called invalid.
+//! Watches ReleaseTargets, and keeps the latest status of each and why it was first invalid.
 
 use std::{
     collections::HashMap,
@@ -15,12 +15,10 @@ use kube::{
 };
 use tokio::task::JoinHandle;
 
-/// What one of them says.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Told {
-    /// Its last status.
     pub(crate) status: TargetStatus,
-    /// The first word that it is invalid.
+    /// The first message that called it invalid.
     pub(crate) invalid: Option<String>,
 }
 
@@ -55,20 +53,16 @@ impl Targets {
         Self { all, watch }
     }
 
-    /// What one says, if it is there.
     pub(crate) fn of(&self, name: &str) -> Option<Told> {
         lock(&self.all).get(name).cloned()
     }
 
-    /// Whether what one says is what is waited for.
+    /// Whether a target's status satisfies the predicate.
     pub(crate) fn says(&self, name: &str, is_it: impl FnOnce(&Told) -> bool) -> bool {
         lock(&self.all).get(name).is_some_and(is_it)
     }
 
-    /// Whether one runs this image tag and is healthy.
-    ///
-    /// # Errors
-    /// What it says instead.
+    /// Fails unless the target runs this image tag and is healthy.
     pub(crate) fn is_healthy(&self, name: &str, tag: &str) -> Result<(), String> {
         let Some(Told { status, .. }) = self.of(name) else { return Err("nothing".to_owned()) };
         let current = status.current.as_ref().and_then(|current| current.tag.as_deref());
@@ -76,7 +70,7 @@ impl Targets {
         if is_ready && current == Some(tag) { Ok(()) } else { Err(format!("{status:?}")) }
     }
 
-    /// Waits until it is.
+    /// Waits until `is_healthy` succeeds.
     pub(crate) async fn healthy(&self, name: &str, tag: &str) -> Result<(), TestbedError> {
         wait::until(&format!("{name} to be healthy at {tag}"), wait::SOON, || {
             std::future::ready(self.is_healthy(name, tag))

@@ -1,12 +1,11 @@
-//! Values of each annotation, good and bad, as docs/reference/annotations.md tells them apart.
+//! Good and bad values of each annotation, as docs/reference/annotations.md defines them.
 //!
-//! Where these leave a choice, neither kind is here: for the length of a rule, for example, that
-//! nobody would write and somebody must refuse, there are values that are surely short enough and
-//! values that are surely too long.
+//! Values that the reference leaves open are omitted. For the length of a rule, for example, there
+//! are only values that are clearly short enough or clearly too long.
 
 use crate::dice::Dice;
 
-/// The repositories that are followed; of some of them GitHub knows nothing.
+/// The followed repositories. Some do not exist on GitHub.
 const REPOS: &[&str] = &[
     "acme/sets",
     "acme/sets",
@@ -22,7 +21,7 @@ const REPOS: &[&str] = &[
 ];
 const HASH: &str = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
 
-/// A value that must be followed. `container` and `target` depend on the workload and are not here.
+/// A valid value. `container` and `target` depend on the workload and are not covered.
 pub(crate) fn good(key: &str, dice: &mut Dice) -> String {
     match key {
         "repo" => dice.pick(REPOS),
@@ -98,7 +97,7 @@ pub(crate) fn good(key: &str, dice: &mut Dice) -> String {
     }
 }
 
-/// A value that must be refused. `container` depends on the pod and is not here.
+/// An invalid value. `container` depends on the pod and is not covered.
 pub(crate) fn bad(key: &str, dice: &mut Dice) -> String {
     match key {
         "repo" => repo(dice),
@@ -195,7 +194,7 @@ pub(crate) fn bad(key: &str, dice: &mut Dice) -> String {
     }
 }
 
-/// Joined comparators, joined alternatives.
+/// A version range of several comparators and alternatives.
 fn range(dice: &mut Dice) -> String {
     const ONE: &[&str] = &[
         "^1.2",

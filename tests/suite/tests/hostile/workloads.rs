@@ -38,7 +38,7 @@ async fn deployments_of_odd_shapes_are_moved_or_said_why_not() -> Result<()> {
     let all: Vec<_> = (0..CROWD).map(|number| format!("c{number}")).collect();
     let every = crowd(&bed, "every").annotation("belay.dev/container", &all.join(","));
     bed.create(&every, "helm").await?;
-    // As large as the store of the API server takes: a value of almost a megabyte.
+    // As large as etcd allows: a value of almost a megabyte.
     let mut heavy = bed.workload("heavy", "1.0.0").json().clone();
     let value = "x".repeat(1_000_000);
     heavy["spec"]["template"]["spec"]["containers"][0]["env"] =
@@ -53,7 +53,7 @@ async fn deployments_of_odd_shapes_are_moved_or_said_why_not() -> Result<()> {
     targets.healthy("ownerless", "1.0.0").await?;
     let nobody = json!({ "metadata": { "managedFields": [{}] } });
     bed.deployments().patch("ownerless", &PatchParams::default(), &Patch::Merge(nobody)).await?;
-    // Two of one target.
+    // Two Deployments with the same target.
     bed.create(&bed.workload("first", "1.0.0"), "helm").await?;
     targets.healthy("first", "1.0.0").await?;
     let second = bed.workload("second", "1.0.0").annotation("belay.dev/target", "first");
@@ -89,7 +89,7 @@ async fn deployments_of_odd_shapes_are_moved_or_said_why_not() -> Result<()> {
     panics::none()
 }
 
-/// A Deployment that is deleted in the middle of its rollout takes no place from others.
+/// A Deployment that is deleted in mid-rollout does not keep a slot from others.
 #[tokio::test]
 async fn a_workload_that_goes_in_mid_rollout_gives_its_place_back() -> Result<()> {
     panics::watch();

@@ -12,7 +12,7 @@ use crate::scene::{Born, Scene, image};
 
 const FOLLOWED: &str = "followed";
 
-/// Who moved the container `app` to 2.0.0, and with what annotations on the workload.
+/// The manager that set the container `app` to 2.0.0, and the workload's annotations.
 fn moved(how: &str) -> (&'static str, Value) {
     match how {
         FOLLOWED => (
@@ -51,7 +51,7 @@ async fn an_upgrade_keeps_what_an_operator_owns(
     let (manager, annotations) = moved(how);
     scene.move_app(manager, &annotations).await?;
     let upgraded = scene.upgrade(&format!("lag=2,{values}")).await?;
-    // Server-side apply does not take from another what the chart says differently.
+    // Server-side apply does not take over a field that another manager set to a different value.
     let is_refused = helm == Major::Four && !is_kept;
     ensure!(upgraded.status.success() != is_refused, "{upgraded:?}");
     ensure!(!is_refused || upgraded.stderr.contains(manager), "{upgraded:?}");
@@ -100,7 +100,7 @@ async fn another_repository_is_refused_until_it_is_accepted(
             let _ = accepted.ok()?;
             ensure!(scene.live("containers", "app").await? == image("shop", "1.0.0"));
         }
-        // It is a conflict with its owner, which Helm 4 shows and does not force.
+        // Helm 4 reports the conflict with the owner, and does not force it.
         Major::Four => ensure!(accepted.stderr.contains(manager), "{accepted:?}"),
     }
     Ok(())

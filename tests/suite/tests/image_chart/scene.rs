@@ -15,7 +15,7 @@ use kube::{
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// An image of the registry that nobody asks: pods run by script.
+/// An image on a registry that is never contacted, because pods are scripted.
 pub(crate) fn image(name: &str, tag: &str) -> String {
     format!("registry.example/{name}:{tag}")
 }
@@ -76,7 +76,7 @@ impl Scene {
         Ok(Api::namespaced_with(self.cluster.admin()?, &self.namespace, &kind))
     }
 
-    /// Applies 2.0.0 to containers, each in its list, and annotations, by force, as an operator does.
+    /// Force-applies 2.0.0 to these containers, with annotations, as the operator does.
     pub(crate) async fn move_all(
         &self,
         manager: &str,
@@ -96,7 +96,7 @@ impl Scene {
         Ok(())
     }
 
-    /// The same of the container `app` alone.
+    /// Like `move_all`, for the container `app` only.
     pub(crate) async fn move_app(&self, manager: &str, annotations: &Value) -> Result<()> {
         self.move_all(manager, &[("containers", "app")], annotations).await
     }
@@ -114,13 +114,13 @@ impl Scene {
         Ok(image.to_owned())
     }
 
-    /// A number of the live workload.
+    /// A numeric field of the live workload.
     pub(crate) async fn number(&self, pointer: &str) -> Result<i64> {
         let object = self.object().await?;
         object.pointer(pointer).and_then(Value::as_i64).context("no number")
     }
 
-    /// The kubeconfig of somebody who may read and write all that Helm keeps, and no Deployment.
+    /// The kubeconfig of a user who may read and write Helm's storage, but no Deployment.
     pub(crate) async fn without_deployments(&self) -> Result<PathBuf> {
         let secrets = json!([{ "apiGroups": [""], "resources": ["secrets"], "verbs": ["*"] }]);
         let access = account(self.cluster, &self.namespace, "releaser", &secrets).await?;

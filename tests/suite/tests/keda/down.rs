@@ -1,4 +1,4 @@
-//! KEDA that is dead for a while, and ScaledObjects that go.
+//! KEDA is down for a while, or ScaledObjects are deleted.
 
 use anyhow::{Result, ensure};
 use belay_suite::keda::{FULL, MANAGER, SCALE_IN, scale_down};
@@ -8,7 +8,7 @@ use rstest::rstest;
 
 use crate::scene::{SCALED, Scene, WEB, paused};
 
-/// An annotation alone proves nothing: with KEDA dead the HPA goes on scaling in.
+/// An annotation alone proves nothing: while KEDA is down, the HPA keeps scaling in.
 #[tokio::test]
 async fn a_pause_while_keda_is_dead_has_no_effect_until_it_is_back() -> Result<()> {
     let scene = Scene::at(35).await?;
@@ -31,13 +31,13 @@ async fn a_restart_while_all_is_paused_changes_nothing() -> Result<()> {
     let scene = Scene::at(35).await?;
     scene.claim(WEB, MANAGER, Some((FULL, "true"))).await?;
     scene.until_stopped(WEB).await?;
-    // Its last write about `web` comes after the HPA has gone; by then that is done.
+    // KEDA's last write for `web` follows the HPA's deletion. This waits until it is done.
     scene.another_wakes_up().await?;
     let before = scene.objects().get(WEB).await?.metadata.resource_version;
     scene.keda.kill();
     scene.keda.start_again().await?;
     scene.metric(WEB, 5);
-    // KEDA is at work again, and has left `web` alone.
+    // KEDA is running again, and has left `web` alone.
     scene.another_wakes_up().await?;
     scene.until_stopped(WEB).await?;
     assert_eq!(scene.replicas(WEB).await?, 4);
@@ -53,7 +53,7 @@ async fn a_drop_while_keda_is_dead_takes_effect_when_it_is_back(#[case] key: &st
     let scene = Scene::at(35).await?;
     scene.claim(WEB, MANAGER, Some((key, "true"))).await?;
     scene.until_held(WEB, key).await?;
-    // A pause of scale-in is in the HPA before it is in the object's status.
+    // A scale-in pause reaches the HPA before the ScaledObject's status.
     scene.log.first(0, SCALED, "Paused", |one| paused(one) == "True").await?;
     scene.keda.kill();
     let at = scene.claim(WEB, MANAGER, None).await?;
@@ -62,13 +62,13 @@ async fn a_drop_while_keda_is_dead_takes_effect_when_it_is_back(#[case] key: &st
     if key == SCALE_IN {
         scene.passes(WEB).await?;
     }
-    // Nobody has told the HPA, nor written to the object.
+    // Neither the HPA nor the ScaledObject was updated.
     assert_eq!(scene.replicas(WEB).await?, 4);
     assert_eq!(scene.objects().get(WEB).await?.metadata.resource_version, before);
     scene.keda.start_again().await?;
     scene.until_resumed(WEB).await?;
     scene.until_replicas(WEB, 1).await?;
-    // KEDA may have said so before it died, by an older status; then it writes nothing more.
+    // An older status from before the outage may already say so, and then KEDA writes nothing more.
     scene.log.first(at - 1, SCALED, "not Paused", |one| paused(one) == "False").await?;
     Ok(())
 }
@@ -90,12 +90,12 @@ async fn a_paused_object_is_deleted_with_its_hpa(#[case] key: &str) -> Result<()
         }
     })
     .await?;
-    // What it scales stays as it was.
+    // The Deployment keeps its replicas.
     assert_eq!(scene.replicas(WEB).await?, 2);
     Ok(())
 }
 
-/// KEDA's finalizer keeps an object that is being deleted until KEDA is there to end it.
+/// KEDA's finalizer keeps a deleted ScaledObject until KEDA is back.
 #[tokio::test]
 async fn an_object_that_is_deleted_while_keda_is_dead_stays_until_it_is_back() -> Result<()> {
     let scene = Scene::at(15).await?;
@@ -105,7 +105,7 @@ async fn an_object_that_is_deleted_while_keda_is_dead_stays_until_it_is_back() -
     scene.objects().delete(WEB, &DeleteParams::default()).await?;
     let object = scene.objects().get(WEB).await?;
     ensure!(object.metadata.deletion_timestamp.is_some(), "{object:?}");
-    // It can still be written: a claim on it can be dropped.
+    // The object is still writable, so a claim on it can be dropped.
     scene.claim(WEB, MANAGER, None).await?;
     scene.keda.start_again().await?;
     scene.log.first(0, SCALED, "gone", |one| one.gone).await?;

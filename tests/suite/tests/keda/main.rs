@@ -1,5 +1,5 @@
-//! How the real KEDA and the real HPA controller pause and resume: what the operator's pause is built
-//! on. The operator itself does not run here.
+//! How the real KEDA and the real HPA controller pause and resume, which the operator's pause
+//! relies on. The operator itself does not run here.
 
 mod down;
 mod load;

@@ -1,5 +1,4 @@
-//! In which order KEDA and the HPA controller do what a pause is made of, by the revisions of the
-//! store.
+//! The order of KEDA's and the HPA controller's steps in a pause, by etcd revision.
 
 use anyhow::{Result, ensure};
 use belay_suite::keda::{FULL, MANAGER, SCALE_IN};
@@ -21,7 +20,7 @@ async fn a_pause_of_scale_in_is_in_the_hpa_before_keda_says_so() -> Result<()> {
         .await?;
     let was_gone = scene.log.after(at, HPA.0, HPA.1)?.iter().any(|one| one.gone);
     assert!(!was_gone, "the HPA was deleted");
-    // Dropped, it scales in again.
+    // Once the pause is dropped, the HPA scales in again.
     let at = scene.claim(WEB, MANAGER, None).await?;
     let free = |one: &_| policy(one) != "Disabled" && is_observed(one);
     scene.log.first(at, HPA, "free and seen by its controller", free).await?;
@@ -40,8 +39,8 @@ async fn a_full_pause_is_told_before_the_hpa_is_gone() -> Result<()> {
     Ok(())
 }
 
-/// KEDA may say Paused=True again after the annotation is gone. Once the HPA is there and seen, it
-/// stays so: that is the proof, and what KEDA says is none.
+/// KEDA may report Paused=True again after the annotation is gone. An HPA that exists and is
+/// observed stays so, which makes it the proof of resumption. KEDA's condition is not.
 #[tokio::test]
 async fn after_a_full_pause_the_hpa_tells_the_truth_and_the_condition_may_flap() -> Result<()> {
     let scene = Scene::at(35).await?;
@@ -51,7 +50,7 @@ async fn after_a_full_pause_the_hpa_tells_the_truth_and_the_condition_may_flap()
         let at = scene.claim(WEB, MANAGER, None).await?;
         let free = |one: &_| policy(one) != "Disabled" && is_observed(one);
         let resumed = scene.log.first(at, HPA, "seen by its controller", free).await?;
-        // Both have acted some more; whatever they say after that they say at rest.
+        // After a few more syncs, both controllers have settled.
         scene.passes(WEB).await?;
         let end = scene.log.first(at, SCALED, "not Paused", |one| paused(one) == "False").await?;
         ensure!(end.version > at, "{end:?}");
@@ -72,7 +71,7 @@ async fn from_scale_in_to_full_the_condition_says_nothing() -> Result<()> {
     scene.log.first(first, SCALED, "Paused", |one| paused(one) == "True").await?;
     let at = scene.claim(WEB, MANAGER, Some((FULL, "true"))).await?;
     let gone = scene.log.first(at, HPA, "gone", |one| one.gone).await?;
-    // Mostly with the claim's own write already.
+    // Usually already with the write of the claim.
     let told = scene.log.first(at - 1, SCALED, "Paused", |one| paused(one) == "True").await?;
     assert!(told.version < gone.version, "{told:?}\n{gone:?}");
     Ok(())

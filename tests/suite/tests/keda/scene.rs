@@ -41,7 +41,7 @@ impl Deref for Scene {
 }
 
 impl Scene {
-    /// `web` with as many replicas as the metric asks for, at rest.
+    /// `web`, settled at the replicas that the metric asks for.
     pub(crate) async fn at(metric: u32) -> Result<Self> {
         let scene = Self::changed(metric, |object| object).await?;
         scene.until_resumed(WEB).await?;
@@ -50,7 +50,7 @@ impl Scene {
         Ok(scene)
     }
 
-    /// `web` with another ScaledObject than the usual one; nothing is waited for.
+    /// `web` with a changed ScaledObject. Does not wait.
     pub(crate) async fn changed(
         metric: u32,
         change: impl FnOnce(ScaledObject) -> ScaledObject,
@@ -77,8 +77,8 @@ impl Scene {
         self.metrics.readings(&self.namespace, name)
     }
 
-    /// Puts another Deployment to sleep and wakes it up: what shows that KEDA and the HPA controller
-    /// have had the time to do the same to `web`.
+    /// Scales another Deployment to zero and back, which shows that KEDA and the HPA controller
+    /// have had time to do the same to `web`.
     pub(crate) async fn another_wakes_up(&self) -> Result<()> {
         let name = format!("other-{}", self.others.fetch_add(1, Ordering::Relaxed));
         deploy(Cluster::shared().await?, &self.namespace, &name).await?;
@@ -94,18 +94,18 @@ pub(crate) fn policy(change: &Change) -> &str {
     change.object["spec"]["behavior"]["scaleDown"]["selectPolicy"].as_str().unwrap_or_default()
 }
 
-/// Whether the HPA controller has seen an HPA in the log as it is.
+/// Whether the HPA controller has observed this state of an HPA.
 pub(crate) fn is_observed(change: &Change) -> bool {
     serde_json::from_value(change.object.clone())
         .is_ok_and(|hpa| belay_suite::keda::is_observed(&hpa))
 }
 
-/// What KEDA says of a ScaledObject in the log.
+/// The status of a ScaledObject's `Paused` condition.
 pub(crate) fn paused(change: &Change) -> &str {
     condition(&change.object, "Paused")
 }
 
-/// Without a number of replicas: who applies it again must not scale.
+/// Omits `replicas`, so that applying it again does not scale.
 async fn deploy(cluster: &Cluster, namespace: &str, name: &str) -> Result<()> {
     let api: Api<Deployment> = Api::namespaced(cluster.admin()?, namespace);
     let workload = Workload::deployment(name).image("app", "registry.example/web:1");

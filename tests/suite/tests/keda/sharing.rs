@@ -1,4 +1,4 @@
-//! Two who pause one ScaledObject: whose pause survives when the other one drops his.
+//! Two managers pause one ScaledObject: whose pause survives when the other drops theirs.
 
 use anyhow::Result;
 use belay_suite::keda::{FULL, MANAGER, SCALE_IN};
@@ -42,8 +42,8 @@ async fn a_pause_of_a_person_from_before_survives_ours(#[case] person: Person) -
     scene.until_frozen(WEB).await
 }
 
-/// A patch that changes nothing gives no ownership: our drop takes this person's pause away. Only
-/// server-side apply makes it his too.
+/// A patch that changes nothing gains no ownership, so the operator's drop removes the user's
+/// pause. Only server-side apply makes the user a co-owner.
 #[rstest]
 #[case::patched(Person::Patches, None)]
 #[case::applied(Person::Applies, Some("true"))]
@@ -88,7 +88,7 @@ async fn a_key_with_another_value_is_a_conflict_without_force() -> Result<()> {
     Ok(())
 }
 
-/// What a write of the operator carries as its precondition, and how it is refused.
+/// The precondition of the operator's writes, and how the API server rejects a stale one.
 #[rstest]
 #[case::another_uid("uid", "00000000-0000-0000-0000-000000000000", 422)]
 #[case::an_older_revision("resourceVersion", "1", 409)]

@@ -1,4 +1,4 @@
-//! What KEDA takes for a pause.
+//! Which annotation values KEDA treats as a pause.
 
 use anyhow::Result;
 use belay_suite::keda::{FULL, Kind, SCALE_IN};
@@ -10,7 +10,7 @@ use crate::scene::{HPA, SCALED, Scene, WEB, paused, policy};
 const SCALE_OUT: &str = "autoscaling.keda.sh/paused-scale-out";
 const REPLICAS: &str = "autoscaling.keda.sh/paused-replicas";
 
-/// The value is a Go boolean, and whatever is none means true.
+/// KEDA parses the value as a Go boolean, and treats anything unparsable as true.
 #[rstest]
 #[case::a_word(FULL, "banana")]
 #[case::a_digit(FULL, "1")]
@@ -23,8 +23,8 @@ async fn any_value_but_a_false_one_pauses(#[case] key: &str, #[case] value: &str
     scene.until_held(WEB, key).await
 }
 
-/// KEDA takes it for a pause, though its watch may take it for no change: it comes into force when KEDA
-/// looks at the object, for whatever reason.
+/// KEDA treats it as a pause, but its watch may see no change. It takes effect on KEDA's next
+/// reconcile.
 #[rstest]
 #[case::full(FULL)]
 #[case::scale_in(SCALE_IN)]
@@ -65,7 +65,8 @@ async fn paused_replicas_pauses_whatever_else_is_said() -> Result<()> {
     scene.until_replicas(WEB, 4).await
 }
 
-/// The condition says Paused, and scale-in goes on: it does not tell the kinds of a pause apart.
+/// The condition says Paused while scale-in continues, so it does not distinguish the kinds of
+/// pause.
 #[tokio::test]
 async fn a_pause_of_scale_out_holds_no_scale_in_still() -> Result<()> {
     let scene = Scene::at(35).await?;

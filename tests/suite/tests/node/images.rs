@@ -38,7 +38,7 @@ impl<'n> Images<'n> {
     pub(crate) async fn operator(&self) -> Result<Value> {
         let config =
             json!({ "User": "65532", "Entrypoint": ["/bin/belay-operator"], "Cmd": ["run"] });
-        // It does not start without any certificate authority.
+        // The operator does not start without a certificate authority.
         let roots =
             ("etc/ssl/certs/ca-certificates.crt", self.node.cluster.authority().certificate());
         let layer = layer(&[beside_test("belay-operator")?], &[roots])?;

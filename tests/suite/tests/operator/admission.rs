@@ -1,4 +1,4 @@
-//! When admission has its own word on the image.
+//! Admission mutates or rejects the image.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{
@@ -27,8 +27,8 @@ const MIRROR: &str = "mirror.example";
 const POLICY: &str = "ValidatingAdmissionPolicy";
 const BINDING: &str = "ValidatingAdmissionPolicyBinding";
 
-/// A policy for Deployments of a bed's namespace. Dropping the bed does not remove it: it does not
-/// concern others.
+/// A policy for the Deployments of a bed's namespace. It outlives the bed, but affects no other
+/// namespace.
 struct Policy<'b> {
     bed: &'b Bed,
     name: String,
@@ -126,7 +126,7 @@ async fn an_image_that_admission_rewrites_is_written_once() -> Result<()> {
     };
     polls(&bed, 6).await?;
     assert_eq!(applies(), 1, "{}", plan.trace().writes());
-    // The next one is asked for where this one was, and is written once too.
+    // The next image is looked up at the same registry, and is also written once.
     bed.release("v1.2.0").await?;
     bed.wait_for_image("web", &bed.image("1.2.0").replace(host, MIRROR)).await?;
     bed.wait_for_healthy("web", "v1.2.0").await?;

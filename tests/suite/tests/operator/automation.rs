@@ -22,7 +22,8 @@ use crate::{
     },
 };
 
-/// How the real controller ended a run, as a merge patch, by the name of its template in `argo`.
+/// The real controller's final status of each run, as a merge patch, by the name of its template in
+/// `argo`.
 pub(crate) fn recorded() -> Result<Value> {
     Ok(serde_json::from_str(include_str!("../../recordings/analysis.json"))?)
 }

@@ -1,4 +1,4 @@
-//! What `kubectl get rt,rel,rb` shows: the columns at a glance, with the real kubectl.
+//! The columns of `kubectl get rt,rel,rb`, with the real kubectl.
 
 use anyhow::{Context as _, Result};
 use belay_api::reasons::StalledReason;

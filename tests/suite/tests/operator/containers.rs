@@ -90,8 +90,8 @@ async fn a_container_of_the_repository_that_is_left_out_is_said() -> Result<()> 
     operator.stop().await
 }
 
-/// CVE-2026-40886 of Argo Workflows: an annotation that could not be read ended the controller for
-/// the whole cluster. Here it stalls its own target, which names it, and nobody else's.
+/// In Argo Workflows (CVE-2026-40886), an unparsable annotation crashed the controller for the
+/// whole cluster. Here it stalls only its own target, whose status names it.
 #[rstest]
 #[case::repo("repo", "not a repository")]
 #[case::number("deadline", "99999999999999999999s")]
@@ -143,7 +143,7 @@ async fn of_two_workloads_with_one_target_the_older_keeps_it() -> Result<()> {
     let status = target(&bed, "web").await?;
     assert_eq!(status.workload.map(|one| one.name), Some("web".to_owned()));
     assert_eq!(events(&bed, "DuplicateTarget").await?.len(), 1, "said once");
-    // The younger one takes its place, and is no move back to the image that it has.
+    // The younger workload takes over, and its image does not count as a rollback.
     bed.deployments().delete("web", &DeleteParams::default()).await?;
     wait_for_target(&bed, "web", "about the other workload", |status| {
         let workload = status.workload.as_ref()?;
@@ -160,7 +160,7 @@ async fn of_two_workloads_with_one_target_the_older_keeps_it() -> Result<()> {
     operator.stop().await
 }
 
-/// There is no ReleaseTarget that it could be said on.
+/// There is no ReleaseTarget to report it on.
 #[tokio::test]
 async fn a_target_that_is_no_name_does_not_touch_who_has_the_workloads_name() -> Result<()> {
     let bed = Bed::new("noname").await?;

@@ -1,4 +1,4 @@
-//! The debug page of a target is a bug report: from it alone the same plan follows.
+//! A target's debug page serves as a bug report: it alone reproduces the plan.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_api::{gates::Gate, reasons::StalledReason};

@@ -390,7 +390,7 @@ async fn a_limit_that_was_just_raised_deletes_nothing() -> Result<()> {
     operator.stop().await
 }
 
-/// Without its answer, only the watch tells the operator of its own write.
+/// When the response is lost, the operator learns of its own write only from the watch.
 #[tokio::test]
 async fn each_rollback_and_release_counts_once_although_answers_are_lost() -> Result<()> {
     let (bed, plan, metrics) =

@@ -30,7 +30,7 @@ async fn a_release_that_failed_on_one_target_is_not_started_on_the_next() -> Res
     gated(&bed, "api", "v1.1.0+no-pull", Gate::FailedElsewhere).await?;
     polls(&bed, 4).await?;
     assert_eq!(bed.live("api").await?, bed.image("1.0.0"));
-    // What is newer has not failed, and what is allowed may.
+    // A newer release has not failed, and an allowed one may be retried.
     bed.release("v1.2.0").await?;
     bed.wait_for_healthy("api", "v1.2.0").await?;
     bed.wait_for_healthy("web", "v1.2.0").await?;
@@ -82,7 +82,7 @@ fn is_healthy(release: &Release, tag: &str) -> bool {
         && reason(&conditions, "Healthy") == "Baked"
 }
 
-/// Names of Releases and Rollbacks are made of it, and have 253 characters at most.
+/// The names of Releases and Rollbacks contain the target's, and are limited to 253 characters.
 #[tokio::test]
 async fn a_target_of_the_longest_name_is_rolled_and_taken_back() -> Result<()> {
     let bed = Bed::new("long").await?;

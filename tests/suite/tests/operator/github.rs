@@ -1,4 +1,4 @@
-//! What GitHub says, and what follows when it says nothing.
+//! GitHub's responses and outages.
 
 use anyhow::Result;
 use belay_api::{
@@ -64,7 +64,7 @@ async fn while_github_asks_for_patience_it_is_not_asked() -> Result<()> {
     let log = bed.github.log();
     let next =
         log.requests().iter().skip_while(|one| one.status != Some(403)).nth(1).map(|one| one.at);
-    // Its clock has whole seconds.
+    // GitHub's clock has whole seconds.
     let early = jiff::SignedDuration::from_secs(1);
     assert!(next.is_some_and(|next| next + early >= until.0), "{next:?} and {until:?}");
     wait_for_target(&bed, "web", "GitHub is not waited for", |status| {
@@ -157,7 +157,7 @@ async fn a_repository_that_is_not_there_is_said_and_followed_once_it_is() -> Res
     operator.stop().await
 }
 
-/// A release that is taken back is no candidate; what it was moved to stays.
+/// A withdrawn release is no longer a candidate, but a workload that runs it keeps it.
 #[tokio::test]
 async fn a_release_that_is_withdrawn_stays_where_it_runs() -> Result<()> {
     let bed = Bed::new("withdrawn").await?;

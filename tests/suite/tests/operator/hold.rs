@@ -1,4 +1,4 @@
-//! What a person may ask of a target: to be held, or only to be looked at.
+//! A user holds a target, or has it only observed.
 
 use anyhow::Result;
 use belay_suite::operator::{Bed, Running, Wiring};

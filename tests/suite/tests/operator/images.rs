@@ -1,4 +1,4 @@
-//! What registries say about an image, and what is never asked of them.
+//! Registry responses about an image, and requests that the operator must never send.
 
 use std::sync::{
     Arc,
@@ -31,7 +31,7 @@ fn web(registry: &ScriptedRegistry) -> Workload {
         .annotation("belay.dev/bake", "1s")
 }
 
-/// An operator that may ask `registry`, and follows its `web`, which has v1.0.0.
+/// An operator that may contact `registry` and follows its `web` at v1.0.0.
 async fn following(bed: &Bed, registry: &ScriptedRegistry, web: &Workload) -> Result<Running> {
     bed.publish("v1.0.0")?;
     bed.create(web, "helm").await?;
@@ -63,7 +63,7 @@ fn basic() -> String {
     format!("Basic {}", BASE64.encode(b"bob:hunter2"))
 }
 
-/// Whoever has no credential is refused.
+/// Rejects requests without credentials.
 fn private(asked: &Asked) -> Reply {
     if asked.authorization == basic() { Reply::found() } else { Reply::demand() }
 }
@@ -88,7 +88,7 @@ async fn an_image_that_is_refused_is_not_gone_to_until_the_pod_has_a_credential(
     operator.stop().await
 }
 
-/// It names the Secret whose credential was refused, never what is in it.
+/// The message names the Secret whose credential was rejected, never its content.
 #[tokio::test]
 async fn a_refused_credential_is_named_by_its_secret() -> Result<()> {
     let bed = Bed::new("named").await?;
@@ -100,7 +100,7 @@ async fn a_refused_credential_is_named_by_its_secret() -> Result<()> {
     let denied = gated(&bed, "web", "v1.1.0", Gate::RegistryDenied).await?;
     let message = denied.message.unwrap_or_default();
     assert!(message.contains("pull-bob") && !message.contains("hunter2"), "{message}");
-    // Each check asks how a credential must be shown, shows it, and asks no more.
+    // Each check gets the challenge, sends the credential, and makes no further request.
     let asked: Vec<String> = registry.asked().into_iter().map(|it| it.authorization).collect();
     assert!(asked.len() >= 2, "{asked:?}");
     for check in asked.chunks_exact(2) {
@@ -109,7 +109,7 @@ async fn a_refused_credential_is_named_by_its_secret() -> Result<()> {
     operator.stop().await
 }
 
-/// fluxcd/flux#2723: for the same registry the pull secret of another namespace was used.
+/// Flux once used another namespace's pull secret for the same registry.
 #[tokio::test]
 async fn a_pull_secret_of_another_namespace_is_never_used() -> Result<()> {
     let (bed, other) = (Bed::new("tenant").await?, Bed::new("neighbour").await?);
@@ -120,7 +120,7 @@ async fn a_pull_secret_of_another_namespace_is_never_used() -> Result<()> {
     other.publish("v1.1.0")?;
     other.wait_for_image("web", &registry.image("1.1.0")).await?;
     theirs.stop().await?;
-    // The same registry, the same name of the Secret, which is not there.
+    // The same registry and Secret name, but the Secret is missing here.
     let ours = following(&bed, &registry, &with_secret).await?;
     let before = registry.asked().len();
     bed.publish("v1.1.0")?;
@@ -154,8 +154,7 @@ async fn an_image_for_other_nodes_is_not_gone_to() -> Result<()> {
     operator.stop().await
 }
 
-/// argoproj-labs/argocd-image-updater#511, #695: a registry that said 429 was asked on and on, for
-/// every tag it had.
+/// Argo CD Image Updater kept querying a registry that answered 429, for every tag.
 #[tokio::test]
 async fn a_registry_that_asks_for_patience_gets_it() -> Result<()> {
     let bed = Bed::new("patience").await?;
@@ -183,7 +182,7 @@ async fn a_registry_that_asks_for_patience_gets_it() -> Result<()> {
     let asked = registry.asked();
     assert_eq!(asked.len(), 1, "{asked:?}");
     bed.wait_for_image("web", &registry.image("1.1.0")).await?;
-    // Of all that was published, the one that is gone to.
+    // Of all published releases, only the chosen one is looked up.
     let tags = ["1.0.1", "1.0.2"].map(|tag| registry.count("HEAD", tag));
     assert_eq!(tags, [0, 0], "{:?}", registry.asked());
     operator.stop().await
@@ -212,9 +211,9 @@ async fn a_registry_that_fails_is_asked_again() -> Result<()> {
     operator.stop().await
 }
 
-/// argoproj-labs/argocd-image-updater#273, fluxcd/image-automation-controller#858: `host:5000/app`
-/// was split at the port. A registry that is not allowed is not asked: loopback is not, unless the
-/// operator's configuration names host and port.
+/// Argo CD Image Updater and Flux's image automation split `host:5000/app` at the port. The
+/// operator contacts only allowed registries, and loopback is allowed only if its configuration
+/// names host and port.
 #[tokio::test]
 async fn a_registry_on_a_port_that_is_not_allowed_is_never_asked() -> Result<()> {
     let bed = Bed::new("port").await?;

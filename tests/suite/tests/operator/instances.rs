@@ -13,7 +13,7 @@ use crate::support::{events, polls, roll, target, told, wait_for_target, wired};
 
 const OTHER: &str = "other-operator";
 
-/// Marks the target as one of another operator's, whose Lease has this duration and holder.
+/// Marks the target as belonging to another operator, whose Lease has this duration and holder.
 async fn hand_over(bed: &Bed, seconds: u32, holder: Option<&str>) -> Result<()> {
     let leases: Api<Lease> = Api::namespaced(bed.client.clone(), &bed.namespace);
     let now = jiff::Timestamp::now();
@@ -57,7 +57,7 @@ async fn a_target_of_another_operator_that_lives_is_left_to_it() -> Result<()> {
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     assert_eq!(bed.targets().get("web").await?, before, "its record is not ours to write");
     assert_eq!(events(&bed, "AnotherOperator").await?.len(), 1, "said once");
-    // A person who knows better.
+    // A user overrides the owner.
     bed.annotate("web", "adopt", json!(format!("instance={}", instance(&bed)))).await?;
     follows(&bed, "belay-operator").await?;
     told(&bed, "TakenOver", &[&instance(&bed)]).await?;
@@ -69,7 +69,8 @@ async fn a_target_of_another_operator_that_lives_is_left_to_it() -> Result<()> {
 async fn a_target_of_an_operator_whose_lease_ends_is_taken_over() -> Result<()> {
     let bed = Bed::new("expired").await?;
     bed.following(Wiring::default()).await?.stop().await?;
-    // By our own clock, from when we first saw it: the times in it do not count.
+    // The Lease expires by the operator's own clock, from when it first saw it. Its timestamps do
+    // not count.
     hand_over(&bed, 2, Some("pod-7")).await?;
     bed.release("v1.1.0").await?;
     let operator = bed.operator()?;
@@ -104,7 +105,7 @@ async fn a_target_of_an_operator_without_a_lease_is_taken_over() -> Result<()> {
     operator.stop().await
 }
 
-/// Two real ones at the same time: one follows, the other says so, and there is no fight.
+/// Of two running operators, one follows the target and the other reports that. They do not fight.
 #[tokio::test]
 async fn of_two_operators_one_follows() -> Result<()> {
     let bed = Bed::new("two").await?;
@@ -126,14 +127,14 @@ async fn of_two_operators_one_follows() -> Result<()> {
     let version = bed.targets().get("web").await?.metadata.resource_version;
     polls(&bed, 8).await?;
     assert_eq!(bed.targets().get("web").await?.metadata.resource_version, version);
-    // The first one goes in order, and gives its Lease back.
+    // The first operator shuts down gracefully and releases its Lease.
     first.stop().await?;
     follows(&bed, "second").await?;
     roll(&bed, "v1.2.0").await?;
     second.stop().await
 }
 
-/// What marks the instance, and is given back.
+/// The Lease marks the instance, and is released on shutdown.
 #[tokio::test]
 async fn an_operator_keeps_a_lease_and_gives_it_back() -> Result<()> {
     let bed = Bed::new("lease").await?;

@@ -40,7 +40,7 @@ async fn a_workload_that_lost_its_annotation_is_left_as_it_is() -> Result<()> {
     bed.annotate("web", "repo", json!(null)).await?;
     gone(&bed, "web").await?;
     bed.release("v1.2.0").await?;
-    // Another workload is followed, and so GitHub is still asked.
+    // Another workload is followed, so the operator still polls GitHub.
     bed.create(&bed.workload("api", "1.1.0"), "helm").await?;
     bed.wait_for_image("api", &bed.image("1.2.0")).await?;
     let is_of_web = |name: String| name == "web" || name.starts_with("web-");
@@ -86,10 +86,10 @@ async fn a_workload_that_comes_back_with_an_older_version_is_restored() -> Resul
     assert!(again.start_time > first.start_time);
     let old = release(&bed, "web", "v1.0.0").await?.status.unwrap_or_default();
     let old = old.activations.last().context("no activation")?;
-    // Whether it was healthy on the new workload by then is left to chance.
+    // Whether it became healthy on the new workload by then depends on timing.
     assert!(old.end_time.is_some(), "{old:?}");
     bed.wait_for_healthy("web", "v1.1.0").await?;
-    // A block would be there if that had been a step down.
+    // A downgrade would have left a block.
     let blocked = condition(&before.conditions, "Blocked").map(|one| one.status.clone());
     assert_ne!(blocked.as_deref(), Some("True"));
     operator.stop().await
@@ -106,7 +106,7 @@ async fn a_workload_that_is_deleted_in_mid_rollout_ends_it() -> Result<()> {
     bed.deployments().delete("web", &DeleteParams::default()).await?;
     gone(&bed, "web").await?;
     assert!(bed.deployments().get_opt("web").await?.is_none(), "nothing resurrects it");
-    // It comes back, with what the chart has, and goes on.
+    // The workload returns with the chart's image, and is updated again.
     bed.create(&bed.web("1.0.0"), "helm").await?;
     bed.release("v1.2.0").await?;
     bed.wait_for_image("web", &bed.image("1.2.0")).await?;
@@ -114,14 +114,14 @@ async fn a_workload_that_is_deleted_in_mid_rollout_ends_it() -> Result<()> {
     operator.stop().await
 }
 
-/// Whatever is refused since a namespace is terminating is given up at once.
+/// The operator does not retry a write that is rejected because the namespace is terminating.
 #[tokio::test]
 async fn a_namespace_that_is_deleted_takes_all_with_it() -> Result<()> {
     let bed = Bed::new("nsgone").await?;
     let plan = FaultPlan::new();
     let client = Some(traced(&bed, &plan)?);
     let mut wiring = Wiring { client, ..wired(|_| {}) };
-    // Its own Lease must not go with it.
+    // The operator's Lease must survive the namespace.
     wiring.settings.instance = format!("default/{}", bed.namespace);
     let operator = bed.following(wiring).await?;
     bed.release("v1.1.0+never-ready").await?;
@@ -141,7 +141,7 @@ async fn a_namespace_that_is_deleted_takes_all_with_it() -> Result<()> {
         writes(&plan).filter(is_inside).to_string()
     };
     let before = inside();
-    // It lives on, and does not write there any more.
+    // The operator keeps running, and no longer writes there.
     let leases: Api<Lease> = Api::namespaced(bed.client.clone(), "default");
     let renewed = async || {
         let lease = leases.get(&bed.namespace).await?;
@@ -182,7 +182,7 @@ async fn a_workload_that_was_replaced_is_another_one() -> Result<()> {
     operator.stop().await
 }
 
-/// Nothing is lost that cannot be read off the workload and GitHub.
+/// The operator can rebuild its records from the workload and GitHub.
 #[tokio::test]
 async fn records_that_a_person_deletes_are_made_anew_and_nothing_moves() -> Result<()> {
     let bed = Bed::new("records").await?;

@@ -1,4 +1,4 @@
-//! What the operator does without a right that is missing, and says so.
+//! How the operator works without a permission, and how it reports that.
 
 use anyhow::Result;
 use belay_api::{NamedValue as _, reasons::Note};

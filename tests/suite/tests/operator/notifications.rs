@@ -1,4 +1,4 @@
-//! What a webhook hears from the operator.
+//! The notifications that a webhook receives from the operator.
 
 use std::time::Duration;
 

@@ -59,7 +59,7 @@ async fn apply(bed: &Bed, manager: &str, image: Option<&str>) -> Result<()> {
     Ok(())
 }
 
-/// A Release that is healthy counts as meant to stay from the beginning.
+/// A healthy Release counts as meant to stay immediately.
 fn at_once(settings: &mut Settings) {
     settings.revert_window = belay_api::Duration::from_secs(0);
 }
@@ -104,12 +104,13 @@ async fn a_helm_rollback_of_a_fresh_release_is_respected(
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     assert_eq!(target(&bed, "web").await?.reverts, []);
-    // It is not the end: what is newer than the one that was left is followed.
+    // The operator still follows releases newer than the one that was reverted.
     roll(&bed, "v1.2.0").await?;
     operator.stop().await
 }
 
-/// Its repository gives the image up: from then on somebody else holds it, and Belay may.
+/// The Git repository stops setting the image. Another manager then owns it, and Belay may update
+/// it.
 #[tokio::test]
 async fn an_image_that_a_gitops_controller_lets_go_of_is_followed() -> Result<()> {
     let bed = Bed::new("letgo").await?;
@@ -149,7 +150,7 @@ async fn the_image_of_an_unknown_manager_is_never_forced() -> Result<()> {
         applies(plan).filter(|call| call.query.iter().any(is_forced)).calls().len()
     };
     assert_eq!((applies(&plan).calls().len(), forced(&plan)), (1, 0), "{}", applies(&plan));
-    // Its owner says that Belay may.
+    // The workload's owner allows the takeover.
     bed.annotate("web", "take-over", json!("terraform")).await?;
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;
     bed.wait_for_healthy("web", "v1.1.0").await?;
@@ -157,11 +158,11 @@ async fn the_image_of_an_unknown_manager_is_never_forced() -> Result<()> {
     operator.stop().await
 }
 
-/// Without force first, and with force only where that conflicts with a manager that may be taken
-/// over.
+/// The operator applies without force first, and forces only a conflict with a manager that it may
+/// take over from.
 ///
-/// envoyproxy/gateway#9594: a forced apply that named `replicas` undid the autoscaler's number each
-/// time. Nothing but images and the annotation is ever ours.
+/// In Envoy Gateway, a forced apply that included `replicas` undid the autoscaler's value every
+/// time. Belay owns only images and its annotation.
 #[tokio::test]
 async fn after_each_apply_nothing_but_image_and_annotation_is_ours() -> Result<()> {
     let bed = Bed::new("fields").await?;
@@ -183,9 +184,9 @@ async fn after_each_apply_nothing_but_image_and_annotation_is_ours() -> Result<(
     let is_forced =
         |call: &Call| call.query.iter().any(|(key, value)| key == "force" && value == "true");
     let mut forced: Vec<bool> = plan.trace().of(&apply).calls().iter().map(is_forced).collect();
-    // One that met a Deployment which had just changed is tried again as it was.
+    // An apply that raced with a change of the Deployment is retried unchanged.
     forced.dedup();
-    // The third move meets nobody any more.
+    // The third update has no conflict.
     assert_eq!(forced, [false, true, false, true, false], "{}", plan.trace().of(&apply));
     told(&bed, "ImageReverted", &["helm"]).await?;
     assert_eq!(events(&bed, "UnexpectedOwnership").await?, [""; 0]);
@@ -241,7 +242,8 @@ async fn what_a_tool_created_or_applied_is_updated_without_adopt(
 mod exhaustive {
     use super::*;
 
-    /// It writes as soon as it sees another image, before anything else can be noted.
+    /// The controller writes as soon as it sees another image, before the operator can record
+    /// anything.
     #[tokio::test]
     async fn a_controller_that_puts_its_image_back_at_once_is_given_up_on() -> Result<()> {
         let bed = Bed::new("hotloop").await?;
@@ -252,7 +254,7 @@ mod exhaustive {
         bed.annotate("web", "take-over", json!("shipper")).await?;
         let applies = || {
             let apply = Calls::any().verb(Verb::Patch(PatchKind::Apply)).resource("deployments");
-            // How many lose against a write of the Deployment's status depends on the machine.
+            // How many applies lose a race with a status write depends on the machine.
             plan.trace().of(&apply).filter(Call::is_taken).calls().len()
         };
         let before = applies();

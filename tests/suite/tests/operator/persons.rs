@@ -10,15 +10,15 @@ use crate::support::{
     wait_for_release, wired,
 };
 
-/// What `kubectl set image` is known as.
+/// The field manager of `kubectl set image`.
 const SET: &str = "kubectl-set";
 
 async fn set_image(bed: &Bed, image: &str) -> Result<()> {
     kubectl(bed, &["set", "image", "deployment/web", &format!("app={image}")]).await.map(drop)
 }
 
-/// argoproj-labs/argocd-image-updater#453: a newer version that a person had put in place was
-/// "updated" to the latest release, which was older.
+/// Argo CD Image Updater replaced a newer version that a user had set with the latest release,
+/// which was older.
 #[tokio::test]
 async fn a_newer_image_of_a_person_is_never_lowered() -> Result<()> {
     let bed = Bed::new("hotfix").await?;
@@ -58,7 +58,7 @@ async fn kubectl_rollout_undo_is_respected_and_newer_releases_are_followed() -> 
 mod exhaustive {
     use super::*;
 
-    /// The template of the first sight has no annotation of ours, and undoing to it restores that.
+    /// The baseline's pod template has no Belay annotation, and the undo restores that.
     #[tokio::test]
     async fn kubectl_rollout_undo_to_the_first_image_is_respected() -> Result<()> {
         let bed = Bed::new("undofirst").await?;

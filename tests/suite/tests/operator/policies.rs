@@ -1,4 +1,4 @@
-//! That the operator of these tests is held to its word by the chart's admission policies.
+//! The chart's admission policies apply to the operator of these tests.
 
 use anyhow::{Result, ensure};
 use belay_suite::operator::Bed;
@@ -20,7 +20,7 @@ async fn the_account_of_the_operator_may_change_nothing_but_images() -> Result<(
     let containers = json!([{ "name": "app", "image": bed.image("1.1.0") }]);
     let image = json!({ "spec": { "template": { "spec": { "containers": containers } } } });
     workloads.patch("web", &params, &Patch::Strategic(&image)).await?;
-    // Nobody else is concerned.
+    // The policies affect no other user.
     bed.deployments().patch("web", &params, &Patch::Merge(&label)).await?;
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! At rest nothing is written: neither after what happened, nor after a restart.
+//! An idle operator writes nothing, whatever happened before, and also after a restart.
 
 use anyhow::{Result, ensure};
 use belay_api::{
@@ -18,7 +18,7 @@ use crate::support::{
     wait_for_activation, wait_for_release, wait_for_target, wired, writes,
 };
 
-/// How often GitHub says that nothing is new before it counts as quiet.
+/// How many GitHub polls without news count as quiet.
 const QUIET: usize = 8;
 
 /// What happened before it became quiet.
@@ -48,7 +48,7 @@ enum After {
     OthersBroken,
 }
 
-/// Brings `web`, which runs v1.0.0, there.
+/// Brings `web` from v1.0.0 into the given state.
 async fn come_to(bed: &Bed, after: After) -> Result<()> {
     match after {
         After::FirstSight => {}
@@ -93,7 +93,7 @@ async fn come_to(bed: &Bed, after: After) -> Result<()> {
             stalled(bed, "web", StalledReason::ManagedByGitOps).await?;
         }
         After::Conflict => {
-            // It owns what is live beside the operator, and so is in the way of the next one.
+            // This manager co-owns the live image, so it blocks the next update.
             roll(bed, "v1.1.0").await?;
             let image = bed.image("1.1.0");
             let body = json!({
@@ -142,7 +142,8 @@ async fn come_to(bed: &Bed, after: After) -> Result<()> {
             gated(bed, "web", "v1.1.0", None).await?;
         }
         After::Invalid => {
-            // Somebody must follow the repository, or GitHub is not asked at all.
+            // Some workload must follow the repository, or the operator does not poll GitHub at
+            // all.
             let held = bed.workload("api", "1.0.0").annotation("belay.dev/hold", "true");
             bed.create(&held, "helm").await?;
             bed.wait_for_healthy("api", "v1.0.0").await?;
@@ -161,7 +162,7 @@ async fn come_to(bed: &Bed, after: After) -> Result<()> {
             polls(bed, 4).await?;
         }
         After::NoRepository => {
-            // A missing repository is asked for ever more rarely, so another one keeps the time.
+            // Polls of a missing repository back off, so another repository sets the pace.
             bed.github.create_repository("acme/api")?;
             bed.create(
                 &bed.workload("api", "1.0.0").annotation("belay.dev/repo", "acme/api"),
@@ -191,7 +192,7 @@ async fn failed(bed: &Bed, tag: &str, round: i64) -> Result<()> {
     Ok(())
 }
 
-/// Waits until GitHub was asked so often, and had nothing new to say, with nothing written meanwhile.
+/// Waits for enough GitHub polls without news and without a write.
 async fn quiet(bed: &Bed, plan: &FaultPlan) -> Result<()> {
     bed.wait("nothing to be written any more", || async {
         let before = writes(plan).calls().len();
@@ -255,7 +256,7 @@ async fn at_rest_nothing_is_written_and_after_a_restart_neither(
     quiet(&bed, &plan).await?;
     let before = everything(&bed).await?;
     operator.stop().await?;
-    // Its memory is gone, and with it what GitHub and the registry have said.
+    // The restarted operator has lost its cached responses from GitHub and the registry.
     let first = writes(&plan).calls().len();
     let operator = start()?;
     operator.ready().await?;
@@ -266,7 +267,7 @@ async fn at_rest_nothing_is_written_and_after_a_restart_neither(
         Ok(())
     })
     .await?;
-    // What was refused before may be tried once more, and is refused again.
+    // A write that was rejected before may be tried once more, and is rejected again.
     let all = writes(&plan);
     let granted =
         all.calls().iter().skip(first).filter(|call| {

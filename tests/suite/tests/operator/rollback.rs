@@ -1,4 +1,4 @@
-//! Rollbacks that a person asks for: where they go, and what they are refused for.
+//! Manual Rollbacks: their destinations, and why they are refused.
 
 use anyhow::{Context as _, Result};
 use belay_api::gates::Gate;
@@ -44,8 +44,8 @@ async fn a_named_rollback_goes_there_and_blocks_what_lies_between() -> Result<()
     operator.stop().await
 }
 
-/// A target that no workload has: what waited for ever before says so now, and the workload that comes
-/// afterwards finds nothing that would move it.
+/// A Rollback of a target without a workload reports that instead of waiting forever, and does not
+/// affect a workload that is created later.
 #[tokio::test]
 async fn a_rollback_of_a_target_that_nobody_has_is_rejected() -> Result<()> {
     let bed = Bed::new("nobody").await?;
@@ -81,7 +81,7 @@ mod exhaustive {
             (progress.reason == "TargetPaused").then_some(())
         })
         .await?;
-        // Times of both have whole seconds.
+        // Both timestamps have whole seconds.
         bed.wait("the next second", || async {
             let now = jiff::Timestamp::now();
             anyhow::ensure!(now.as_second() > asked.as_second(), "{now}");

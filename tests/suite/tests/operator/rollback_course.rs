@@ -1,4 +1,4 @@
-//! What becomes of a Rollback on its way: waiting, pre-empting, being tried again, coming too late.
+//! The course of a Rollback: waiting, pre-empting, retrying, and coming too late.
 
 use anyhow::{Context as _, Result};
 use belay_api::reasons::StalledReason;
@@ -20,8 +20,7 @@ fn unavailable() -> Fault {
     Fault::Answer(Answer::kubernetes(StatusCode::SERVICE_UNAVAILABLE, "ServiceUnavailable", "no"))
 }
 
-/// realestate-com-au/tagfish#14: the tag was changed and the digest left, or the other way round,
-/// and what ran was neither.
+/// Tagfish changed the tag but not the digest, or the reverse, so that neither described what ran.
 #[tokio::test]
 async fn a_tag_that_names_another_image_by_now_is_gone_back_to_by_digest() -> Result<()> {
     let bed = Bed::new("moved").await?;
@@ -37,7 +36,7 @@ async fn a_tag_that_names_another_image_by_now_is_gone_back_to_by_digest() -> Re
     let repository = repository.trim_end_matches(':');
     bed.wait_for_image("web", &format!("{repository}@{good}")).await?;
     wait_for_release(&bed, "web", "v1.1.0", ("Healthy", "True", "Baked")).await?;
-    // It is still v1.1.0, and what follows is compared with that.
+    // The version is still v1.1.0, and later releases are compared with it.
     polls(&bed, 4).await?;
     roll(&bed, "v1.3.0").await?;
     operator.stop().await

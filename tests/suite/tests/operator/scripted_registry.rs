@@ -16,10 +16,9 @@ use tokio::{
 };
 
 const INDEX: &str = "application/vnd.oci.image.index.v1+json";
-/// More than any head of a request that the operator sends.
+/// Larger than any request head that the operator sends.
 const LONGEST_HEAD: usize = 64 << 10;
 
-/// A request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Asked {
     pub(crate) method: String,
@@ -28,7 +27,6 @@ pub(crate) struct Asked {
     pub(crate) authorization: String,
 }
 
-/// What it answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Reply {
     /// The image, for this platform.
@@ -43,7 +41,7 @@ impl Reply {
         Self::Image("linux", "amd64")
     }
 
-    /// A refusal that asks for user name and password.
+    /// A challenge for user name and password.
     pub(crate) fn demand() -> Self {
         let challenge = "WWW-Authenticate: Basic realm=\"test\"".to_owned();
         Self::Status("401 Unauthorized", vec![challenge])
@@ -68,12 +66,12 @@ impl ScriptedRegistry {
         let log: Arc<Mutex<Vec<Asked>>> = Arc::default();
         let (script, kept): (Arc<Script>, _) = (Arc::new(script), log.clone());
         let accepting = tokio::spawn(async move {
-            // Aborted with the registry, and with it what it serves.
+            // Aborted with the registry, together with its connections.
             let mut serving = tokio::task::JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 let (script, log) = (script.clone(), kept.clone());
                 serving.spawn(async move {
-                    // An error is a client that went away.
+                    // An error means that the client disconnected.
                     let _ = serve(stream, &*script, &log).await;
                 });
             }
@@ -81,22 +79,21 @@ impl ScriptedRegistry {
         Ok(Self { port, log, accepting })
     }
 
-    /// `HOST:PORT`, as it stands in images.
+    /// `HOST:PORT`, as in image references.
     pub(crate) fn host(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }
 
-    /// An image of it.
     pub(crate) fn image(&self, tag: &str) -> String {
         format!("{}/acme/web:{tag}", self.host())
     }
 
-    /// What it was asked so far.
+    /// The requests so far.
     pub(crate) fn asked(&self) -> Vec<Asked> {
         self.log.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// How often it was asked for a tag.
+    /// The number of requests for a tag.
     pub(crate) fn count(&self, method: &str, tag: &str) -> usize {
         let end = format!("/manifests/{tag}");
         let is_it = |asked: &&Asked| asked.method == method && asked.path.ends_with(&end);

@@ -46,7 +46,7 @@ async fn a_release_is_taken_when_it_is_old_enough() -> Result<()> {
     operator.stop().await
 }
 
-/// What is wanted, where the image comes later than its release.
+/// The image is pushed after its release is published.
 #[tokio::test]
 async fn a_release_without_its_image_waits_for_it() -> Result<()> {
     let bed = Bed::new("noimage").await?;
@@ -102,7 +102,7 @@ mod exhaustive {
         operator.stop().await
     }
 
-    /// realestate-com-au/tagfish#14: tag and digest belong together, always.
+    /// Tag and digest must always be written together, which Tagfish failed to do.
     #[tokio::test]
     async fn with_digest_the_tag_is_written_with_what_it_names() -> Result<()> {
         let bed = Bed::new("digest").await?;

@@ -1,4 +1,4 @@
-//! How a rollout is judged on the real controllers, whatever their conditions still say.
+//! Verdicts on rollouts of the real controllers, regardless of stale conditions.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_suite::operator::{Bed, Wiring, condition, reason};
@@ -21,7 +21,7 @@ use crate::support::{
     wait_for_activation, wait_for_release, wait_for_target, wired,
 };
 
-/// Shopify/krane#325: success was reported after 1.9 s, from the numbers of the rollout before.
+/// Krane reported success after 1.9 s, from the replica counts of the previous rollout.
 #[tokio::test]
 async fn success_is_never_said_before_every_pod_runs_the_image() -> Result<()> {
     let bed = Bed::new("truth").await?;
@@ -36,12 +36,12 @@ async fn success_is_never_said_before_every_pod_runs_the_image() -> Result<()> {
     bed.wait_for_healthy("web", "v1.0.0").await?;
     for tag in ["v1.1.0", "v1.2.0"] {
         bed.release(tag).await?;
-        // As often as one can look.
+        // Poll as often as possible.
         bed.wait(&format!("{tag} to be healthy"), || async {
             let release = release(&bed, "web", tag).await?;
             let conditions = release.status.unwrap_or_default().conditions;
             let is_healthy = reason(&conditions, "Healthy") == "Baked";
-            // Read after it: pods do not go by themselves.
+            // Reading it afterwards is safe, because pods do not disappear by themselves.
             let web = bed.deployments().get("web").await?;
             ensure!(is_healthy, "not yet");
             Ok(is_rolled_out(&web).then_some(()).with_context(|| format!("{:?}", web.status)))
@@ -121,8 +121,8 @@ async fn so_many_releases_are_kept_as_the_namespace_says() -> Result<()> {
 mod exhaustive {
     use super::*;
 
-    /// kubernetes/kubernetes#124264, jordigilh/kubernaut#199: the condition of the rollout before said
-    /// that its deadline was exceeded, and the next one, or the way back, was taken for failed.
+    /// Kubernetes keeps the previous rollout's ProgressDeadlineExceeded, so other tools have taken
+    /// the next rollout or the rollback for failed.
     #[tokio::test]
     async fn a_condition_of_the_rollout_before_is_no_evidence() -> Result<()> {
         let bed = Bed::new("stale").await?;
@@ -136,7 +136,8 @@ mod exhaustive {
         let operator = bed.operator()?;
         bed.wait_for_healthy("web", "v1.0.0").await?;
         bed.release("v1.1.0+never-ready").await?;
-        // Kubernetes itself gives up first, and its condition stays over the way back.
+        // Kubernetes exceeds its progress deadline first, and that condition persists through the
+        // rollback.
         let tag = "v1.1.0+never-ready";
         wait_for_release(&bed, "web", tag, ("Blocked", "True", "RolloutFailed")).await?;
         wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
@@ -167,8 +168,8 @@ mod exhaustive {
         operator.stop().await
     }
 
-    /// gke-labs/kube-agents#977: a quota refuses the additional pod. That is not the release's fault: it
-    /// is refused for a while, and tried again.
+    /// A quota rejects the surge pod. That is not the release's fault, so it is blocked for a while
+    /// and then retried.
     #[tokio::test]
     async fn a_release_that_a_quota_refused_is_tried_again_after_a_while() -> Result<()> {
         let bed = Bed::new("quota").await?;
@@ -196,7 +197,7 @@ mod exhaustive {
         .await?;
         let temporarily = ("Blocked", "True", "BlockedTemporarily");
         wait_for_release(&bed, "web", "v1.1.0", temporarily).await?;
-        // The way back needs no hurry.
+        // The rollback needs no short deadline.
         bed.annotate("web", "deadline", json!("5m")).await?;
         wait_for_target(&bed, "web", "it says until when", |status| {
             status.blocked.first()?.until.as_ref().map(|_| ())
@@ -210,8 +211,8 @@ mod exhaustive {
         operator.stop().await
     }
 
-    /// kubernetes/kubernetes#106697, #78678: scaled up from zero with a bad image, no deadline was ever
-    /// reported as exceeded.
+    /// Kubernetes never reports an exceeded deadline for a Deployment scaled up from zero with a
+    /// bad image.
     #[tokio::test]
     async fn a_bad_image_that_was_scaled_up_from_zero_is_taken_back() -> Result<()> {
         let bed = Bed::new("zerobad").await?;
@@ -225,7 +226,7 @@ mod exhaustive {
         wait_for_release(&bed, "web", tag, ("Ready", "Unknown", "ScaledToZero")).await?;
         scale(&bed, "web", 1).await?;
         wait_for_release(&bed, "web", tag, ("Blocked", "True", "RolloutFailed")).await?;
-        // The way back needs no hurry.
+        // The rollback needs no short deadline.
         bed.annotate("web", "deadline", json!("5m")).await?;
         wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
         bed.wait_for_healthy("web", "v1.0.0").await?;

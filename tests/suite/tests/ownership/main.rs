@@ -1,6 +1,5 @@
-//! Field ownership as the real API server keeps it: each way in which a field changes hands.
-//! Every apply on the way is predicted first and
-//! compared with the server's own answer.
+//! Field ownership on the real API server: each way in which a field changes its owner. Every apply
+//! is predicted first, and the prediction is compared with the server's response.
 
 #![expect(clippy::needless_pass_by_value, reason = "json! literals read better without a &")]
 

@@ -20,13 +20,11 @@ use serde_json::{Value, json};
 /// The name of the Deployment.
 const WEB: &str = "web";
 
-/// Path of its container `app`, short P.
+/// The path of the container `app`, abbreviated as P.
 const APP: &str = ".spec.template.spec.containers[name=\"app\"]";
 
-/// What became of an apply.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// It was accepted.
     Applied,
     /// Refused for these conflicts: `helm/U P.image`, sorted.
     Conflict(Vec<String>),
@@ -69,7 +67,7 @@ pub(crate) fn app(image: &str) -> Value {
     json!({ "name": "app", "image": image })
 }
 
-/// A body with nothing but containers: what Belay's operator applies.
+/// A body with only containers, as Belay's operator applies it.
 pub(crate) fn only(containers: Value) -> Value {
     json!({
         "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": WEB },
@@ -82,7 +80,7 @@ pub(crate) fn image(image: &str) -> Value {
     only(json!([app(image)]))
 }
 
-/// A body with nothing at all: lets everything go.
+/// An empty body, which gives up all fields.
 pub(crate) fn nothing() -> Value {
     json!({ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": WEB } })
 }
@@ -146,12 +144,11 @@ impl Scene {
         Ok(())
     }
 
-    /// The object as it is.
     pub(crate) async fn live(&self) -> Result<Value> {
         Ok(serde_json::to_value(self.api.get(WEB).await?)?)
     }
 
-    /// Who owns what, read and decoded anew.
+    /// Reads and decodes the current ownership.
     pub(crate) async fn ownership(&self) -> Result<Ownership> {
         let metadata = self.api.get_metadata(WEB).await?.metadata;
         let ownership = Ownership::decode(&metadata.managed_fields.unwrap_or_default());
@@ -177,7 +174,6 @@ impl Scene {
         Ok(value.unwrap_or_default())
     }
 
-    /// The names of the containers.
     pub(crate) async fn container_names(&self) -> Result<Vec<String>> {
         let mut live = self.live().await?;
         let names =
@@ -185,7 +181,7 @@ impl Scene {
         Ok(names.map(str::to_owned).collect())
     }
 
-    /// The fields of one entry, P short; `None` if there is no such entry.
+    /// The fields of one managedFields entry, with P abbreviated; `None` if there is no such entry.
     pub(crate) async fn fields(
         &self,
         manager: &str,
@@ -196,12 +192,10 @@ impl Scene {
         Ok(entry.map(|entry| entry.paths().iter().map(|path| short(&path.to_string())).collect()))
     }
 
-    /// Applies without force.
     pub(crate) async fn apply(&self, manager: &str, body: Value) -> Result<Outcome> {
         self.try_apply(&PatchParams::apply(manager), manager, &body).await
     }
 
-    /// Applies with force.
     pub(crate) async fn force(&self, manager: &str, body: Value) -> Result<Outcome> {
         self.try_apply(&PatchParams::apply(manager).force(), manager, &body).await
     }
@@ -234,7 +228,7 @@ impl Scene {
         let answer = self.send(&PatchParams::apply(manager).dry_run(), body).await?;
         let expected = match &answer {
             Outcome::Conflict(with) => with.clone(),
-            // Conflicts are looked for before the result is validated.
+            // The API server checks for conflicts before it validates the result.
             Outcome::Applied | Outcome::Invalid(_) => Vec::new(),
         };
         let predicted: BTreeSet<_> = predicted.iter().map(conflict_line).collect();
@@ -274,7 +268,7 @@ impl Scene {
     ) -> Result<()> {
         let mut object = self.live().await?;
         change(&mut object)?;
-        // Without them the PUT takes whatever is there, and leaves ownership to the server.
+        // Without them the PUT is unconditional, and leaves ownership to the server.
         if let Some(metadata) = object["metadata"].as_object_mut() {
             metadata.remove("resourceVersion");
             metadata.remove("managedFields");

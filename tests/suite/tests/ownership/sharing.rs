@@ -1,4 +1,4 @@
-//! Letting go, and what stays because somebody else has it.
+//! Giving up fields, and which of them stay because another manager owns them.
 
 use anyhow::Result;
 use serde_json::json;
@@ -15,8 +15,8 @@ async fn sole_owner() -> Result<Scene> {
     Ok(web)
 }
 
-/// T7 removes the field where nothing requires it. A Deployment requires the image: the API server
-/// refuses, and the image cannot be lost by letting go of it.
+/// T7 removes a field that is not required. A Deployment requires the image, so the API server
+/// rejects the apply, and giving up the image cannot delete it.
 #[tokio::test]
 async fn t07_the_sole_owner_cannot_let_the_image_go() -> Result<()> {
     let web = sole_owner().await?;

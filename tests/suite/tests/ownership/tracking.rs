@@ -1,4 +1,4 @@
-//! What the API server tracks, and the entries it makes up itself.
+//! What the API server tracks, and the entries that it generates itself.
 
 use anyhow::Result;
 use belay_ownership::{Note, State};
@@ -103,7 +103,7 @@ async fn without_managed_fields_the_first_apply_makes_an_owner_of_all_there_was(
 #[tokio::test]
 async fn the_oldest_of_many_updaters_are_merged() -> Result<()> {
     let web = Scene::created_by("helm", chart_with("a:1")).await?;
-    // Of one second the API server takes the first by name for the oldest.
+    // Among entries of the same second, the API server treats the first by name as the oldest.
     for index in 10..22 {
         let patch = json!({ "metadata": { "annotations": { format!("a{index}"): "x" } } });
         web.merge(&format!("writer-{index}"), patch).await?;

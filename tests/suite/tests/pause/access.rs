@@ -17,7 +17,7 @@ use serde_json::json;
 
 use crate::scene::{OWNER, Scene, WEB, impatient, wired};
 
-/// Rights to everything but ScaledObjects.
+/// The operator has every permission except for ScaledObjects.
 #[tokio::test]
 async fn a_scaled_object_that_may_not_be_read_is_one_sentence() -> Result<()> {
     let (scene, operator) = Scene::following("forbidden", wired(|_| ())).await?;
@@ -30,7 +30,7 @@ async fn a_scaled_object_that_may_not_be_read_is_one_sentence() -> Result<()> {
     operator.stop().await
 }
 
-/// It may look, and not touch.
+/// The operator may read ScaledObjects, but not write them.
 #[tokio::test]
 async fn a_claim_that_is_refused_is_one_sentence_and_not_hammered() -> Result<()> {
     let (scene, operator) = Scene::following("refused", wired(|_| ())).await?;
@@ -42,7 +42,7 @@ async fn a_claim_that_is_refused_is_one_sentence_and_not_hammered() -> Result<()
     operator.stop().await
 }
 
-/// The operator of these tests is held to its word by the chart's admission policies.
+/// The chart's admission policies apply to the operator of these tests.
 #[tokio::test]
 async fn nothing_of_a_scaled_object_but_its_pause_may_be_written() -> Result<()> {
     let scene = Scene::new("policies").await?;
@@ -61,7 +61,7 @@ async fn nothing_of_a_scaled_object_but_its_pause_may_be_written() -> Result<()>
     Ok(())
 }
 
-/// The operator as a ServiceAccount that may do everything, but not this with ScaledObjects.
+/// Runs the operator as a ServiceAccount that has every permission except some on ScaledObjects.
 pub(crate) async fn without_keda(scene: &Scene, verbs: &[&str]) -> Result<Wiring> {
     let cluster = scene.bed.world.cluster;
     let namespace = &scene.namespace;
@@ -97,7 +97,7 @@ pub(crate) async fn without_keda(scene: &Scene, verbs: &[&str]) -> Result<Wiring
             Api::all_with(scene.client.clone(), &kube::api::ApiResource::from_gvk(&gvk));
         api.patch(&name, &PatchParams::apply("test"), &Patch::Apply(&object)).await?;
     }
-    // Until it takes effect.
+    // Wait until the permissions take effect.
     let client = cluster.client(&access)?;
     let objects: Api<k8s_openapi::api::core::v1::ConfigMap> = Api::namespaced(client, namespace);
     scene
@@ -111,7 +111,7 @@ pub(crate) async fn without_keda(scene: &Scene, verbs: &[&str]) -> Result<Wiring
     Ok(wiring)
 }
 
-/// A CRD that knows nothing of what KEDA's says: no status, no conditions.
+/// A CRD without KEDA's status and conditions.
 #[tokio::test]
 async fn scaled_objects_of_another_version_are_read_as_far_as_they_go() -> Result<()> {
     use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
@@ -145,7 +145,7 @@ async fn scaled_objects_of_another_version_are_read_as_far_as_they_go() -> Resul
     bed.wait_for_healthy(WEB, "v1.0.0").await?;
     roll(&bed, "v1.1.0").await?;
     told(&bed, "RolledUnpaused", &["Warning", WEB]).await?;
-    // One that is read as of the workload is claimed, and let go.
+    // The operator claims and releases one that parses as the workload's.
     let real = ScaledObject::of(WEB).named("real");
     objects.create(&PostParams::default(), &serde_json::from_value(real.json().clone())?).await?;
     bed.annotate(WEB, "scaledobject", json!("real")).await?;

@@ -1,4 +1,4 @@
-//! KEDA that is dead at each step, and that comes and goes.
+//! KEDA is down at each step, or is installed and removed.
 
 use anyhow::{Result, ensure};
 use belay_api::reasons::{Note, ProgressingReason};
@@ -31,8 +31,8 @@ async fn a_rollout_goes_on_without_a_dead_keda_and_says_so() -> Result<()> {
     operator.stop().await
 }
 
-/// The pause is dropped while KEDA is dead: that is told, the release that runs becomes healthy all
-/// the same, and the note stays until KEDA is back.
+/// The operator drops the pause while KEDA is down and reports that. The release still becomes
+/// healthy, and the note stays until KEDA is back.
 async fn told_until_keda_is_back(scene: &Scene, tag: &str) -> Result<()> {
     scene.until_dropped().await?;
     told(scene, "ResumeUnproven", &["Warning", WEB]).await?;
@@ -74,7 +74,7 @@ async fn keda_may_be_absent_and_come_and_go() -> Result<()> {
         Ok(())
     })
     .await?;
-    // What was read a moment ago serves for ten seconds.
+    // The operator caches the last read for ten seconds.
     for minor in 2..60 {
         roll(&bed, &format!("v1.{minor}.0")).await?;
         if !events(&bed, "Pausing").await?.is_empty() {
@@ -83,7 +83,7 @@ async fn keda_may_be_absent_and_come_and_go() -> Result<()> {
     }
     told(&bed, "Pausing", &[WEB]).await?;
     until_let_go(&bed, &objects).await?;
-    // Removed: what is left of it is one sentence.
+    // Removed: only one message remains.
     objects.delete(WEB, &kube::api::DeleteParams::default()).await?;
     bed.wait("the ScaledObject to be gone", || async {
         ensure!(objects.get_opt(WEB).await?.is_none(), "it is there");
@@ -124,7 +124,7 @@ mod exhaustive {
         let words = scene.busy(ProgressingReason::CouldNotFreeze).await?;
         ensure!(words.contains("belay.dev/pause"), "{words}");
         assert_eq!(scene.live(WEB).await?, scene.image("1.0.0"));
-        // It stays where it is, and takes hold when KEDA is back.
+        // The claim stays, and takes effect when KEDA is back.
         scene.until_claimed(WEB).await?;
         scene.scaling.keda.start_again().await?;
         scene.scaling.until_held(WEB, key).await?;

@@ -1,5 +1,4 @@
-//! Rollouts that fail, are undone, or end in another way: one pause from the first to the last of it,
-//! and none afterwards.
+//! Rollouts that fail, are undone or end otherwise. One pause lasts throughout, and none remains.
 
 use anyhow::{Result, ensure};
 use belay_suite::operator::{
@@ -19,15 +18,15 @@ enum End {
     Changed,
     /// The workload goes.
     Deleted,
-    /// The workload is followed no more.
+    /// The workload is no longer followed.
     Unfollowed,
-    /// Its annotations cannot be read any more.
+    /// Its annotations become invalid.
     Unreadable,
     /// It is only observed from now on.
     Observed,
-    /// It is not to be paused any more.
+    /// Pausing is turned off.
     Unpaused,
-    /// It names no ScaledObject any more.
+    /// It no longer names a ScaledObject.
     Unnamed,
 }
 
@@ -64,7 +63,7 @@ async fn a_rollout_that_ends_in_another_way_leaves_no_pause(#[case] end: End) ->
 mod exhaustive {
     use super::*;
 
-    /// What was asked for in writing holds a rollout, and no Rollback.
+    /// An explicitly required pause delays a rollout, but not a Rollback.
     #[tokio::test]
     async fn a_rollback_does_not_wait_for_keda() -> Result<()> {
         let (scene, operator) = Scene::following_as(
@@ -84,7 +83,7 @@ mod exhaustive {
         operator.stop().await
     }
 
-    /// A hold stops what comes next; what is under way keeps its pause until it ends.
+    /// A hold stops later rollouts. The current one keeps its pause until it ends.
     #[tokio::test]
     async fn a_hold_in_mid_rollout_keeps_the_pause_to_its_end() -> Result<()> {
         let (scene, operator) = Scene::following("hold", wired(|_| ())).await?;

@@ -1,4 +1,4 @@
-//! Pauses and keys of somebody else on the ScaledObject.
+//! Pauses and annotations that another manager set on the ScaledObject.
 
 use anyhow::{Result, ensure};
 use belay_api::reasons::Note;
@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::scene::{OWNER, Scene, WEB, wired};
 
-/// It serves as well, nothing is claimed on top of it, and it stays.
+/// The existing pause suffices, so the operator claims nothing and leaves it in place.
 #[rstest]
 #[case::of_scale_in(SCALE_IN, "true")]
 #[case::of_everything(FULL, "true")]
@@ -40,7 +40,7 @@ async fn a_pause_that_a_person_applies_after_ours_survives_it() -> Result<()> {
     scene.rolling("1.1.0").await?;
     scene.until_claimed(WEB).await?;
     scene.scaling.claim(WEB, "person", Some((SCALE_IN, "true"))).await?;
-    // It fails, and is taken back.
+    // The release fails and is rolled back.
     scene.wait_for_image(WEB, &scene.image("1.0.0")).await?;
     scene.wait_for_healthy(WEB, "v1.0.0").await?;
     scene.until_dropped().await?;
@@ -73,7 +73,8 @@ mod exhaustive {
         operator.stop().await
     }
 
-    /// Who sets the key to another value in mid-rollout has it: no fight.
+    /// A manager that changes the annotation in mid-rollout keeps it. The operator does not fight
+    /// back.
     #[tokio::test]
     async fn a_key_that_somebody_else_sets_in_mid_rollout_is_yielded() -> Result<()> {
         let (scene, operator) = Scene::rolling_long("yielded").await?;

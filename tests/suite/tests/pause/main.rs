@@ -1,5 +1,5 @@
-//! The operator and the pause of KEDA: the real KEDA operator and the real HPA controller, with a
-//! metric that the test moves.
+//! The operator's KEDA pauses, with the real KEDA, the real HPA controller, and a metric that the
+//! test sets.
 
 mod access;
 mod down;

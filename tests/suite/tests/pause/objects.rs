@@ -1,4 +1,4 @@
-//! ScaledObjects that go, are replaced, are shared, or are not what they seem.
+//! ScaledObjects that are deleted, replaced, shared or unsuitable.
 
 use anyhow::{Result, ensure};
 use belay_api::reasons::{ProgressingReason, StalledReason};
@@ -27,7 +27,7 @@ async fn a_rollout_goes_on_when_its_scaled_object_is_deleted() -> Result<()> {
     operator.stop().await
 }
 
-/// Both are there: the one that is named no more is let go.
+/// Both exist, and the operator releases the one that is no longer named.
 #[tokio::test]
 async fn the_scaled_object_that_is_named_no_more_is_let_go() -> Result<()> {
     let (scene, operator) = Scene::rolling_long("let-go").await?;
@@ -98,7 +98,7 @@ mod exhaustive {
         roll(&scene, "v1.1.0").await?;
         assert_eq!(scene.live("api").await?, scene.image("1.0.0"));
         scene.until_dropped().await?;
-        // It goes on as soon as it names another one, or none.
+        // The target continues once it names another ScaledObject, or none.
         scene.annotate("api", "scaledobject", serde_json::Value::Null).await?;
         scene.wait_for_image("api", &scene.image("1.1.0")).await?;
         operator.stop().await
@@ -139,7 +139,7 @@ mod exhaustive {
             let said = scene.busy(ProgressingReason::CouldNotFreeze).await?;
             ensure!(said.contains(words) && said.contains("belay.dev/pause"), "{said}");
             assert_eq!(scene.live(WEB).await?, scene.image("1.0.0"));
-            // What it says to do.
+            // Follow the message's advice.
             scene.annotate(WEB, "pause", serde_json::Value::Null).await?;
         }
         scene.wait_for_healthy(WEB, "v1.1.0").await?;
@@ -148,7 +148,7 @@ mod exhaustive {
         operator.stop().await
     }
 
-    /// KEDA has not made one: nothing proves that the pause took hold.
+    /// Without an HPA from KEDA, nothing proves that the pause took effect.
     #[tokio::test]
     async fn a_scaled_object_without_an_hpa_cannot_be_proven() -> Result<()> {
         let scene = Scene::new("no-hpa").await?;

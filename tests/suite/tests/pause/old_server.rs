@@ -1,4 +1,4 @@
-//! A server from before 1.37: its HPAs have no generation, and say not which one was looked at.
+//! Before Kubernetes 1.37, HPAs have neither a generation nor an observed generation.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_suite::{

@@ -1,4 +1,4 @@
-//! A rollout that goes well: frozen before it, held still meanwhile, resumed after it.
+//! A successful rollout: autoscaling is paused before it and resumed after it.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_suite::{
@@ -29,13 +29,12 @@ async fn a_rollout_begins_frozen_and_ends_resumed() -> Result<()> {
     let order = [&claimed, &frozen, &moved, &all_new, &dropped].map(|one| one.version);
     assert!(order.is_sorted(), "{order:?}");
     assert_eq!(all_new.object["spec"]["replicas"], 4);
-    // What the claim says.
     let said = claim(&claimed).context("a claim")?;
     assert_eq!(said["instance"], format!("{}/belay-operator", scene.namespace));
     assert_eq!(said["target"], WEB);
     assert_eq!(said["release"], release_name(&scene, WEB, "v1.1.0").await?);
     assert_eq!(claimed.object["metadata"]["annotations"][SCALE_IN], "true");
-    // Nothing is left of it, and it scales in again.
+    // No claim is left, and the HPA scales in again.
     assert!(scene.scaling.owned_by(MANAGER).await?.is_empty());
     assert_eq!(target(&scene, WEB).await?.pause, None);
     scene.scaling.metric(WEB, 5);

@@ -25,9 +25,9 @@ pub(crate) const SCALED: (Kind, &str) = (Kind::ScaledObject, WEB);
 pub(crate) const HPA: (Kind, &str) = (Kind::Hpa, "keda-hpa-web");
 /// The Deployment itself, for the log.
 pub(crate) const WORKLOAD: (Kind, &str) = (Kind::Deployment, WEB);
-/// Says whose a pause is.
+/// The annotation that names a pause's owner.
 pub(crate) const OWNER: &str = "belay.dev/pause-owner";
-/// Says until when.
+/// The annotation with a pause's expiry.
 pub(crate) const EXPIRES: &str = "belay.dev/pause-expires";
 
 /// A namespace with KEDA.
@@ -44,7 +44,7 @@ impl Deref for Scene {
     }
 }
 
-/// The usual operator, with pauses, and with other settings.
+/// The default wiring with pauses enabled, and with changed settings.
 pub(crate) fn wired(change: impl FnOnce(&mut belay_engine::settings::Settings)) -> Wiring {
     let mut wiring = Wiring::default();
     wiring.settings.scaled_objects = true;
@@ -52,7 +52,7 @@ pub(crate) fn wired(change: impl FnOnce(&mut belay_engine::settings::Settings)) 
     wiring
 }
 
-/// The usual operator that gives up on a proof soon.
+/// Wiring with a short timeout for the proof of a pause.
 pub(crate) fn impatient() -> Wiring {
     wired(|settings| settings.windows.pause_proof = belay_api::Duration::from_secs(3))
 }
@@ -70,18 +70,18 @@ impl Scene {
         self.bed.web(tag).annotation("belay.dev/scaledobject", WEB)
     }
 
-    /// `web` at four replicas, all at rest, followed by an operator that has found it healthy.
+    /// `web`, settled at four replicas, and an operator that has found it healthy.
     pub(crate) async fn following(prefix: &str, wiring: Wiring) -> Result<(Self, Running)> {
         Self::following_as(prefix, wiring, |workload| workload, |object| object).await
     }
 
-    /// The same, with the usual operator and a deadline that no test waits for.
+    /// Like `following`, with the default wiring and a deadline that no test reaches.
     pub(crate) async fn rolling_long(prefix: &str) -> Result<(Self, Running)> {
         let patient = |workload: Workload| workload.annotation("belay.dev/deadline", "5m");
         Self::following_as(prefix, wired(|_| ()), patient, |object| object).await
     }
 
-    /// The same with another workload, or another ScaledObject.
+    /// Like `following`, with another workload or ScaledObject.
     pub(crate) async fn following_as(
         prefix: &str,
         wiring: Wiring,
@@ -106,7 +106,7 @@ impl Scene {
         self.wait_for_image(WEB, &self.image(&format!("{version}_never-ready"))).await
     }
 
-    /// Waits until no pause of ours is held in the namespace.
+    /// Waits until the operator holds no pause in the namespace.
     pub(crate) async fn until_dropped(&self) -> Result<()> {
         self.wait("no pause to be held", || async {
             let held = self.scaling.owned_by(MANAGER).await?;
@@ -116,7 +116,7 @@ impl Scene {
         .await
     }
 
-    /// Waits until a ScaledObject carries a claim of ours; returns it.
+    /// Waits for the operator's claim on a ScaledObject, and returns it.
     pub(crate) async fn until_claimed(&self, name: &str) -> Result<Value> {
         self.wait(&format!("the ScaledObject {name} to be claimed"), || async {
             let owner = self.scaling.annotation(name, OWNER).await?.context("no claim")?;
@@ -133,7 +133,7 @@ impl Scene {
         Ok(claims)
     }
 
-    /// Waits until the target notes this; returns what it says.
+    /// Waits until the target has this note, and returns the message.
     pub(crate) async fn noted(&self, note: Note) -> Result<String> {
         let what = format!("the note {}", note.as_str());
         wait_for_target(self, WEB, &what, |status| {
@@ -143,7 +143,7 @@ impl Scene {
         .await
     }
 
-    /// Waits until the target notes this no more.
+    /// Waits until the target no longer has this note.
     pub(crate) async fn unnoted(&self, note: Note) -> Result<()> {
         let what = format!("no note {}", note.as_str());
         let is_gone =
@@ -151,7 +151,7 @@ impl Scene {
         wait_for_target(self, WEB, &what, is_gone).await
     }
 
-    /// Waits until the target is under way like this; returns what it says.
+    /// Waits until the target is progressing for this reason, and returns the message.
     pub(crate) async fn busy(&self, reason: ProgressingReason) -> Result<String> {
         let what = format!("Progressing/{}", reason.as_str());
         wait_for_target(self, WEB, &what, |status| {
@@ -162,7 +162,7 @@ impl Scene {
     }
 }
 
-/// Waits until the ScaledObject `web` of a bed without [`Scaling`] is not paused by us any more.
+/// Waits until the operator no longer pauses the ScaledObject `web`, in a bed without [`Scaling`].
 pub(crate) async fn until_let_go(bed: &Bed, objects: &Api<DynamicObject>) -> Result<()> {
     bed.wait("the pause to be dropped", || async {
         let entries = objects.get(WEB).await?.metadata.managed_fields.unwrap_or_default();

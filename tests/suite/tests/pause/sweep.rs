@@ -1,4 +1,4 @@
-//! Pauses that nobody drops: found at the start, and by the watch.
+//! Orphaned pauses, which the operator finds at start-up and through its watch.
 
 use anyhow::{Result, ensure};
 use belay_api::reasons::Note;
@@ -56,7 +56,7 @@ async fn claim(scene: &Scene, name: &str, target: &str, whose: Whose) -> Result<
     Ok(())
 }
 
-/// Of a target that nobody follows, before the operator starts and while it runs.
+/// Claims of a target that is not followed, from before the operator starts and while it runs.
 #[rstest]
 #[case::ours(Whose::Ours, true)]
 #[case::another_operators(Whose::Another, false)]
@@ -80,7 +80,7 @@ async fn a_claim_of_a_target_that_is_gone_is_swept(
         operator = Some(running);
     }
     claim(&scene, "orphan", "gone", whose).await?;
-    // One that is always dropped, and after the first: then that was looked at as well.
+    // The operator always drops this later claim, which shows that it has also checked the first.
     claim(&scene, "ours", "gone-too", Whose::Ours).await?;
     let operator = match operator {
         Some(running) => running,
@@ -97,7 +97,7 @@ async fn a_claim_of_a_target_that_is_gone_is_swept(
     operator.stop().await
 }
 
-/// A claim of a target that is followed and rolls nothing.
+/// A claim of a followed target without a rollout.
 #[tokio::test]
 async fn a_claim_for_nothing_is_dropped_at_the_start() -> Result<()> {
     let (scene, operator) = Scene::following("idle", wired(|_| ())).await?;
@@ -110,7 +110,7 @@ async fn a_claim_for_nothing_is_dropped_at_the_start() -> Result<()> {
     operator.stop().await
 }
 
-/// One that may not be dropped, which is said of the target once its time is over.
+/// A claim that the operator may not drop is reported on the target once it expires.
 #[tokio::test]
 async fn a_claim_that_outlives_its_time_is_told() -> Result<()> {
     let (scene, operator) = Scene::following("overdue", wired(|_| ())).await?;
@@ -168,7 +168,7 @@ async fn the_pauses_of_an_earlier_operator_go_with_their_marks() -> Result<()> {
             Ok(())
         })
         .await?;
-    // A person's has no mark, and stays.
+    // A user's pause has no mark, and stays.
     assert_eq!(scene.scaling.annotation("persons", FULL).await?.as_deref(), Some("true"));
     operator.stop().await
 }

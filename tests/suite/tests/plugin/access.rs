@@ -1,4 +1,4 @@
-//! Missing rights, a missing installation, a server that says nothing, and who asks as whom.
+//! Missing permissions, a missing installation, an unresponsive server, and impersonation.
 
 use std::{
     path::{Path, PathBuf},
@@ -42,7 +42,7 @@ async fn what_may_not_be_read_is_a_line_and_never_a_failure() -> Result<()> {
     assert!(list.stderr.contains("note: READY and OWNER are unknown (?): "), "{list:?}");
     let history = shell.run("history web").await?;
     assert_eq!(history.exit, Exit::Error, "{history:?}");
-    // A watch that may not be opened is a read every other second.
+    // Without permission to watch, the plugin polls every two seconds.
     let watch = shell.run("status web -w").await?;
     assert_eq!(watch.exit, Exit::Done, "{watch:?}");
     Ok(())

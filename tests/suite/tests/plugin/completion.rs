@@ -1,4 +1,4 @@
-//! Completion: the shim's answers, and the real kubectl that asks for them.
+//! Completion, through the shim and through the real kubectl.
 
 use std::os::unix::fs::symlink;
 
@@ -36,7 +36,7 @@ async fn the_shim_offers_what_fits(#[case] words: &[&str], #[case] expected: &st
     Ok(())
 }
 
-/// Presses the key until a candidate begins so: an answer that is late is none.
+/// Retries until a candidate has this prefix, because completion discards late answers.
 async fn offers(shell: &Shell, words: &[&str], expected: &str) -> Result<String> {
     let what = format!("{expected:?} to be offered");
     let answer = wait::until(&what, wait::SOON, || async {

@@ -1,4 +1,4 @@
-//! `doctor` says beforehand what the next `helm upgrade` does: it is asked, then the real Helm runs.
+//! `doctor` predicts what the next `helm upgrade` does. Each test then runs the real Helm.
 
 use anyhow::{Result, ensure};
 use belay_suite::helms::Major;
@@ -12,32 +12,33 @@ use crate::{
     shown::has,
 };
 
-/// What a release has gone through, and the values of its last upgrade.
+/// The history of a Helm release, and the values of its last upgrade.
 #[derive(Debug, Clone, Copy)]
 enum State {
-    /// Born in Helm 3; the operator has moved the image.
+    /// Installed by Helm 3; the operator has updated the image.
     ThreeRolled,
-    /// Born in Helm 4 (server-side); the operator has moved the image.
+    /// Installed by Helm 4 (server-side); the operator has updated the image.
     FourRolled,
-    /// Born in Helm 4 with `--server-side=false`; the operator has moved the image.
+    /// Installed by Helm 4 with `--server-side=false`; the operator has updated the image.
     FourClientRolled,
-    /// Born in Helm 4, upgraded with the post-renderer (stripped), moved again.
+    /// Installed by Helm 4, upgraded with the post-renderer (stripped), updated again.
     FourStripped,
-    /// Born in Helm 3, upgraded with the post-renderer (preserved), moved again.
+    /// Installed by Helm 3, upgraded with the post-renderer (preserved), updated again.
     ThreePreserved,
-    /// Born in Helm 4; the chart was set to what the operator had moved to.
+    /// Installed by Helm 4; the chart was then set to the operator's image.
     FourSame,
-    /// Born in Helm 3, moved, and reset by a Helm 3 without the post-renderer.
+    /// Installed by Helm 3, updated, and reset by Helm 3 without the post-renderer.
     ThreeReset,
-    /// Born in Helm 4, not followed; a person has changed the image.
+    /// Installed by Helm 4, not followed; a user has changed the image.
     FourEdited,
-    /// Born in Helm 4; the operator has moved the image, and Belay has left.
+    /// Installed by Helm 4; the operator has updated the image, and Belay has left.
     FourLeft,
-    /// Born in Helm 4, moved, then upgraded by a Helm 3 with the post-renderer.
+    /// Installed by Helm 4, updated, then upgraded by Helm 3 with the post-renderer.
     FourThenThree,
-    /// Born in Helm 4, moved, and moved back to what the chart says.
+    /// Installed by Helm 4, updated, and set back to the chart's image.
     FourBack,
-    /// Born in Helm 4 with the image of another repository; the operator has moved it to its own.
+    /// Installed by Helm 4 with another repository's image; the operator has replaced it with its
+    /// own.
     FourOtherRepository,
 }
 
@@ -93,7 +94,7 @@ impl State {
         Ok(BORN)
     }
 
-    /// What comes of it: by Helm 3, Helm 4, and both with the post-renderer.
+    /// The expected outcome under Helm 3, Helm 4, and each with the post-renderer.
     fn expected(self) -> [&'static str; 4] {
         match self {
             Self::ThreeRolled

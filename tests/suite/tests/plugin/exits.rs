@@ -1,4 +1,4 @@
-//! How runs end: the table of exit codes.
+//! The plugin's exit codes.
 
 use anyhow::Result;
 use kubectl_release::Exit;

@@ -1,4 +1,4 @@
-//! Every flag that kubectl passes on to a plugin is known to it.
+//! The plugin knows every flag that kubectl passes on.
 
 use std::collections::BTreeSet;
 
@@ -9,8 +9,8 @@ use kubectl_release::{Exit, cli::Cli};
 
 use crate::{scene::Scene, status::healthy};
 
-/// Flags of kubectl that are about kubectl itself: its preferences, its log, its profile, and how it
-/// judges versions and warnings. None says which cluster is asked, or as whom.
+/// Flags that concern only kubectl: preferences, logging, profiling, version checks and warnings.
+/// None selects the cluster or the user.
 const KUBECTLS_OWN: &[&str] = &[
     "kuberc",
     "log-flush-frequency",

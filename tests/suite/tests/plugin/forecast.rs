@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::{helms::Scene, run::Cli, shown::has};
 
-/// What others do: the kind, the field, where it is in the object, and the command.
+/// Changes by others: the kind, the field, its path in the object, and the command.
 const CHANGES: [(&str, &str, &str, &str); 7] = [
     ("Deployment", ".spec.replicas", "/spec/replicas", "scale deployment/web --replicas=0"),
     (
@@ -72,7 +72,7 @@ async fn compare(cluster: &Cluster, born: Major, then: Major) -> Result<()> {
         cluster.tool(Binary::Kubectl)?.args(words.split(' ')).args(["-n", &namespace]).ok().await
     };
     let helm = async |major, verb: &str, more: &str| {
-        // Its plugins are in the folder of the first cluster that is named.
+        // Helm's plugins are in the folder of the first cluster passed in.
         let tool = helms::helm(Cluster::shared().await?, major, state.path()).await?;
         let tool = tool.env("KUBECONFIG", cluster.admin_kubeconfig());
         let tool = tool.args([verb, "web", "-n", &namespace]).arg(suite("charts/forecast"));

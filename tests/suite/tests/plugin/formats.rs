@@ -1,4 +1,4 @@
-//! Formats for programs: what the real kubectl prints of the same objects.
+//! Machine-readable formats match what the real kubectl prints for the same objects.
 
 use anyhow::{Result, ensure};
 use belay_components::Binary;
@@ -12,7 +12,7 @@ use crate::{
     scene::{Scene, condition},
 };
 
-/// Of one ReleaseTarget.
+/// Formats for one ReleaseTarget.
 const OF_ONE: &[&str] = &[
     "{.metadata.name}",
     "{.kind}{\"\\n\"}",
@@ -86,7 +86,7 @@ const OF_ONE: &[&str] = &[
     "",
 ];
 
-/// Of a list of them.
+/// Formats for a list.
 const OF_ALL: &[&str] = &[
     "{.items[*].metadata.name}",
     "{.items[-1:].metadata.name}",
@@ -106,10 +106,10 @@ async fn kubectl(scene: &Scene, shell: &Shell, words: &[&str]) -> Result<Finishe
     Ok(tool.args(["get", "releasetargets"]).args(words).run().await?)
 }
 
-/// Whether both print the same and end alike; kubectl knows one code for what went wrong.
+/// Whether output and exit status match. kubectl has only one exit code for all failures.
 fn are_alike(format: &str, ours: &Ran, kubectl: &Finished) -> bool {
     if ours.exit != Exit::Done || !kubectl.status.success() {
-        // What kubectl has printed before it failed is for nobody.
+        // Ignore what kubectl printed before it failed.
         return ours.exit != Exit::Done && !kubectl.status.success();
     }
     // Two libraries quote the same text in two ways.
@@ -128,7 +128,7 @@ async fn a_history_is_a_list_of_the_objects_that_kubectl_gets() -> Result<()> {
     let tool = scene.cluster.tool_as(Binary::Kubectl, &shell.kubeconfig)?;
     let theirs = tool.args(["get", "releases.belay.dev", "-o", "json"]).run().await?;
     let mut theirs: Value = serde_json::from_str(&theirs.stdout)?;
-    // The newest first, which kubectl sorts by name.
+    // The plugin lists the newest first, while kubectl sorts by name.
     let by_name = |list: &Value| {
         let mut items = list["items"].as_array().cloned().unwrap_or_default();
         items.sort_by_key(|item| item["metadata"]["name"].to_string());

@@ -1,4 +1,4 @@
-//! A chart of either Helm whose image others move.
+//! A chart under either Helm, whose image others change.
 
 use std::path::PathBuf;
 
@@ -15,7 +15,7 @@ use kube::{
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
 
-/// The image that is moved, without its tag.
+/// The updated image, without its tag.
 pub(crate) const IMAGE: &str = "registry.example/web";
 /// The control plane of this process, with Belay's CRDs and without its operator.
 pub(crate) async fn cluster() -> Result<&'static Cluster> {
@@ -31,14 +31,11 @@ pub(crate) async fn cluster() -> Result<&'static Cluster> {
 
 /// A namespace in which Helm installs the chart `matrix` as `web`.
 pub(crate) struct Scene {
-    /// The control plane.
     pub(crate) cluster: &'static Cluster,
-    /// The namespace.
     pub(crate) namespace: String,
 }
 
 impl Scene {
-    /// An empty one.
     pub(crate) async fn new() -> Result<Self> {
         let cluster = cluster().await?;
         Ok(Self { cluster, namespace: cluster.namespace("plugin").await? })
@@ -63,7 +60,7 @@ impl Scene {
         Ok(Api::namespaced(self.cluster.admin()?, &self.namespace))
     }
 
-    /// Moves the image as the operator does, with its annotation.
+    /// Sets the image as the operator does, with its annotation.
     pub(crate) async fn roll(&self, tag: &str) -> Result<()> {
         let body = json!({
             "apiVersion": "apps/v1", "kind": "Deployment",
@@ -76,7 +73,7 @@ impl Scene {
         Ok(())
     }
 
-    /// Moves the image as a person does.
+    /// Sets the image as a user does.
     pub(crate) async fn edit(&self, tag: &str) -> Result<()> {
         let body = json!({ "spec": { "template": { "spec": { "containers": [
             { "name": "app", "image": format!("{IMAGE}:{tag}") }] } } } });
@@ -105,7 +102,7 @@ impl Scene {
         Ok(())
     }
 
-    /// The live image, and who owns it, each with how it writes: `helm/A`.
+    /// The live image and its owners, each with its operation: `helm/A`.
     pub(crate) async fn live(&self) -> Result<(String, Vec<String>)> {
         let live = self.deployments()?.get(WEB).await?;
         let ownership = Ownership::decode(live.managed_fields());

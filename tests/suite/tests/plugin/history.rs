@@ -117,7 +117,7 @@ async fn two_releases_are_compared_by_the_templates_of_their_replica_sets() -> R
     story(&scene).await?;
     scene.target("web", json!({})).await?;
     let shell = scene.shell()?;
-    // The controller makes the second ReplicaSet in its own time.
+    // The controller creates the second ReplicaSet asynchronously.
     let differ =
         belay_testkit::wait::until("both templates", belay_testkit::wait::SOON, || async {
             let ran = shell.run("history web --diff 1.9.2,1.9.1 --exit-code").await;

@@ -45,7 +45,7 @@ impl Released {
         self.folder.path().join(MANIFEST)
     }
 
-    /// What `metadata.name` and `spec.version` make of krew's folder.
+    /// The folder that krew derives from `metadata.name` and `spec.version`.
     fn store(&self) -> PathBuf {
         self.root().join("store/release").join(TAG)
     }
@@ -54,7 +54,7 @@ impl Released {
         self.folder.path().join("krew")
     }
 
-    /// The folders of commands as krew asks for them; its own goes first.
+    /// `PATH` as krew requires it, with its own folder first.
     fn path(&self) -> Result<std::ffi::OsString> {
         Ok(std::env::join_paths([self.root().join("bin"), "/usr/bin".into(), "/bin".into()])?)
     }
@@ -81,7 +81,7 @@ impl Released {
     }
 }
 
-/// In place of a program where it is not started.
+/// A placeholder for tests that do not run the program.
 fn stand_in() -> Result<tempfile::NamedTempFile> {
     let file = tempfile::NamedTempFile::new()?;
     fs::write(&file, "#!/bin/sh\n")?;

@@ -23,7 +23,7 @@ async fn rollout(scene: &Scene) -> Result<(String, Vec<String>)> {
     Ok((template, names))
 }
 
-/// Waits until the Deployment controller has answered to the template as it is.
+/// Waits until the Deployment controller has observed the current template.
 async fn settled(scene: &Scene) -> Result<()> {
     belay_testkit::wait::until(
         "the controller to see the workload",
@@ -47,7 +47,7 @@ async fn settled(scene: &Scene) -> Result<()> {
 #[tokio::test(flavor = "multi_thread")]
 async fn helm_upgrades_normally_after_belay_has_left(#[case] major: Major) -> Result<()> {
     let scene = Scene::new().await?;
-    // Belay's annotations are a person's here: what is the chart's the chart would bring back.
+    // A user sets Belay's annotations here, because the chart would restore its own.
     let born = "--set image.tag=1.0.0,follow=false";
     let _ = scene.helm(major, "install", born).await?.ok()?;
     let tool = scene.cluster.tool(belay_components::Binary::Kubectl)?;

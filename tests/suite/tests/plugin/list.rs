@@ -51,7 +51,7 @@ async fn a_list_is_one_row_for_each_target() -> Result<()> {
     three(&scene).await?;
     let shell = scene.shell()?;
     let plain = shell.run("status").await?.answer()?;
-    // Nothing in it differs from run to run: the columns count too.
+    // Nothing here differs between runs, so the snapshot covers the column widths too.
     insta::assert_snapshot!(plain);
     let wide = shell.run("status -o wide").await?.answer()?;
     insta::assert_snapshot!("wide", wide);

@@ -1,4 +1,4 @@
-//! A watch whose operator is gone says so, once, and goes on.
+//! A watch reports once that its operator is gone, and continues.
 
 use anyhow::{Result, ensure};
 use belay_testkit::wait;
@@ -20,7 +20,7 @@ use crate::{
 /// When the Lease was renewed last.
 const RENEWED: &str = "2026-11-30T02:10:04Z";
 
-/// `web` on the way, followed by an operator whose Lease holds for a second.
+/// `web` in mid-rollout, followed by an operator whose Lease lasts one second.
 async fn orphaned(prefix: &str) -> Result<(Scene, Api<Lease>)> {
     let scene = Scene::new(prefix).await?;
     let leases: Api<Lease> = Api::namespaced(scene.client.clone(), &scene.namespace);

@@ -1,5 +1,5 @@
-//! `kubectl release` on the real control plane: what it shows of real objects, how it ends, and what
-//! becomes of it where it may not read or nobody answers.
+//! `kubectl release` on the real control plane: its output for real objects, its exit codes, and
+//! its behaviour without permissions or a reachable server.
 
 mod access;
 mod applications;

@@ -48,7 +48,7 @@ async fn a_rollback_is_planned_before_it_is_asked_for() -> Result<()> {
     Ok(())
 }
 
-/// Without ages and dates of what the API server dates.
+/// Removes the ages and dates that come from the API server.
 fn undated(text: &str) -> String {
     let word = |word: &str| {
         let is_age = word == "<invalid>"
@@ -64,7 +64,7 @@ fn undated(text: &str) -> String {
     };
     let words = |text: &str| text.split(' ').map(word).collect::<Vec<_>>().join(" ");
     let line = |line: &str| match line.split_once(" | ") {
-        // What stands behind the gutter is YAML, whose blanks count.
+        // The text after the gutter is YAML, where whitespace matters.
         Some((gutter, yaml)) => {
             let gutter: Vec<String> = gutter.split_whitespace().map(word).collect();
             format!("{} | {yaml}\n", gutter.join("  "))

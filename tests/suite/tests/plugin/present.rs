@@ -1,5 +1,4 @@
-//! `status` and `doctor` do not look well when something is amiss that the operator calls Ready, or
-//! does not see at all.
+//! `status` and `doctor` report problems that the operator calls Ready or does not see.
 
 use anyhow::{Result, ensure};
 use belay_components::Binary;

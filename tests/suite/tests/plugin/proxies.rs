@@ -1,5 +1,5 @@
-//! Proxies before the API server, scripted on loopback: those that open a way, and those that do not.
-//! The real kubectl goes the same ways.
+//! Scripted proxies on loopback in front of the API server, which allow or refuse a tunnel. The
+//! real kubectl behaves the same way.
 
 use std::{
     path::PathBuf,
@@ -34,19 +34,19 @@ use tokio_rustls::TlsAcceptor;
 
 use crate::{access::kubeconfig, run::Shell, scene::Scene, status::healthy};
 
-/// The user and password of proxies that ask for one, as in the URL, and as in Basic.
+/// The proxy credentials, as in a URL and as in Basic authentication.
 const LOGIN: (&str, &str) = ("ann:s%40c", "Basic YW5uOnNAYw==");
 
 /// What a proxy does with a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Script {
-    /// It opens a way to the API server, whatever name it is asked for.
+    /// Tunnels to the API server, whatever host is requested.
     Open,
-    /// It opens one for [`LOGIN`] alone.
+    /// Tunnels only for [`LOGIN`].
     Login,
-    /// It opens none.
+    /// Refuses every tunnel.
     Refuse,
-    /// It takes what it is sent and says nothing.
+    /// Reads the request and never responds.
     Hang,
     /// It closes the connection.
     Close,
@@ -56,12 +56,12 @@ enum Script {
 struct Proxy {
     address: String,
     tunnels: Arc<AtomicUsize>,
-    /// For `https` proxies: whom to trust.
+    /// The certificate authority of an `https` proxy.
     authority: Option<String>,
 }
 
 impl Proxy {
-    /// A proxy of that scheme before a server.
+    /// Starts a proxy with this scheme in front of a server.
     async fn start(scheme: &str, script: Script, server: &str) -> Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?.to_string();
@@ -190,7 +190,7 @@ struct Behind {
 }
 
 impl Behind {
-    /// Whose kubeconfig names the proxy with this user and password, or does not name it.
+    /// The kubeconfig names the proxy with this user and password, or does not name it.
     async fn start(scheme: &str, script: Script, login: Option<&str>) -> Result<Self> {
         let scene = Scene::new("proxied").await?;
         let access = scene.cluster.admin_access();

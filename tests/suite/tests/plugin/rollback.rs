@@ -83,7 +83,7 @@ async fn a_rollback_is_followed_to_its_end_and_stays() -> Result<()> {
         only.managed_fields().iter().any(|one| one.manager.as_deref() == Some("kubectl-release"));
     ensure!(wrote, "{:?}", only.managed_fields());
     bed.wait_for_condition("web", "Held", "OnHold").await?;
-    // Undo twice does not toggle back: what was left is blocked.
+    // A second undo does not toggle back, because the first blocked the release.
     let again = cli(&bed, &["rollback", "web", "--yes"]).run().await;
     ensure!(again.exit == Exit::Error, "{again:?}");
     has(&again.stderr, &["the target has no earlier Release to roll back to"])?;
@@ -94,7 +94,7 @@ async fn a_rollback_is_followed_to_its_end_and_stays() -> Result<()> {
 async fn two_people_at_once_make_one_rollback() -> Result<()> {
     let bed = Bed::new("undo-two").await?;
     let operator = moved(&bed).await?;
-    // Without an operator neither can end before the other one comes.
+    // Without an operator, neither Rollback can end before the other is requested.
     operator.stop().await?;
     let words = ["rollback", "web", "--yes"];
     let (one, other) =

@@ -17,39 +17,35 @@ use kubectl_release::{
 use serde_json::Value;
 use tokio::process::Command;
 
-/// The time of every run of a [`Shell`] that says no other one.
+/// The default time of every run of a [`Shell`].
 pub(crate) const NOW: &str = "2026-11-30T02:13:31Z";
 
 /// How a run ended and what it printed.
 #[derive(Debug, Clone)]
 pub(crate) struct Ran {
-    /// How it ended.
     pub(crate) exit: Exit,
-    /// Standard output.
     pub(crate) stdout: String,
-    /// Standard error.
     pub(crate) stderr: String,
 }
 
 impl Ran {
-    /// Standard output of a run that was done and had nothing to remark.
+    /// Standard output of a run that succeeded without a remark.
     pub(crate) fn answer(self) -> Result<String> {
         ensure!(self.stderr.is_empty(), "{self:?}");
         self.ok()
     }
 
-    /// Standard output, if it ended well.
+    /// Standard output of a run that succeeded.
     pub(crate) fn ok(self) -> Result<String> {
         self.ended(Exit::Done)
     }
 
-    /// Standard output, if it ended so.
+    /// Standard output of a run with this exit code.
     pub(crate) fn ended(self, exit: Exit) -> Result<String> {
         ensure!(self.exit == exit, "{self:?}");
         Ok(self.stdout)
     }
 
-    /// Standard output as JSON.
     pub(crate) fn json(self) -> Result<Value> {
         let text = format!("{self:?}");
         serde_json::from_str(&self.stdout).context(text)
@@ -79,12 +75,10 @@ impl Cli {
         bare.kubeconfig(&cluster.admin_kubeconfig())
     }
 
-    /// With another kubeconfig.
     pub(crate) fn kubeconfig(self, file: &Path) -> Self {
         self.variable("KUBECONFIG", &file.display().to_string())
     }
 
-    /// With a variable of the environment.
     pub(crate) fn variable(mut self, name: &str, value: &str) -> Self {
         self.environment.insert(name.to_owned(), value.to_owned());
         self
@@ -120,7 +114,7 @@ impl Cli {
     }
 }
 
-/// Somebody who runs the plugin, whose time stands still.
+/// A user of the plugin, with a fixed clock.
 #[derive(Debug, Clone)]
 pub(crate) struct Shell {
     pub(crate) kubeconfig: PathBuf,
@@ -135,7 +129,7 @@ impl Shell {
         Self::of(cluster, &format!("plugin-{namespace}"), &access)
     }
 
-    /// Somebody with other rights; `name` is that of the kubeconfig.
+    /// A user with other permissions. `name` names the kubeconfig.
     pub(crate) fn of(cluster: &Cluster, name: &str, access: &Access) -> Result<Self> {
         Ok(Self {
             kubeconfig: cluster.write_kubeconfig(name, access)?,
@@ -162,12 +156,12 @@ impl Shell {
         self.run_words(&words).await
     }
 
-    /// The same with words as they are.
+    /// Like `run`, with the arguments already split.
     pub(crate) async fn run_words(&self, words: &[&str]) -> Result<Ran> {
         Ok(self.cli(words).run().await)
     }
 
-    /// The program itself, with nothing of this process's environment but what it needs.
+    /// The real binary, with only the environment variables that it needs.
     pub(crate) fn program(&self, words: &[&str]) -> Result<Command> {
         let mut command = Command::new(program()?);
         command
@@ -183,7 +177,6 @@ impl Shell {
     }
 }
 
-/// The program under test.
 pub(crate) fn program() -> Result<PathBuf> {
     beside_test("kubectl-release")
 }

@@ -1,4 +1,4 @@
-//! Objects as the operator leaves them, made by hand so that every time in them is known.
+//! Objects as the operator leaves them, built by the test so that every timestamp is known.
 
 use anyhow::{Context as _, Result};
 use belay_api::{
@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 
 use crate::{run::Shell, shown::ago};
 
-/// The container that is moved.
+/// The container whose image is updated.
 pub(crate) const APP: &str = "app";
 
 /// A namespace on the control plane that all tests share.
@@ -26,13 +26,12 @@ pub(crate) struct Scene {
     pub(crate) namespace: String,
 }
 
-/// The image of a tag, of a registry that nobody asks: pods run by script.
+/// An image on a registry that is never contacted, because pods are scripted.
 pub(crate) fn image(tag: &str) -> String {
     format!("ghcr.io/acme/web:{tag}")
 }
 
 impl Scene {
-    /// An empty namespace.
     pub(crate) async fn new(prefix: &str) -> Result<Self> {
         let cluster = World::shared().await?.cluster;
         let namespace = cluster.namespace(prefix).await?;
@@ -78,7 +77,7 @@ impl Scene {
         Ok(())
     }
 
-    /// Applies an image by force, and says which Release it is.
+    /// Force-applies an image, with the annotation that names its Release.
     pub(crate) async fn apply_image(&self, name: &str, tag: &str, manager: &str) -> Result<()> {
         let mut body = json!({
             "apiVersion": "apps/v1",
@@ -95,7 +94,7 @@ impl Scene {
         Ok(())
     }
 
-    /// Waits until so many replicas are available.
+    /// Waits until `count` replicas are available.
     pub(crate) async fn available(&self, name: &str, count: i32) -> Result<()> {
         let api: Api<Deployment> = self.api();
         wait::until(&format!("{name} to have {count} available"), wait::SOON, || async {
@@ -213,7 +212,7 @@ pub(crate) fn release_name(target: &str, tag: &str) -> String {
     format!("{target}-{}", signature.as_str().get(..7).unwrap_or_default())
 }
 
-/// A condition that became what it is so many seconds ago.
+/// A condition whose last transition was the given number of seconds ago.
 pub(crate) fn condition(
     kind: &str,
     status: &str,

@@ -1,19 +1,18 @@
-//! What runs print, compared: without what differs from run to run.
+//! Normalizes the plugin's output for comparison between runs.
 
 use anyhow::{Result, ensure};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::run::NOW;
 
-/// The fixed time, and so many seconds before it.
+/// The fixed time, minus `seconds`.
 pub(crate) fn ago(seconds: i64) -> Result<String> {
     let now: Timestamp = NOW.parse()?;
     Ok((now - SignedDuration::from_secs(seconds)).to_string())
 }
 
-/// An answer without what differs from run to run: the namespace, the hashes in the names of pods,
-/// and ages of objects that the API server dates. Columns move with them, so runs of blanks count as
-/// two.
+/// Masks the namespace, the hashes in pod names, and ages that come from the API server. These
+/// shift columns, so each run of spaces becomes two.
 pub(crate) fn masked(text: &str, namespace: &str) -> String {
     let text = text.replace(namespace, "shop");
     let mut masked = String::new();
@@ -30,7 +29,7 @@ pub(crate) fn masked(text: &str, namespace: &str) -> String {
     masked
 }
 
-/// An answer without the namespace. Columns move with it in the lines that have it alone.
+/// Masks the namespace. That shifts columns only in the lines that contain it.
 pub(crate) fn shown(text: &str, namespace: &str) -> String {
     let line = |line: &str| {
         if line.contains(namespace) { masked(line, namespace) } else { format!("{line}\n") }

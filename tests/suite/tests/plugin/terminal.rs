@@ -1,5 +1,5 @@
-//! `status -w` in a terminal, in a log and for programs (mock-up B.5). The terminal is a real
-//! pseudo-terminal, and what it shows is what a terminal emulator makes of every byte.
+//! `status -w` in a terminal, in a log and for programs (mock-up B.5). The tests use a real
+//! pseudo-terminal, and pass every byte through a terminal emulator.
 
 use std::{
     io::Read as _,
@@ -66,7 +66,7 @@ impl Terminal {
         let mut person = pair.person;
         let reader = thread::spawn(move || {
             let mut bytes = [0; 4096];
-            // The end of the program is an error of reading.
+            // Reading fails when the program exits.
             while let Ok(count @ 1..) = person.read(&mut bytes) {
                 let mut screen = shared.lock().unwrap_or_else(PoisonError::into_inner);
                 screen.process(bytes.get(..count).unwrap_or_default());
@@ -160,7 +160,8 @@ async fn a_watch_is_drawn_in_place_at_every_size(
     becomes(&scene, ready()?).await?;
     assert_eq!(terminal.ends().await?, Some(0), "{}", terminal.text());
     let text = terminal.text();
-    // In place: the header of the frame before is gone. The last one may be higher than the screen.
+    // Redrawn in place: the previous frame's header is gone. The last frame may be taller than the
+    // screen.
     let headers = text.lines().filter(|line| line.starts_with("Target:")).count();
     ensure!(headers == usize::from(rows > 10), "{text}");
     if rows > 10 {
@@ -270,7 +271,7 @@ async fn a_roll_of_the_real_operator_is_followed_to_its_end() -> Result<()> {
     let operator = bed.following(Wiring::default()).await?;
     bed.release("v1.1.0").await?;
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;
-    // What the operator said of 1.0.0 must not end the watch.
+    // The operator's status for 1.0.0 must not end the watch.
     let shell = Shell::admin(bed.world.cluster, &bed.namespace)?;
     let ran = shell.run("status web -w --timeout 60s").await?;
     assert_eq!(ran.exit, Exit::Done, "{ran:?}");

@@ -59,7 +59,7 @@ async fn an_annotation_that_cannot_be_followed_breaks_the_policy() -> Result<()>
     operator.stop().await
 }
 
-/// Waits until `status`, `doctor` and `why` all tell of a problem.
+/// Waits until `status`, `doctor` and `why` all report a problem.
 async fn shown(bed: &Bed, problem: &str, next: &str) -> Result<()> {
     bed.wait(problem, || async {
         has(&cli(bed, &["status", "web"]).run().await.stdout, &[problem])?;

@@ -1,5 +1,5 @@
-//! A place that is not known, contradicts Helm or does not answer: every error names it, the cause,
-//! and what to do.
+//! The cluster or namespace is unknown, contradicts Helm's, or is unreachable. Every error names
+//! it, the cause, and what to do.
 
 use std::{
     fs,
@@ -26,7 +26,7 @@ use crate::{
 };
 use belay_suite::helms::{Major, WEB};
 
-/// A kubeconfig of its own, changed by hand where `change` does.
+/// Writes a kubeconfig, modified by `change`.
 fn kubeconfig(folder: &Path, access: &Access, change: impl FnOnce(&mut Value)) -> Result<PathBuf> {
     let mut config = access.kubeconfig();
     change(&mut config);
@@ -269,7 +269,7 @@ async fn a_run_that_waits_too_long_ends_and_names_the_option(
     let half = Answer::Stall(b"HTTP/1.1 200 OK\r\nContent-Length: 500\r\n\r\n{".to_vec());
     let silence = if matches!(who, Silent::HalfAnAnswer) { half } else { Answer::Stall(vec![]) };
     let server = FakeServer::answering(silence).await?;
-    // Whoever waits for TLS there sees a connection and nothing else.
+    // A client that expects TLS gets a connection but no response.
     let mute = tokio::net::TcpListener::bind("127.0.0.1:0").await?;
     let url = match who {
         Silent::Handshake => format!("https://{}", mute.local_addr()?),
@@ -302,15 +302,15 @@ async fn a_server_that_never_answers_ends_helm_too(
 /// What is wrong with a proxy.
 #[derive(Debug, Clone, Copy)]
 enum Proxy {
-    /// Of a kind that belay does not speak.
+    /// A protocol that belay does not support.
     Socks,
     /// Nobody listens there.
     Closed,
-    /// It does not let us through.
+    /// It refuses the tunnel.
     Refuses,
-    /// It is told by the environment, and does not let us through.
+    /// It is set in the environment, and refuses the tunnel.
     OfTheEnvironment,
-    /// It would, but is not to be used for this server.
+    /// It would work, but is excluded for this server.
     Excluded,
 }
 

@@ -1,5 +1,5 @@
-//! An API server that answers byte by byte what a test says, on loopback and in plain HTTP, so that
-//! it can also answer what no library would.
+//! A fake API server on loopback, in plain HTTP. It sends raw bytes, so it can send what no HTTP
+//! library would.
 
 use std::{
     collections::BTreeMap,
@@ -21,10 +21,10 @@ use tokio::{
     time::timeout,
 };
 
-/// Between two bytes of a slow answer.
+/// The delay between two bytes of a slow response.
 const TICK: Duration = Duration::from_millis(10);
 
-/// More than any head of a request that belay sends.
+/// Larger than any request head that belay sends.
 const LONGEST_HEAD: usize = 64 << 10;
 
 /// What the server does once it has read the head of a request.
@@ -34,9 +34,9 @@ pub(crate) enum Answer {
     Bytes(Vec<u8>),
     /// Sends these bytes, then nothing more, and keeps the connection.
     Stall(Vec<u8>),
-    /// Sends these bytes, then one blank after the other, slowly, for ever.
+    /// Sends these bytes, then one space at a time, slowly and forever.
     Drip(Vec<u8>),
-    /// Sends the first bytes, then the second again and again, as quickly as they are taken.
+    /// Sends the first bytes, then repeats the second as fast as the client reads.
     Endless(Vec<u8>, Vec<u8>),
     /// Lets a proxy's client through to that address.
     Tunnel(String),
@@ -58,7 +58,7 @@ impl Answer {
         Self::whole(status, &["Content-Type: application/json"], body.to_string())
     }
 
-    /// The API server's word that an object is not there.
+    /// The API server's NotFound response.
     pub(crate) fn not_found(name: &str) -> Self {
         let body = json!({
             "kind": "Status", "apiVersion": "v1", "metadata": {}, "status": "Failure",
@@ -69,7 +69,7 @@ impl Answer {
     }
 }
 
-/// The head of an answer, after which the connection ends: connections count questions.
+/// A response head that closes the connection, so that connections count requests.
 pub(crate) fn head(status: &str, headers: &[&str], length: usize) -> Vec<u8> {
     let length = format!("Content-Length: {length}");
     let first = format!("HTTP/1.1 {status}");
@@ -134,13 +134,13 @@ impl FakeServer {
         let seen = Arc::new(Seen::default());
         let (script, counted): (Arc<Script>, _) = (Arc::new(script), Arc::clone(&seen));
         let accepting = tokio::spawn(async move {
-            // Aborted with the server, and with it what it serves.
+            // Aborted with the server, together with its connections.
             let mut serving = tokio::task::JoinSet::new();
             while let Ok((stream, _)) = listener.accept().await {
                 counted.connections.fetch_add(1, Ordering::Relaxed);
                 let (script, seen) = (Arc::clone(&script), Arc::clone(&counted));
                 serving.spawn(async move {
-                    // An error is a client that went away.
+                    // An error means that the client disconnected.
                     let _ = serve(stream, &*script, &seen).await;
                 });
             }
@@ -148,12 +148,11 @@ impl FakeServer {
         Ok(Self { port, seen, accepting })
     }
 
-    /// Its URL.
     pub(crate) fn url(&self) -> String {
         format!("http://127.0.0.1:{}", self.port)
     }
 
-    /// The URL of the same port for those who expect TLS.
+    /// The same port as an `https` URL.
     pub(crate) fn https_url(&self) -> String {
         format!("https://127.0.0.1:{}", self.port)
     }
@@ -179,7 +178,7 @@ async fn serve(mut stream: TcpStream, script: &Script, seen: &Seen) -> io::Resul
     stream.set_nodelay(true)?;
     let mut head = Vec::new();
     while !head.windows(4).any(|end| end == b"\r\n\r\n") {
-        // Who speaks TLS to a plain server is answered at once, in plain words.
+        // A TLS handshake gets an immediate plain-text response.
         if head.first() == Some(&0x16) {
             return stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
         }
@@ -201,7 +200,7 @@ async fn serve(mut stream: TcpStream, script: &Script, seen: &Seen) -> io::Resul
         Answer::Drip(bytes) => {
             stream.write_all(&bytes).await?;
             let mut more = [0; 1];
-            // The pause is over early when the client speaks or goes away.
+            // The delay ends early if the client sends data or disconnects.
             while timeout(TICK, stream.read(&mut more)).await.is_err() {
                 stream.write_all(b" ").await?;
             }

@@ -1,5 +1,5 @@
-//! The table of flags against what both Helms print and accept, and the reading of command lines
-//! against where both Helms really go.
+//! Compares the flag table with what both Helms print and accept, and the parsing of command lines
+//! with the cluster that they really contact.
 
 use std::{
     collections::BTreeSet,
@@ -19,7 +19,7 @@ const HELMS: [(u8, Binary); 2] = [(3, Binary::Helm3), (4, Binary::Helm4)];
 const COMMANDS: [(&str, Scope); 3] =
     [("install", Scope::Install), ("upgrade", Scope::Upgrade), ("template", Scope::Template)];
 
-/// Runs a Helm that knows nothing of this machine.
+/// Runs Helm isolated from this machine's configuration.
 fn helm(binary: Binary, home: &Path, args: &[&str]) -> Result<Output> {
     let program = Components::from_env()?.binary(binary)?;
     Command::new(program)
@@ -35,7 +35,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// A flag as a help prints it, and as a row of the table says it would.
+/// A flag as Helm's help prints it, or as a row of the table predicts.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Printed {
     name: String,
@@ -131,7 +131,7 @@ fn a_hidden_flag_is_one_that_helm_takes_all_the_same() -> Result<()> {
             assert!(errors("--no-such-flag")?.contains("unknown flag: --no-such-flag"));
             assert!(errors("-X")?.contains("unknown shorthand flag"));
             let hidden = FLAGS.iter().filter(|flag| {
-                // Those of Helm itself are the same ones in every command.
+                // Helm's global flags are the same in every command.
                 let again = flag.on.contains(&Scope::Root) && scope != Scope::Install;
                 flag.hidden.is_some() && has(flag, major, scope) && !again
             });
@@ -153,7 +153,7 @@ fn a_hidden_flag_is_one_that_helm_takes_all_the_same() -> Result<()> {
     Ok(())
 }
 
-/// A chart that shows where Helm renders it to.
+/// A chart that shows where Helm is about to install it.
 fn chart(home: &Path) -> Result<()> {
     let templates = home.join("chart/templates");
     fs::create_dir_all(&templates)?;
@@ -255,7 +255,7 @@ fn command_lines_that_leave_a_doubt_are_refused_by_both_helms() -> Result<()> {
             let output = helm(binary, home.path(), &args)?;
             let errors = text(&output.stderr);
             assert!(!output.status.success(), "helm {major} {line}");
-            // Refused for what it says, not for want of a cluster.
+            // Helm must reject the arguments, not fail for lack of a cluster.
             assert!(!errors.contains("unreachable"), "helm {major} {line}: {errors}");
         }
     }

@@ -1,5 +1,5 @@
-//! A server that answers garbage, slowly, without end, or repeats secrets: a clear error in time,
-//! and not one byte of a manifest.
+//! A server that responds with garbage, slowly or endlessly, or echoes secrets. belay must fail in
+//! time with a clear error, and print no part of a manifest.
 
 use std::{
     fs::{self, File},
@@ -20,7 +20,7 @@ use belay_suite::helms::{Major, WEB};
 /// The live object, with another value at this place.
 fn object(place: &str, value: impl Into<Value>) -> Answer {
     let mut object = live("shop", WEB, LIVE);
-    // A row that changes nothing would fail, for it would pass.
+    // A row that changes nothing makes the test fail, because belay would succeed.
     if let Some(found) = object.pointer_mut(place) {
         *found = value.into();
     }
@@ -68,7 +68,7 @@ const NOT_ITS_404: &str = "a 404 that is not the API server's";
 const TOO_LARGE: &str = "larger than 8 MiB";
 
 #[rstest]
-// Answers that are none.
+// Malformed responses.
 #[case::html(ok(HTML), NO_OBJECT)]
 #[case::empty(ok(""), NO_OBJECT)]
 #[case::truncated(ok("{\"apiVersion\":\"apps/v1\",\"kind\":"), "EOF")]
@@ -105,7 +105,7 @@ const TOO_LARGE: &str = "larger than 8 MiB";
     object("/metadata/annotations", json!({ "a": "a".repeat(10 << 20) })),
     TOO_LARGE
 )]
-// Another object, or one that nobody can understand.
+// Another object, or an unparsable one.
 #[case::kind(object("/kind", "StatefulSet"), ANOTHER)]
 #[case::group(object("/apiVersion", "apps/v1beta1"), ANOTHER)]
 #[case::name(object("/metadata/name", "api"), ANOTHER)]
@@ -135,7 +135,7 @@ async fn an_answer_that_is_none_is_a_clear_error(
 ) -> Result<()> {
     let tries = if matches!(answer, Answer::Reset) { 4 } else { 1 };
     let server = FakeServer::answering(answer).await?;
-    // Generous, so that no row ends by it.
+    // Generous, so that no row hits the timeout.
     let ended = Belay::at(&server.url(), "shop")?.args(["--timeout", "50s"]).run().await?;
     let error = ended.refused(&[words, "Deployment shop/web app"]);
     assert!(error.len() < 2_000, "{} bytes of error", error.len());
@@ -420,7 +420,7 @@ async fn a_credential_plugin_that_fails_is_told_without_what_it_printed(
     #[case] words: &[&str],
 ) -> Result<()> {
     let folder = tempfile::tempdir()?;
-    // As long as somebody may still write, its readers wait; they end with this test.
+    // Readers block while a writer has the pipe open. They end with this test.
     let fifo = folder.path().join("fifo");
     runs::fifo(&fifo)?;
     let _writer = File::options().read(true).write(true).open(&fifo)?;

@@ -1,5 +1,4 @@
-//! Manifests and live objects that no well-meaning chart or cluster has: the bytes go through
-//! untouched, or not at all.
+//! Hostile manifests and live objects. The bytes pass through unchanged, or not at all.
 
 use std::{fmt::Write as _, fs::File};
 
@@ -14,7 +13,7 @@ use crate::{
 };
 use belay_suite::helms::WEB;
 
-/// A server that counts, with the workload that an operator has moved.
+/// A server that counts requests, and serves a workload that the operator has updated.
 async fn operated() -> Result<FakeServer> {
     FakeServer::answering(Answer::json("200 OK", &live("shop", WEB, LIVE))).await
 }
@@ -113,7 +112,7 @@ async fn very_many_workloads_are_each_asked_for_once() -> Result<()> {
     })
     .await?;
     let workloads = (0..1_000).map(|n| WEB_MANIFEST.replace("name: web", &format!("name: w-{n}")));
-    // Twice the same, as an umbrella chart may render it: asked once.
+    // An umbrella chart may render a workload twice. belay requests it once.
     let input = workloads.collect::<String>().repeat(2);
     let belay = Belay::at(&server.url(), "shop")?.args(["--timeout", "50s"]);
     let ended = belay.input(&*input).run().await?;
@@ -168,7 +167,7 @@ async fn a_name_that_would_lead_elsewhere_is_never_asked_for(
 async fn an_input_of_more_than_256_mib_is_refused() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let path = folder.path().join("input");
-    // No blocks on the disk: it reads as zero bytes.
+    // A sparse file, which reads as zero bytes.
     File::create(&path)?.set_len(257 << 20)?;
     let belay = Belay::new()?.args(["--timeout", "50s"]).input_file(File::open(&path)?);
     belay.run().await?.refused(&["larger than 256 MiB"]);
@@ -206,7 +205,7 @@ async fn no_annotation_of_a_live_object_takes_its_image_away_or_adds_a_line(
     Ok(())
 }
 
-/// Images that some YAML reader takes for something else than a string, unless they are quoted.
+/// Images that some YAML parser reads as a non-string unless they are quoted.
 const ODD: [&str; 31] = [
     "1.10",
     "1e3",

@@ -1,4 +1,5 @@
-//! How a run ends from outside, where its report is kept, and what it does when it cannot write.
+//! How a run is ended from outside, where its report is kept, and what happens when it cannot
+//! write.
 
 use std::{
     fs::{self, File},
@@ -30,7 +31,7 @@ pub(crate) async fn silent() -> Result<FakeServer> {
     FakeServer::answering(Answer::Stall(Vec::new())).await
 }
 
-/// A server with the workload, moved by an operator.
+/// A server with a workload that the operator has updated.
 async fn operated() -> Result<FakeServer> {
     FakeServer::answering(Answer::json("200 OK", &live("shop", WEB, LIVE))).await
 }
@@ -186,7 +187,7 @@ impl Waiting {
         Ok(Self { namespace, cluster, upgrade, state, before, helm, belay })
     }
 
-    /// Asserts that nothing has changed in the cluster, and returns the report and Helm's words.
+    /// Asserts that nothing has changed in the cluster, and returns the report and Helm's output.
     async fn end(self) -> Result<(String, String)> {
         is_gone(self.belay).await?;
         let ended = self.upgrade.await??;

@@ -1,4 +1,5 @@
-//! Where belay looks: in the place where Helm is about to apply; and it says how it knows.
+//! belay reads from the cluster and namespace that Helm is about to apply to, and reports how it
+//! found them.
 
 use std::{
     fs,
@@ -21,7 +22,7 @@ use crate::{
 };
 use belay_suite::helms::{Major, WEB, suite};
 
-/// Helm renders the chart, and belay asks this server of its own, which knows one workload in every
+/// Helm renders the chart, and belay queries a fake server that has one workload in every
 /// namespace.
 struct Scene {
     helm: Helm,
@@ -111,7 +112,7 @@ async fn belay_looks_where_helm_applies_and_says_how_it_knows(
     Ok(())
 }
 
-/// `helm default` of `prod (from: helm default)`.
+/// Extracts `helm default` from `prod (from: helm default)`.
 fn told_by(fact: &str) -> &str {
     fact.rsplit_once("(from: ").map_or("", |(_, from)| from.trim_end_matches(')'))
 }
@@ -156,8 +157,8 @@ async fn a_kubeconfig_of_two_files_is_merged_as_helm_merges_it(
     #[values(Major::Three, Major::Four)] major: Major,
 ) -> Result<()> {
     let scene = Scene::new(major).await?;
-    // The first has the current context, the second what it leads to, and a current context that
-    // does not count; a file in between is missing.
+    // The first file sets the current context. The second defines it, and sets a current context
+    // that is ignored. A file between them is missing.
     let first = json!({
         "apiVersion": "v1", "kind": "Config", "current-context": "prod",
         "contexts": [{ "name": "prod", "context": {
@@ -229,7 +230,7 @@ async fn options_that_agree_with_helm_are_no_contradiction(
     Ok(())
 }
 
-/// Ways to say whom to act as.
+/// Ways to configure impersonation.
 const ACT_AS: [(&str, &str, &str); 3] = [
     ("flags", "--kube-as-user=alice", "--kube-as-group=dev"),
     ("variables", "HELM_KUBEASUSER=alice", "HELM_KUBEASGROUPS=dev"),
@@ -414,7 +415,7 @@ async fn a_server_is_trusted_as_helm_trusts_it(
     let namespace = cluster.namespace("trusted").await?;
     operated(cluster, &namespace, LIVE).await?;
     let folder = tempfile::tempdir()?;
-    // A kubeconfig that trusts somebody else.
+    // A kubeconfig that trusts another certificate authority.
     let authority = Authority::new()?.certificate().to_owned();
     let config = Access { authority, ..cluster.admin_access().clone() }.kubeconfig();
     fs::write(folder.path().join("config"), config.to_string())?;

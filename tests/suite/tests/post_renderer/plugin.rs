@@ -23,11 +23,11 @@ use tempfile::TempDir;
 
 use belay_suite::helms::{self, Major, OPERATOR, WEB};
 
-/// The image of the chart `hello`, and the one its workload has come to since.
+/// The image of the chart `hello`, followed by the one that its workload runs now.
 const CHART: &str = "registry.example/hello:1.0.0";
 const LIVE: &str = "registry.example/hello:1.4.2";
 
-/// What Helm 3 says of Helm 4's plugin, before everything else.
+/// The warning about Helm 4's plugin that Helm 3 prints before any other output.
 fn complaint(manifest: &Path) -> String {
     format!(
         "failed to load plugin at \"{}\": error unmarshaling JSON: while decoding JSON: json: \
@@ -58,12 +58,12 @@ impl Machine {
     async fn without_belay() -> Result<Self> {
         let cluster = Cluster::shared().await?;
         let home = tempfile::tempdir()?;
-        // No belay that this machine happens to have is to be found.
+        // The test must not find a belay that is installed on this machine.
         let path = home.path().join("empty").into();
         Ok(Self { cluster, home, path })
     }
 
-    /// Where both majors keep their plugins unless they are told otherwise.
+    /// The default plugin location, which both Helms share.
     fn shared_data(&self) -> PathBuf {
         self.home.path().join(".local/share/helm")
     }
@@ -313,7 +313,7 @@ async fn in_the_shared_folder_helm_4s_plugin_costs_helm_3_its_plugins_and_not_be
     let unknown = "Error: unknown command \"greeting\" for \"helm\"\n";
     ensure!(gone.stderr.starts_with(&format!("{noise}{unknown}")), "{}", gone.stderr);
 
-    // The way out where the plugin has to stay there.
+    // The workaround if the plugin has to stay there.
     renders_the_live_image(helm3()?.env("HELM_NO_PLUGINS", "1"), &namespace).await?;
     let gone = helm3()?.env("HELM_NO_PLUGINS", "1").arg("greeting").run().await?;
     ensure!(gone.stderr.starts_with(unknown), "{}", gone.stderr);
@@ -348,7 +348,7 @@ async fn without_belay_on_path_both_majors_say_so() -> Result<()> {
     Ok(())
 }
 
-/// `plugin.yaml`, as far as it may go: whatever else stands in it fails this test.
+/// The allowed fields of `plugin.yaml`. Any other field fails this test.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields, rename_all = "camelCase")]
 struct Manifest {

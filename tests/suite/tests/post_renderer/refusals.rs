@@ -1,4 +1,4 @@
-//! What belay will not do, although it could: each refusal says why, and what to do instead.
+//! What belay refuses on purpose. Each refusal says why, and what to do instead.
 
 use anyhow::Result;
 use belay_post_renderer::program::FAILURE_LINE;
@@ -151,7 +151,7 @@ async fn no_other_server_than_the_expected_one_is_connected_to() -> Result<()> {
     let ended = run("https://prod.example:6443")?.run().await?;
     let url = server.url();
     ended.refused(&[&format!("use the API server {url}"), "https://prod.example:6443"]);
-    // The scheme is part of it, and so is the path.
+    // The scheme and the path must match too.
     for near in [server.https_url(), format!("{url}/proxied")] {
         run(&near)?.run().await?.refused(&[&url, &near]);
     }

@@ -1,4 +1,4 @@
-//! `belay` and both Helms as processes that a test looks into: exit codes, bytes, reports, ends.
+//! Runs `belay` and both Helms as processes, and inspects their exit codes, output and reports.
 
 use std::{
     ffi::OsStr,
@@ -49,10 +49,10 @@ spec:
 /// The image in [`WEB_MANIFEST`].
 pub(crate) const CHART_IMAGE: &str = "registry.example/web:1.0.0";
 
-/// The image that an operator has moved the workload to.
+/// The image that the operator has set on the workload.
 pub(crate) const LIVE: &str = "registry.example/web:1.4.2";
 
-/// `belay` with this test as its parent, so without a Helm, and in an environment of its own.
+/// `belay` as a direct child of the test, without Helm and in a clean environment.
 #[derive(Debug)]
 #[must_use = "nothing is run before `run` or `start`"]
 pub(crate) struct Belay {
@@ -61,7 +61,6 @@ pub(crate) struct Belay {
     home: TempDir,
 }
 
-/// A `belay` that runs.
 #[derive(Debug)]
 pub(crate) struct Running {
     child: Child,
@@ -69,16 +68,13 @@ pub(crate) struct Running {
     home: TempDir,
 }
 
-/// How it ended.
 #[derive(Debug)]
 pub(crate) struct Ended {
     /// The exit code; `None` after a signal.
     pub(crate) code: Option<i32>,
-    /// Standard output.
     pub(crate) stdout: Vec<u8>,
-    /// Standard error.
     pub(crate) stderr: String,
-    /// False where the test gave it another standard output.
+    /// False if the test redirected standard output.
     is_captured: bool,
     home: TempDir,
 }
@@ -101,12 +97,12 @@ impl Belay {
         Ok(Self { command, input: Some(WEB_MANIFEST.into()), home })
     }
 
-    /// The same, told that namespace and server.
+    /// Like `new`, with this server and namespace.
     pub(crate) fn at(url: &str, namespace: &str) -> Result<Self> {
         Ok(Self::new()?.args(["--kube-apiserver", url, "--namespace", namespace]))
     }
 
-    /// The same, told that namespace and kubeconfig.
+    /// Like `new`, with this kubeconfig and namespace.
     pub(crate) fn with_kubeconfig(kubeconfig: &Path, namespace: &str) -> Result<Self> {
         Ok(Self::new()?.arg("--kubeconfig").arg(kubeconfig).args(["--namespace", namespace]))
     }
@@ -152,14 +148,13 @@ impl Belay {
         self.home.path()
     }
 
-    /// Starts it.
     pub(crate) fn start(mut self) -> Result<Running> {
         let mut child = self.command.spawn().context("start belay")?;
         let pipe = child.stdin.take();
         let feeding = tokio::spawn(async move {
             let Some(mut pipe) = pipe else { return };
             match self.input {
-                // One that ends without reading everything says why by other means.
+                // If belay exits without reading everything, it reports the reason elsewhere.
                 Some(input) => drop(pipe.write_all(&input).await),
                 None => std::future::pending().await,
             }
@@ -167,24 +162,22 @@ impl Belay {
         Ok(Running { child, feeding, home: self.home })
     }
 
-    /// Runs it to its end.
     pub(crate) async fn run(self) -> Result<Ended> {
         self.start()?.end().await
     }
 }
 
 impl Running {
-    /// Its process id.
     pub(crate) fn id(&self) -> Result<u32> {
         self.child.id().context("belay has ended already")
     }
 
-    /// Waits until it watches for what may end it from outside.
+    /// Waits until belay watches for signals and for its parent's exit.
     pub(crate) async fn watches(&self) -> Result<()> {
         watches(self.id()?).await
     }
 
-    /// Waits for its end, which must come soon.
+    /// Waits for belay to exit, with a timeout.
     pub(crate) async fn end(self) -> Result<Ended> {
         let is_captured = self.child.stdout.is_some();
         let ended = tokio::time::timeout(wait::SOON, self.child.wait_with_output()).await;
@@ -200,7 +193,7 @@ impl Running {
     }
 }
 
-/// Waits until a `belay` has its handler of SIGTERM: by then it also knows its parent.
+/// Waits until a `belay` has installed its SIGTERM handler. By then it also knows its parent.
 pub(crate) async fn watches(id: u32) -> Result<()> {
     wait::until("belay to watch for signals", wait::SOON, || async {
         let status = fs::read_to_string(format!("/proc/{id}/status"));
@@ -214,7 +207,6 @@ pub(crate) async fn watches(id: u32) -> Result<()> {
     Ok(())
 }
 
-/// Sends a signal.
 pub(crate) fn send(id: u32, signal: Signal) -> Result<()> {
     let pid = i32::try_from(id).ok().and_then(Pid::from_raw).context("no process id")?;
     kill_process(pid, signal).with_context(|| format!("send {signal:?} to {id}"))
@@ -228,9 +220,8 @@ impl Ended {
         &self.stdout
     }
 
-    /// Asserts that it refused in a way that helps: exit code 1, the failure line on standard output,
-    /// these words at the end, and the place of a private file that holds the same. Returns the
-    /// error.
+    /// Asserts a helpful failure: exit code 1, the failure line on standard output, these words at
+    /// the end, and the path of a private report with the same text. Returns the error.
     #[track_caller]
     pub(crate) fn refused(&self, words: &[&str]) -> String {
         assert_eq!(self.code, Some(1), "{}", self.stderr);
@@ -256,7 +247,6 @@ impl Ended {
         report(&helms::report_below(&self.home.path().join("state")))
     }
 
-    /// Its home.
     pub(crate) fn home(&self) -> &Path {
         self.home.path()
     }
@@ -279,13 +269,12 @@ pub(crate) struct Helm {
 }
 
 impl Helm {
-    /// One that speaks to the shared cluster.
+    /// A Helm for the shared cluster.
     pub(crate) async fn new(major: Major) -> Result<Self> {
         let cluster = Cluster::shared().await?;
         Ok(Self { cluster, major, state: tempfile::tempdir().context("make a state folder")? })
     }
 
-    /// A command of it.
     pub(crate) async fn tool(&self) -> Result<Tool> {
         helms::helm(self.cluster, self.major, self.state.path()).await
     }
@@ -309,8 +298,8 @@ impl Helm {
         report(&helms::report_below(self.state.path()))
     }
 
-    /// Asserts that this Helm failed because of `belay`, and that a person finds these words: Helm
-    /// 3 shows them, Helm 4 swallows them, and the report has them under both.
+    /// Asserts that Helm failed because of `belay`, and that a user can find these words. Helm 3
+    /// prints them, Helm 4 swallows them, and the report has them under both.
     #[track_caller]
     pub(crate) fn refused(&self, ended: &Finished, words: &[&str]) {
         assert_eq!(ended.status.code(), Some(1), "{}\n{}", ended.stdout, ended.stderr);
@@ -347,7 +336,7 @@ pub(crate) async fn operated(cluster: &Cluster, namespace: &str, image: &str) ->
     operated_as(cluster, namespace, &web, image).await
 }
 
-/// The same for a workload of another make.
+/// Like `operated`, for a different workload.
 pub(crate) async fn operated_as(
     cluster: &Cluster,
     namespace: &str,
@@ -370,7 +359,7 @@ pub(crate) async fn operated_as(
     Ok(())
 }
 
-/// The same as Helm 4 passes it: marked with its template.
+/// [`WEB_MANIFEST`] as Helm 4 passes it, annotated with its template.
 pub(crate) fn marked_manifest() -> String {
     let mark = "  annotations:\n    postrenderer.helm.sh/postrender-filename: shop/web.yaml\n";
     WEB_MANIFEST.replace("  name: web\n", &format!("  name: web\n{mark}"))

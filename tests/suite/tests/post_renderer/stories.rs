@@ -23,7 +23,7 @@ type Chart = (&'static str, &'static str);
 enum Step {
     /// Installs or upgrades with this value and these flags; then the live fields.
     Upgrade(&'static str, &'static str, &'static str),
-    /// The same, but server-side apply conflicts first and needs `--force-conflicts`.
+    /// Like `Upgrade`, but server-side apply conflicts first and needs `--force-conflicts`.
     Conflicts(&'static str, &'static str, &'static str),
     /// An upgrade without `belay`, which may fail.
     Plain(&'static str),

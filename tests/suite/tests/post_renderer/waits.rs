@@ -1,4 +1,4 @@
-//! Whatever the run waits for, it ends all the same.
+//! A run ends whatever it is waiting for.
 
 use std::{
     fs::{self, File},
@@ -17,7 +17,7 @@ use crate::{
     runs::{self, Belay, send},
 };
 
-/// Here nothing but the server has to be waited for.
+/// The run waits only for the server.
 #[rstest]
 #[case::deadline(None, "not done within 1s")]
 #[case::signal(Some(Signal::TERM), "ended by SIGTERM")]
@@ -43,7 +43,7 @@ async fn a_server_that_does_not_answer_is_not_waited_for(
     Ok(())
 }
 
-/// Too short to fill a pipe, but not one that is full.
+/// The output is too short to fill a pipe, but this pipe is already full.
 #[rstest]
 #[case::deadline(None, &["not done within 1s", "standard output is not read"])]
 #[case::signal(Some(Signal::TERM), &["ended by SIGTERM", "what was written is not whole"])]
@@ -67,7 +67,7 @@ async fn a_short_output_that_nobody_takes_is_not_waited_for(
     Ok(())
 }
 
-/// Waits until it writes to a pipe that has no room.
+/// Waits until belay blocks on a write to a full pipe.
 async fn is_blocked(id: u32) -> Result<()> {
     wait::until("belay to write", wait::SOON, || async {
         let at = fs::read_to_string(format!("/proc/{id}/wchan")).unwrap_or_default();

@@ -1,12 +1,13 @@
-//! What must be said of each rollout of each scenario, in the order of the writes of its image; the
-//! install is the first.
+//! The expected judgements of each scenario's rollouts, in the order of the image writes. The first
+//! is the install.
 
-/// The words of a rollout's judgements, without repetitions.
+/// The sequence of a rollout's judgements, without repetitions.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Expected {
-    /// With the deadline of the Deployment, 10 s, which is shorter than what certain causes get.
+    /// With the Deployment's deadline of 10 s, which is shorter than the window for definite
+    /// causes.
     pub(crate) own: &'static str,
-    /// With a deadline of 10 minutes, and 3 s for certain causes.
+    /// With a deadline of 10 minutes, and 3 s for definite causes.
     pub(crate) patient: &'static str,
 }
 
@@ -14,10 +15,10 @@ const fn both(words: &'static str) -> Expected {
     Expected { own: words, patient: words }
 }
 
-/// Rolled out, and then left for another image.
+/// Rolled out, and then superseded by another image.
 const LEFT: Expected = both("rolling > baking");
 const GOOD: Expected = both("rolling > baking > healthy");
-/// Once good, then not, then good again.
+/// Breaks during the bake, and recovers.
 const MENDED: Expected = both("rolling > baking > broken > baking > healthy");
 const BAD_IMAGE: Expected = both("rolling > rolling ImagePull > failed ImagePullFailed");
 

@@ -1,5 +1,5 @@
-//! The judgements of one rollout, as the operator comes to them: at each event and at each wake-up
-//! that it asked for, carrying what it asked to have remembered.
+//! Judges a rollout as the operator does: at each event and each requested wake-up, carrying its
+//! state from one judgement to the next.
 
 use belay_api::{Duration, reasons::HealthyReason, release::Progress};
 use belay_engine::{
@@ -11,20 +11,20 @@ use jiff::{SignedDuration, Timestamp};
 
 /// More wake-ups than any rollout asks for after its last event.
 const MOST_WAKES: usize = 20;
-/// Events that are merged are not further apart than this.
+/// The longest gap between events that are merged.
 const SOON: SignedDuration = SignedDuration::from_millis(200);
-/// So much later than the other one a watch may be.
+/// How far one watch may lag behind the other.
 const LATE: SignedDuration = SignedDuration::from_millis(400);
 
-/// What a Target asks for.
+/// The target's deadline settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Patience {
-    /// The default: the deadline of the Deployment itself, and 30 s for what is certain, which is
-    /// longer here.
+    /// The default: the Deployment's own deadline, and 30 s for definite causes, which is longer
+    /// here.
     OfKubernetes,
     /// A deadline that is longer than Kubernetes' own, and `fail-fast` after 3 s.
     Long,
-    /// The same without `fail-fast`.
+    /// Like `Long`, without `fail-fast`.
     WhileAvailable,
 }
 
@@ -53,13 +53,13 @@ impl Patience {
         }
     }
 
-    /// How long a cause must have stood to end a rollout.
+    /// How long a cause must persist to end a rollout.
     pub(crate) fn window(self, failure: &Failure) -> SignedDuration {
         let (deadline, fast) = self.seconds();
         let (deadline, fast) = (deadline.cast_signed(), fast.cast_signed());
         let seconds = match failure.reason {
             HealthyReason::BakeFailed => fast,
-            // Three bakes and a deadline after the success, which is not when it broke.
+            // Ends three bakes and a deadline after the success, regardless of when it broke.
             HealthyReason::BakeUnstable => 0,
             HealthyReason::DeadlineExceeded => deadline,
             _ if is_environmental(failure.reason, failure.not_started, true) => deadline,
@@ -69,7 +69,7 @@ impl Patience {
     }
 }
 
-/// What of the events reaches the operator.
+/// Which events reach the operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum View {
     /// All of them, in their order.
@@ -78,9 +78,9 @@ pub(crate) enum View {
     WritesOnly,
     /// Every third, the others merged into it.
     Third(usize),
-    /// Those of pods come late.
+    /// Pod events arrive late.
     PodsLate,
-    /// Those of the Deployment come late.
+    /// Deployment events arrive late.
     DeploymentLate,
     /// The pods may not be read.
     WithoutPods,
@@ -101,7 +101,8 @@ impl View {
     /// What is seen, and when.
     fn of(self, rollout: &Rollout) -> Vec<Seen> {
         let samples = &rollout.samples;
-        // Events are merged only with others that follow soon: a watch does not hold back the last one.
+        // Only events in quick succession are merged, because a watch does not hold back the last
+        // one.
         let is_last = |number: usize| {
             let next = samples.get(number + 1);
             next.is_none_or(|next| next.at.duration_since(samples[number].at) > SOON)
@@ -135,7 +136,7 @@ impl View {
         }
     }
 
-    /// Everything arrives twice: one half of it at once, the other later.
+    /// Each sample arrives in two halves, one at once and one late.
     fn late(rollout: &Rollout, see: impl Fn(usize, usize) -> Seen) -> Vec<Seen> {
         let samples = &rollout.samples;
         let arrivals = |late: SignedDuration| samples.iter().map(move |sample| sample.at + late);
@@ -147,7 +148,7 @@ impl View {
             .into_iter()
             .filter_map(|at| {
                 let now = until(at)?;
-                // Before the first one is late, it is all there is.
+                // Until the first sample's delay has passed, it is the only one.
                 let before = until(at - LATE).unwrap_or_default();
                 Some(Seen { at, ..see(now, before) })
             })
@@ -169,7 +170,7 @@ pub(crate) struct Look {
     pub(crate) at: Timestamp,
     /// The sample that it saw.
     pub(crate) sample: usize,
-    /// Whether it was because of the time, not of an event.
+    /// Whether a timer triggered it, rather than an event.
     pub(crate) is_wake: bool,
     pub(crate) state: RolloutState,
 }
@@ -195,8 +196,7 @@ impl Look {
     }
 }
 
-/// All judgements of a rollout, up to its verdict. A rollout that nothing follows goes on after its
-/// last event, as it is.
+/// All judgements of a rollout up to its verdict. Unless it is superseded, its last state persists.
 pub(crate) fn looks(rollout: &Rollout, patience: Patience, view: View) -> Vec<Look> {
     looks_with(rollout, patience.terms(rollout), view)
 }
@@ -217,7 +217,7 @@ pub(crate) fn looks_with(rollout: &Rollout, terms: Terms, view: View) -> Vec<Loo
     looker.looks
 }
 
-/// The different words, in order.
+/// The distinct judgements, in order.
 pub(crate) fn words(looks: &[Look]) -> String {
     let mut words: Vec<_> = looks.iter().map(Look::word).collect();
     words.dedup();
@@ -250,7 +250,7 @@ impl Looker {
         (self.progress, self.wake) = (progress, wake);
     }
 
-    /// The wake-ups before a time; without one, all that come.
+    /// Runs the wake-ups before a time or, without one, all of them.
     fn wake_until(&mut self, seen: &Seen, end: Option<Timestamp>) {
         for _ in 0..MOST_WAKES {
             let due = self.wake.filter(|wake| end.is_none_or(|end| *wake < end));
@@ -261,9 +261,9 @@ impl Looker {
     }
 }
 
-/// When there was progress last before a look: more new pods, or more of them available, or fewer old
-/// ones than ever since the rollout began, was resumed, or got its first replicas; and, after success,
-/// any change at all.
+/// The time of the last progress before a judgement. Progress is a new high of new or available
+/// pods, or a new low of old ones, since the rollout began, resumed or got its first replicas.
+/// After success, any change counts.
 pub(crate) fn moved(rollout: &Rollout, look: &Look) -> Timestamp {
     let samples = &rollout.samples[..=look.sample];
     let mut best: Option<Truth> = None;
@@ -296,7 +296,7 @@ pub(crate) fn moved(rollout: &Rollout, look: &Look) -> Timestamp {
     moved
 }
 
-/// When success began that lasted for longer than the status may lag behind.
+/// The start of a success that lasted longer than the status may lag.
 pub(crate) fn lasting_success(rollout: &Rollout) -> Option<Timestamp> {
     let mut since = None;
     for sample in &rollout.samples {

@@ -1,7 +1,8 @@
-//! The operator's judgement, on rollouts as real controllers did them (`cargo xtask record-rollouts`).
+//! The operator's judgement of rollouts recorded from the real controllers (`cargo xtask
+//! record-rollouts`).
 //!
-//! What is expected stands in a table that was written by hand; whether a success is one is asked
-//! of the pods, not of the Deployment's status.
+//! The expected results are in a table that is not generated from the judge. Whether a success is
+//! real is decided from the pods, not from the Deployment's status.
 
 mod expected;
 mod looks;
@@ -134,7 +135,7 @@ fn no_success_is_false_whatever_is_seen_of_it() -> Result<()> {
                 );
             }
             for look in looks.iter().filter(|look| look.state == RolloutState::ScaledToZero) {
-                // Pods that are still there only wait for their end.
+                // The remaining pods are only terminating.
                 let is_zero = rollout.was(look.sample, |truth| truth.wanted == 0);
                 assert!(is_zero, "{name}, {patience:?}, {view:?}: zero at {}", look.at);
             }
@@ -143,7 +144,7 @@ fn no_success_is_false_whatever_is_seen_of_it() -> Result<()> {
     Ok(())
 }
 
-/// An operator that has not noticed yet that somebody else's image is there.
+/// The operator has not yet noticed that someone else changed the image.
 #[test]
 fn no_success_is_that_of_another_image() -> Result<()> {
     let mut left_unfinished = 0;
@@ -178,7 +179,7 @@ fn no_failure_is_false_or_early_whatever_is_seen_of_it() -> Result<()> {
             let Some((last, RolloutState::Failed(failure))) = failed else { continue };
             let context = format!("{name}, {patience:?}, {view:?}: {failure:?} at {}", last.at);
             assert!(!rollout.ends_well(), "{context}");
-            // Nothing of it had moved for as long as the cause must stand.
+            // The rollout made no progress during the cause's window.
             let moved = looks::moved(rollout, last);
             let stood = last.at.duration_since(moved);
             assert!(stood + LAG >= patience.window(failure), "{context}, moved at {moved}");
@@ -217,7 +218,8 @@ fn whatever_is_seen_of_it_the_end_is_the_same() -> Result<()> {
             if view == View::WithoutPods {
                 continue;
             }
-            // The cause that is named may differ: who sees a pod late does not know why it waits.
+            // The reported cause may differ, because a late view of a pod does not show why it
+            // waits.
             let end = |view| {
                 let word = looks(rollout, patience, view).last().map(Look::word)?;
                 word.split(' ').next().map(str::to_owned)
@@ -251,7 +253,7 @@ fn a_failing_rollout_gets_its_deadline_while_old_pods_keep_the_promise(
     Ok(())
 }
 
-/// Without pods there is no fast failure and no cause, and all that was so is found all the same.
+/// Without pods there is no fast failure and no cause, but every outcome is still detected.
 #[test]
 fn without_pods_the_deadline_decides() -> Result<()> {
     let mut failed = 0;
@@ -274,7 +276,7 @@ fn without_pods_the_deadline_decides() -> Result<()> {
     Ok(())
 }
 
-/// Where others are wrong, we are right: at the very samples.
+/// Belay is right at exactly the samples where the naive predicates are wrong.
 #[test]
 fn we_do_not_say_what_is_wrong_of_the_naive_predicates() -> Result<()> {
     for Recorded { scenario, rollouts, .. } in recorded()? {
@@ -309,7 +311,7 @@ fn everywhere() -> impl Iterator<Item = (Patience, View)> {
     Patience::ALL.into_iter().flat_map(|patience| View::ALL.map(move |view| (patience, view)))
 }
 
-/// The table itself: a rollout that is left alone ends in a verdict or waits for somebody.
+/// Checks the table itself: an undisturbed rollout ends in a verdict or waits for a user.
 #[test]
 fn the_last_rollout_of_every_row_ends() {
     for (name, row) in EXPECTED {

@@ -51,7 +51,7 @@ fn shape(status: &Value) -> String {
     format!("{} {state:?} {reason} {code} ready={}", status["restartCount"], status["ready"])
 }
 
-/// The real kubelet looks once a second, so it misses some states, and it repeats others.
+/// The real kubelet syncs once a second, so it misses some states and repeats others.
 #[test]
 fn the_scripted_kubelet_goes_through_the_recorded_states_in_their_order() -> Result<()> {
     for scenario in SCENARIOS.iter().filter(|scenario| scenario.fate != Fate::Ready) {

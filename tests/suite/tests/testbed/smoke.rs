@@ -134,8 +134,8 @@ async fn helm_installs_and_upgrades_through_a_post_renderer(#[case] helm: Binary
     Ok(())
 }
 
-/// `cat` changes nothing: what is shown is that Helm runs a post-renderer here at all. Helm 4 takes
-/// plugins only, so `cat` is wrapped in one.
+/// `cat` changes nothing, so this only shows that Helm runs a post-renderer. Helm 4 accepts only
+/// plugins, so `cat` is wrapped in one.
 async fn post_renderer(cluster: &Cluster, helm: Binary) -> Result<String> {
     if helm == Binary::Helm3 {
         return Ok("cat".to_owned());

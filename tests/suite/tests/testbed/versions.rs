@@ -1,4 +1,4 @@
-//! Versions tell the truth: a chart or a client that looks at them must not be misled.
+//! The components report their real versions, because charts and clients depend on them.
 
 use anyhow::{Context as _, Result, ensure};
 use belay_components::{Binary, Component};

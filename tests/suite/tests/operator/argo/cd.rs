@@ -163,7 +163,7 @@ impl Lab {
             .await
     }
 
-    /// Waits until Argo CD runs this tag, is pointed at it, and Belay calls it active.
+    /// Waits until Argo CD runs and targets this tag, and its Release is active.
     async fn agrees(&self, name: &str, tag: &str) -> Result<()> {
         self.bed
             .wait(&format!("{name} to run {tag}"), || async {

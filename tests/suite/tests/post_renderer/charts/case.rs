@@ -9,7 +9,7 @@ use belay_suite::helms::Major;
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Case {
-    /// The point of the chart, for whoever reads it.
+    /// Describes the chart for readers.
     #[serde(rename = "about")]
     _about: String,
     /// More arguments of `helm template`.
@@ -50,7 +50,7 @@ pub(crate) struct ExpectedTarget {
     pub(crate) namespace: Option<String>,
     #[serde(default)]
     pub(crate) hook: bool,
-    /// The one major that hands it over, where that is not both.
+    /// Set if only one Helm major version passes it to the post-renderer.
     pub(crate) only: Option<Major>,
     /// Images by name; `null` for an empty or an absent one.
     pub(crate) containers: BTreeMap<String, Option<String>>,
@@ -93,17 +93,18 @@ impl Expected {
     }
 }
 
-/// What must become of the bytes.
+/// The expected change of the bytes.
 #[derive(Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Change {
-    /// What becomes of each owned container, where it is not what was asked for.
+    /// The outcome for each owned container, if it differs from the requested one.
     pub(crate) outcomes: Option<Vec<String>>,
-    /// The lines that are no longer there, and those that are instead, without their indentation.
+    /// The removed lines and their replacements, without indentation.
     pub(crate) gone: Option<Vec<String>>,
     pub(crate) new: Option<Vec<String>>,
-    /// Or all of the output: the input with each of these texts, which it has once, replaced.
+    /// Alternatively the whole output: the input with each of these strings, which occur once,
+    /// replaced.
     pub(crate) in_place: Option<Vec<(String, String)>>,
-    /// Or no output: the beginning of the error.
+    /// Alternatively no output, and the prefix of the error.
     pub(crate) error: Option<String>,
 }

@@ -1,8 +1,8 @@
 //! Charts in the idioms of popular ones, as both Helms render them.
 //!
-//! Beside each chart, `case.json` says by hand which workloads Helm hands over, and which bytes a
-//! preserved and a stripped image change. Who checks is no part of `belay`: kubectl reads every
-//! stream with the YAML reader that the API server has, and both Helms read what was spliced.
+//! Each chart's `case.json` states which workloads Helm passes on, and which bytes a preserved and
+//! a stripped image change. The checks are independent of `belay`: kubectl parses every stream with
+//! the API server's YAML parser, and both Helms parse the spliced output.
 
 mod case;
 
@@ -28,7 +28,6 @@ use tokio::{sync::Semaphore, task::JoinSet};
 use self::case::{Case, Change, Owned};
 use belay_suite::helms::{self, Major, WEB};
 
-/// How many charts are worked on at the same time.
 const AT_ONCE: usize = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -237,7 +236,7 @@ impl Run {
         Ok(read)
     }
 
-    /// What `before` must have become, by nothing but the case.
+    /// The expected result for `before`, derived from the case alone.
     fn wanted(&self, before: &[Value], verb: Verb, outcomes: &[&str]) -> Result<Vec<Value>> {
         let mut wanted = before.to_vec();
         ensure!(outcomes.len() == self.case.owned.len(), "an outcome for each");
@@ -264,8 +263,8 @@ impl Run {
         Ok(wanted)
     }
 
-    /// What Helm prints holds all that it was given. Beside it Helm 3 prints hooks, and Helm 4
-    /// CRDs, that no post-renderer sees.
+    /// Checks that Helm prints everything that it was given. Helm 3 also prints hooks, and Helm 4
+    /// CRDs, which no post-renderer sees.
     fn rendered(&self, wanted: &[Value], rendered: &[Value]) -> Result<()> {
         let mut rest = rendered.to_vec();
         for object in wanted {
@@ -285,7 +284,7 @@ impl Run {
     }
 }
 
-/// `assert_eq!` as an error, so that it says of which chart.
+/// Like `assert_eq!`, but returns an error so that it can name the chart.
 fn equal<T: PartialEq + Debug>(what: &str, found: &T, wanted: &T) -> Result<()> {
     ensure!(found == wanted, "{what}: found {found:?}, not {wanted:?}");
     Ok(())
@@ -320,7 +319,7 @@ fn no_decision_changes_nothing(manifest: &Manifest<'_>) -> Result<()> {
     Ok(())
 }
 
-/// What was found is what the API server's reader makes of the same bytes.
+/// The images found match what the API server's parser reads from the same bytes.
 fn images_are_what_kubectl_reads(manifest: &Manifest<'_>, objects: &[Value]) -> Result<()> {
     for target in &manifest.targets {
         let name = target.name.as_deref().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! One cell: a situation, gone through in one mode, in a namespace of its own.
+//! One cell of the matrix: a situation in one mode, in its own namespace.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,22 +21,21 @@ use super::{
 };
 use belay_suite::helms::{self, OPERATOR, WEB};
 
-/// What became of a cell.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
-    /// What was not as the matrix says.
+    /// Deviations from the matrix.
     pub(crate) problems: Vec<String>,
     /// belay's decisions about `web`, in turn.
     pub(crate) decisions: Vec<String>,
     /// What the last run of Helm did to the image of `web`.
     pub(crate) image: String,
-    /// Helm's own words where it does not offer this.
+    /// Helm's error if it does not support this situation.
     pub(crate) not_offered: Option<String>,
     /// Where the guide says what to do.
     pub(crate) guides: BTreeSet<String>,
 }
 
-/// A cell on its way.
+/// A running cell.
 struct Cell<'m> {
     cluster: &'static Cluster,
     matrix: &'m Matrix,
@@ -50,7 +49,7 @@ struct Cell<'m> {
     outcome: Outcome,
 }
 
-/// What a step did, beside what can be looked at.
+/// The results of a step that the cluster does not show.
 #[derive(Default)]
 struct Done {
     exit: i32,
@@ -60,7 +59,7 @@ struct Done {
     report: Option<String>,
 }
 
-/// Goes through a situation in one mode.
+/// Runs a situation in one mode.
 pub(crate) async fn run(matrix: &Matrix, mode: &Mode, situation: &Situation) -> Result<Outcome> {
     let cluster = Cluster::shared().await?;
     let namespace = cluster.namespace("matrix").await?;
@@ -267,7 +266,7 @@ impl Cell<'_> {
         let Way { helm, args } = if verb == "install" { &mode.born } else { &mode.then };
         let renders = ["install", "upgrade", "template"].contains(&verb);
         let report = helms::report_below(&self.state);
-        // What is found there later is of this run.
+        // Any report found later is then from this run.
         let _ = fs::remove_file(&report);
         let mut tool = helms::helm(self.cluster, *helm, &self.state).await?;
         tool = tool.args([verb, WEB]);
@@ -300,7 +299,7 @@ impl Cell<'_> {
         self.scene.images_in(&found.ok()?, &self.situation.watch)
     }
 
-    /// Compares what Helm and belay said.
+    /// Compares the output of Helm and belay.
     fn compare_run(
         &mut self,
         step: &Step,
@@ -398,7 +397,7 @@ impl Cell<'_> {
         }
     }
 
-    /// Compares what there is.
+    /// Compares the state of the cluster.
     fn compare_states(&self, expected: &Expected, before: &Look, problems: &mut Vec<String>) {
         let mut places: BTreeSet<_> = self.situation.watch.clone();
         places.extend([Place::Web, Place::Sidecar, Place::Init]);
@@ -422,7 +421,7 @@ impl Cell<'_> {
         }
         for (place, was) in &before.rollouts {
             let Some(is) = self.look.rollouts.get(place).filter(|is| is.uid == was.uid) else {
-                // Gone, or another one of the same name: nothing rolled.
+                // Deleted, or replaced by an object of the same name, so nothing rolled.
                 continue;
             };
             let (old, new) = (before.state(*place), self.look.state(*place));

@@ -1,8 +1,8 @@
 //! The matrix as `tests/suite/matrix/post-renderer.json` states it.
 //!
-//! The state of a container is one string: `1.1.0 by belay-operator/A, stored none` is the live
+//! The state of a container is one string. `1.1.0 by belay-operator/A, stored none` gives the live
 //! image (short for `registry.example/web:1.1.0`), the managers that own it, each with the first
-//! X
+//! letter of its operation, and the image in the manifest that Helm stored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,11 +24,10 @@ pub(crate) struct Matrix {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Mode {
     pub(crate) name: String,
-    /// What it is, for the reader.
     pub(crate) about: String,
     /// Where upgrades are merged; also the name for all such modes.
     pub(crate) side: Side,
-    /// How the release is born.
+    /// How the release is installed.
     pub(crate) born: Way,
     /// How it is upgraded.
     pub(crate) then: Way,
@@ -56,7 +55,6 @@ pub(crate) struct Way {
 #[serde(deny_unknown_fields)]
 pub(crate) struct Situation {
     pub(crate) name: String,
-    /// What it is, for the reader.
     pub(crate) about: String,
     /// A folder of `tests/suite/charts`, `matrix` unless given.
     #[serde(default)]
@@ -64,7 +62,7 @@ pub(crate) struct Situation {
     /// Arguments for each install, upgrade and template. `OTHER` stands for a second namespace.
     #[serde(default)]
     pub(crate) args: String,
-    /// Workloads to look at besides `web`.
+    /// Workloads to check besides `web`.
     #[serde(default)]
     pub(crate) watch: BTreeSet<Place>,
     pub(crate) steps: Vec<Step>,
@@ -88,14 +86,14 @@ pub(crate) enum Place {
     Custom,
 }
 
-/// One thing that somebody does: one of the first eight fields.
+/// One action. Exactly one of the first eight fields is set.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Step {
     /// Helm is run: the verb and its arguments, without release, chart and namespace.
     #[serde(default)]
     pub(crate) helm: Option<String>,
-    /// The operator moves the image to this tag and says so in its annotation.
+    /// The operator sets the image to this tag, with its annotation.
     #[serde(default)]
     pub(crate) operator: Option<String>,
     /// Somebody sets the image to this tag with `kubectl edit`.
@@ -120,7 +118,7 @@ pub(crate) struct Step {
     /// The modes and sides in which this is done, with spaces between them; all unless given.
     #[serde(default)]
     pub(crate) only: Option<String>,
-    /// For `helm`: the way of another mode.
+    /// For `helm`: use the Helm and arguments of another mode.
     #[serde(default)]
     pub(crate) like: Option<String>,
     /// For `helm`: arguments of belay.
@@ -132,26 +130,26 @@ pub(crate) struct Step {
     /// For `operator` and `person`: which workload, `web` unless given.
     #[serde(default)]
     pub(crate) on: Option<Place>,
-    /// For `operator`: without force, as which every move of the operator begins.
+    /// For `operator`: apply without force, as the operator always does first.
     #[serde(default)]
     pub(crate) unforced: bool,
-    /// What must follow: for `all`, for a side, or for modes with spaces between them. The more
-    /// special one wins, field by field.
+    /// Expectations for `all`, for a side, or for space-separated modes. The most specific one
+    /// wins, field by field.
     #[serde(default)]
     pub(crate) expect: BTreeMap<String, Expected>,
 }
 
-/// What must follow a step.
+/// The expected result of a step.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Expected {
     /// The exit code, 0 unless given.
     #[serde(default)]
     pub(crate) exit: Option<i32>,
-    /// What Helm, or the API server, says: a part of it.
+    /// A substring of the error from Helm or the API server.
     #[serde(default)]
     pub(crate) error: Option<String>,
-    /// Helm does not offer this here; `error` is its own reason.
+    /// Helm does not support this here, and `error` is its reason.
     #[serde(default)]
     pub(crate) na: Option<bool>,
     /// What belay decides about `web`; `none` where Helm does not get as far as running it.
@@ -175,10 +173,10 @@ pub(crate) struct Expected {
     /// The states of others.
     #[serde(default)]
     pub(crate) also: Option<BTreeMap<Place, String>>,
-    /// How often `web` rolls where that does not follow from its image: there and back again.
+    /// How often `web` rolls, if its image does not show that because it changed and changed back.
     #[serde(default)]
     pub(crate) rolls: Option<i64>,
-    /// Something else of `web` changes: its generation moves, nothing rolls.
+    /// Something else in `web` changes: its generation increases without a rollout.
     #[serde(default)]
     pub(crate) touched: Option<bool>,
     /// The image that Helm prints, for `template` and dry runs.
@@ -209,7 +207,6 @@ impl Matrix {
         Ok(matrix)
     }
 
-    /// The mode of this name.
     pub(crate) fn mode(&self, name: &str) -> Result<&Mode> {
         self.modes.iter().find(|mode| mode.name == name).with_context(|| format!("no mode {name}"))
     }
@@ -258,12 +255,12 @@ impl Matrix {
 }
 
 impl Step {
-    /// Whether this is done in a mode.
+    /// Whether this step runs in a mode.
     pub(crate) fn is_for(&self, mode: &Mode) -> bool {
         self.only.as_ref().is_none_or(|selector| rank(selector, mode).is_some())
     }
 
-    /// What must follow in a mode.
+    /// The expected result in a mode.
     pub(crate) fn expected(&self, mode: &Mode) -> Result<Expected> {
         let mut matching: Vec<_> = self
             .expect
@@ -281,7 +278,7 @@ impl Step {
     }
 }
 
-/// How special a selector is for a mode: `all`, then its side, then its name.
+/// How specific a selector is for a mode: `all`, then its side, then its name.
 fn rank(selector: &str, mode: &Mode) -> Option<u8> {
     let side = match mode.side {
         Side::Client => "client",

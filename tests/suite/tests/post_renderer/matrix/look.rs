@@ -1,4 +1,4 @@
-//! What there is after a step: live images and their owners, rollouts, what Helm stored.
+//! The state after a step: live images and their owners, rollouts, and what Helm stored.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -26,7 +26,7 @@ pub(crate) struct Scene {
     pub(crate) group: String,
 }
 
-/// All that is looked at.
+/// A snapshot of everything that the matrix checks.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Look {
     /// `1.1.0 by helm/U`, or `absent`.
@@ -40,7 +40,7 @@ pub(crate) struct Look {
     pub(crate) records: BTreeMap<u32, String>,
 }
 
-/// What tells that a Deployment rolled, or that anything of its spec changed.
+/// Shows whether a Deployment rolled, or its spec changed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Rollouts {
     pub(crate) uid: String,
@@ -72,7 +72,6 @@ pub(crate) fn image_of(state: &str) -> &str {
 }
 
 impl Place {
-    /// The container's name.
     pub(crate) fn container(self) -> &'static str {
         match self {
             Self::Web | Self::Other | Self::Hook | Self::Custom => "app",
@@ -86,7 +85,6 @@ impl Place {
         if self == Self::Init { "initContainers" } else { "containers" }
     }
 
-    /// The object's name.
     pub(crate) fn object(self) -> &'static str {
         if self == Self::Hook { "web-hook" } else { WEB }
     }
@@ -103,24 +101,21 @@ impl Place {
 }
 
 impl Scene {
-    /// The namespace of a place.
     pub(crate) fn namespace_of(&self, place: Place) -> &str {
         if place == Place::Other { &self.other } else { &self.namespace }
     }
 
-    /// The API group of a place.
     pub(crate) fn group_of(&self, place: Place) -> &str {
         if place == Place::Custom { &self.group } else { "apps" }
     }
 
-    /// The objects of a place.
     pub(crate) fn api(&self, place: Place) -> Api<DynamicObject> {
         let kind = GroupVersionKind::gvk(self.group_of(place), "v1", "Deployment");
         let resource = ApiResource::from_gvk(&kind);
         Api::namespaced_with(self.client.clone(), self.namespace_of(place), &resource)
     }
 
-    /// Looks at everything but the stored manifest.
+    /// Reads everything but the stored manifest.
     pub(crate) async fn look(&self, watch: &BTreeSet<Place>) -> Result<Look> {
         let mut look = Look::default();
         for place in watch.iter().chain([&Place::Web]) {
@@ -211,7 +206,7 @@ impl Scene {
     }
 }
 
-/// What the Deployment controller counts rollouts with.
+/// The annotation in which the Deployment controller counts rollouts.
 const REVISION: &str = "deployment.kubernetes.io/revision";
 
 fn container(object: &Value, place: Place) -> Option<&Value> {

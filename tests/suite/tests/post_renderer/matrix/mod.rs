@@ -1,7 +1,7 @@
 //! Every situation under every way to run Helm.
 //!
-//! A part of it, while looking for an error: `BELAY_MATRIX=co-owned` or `BELAY_MATRIX=helm3`. The
-//! test then fails for the cells that did not run.
+//! To debug a subset, set `BELAY_MATRIX=co-owned` or `BELAY_MATRIX=helm3`. The test then fails for
+//! the cells that did not run.
 
 mod cell;
 mod data;
@@ -14,7 +14,6 @@ use tokio::{sync::Semaphore, task::JoinSet};
 
 use self::{cell::Outcome, data::Matrix};
 
-/// How many cells run side by side.
 const AT_ONCE: usize = 6;
 
 fn read() -> Result<Matrix> {
@@ -26,7 +25,7 @@ fn read() -> Result<Matrix> {
 /// Names of a mode and a situation.
 type Id = (String, String);
 
-/// How each Helm applies unless it is told otherwise.
+/// The default mode of each Helm.
 const USUAL: [&str; 2] = ["helm3", "helm4-ssa"];
 
 #[tokio::test(flavor = "multi_thread")]
@@ -79,7 +78,7 @@ async fn check(is_wanted: fn(&str) -> bool) -> Result<()> {
     Ok(())
 }
 
-/// `ok  helm4-ssa  co-owned  pass, strip  image 1.0.0 kept`, and whether it is one of the good.
+/// `ok  helm4-ssa  co-owned  pass, strip  image 1.0.0 kept`, and whether the cell passed.
 fn line((mode, situation): &Id, outcome: &Result<Outcome>) -> (String, bool) {
     let line = |word: &str, rest: &str| {
         format!("{word:<5} {mode:<16} {situation:<28} {rest}").trim_end().to_owned()
