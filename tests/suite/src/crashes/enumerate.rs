@@ -15,12 +15,12 @@ use super::{
 };
 
 /// Limits concurrent namespaces across all scenarios of this process. A run mostly waits.
-static ROOM: Semaphore = Semaphore::const_new(8);
+static RUN_SLOTS: Semaphore = Semaphore::const_new(8);
 /// A trace with fewer writes cannot have captured the scenario.
-const FEWEST_WRITES: usize = 4;
+const MIN_WRITES: usize = 4;
 /// How long an idle operator may leave unexpected objects before the run fails. Longer than every
 /// window and interval of a run.
-const PATIENCE: Duration = Duration::from_secs(10);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone)]
 pub struct Enumeration {
@@ -55,7 +55,7 @@ impl Enumeration {
         report.add("no crash", &reference.findings);
         report.check()?;
         report.points = reference.writes.cuts.len();
-        ensure!(report.points >= FEWEST_WRITES, "only {} writes", report.points);
+        ensure!(report.points >= MIN_WRITES, "only {} writes", report.points);
         let mut runs = JoinSet::new();
         for cut in reference.writes.cuts.clone() {
             let (this, reference) = (self.clone(), reference.clone());
@@ -76,7 +76,7 @@ impl Enumeration {
     }
 
     async fn play(&self, cut: Option<&Cut>, expected: Option<&Outcome>) -> Result<Outcome> {
-        let _room = ROOM.acquire().await?;
+        let _room = RUN_SLOTS.acquire().await?;
         let settings = if cut.is_some() { &self.cut_settings } else { &self.settings };
         let scene =
             Scene::open(self.scenario, settings, cut.cloned().map(Disturbance::Crash)).await?;
@@ -90,7 +90,7 @@ impl Enumeration {
                 ensure!(differences.is_empty(), "{differences}");
                 Ok(())
             };
-            scene.rest_on(PATIENCE, same).await.map_err(|error| (Breach::Objects, error))
+            scene.rest_on(SETTLE_TIMEOUT, same).await.map_err(|error| (Breach::Objects, error))
         };
         if let Err((breach, error)) = scene.run(play, |error| (Breach::End, error)).await {
             findings.push((breach, format!("{error:#}")));

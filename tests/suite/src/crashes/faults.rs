@@ -29,8 +29,8 @@ use crate::random::SplitMix64;
 /// How long a persistent fault lasts: longer than the Lease and the request timeout.
 const OUTAGE: Duration = Duration::from_secs(6);
 /// The limit on attempts of a call during the outage.
-const MOST_TRIES: usize = 60;
-const AT_ONCE: usize = 16;
+const MAX_ATTEMPTS: usize = 60;
+const CONCURRENCY: usize = 16;
 const SEED: u64 = 21;
 
 /// Plays the whole matrix, or a seeded sample of the given size.
@@ -54,7 +54,7 @@ pub async fn fault_matrix(
     report.points = cases.len();
     let mut runs = stream::iter(cases)
         .map(|rule| async move { (rule.to_string(), play(scenario, settings, rule).await) })
-        .buffer_unordered(AT_ONCE);
+        .buffer_unordered(CONCURRENCY);
     while let Some((case, outcome)) = runs.next().await {
         let (calls, findings) = outcome.with_context(|| format!("play {case}"))?;
         report.reached += usize::from(faults(&calls) > 0);
@@ -126,7 +126,7 @@ async fn play(
     let mut findings = Vec::from_iter(end.err().map(|error| (Breach::End, format!("{error:#}"))));
     let (calls, (_, broken)) = (scene.calls(), scene.close().await?);
     findings.extend(broken.into_iter().map(|text| (Breach::Rule, text)));
-    if faults(&calls) > MOST_TRIES {
+    if faults(&calls) > MAX_ATTEMPTS {
         findings.push((Breach::Writes, format!("the call was tried {} times", faults(&calls))));
     }
     Ok((calls, findings))

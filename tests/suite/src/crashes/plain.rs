@@ -3,7 +3,7 @@
 use serde_json::{Map, Value};
 
 /// Fields with timestamps, IDs and counters that come from the API server or the clock.
-const BY_CHANCE: [&str; 18] = [
+const VOLATILE_FIELDS: [&str; 18] = [
     "belay.dev/saved-status",
     "uid",
     "resourceVersion",
@@ -44,7 +44,8 @@ impl Names {
     pub(super) fn value(&self, value: &Value) -> Value {
         match value {
             Value::Object(fields) => {
-                let kept = fields.iter().filter(|(key, _)| !BY_CHANCE.contains(&key.as_str()));
+                let kept =
+                    fields.iter().filter(|(key, _)| !VOLATILE_FIELDS.contains(&key.as_str()));
                 Value::Object(
                     kept.map(|(key, value)| (key.clone(), self.value(value)))
                         .collect::<Map<_, _>>(),
@@ -83,7 +84,7 @@ fn without_times_and_pods(text: &str) -> String {
             return word.replace(bare, "TIME");
         }
         match bare.strip_prefix("web-").and_then(|rest| rest.split_once('-')) {
-            Some((set, pod)) if pod.len() == 5 && is_by_chance(set) && is_by_chance(pod) => {
+            Some((set, pod)) if pod.len() == 5 && is_generated(set) && is_generated(pod) => {
                 word.replace(bare, "POD")
             }
             _ => word.to_owned(),
@@ -94,7 +95,7 @@ fn without_times_and_pods(text: &str) -> String {
 
 /// Whether a controller generated this part of a pod's name. Such parts have no vowels, and no
 /// digits that look like one.
-fn is_by_chance(part: &str) -> bool {
+fn is_generated(part: &str) -> bool {
     part.bytes().all(|one| b"bcdfghjklmnpqrstvwxz2456789".contains(&one))
 }
 

@@ -50,14 +50,14 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// Longer than a run, because Lease renewals would add calls at unpredictable points.
 const LEASE: Duration = Duration::from_mins(10);
 /// The size limit for recorded bodies, which are needed to identify names and writes.
-const BODY: usize = 64 << 10;
+const MAX_BODY_BYTES: usize = 64 << 10;
 /// Poll interval while the objects differ from the expected ones.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 const CONTAINER: &str = "app";
 
 /// The Lease duration and the request timeout in a run with faults, where renewals are among the
 /// calls.
-const SHORT: Duration = Duration::from_secs(5);
+const FAULT_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) enum Disturbance {
     Crash(Cut),
@@ -95,7 +95,7 @@ impl Scene {
         let bed = Bed::in_world(World::with_keda().await?, scenario.name).await?;
         timeline.open(&bed.namespace);
         let plan = FaultPlan::new();
-        plan.keep_bodies(BODY);
+        plan.keep_bodies(MAX_BODY_BYTES);
         let upstream = bed.github.base_url().trim_start_matches("http://").trim_end_matches('/');
         let github = Relay::start(&plan, upstream).await?;
         let registry = Relay::start(&plan, bed.world.registry.host()).await?;
@@ -169,7 +169,8 @@ impl Scene {
             None => Allow::default(),
         };
         let has_faults = matches!(self.disturbance, Some(Disturbance::Fault(_)));
-        let (lease, patience) = if has_faults { (SHORT, SHORT) } else { (LEASE, wait::SOON) };
+        let (lease, patience) =
+            if has_faults { (FAULT_TIMEOUT, FAULT_TIMEOUT) } else { (LEASE, wait::SOON) };
         // A hanging fault is injected above the connection, so this replaces the connection's own
         // timeout.
         let service = service
@@ -180,8 +181,8 @@ impl Scene {
             Wiring {
                 settings: self.settings.clone(),
                 lease,
-                github_patience: patience,
-                registry_patience: patience,
+                github_timeout: patience,
+                registry_timeout: patience,
                 client: Some(client),
                 clock,
                 github: Some(self.github.url()),
@@ -334,7 +335,7 @@ impl Scene {
         loop {
             let quiet = wait::until("the operator to come to rest", wait::SOON, || {
                 let quiet = watch.look(&self.plan);
-                let is_early = looked.as_ref().is_some_and(|(at, _)| at.elapsed() < LOOK);
+                let is_early = looked.as_ref().is_some_and(|(at, _)| at.elapsed() < POLL_INTERVAL);
                 std::future::ready(match quiet {
                     Some(quiet) if quiet >= span && !is_early => Ok(quiet),
                     _ => Err("it is at work"),

@@ -22,7 +22,7 @@ pub const MANAGER: &str = "belay-operator-pause";
 /// The field manager of a ScaledObject's author.
 const AUTHOR: &str = "author";
 /// The metric's target value per pod.
-const EACH: u32 = 10;
+const METRIC_PER_POD: u32 = 10;
 
 pub struct Scaling {
     /// The KEDA operator, which watches only this namespace.
@@ -48,7 +48,7 @@ impl Scaling {
     /// A ScaledObject named after its Deployment, with 1 to 6 replicas: one for every 10 of the
     /// metric.
     pub fn of(&self, deployment: &str) -> ScaledObject {
-        let trigger = self.metrics.trigger(&self.namespace, deployment, EACH);
+        let trigger = self.metrics.trigger(&self.namespace, deployment, METRIC_PER_POD);
         ScaledObject::of(deployment).replicas(1, 6).trigger(trigger)
     }
 

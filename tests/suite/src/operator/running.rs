@@ -46,9 +46,9 @@ pub struct Wiring {
     /// The watched namespace; by default the bed's, `Some(None)` for all.
     pub only: Option<Option<String>>,
     /// The timeout of one GitHub request.
-    pub github_patience: Duration,
+    pub github_timeout: Duration,
     /// The timeout of all registry requests for one image.
-    pub registry_patience: Duration,
+    pub registry_timeout: Duration,
     /// How many workloads are reconciled concurrently.
     pub at_once: usize,
     pub metrics: Arc<Metrics>,
@@ -80,8 +80,8 @@ impl Default for Wiring {
             argocd: None,
             notify: None,
             only: None,
-            github_patience: Duration::from_secs(30),
-            registry_patience: Duration::from_secs(30),
+            github_timeout: Duration::from_secs(30),
+            registry_timeout: Duration::from_secs(30),
             at_once: 8,
             metrics: Arc::new(Metrics::new()),
         }
@@ -157,8 +157,8 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
         argocd,
         notify,
         only,
-        github_patience,
-        registry_patience,
+        github_timeout,
+        registry_timeout,
         at_once,
         metrics,
     } = wiring;
@@ -174,7 +174,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
     let base = github.unwrap_or_else(|| bed.github.base_url().to_owned());
     let token = Credential::TokenFile(bed.token.path().to_owned());
     let forge = ForgeClient::new(ForgeSettings {
-        timeout: github_patience,
+        timeout: github_timeout,
         clock: clock.clock(),
         ..ForgeSettings::new(
             base.parse()?,
@@ -191,7 +191,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
         forge: Forge::new(forge),
         poll: PollerSettings { interval, ..PollerSettings::default() },
         registry: Registry::new(RegistrySettings {
-            timeout: registry_patience,
+            timeout: registry_timeout,
             ..RegistrySettings::new(hosts.clone())
         })?,
         settings,

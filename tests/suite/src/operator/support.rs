@@ -164,7 +164,7 @@ pub async fn stalled(bed: &Bed, name: &str, reason: StalledReason) -> Result<Str
 }
 
 /// Waits until a target is not stalled.
-pub async fn going_on(bed: &Bed, name: &str) -> Result<()> {
+pub async fn wait_until_unstalled(bed: &Bed, name: &str) -> Result<()> {
     wait_for_target(bed, name, "not stalled", |status| {
         find(&status.conditions, "Stalled").is_none().then_some(())
     })
@@ -248,7 +248,7 @@ pub async fn events(bed: &Bed, reason: &str) -> Result<Vec<String>> {
 }
 
 /// Waits for an event with this reason whose message contains all of `words`.
-pub async fn told(bed: &Bed, reason: &str, words: &[&str]) -> Result<String> {
+pub async fn wait_for_event(bed: &Bed, reason: &str, words: &[&str]) -> Result<String> {
     bed.wait(&format!("an event {reason} with {words:?}"), || async {
         let all = events(bed, reason).await?;
         let is_it = |text: &&String| words.iter().all(|word| text.contains(word));

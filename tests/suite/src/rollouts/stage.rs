@@ -43,7 +43,7 @@ pub const DEADLINE: u32 = 10;
 pub const ROLLER: &str = "belay-operator";
 
 /// A node counts as lost after 50 s, and all scenarios are recorded concurrently on a busy machine.
-const PATIENCE: Duration = Duration::from_mins(2);
+const TIMEOUT: Duration = Duration::from_mins(2);
 /// A recording ends after this long without an event.
 const QUIET: Duration = Duration::from_millis(1500);
 /// Keywords in the tag decide how the image's pods behave.
@@ -271,7 +271,7 @@ impl<'c> Stage<'c> {
         what: &str,
         is: impl Fn(&Deployment) -> bool,
     ) -> Result<()> {
-        wait::until(what, PATIENCE, || {
+        wait::until(what, TIMEOUT, || {
             std::future::ready(match self.log.deployment() {
                 Ok(deployment) if is(&deployment) => Ok(()),
                 Ok(deployment) => Err(format!("{:?}", deployment.status)),
@@ -283,7 +283,7 @@ impl<'c> Stage<'c> {
     }
 
     pub async fn pods_until(&self, what: &str, are: impl Fn(&[Pod]) -> bool) -> Result<()> {
-        wait::until(what, PATIENCE, || {
+        wait::until(what, TIMEOUT, || {
             std::future::ready(match self.pods() {
                 Ok(pods) if are(&pods) => Ok(()),
                 Ok(pods) => Err(pods.iter().map(describe).collect::<Vec<_>>().join(", ")),
@@ -325,7 +325,7 @@ impl<'c> Stage<'c> {
     /// Lets time pass, to record that nothing happens.
     pub async fn pass(&self, seconds: u64) -> Result<()> {
         let (start, time) = (Instant::now(), Duration::from_secs(seconds));
-        wait::until("time to pass", time + PATIENCE, || {
+        wait::until("time to pass", time + TIMEOUT, || {
             let passed = start.elapsed();
             std::future::ready(if passed >= time { Ok(()) } else { Err(format!("{passed:?}")) })
         })
@@ -335,7 +335,7 @@ impl<'c> Stage<'c> {
 
     /// Waits until the events stop, and returns the recording.
     pub async fn end(&self, scenario: &str, about: &str) -> Result<Recording> {
-        wait::until("quiet", PATIENCE, || {
+        wait::until("quiet", TIMEOUT, || {
             let last = self.log.last().unwrap_or(Timestamp::MIN);
             let quiet = Timestamp::now().duration_since(last).unsigned_abs();
             std::future::ready(if quiet >= QUIET { Ok(()) } else { Err(format!("{quiet:?}")) })
@@ -357,7 +357,7 @@ impl<'c> Stage<'c> {
             .await
             .with_context(|| format!("delete the namespace {}", self.namespace))?;
         let pods: Api<Pod> = self.api();
-        wait::until("the pods to be gone", PATIENCE, || async {
+        wait::until("the pods to be gone", TIMEOUT, || async {
             let list =
                 pods.list(&ListParams::default()).await.map_err(|error| error.to_string())?;
             let count = list.items.len();

@@ -62,7 +62,7 @@ const JUNK: &[&str] = &[
 ];
 
 /// The longest string that leaves room for everything else on one object.
-const MOST: usize = 200_000;
+const MAX_LENGTH: usize = 200_000;
 
 #[derive(Debug, Clone)]
 pub(crate) struct Dice(SplitMix64);
@@ -113,7 +113,7 @@ impl Dice {
     /// server's maximum.
     pub(crate) fn long(&mut self, unit: &str) -> String {
         let bytes = match self.below(100) {
-            0 => MOST,
+            0 => MAX_LENGTH,
             1..=4 => 20_000 + self.below(30_000),
             _ => 2_000 + self.below(2_000),
         };

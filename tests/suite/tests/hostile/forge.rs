@@ -197,7 +197,7 @@ mod exhaustive {
         }
         let operator = Running::start(
             &bed,
-            Wiring { github_patience: Duration::from_secs(1), ..Wiring::default() },
+            Wiring { github_timeout: Duration::from_secs(1), ..Wiring::default() },
         )?;
         neighbours.ready(&targets).await?;
         for Case { name, path, reply, .. } in &cases {

@@ -41,9 +41,9 @@ pub(crate) const KEYS: [&str; 21] = [
 /// Unknown keys, which are harmless.
 const STRANGE: &[&str] = &["tag-patern", "rnage", "Repo", "x", "release", "blocked", "schema"];
 /// The API server's limit on the total size of an object's annotations, keys included.
-const MOST: usize = 256 * 1024;
+const MAX_ANNOTATION_BYTES: usize = 256 * 1024;
 /// Reserved for the good values.
-const ROOM: usize = 20_000;
+const RESERVED_BYTES: usize = 20_000;
 /// The label that marks the Deployments of a batch.
 pub(crate) const BATCH: &str = "hostile-batch";
 
@@ -179,7 +179,7 @@ impl Draft<'_> {
             "image-check" if self.terms.permits_skip && self.dice.one_in(3) => return self.skip(),
             _ => values::bad(key, &mut self.dice),
         };
-        if self.size() + value.len() + ROOM > MOST {
+        if self.size() + value.len() + RESERVED_BYTES > MAX_ANNOTATION_BYTES {
             return;
         }
         self.values.insert(key, value);
@@ -249,7 +249,7 @@ impl Draft<'_> {
         if self.dice.one_in(400) {
             // Fill to the last byte, so that not even Kubernetes' own annotations fit.
             let key = "example.com/fill".to_owned();
-            let left = MOST.saturating_sub(size(annotations) + key.len());
+            let left = MAX_ANNOTATION_BYTES.saturating_sub(size(annotations) + key.len());
             annotations.insert(key, "x".repeat(left));
         }
     }
@@ -280,8 +280,8 @@ fn the_sets_hold_every_key_with_many_good_and_bad_values_and_fit_on_an_object() 
     for number in 0..10_000 {
         let set = Set::new(1, number, &terms(number % 2 == 0));
         let size = size(&set.annotations);
-        assert!(size <= MOST, "{} has {size} bytes", set.name);
-        full += usize::from(size == MOST);
+        assert!(size <= MAX_ANNOTATION_BYTES, "{} has {size} bytes", set.name);
+        full += usize::from(size == MAX_ANNOTATION_BYTES);
         let blamed: BTreeSet<&str> = match &set.label {
             Label::NotFollowed => {
                 labels[0] += 1;

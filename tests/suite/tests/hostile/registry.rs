@@ -272,7 +272,7 @@ mod exhaustive {
             servers.push(server);
         }
         let wiring = Wiring {
-            registry_patience: Duration::from_secs(3),
+            registry_timeout: Duration::from_secs(3),
             registries: servers.iter().map(|server| format!("http://{}", server.host())).collect(),
             ..Wiring::default()
         };

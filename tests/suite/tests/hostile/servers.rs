@@ -20,7 +20,7 @@ use tokio::{
 /// The delay between two bytes of a slow response.
 const TICK: Duration = Duration::from_millis(20);
 /// Larger than any request head.
-const LONGEST_HEAD: usize = 64 << 10;
+const MAX_HEAD_BYTES: usize = 64 << 10;
 
 /// Counts connections on IPv4 and IPv6 loopback.
 pub(crate) struct Trap {
@@ -149,7 +149,7 @@ async fn serve(mut connection: TcpStream, seen: Arc<Mutex<Vec<String>>>, answer:
 
 async fn read_head(connection: &mut TcpStream) -> Option<String> {
     let mut head = Vec::new();
-    while !head.ends_with(b"\r\n\r\n") && head.len() < LONGEST_HEAD {
+    while !head.ends_with(b"\r\n\r\n") && head.len() < MAX_HEAD_BYTES {
         head.push(connection.read_u8().await.ok()?);
     }
     String::from_utf8(head).ok()

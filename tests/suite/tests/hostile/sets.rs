@@ -21,10 +21,10 @@ use crate::{
 /// Batches in each namespace.
 const BATCHES: usize = 3;
 /// Concurrent reconciles, as in the binary.
-const PASSES: usize = 16;
+const CONCURRENCY: usize = 16;
 /// A set needs about four reconciles: its own, and those triggered by writes of its ReleaseTarget
 /// and by the Deployment controller. An operator that reconciles in a loop needs more.
-const PASSES_PER_SET: usize = 12;
+const RECONCILES_PER_SET: usize = 12;
 const NEIGHBOURS: usize = 10;
 /// The GitHub poll interval.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -53,7 +53,7 @@ async fn every_bad_set_of_annotations_is_named_and_no_good_one() -> Result<()> {
 async fn play(world: &'static World, permits_skip: bool) -> Result<()> {
     let (field, neighbours) = Field::new(world, permits_skip).await?;
     let field = Arc::new(field);
-    let mut wiring = Wiring { at_once: PASSES, interval: INTERVAL, ..Wiring::default() };
+    let mut wiring = Wiring { at_once: CONCURRENCY, interval: INTERVAL, ..Wiring::default() };
     wiring.settings.image_check_skip = permits_skip;
     let metrics = wiring.metrics.clone();
     let operator = Running::start(&field.bed, wiring)?;
@@ -86,7 +86,7 @@ async fn play(world: &'static World, permits_skip: bool) -> Result<()> {
     }
     let (passes, sets) = (passes(&metrics)?, BATCHES * SIZE);
     ensure!(passes >= sets / 2, "{passes} passes over {sets} sets are not all that there were");
-    ensure!(passes <= sets * PASSES_PER_SET, "{passes} passes over {sets} sets");
+    ensure!(passes <= sets * RECONCILES_PER_SET, "{passes} passes over {sets} sets");
     operator.handle.ready().map_err(anyhow::Error::msg)?;
     operator.stop().await
 }

@@ -37,7 +37,7 @@ pub(crate) const SECRET: &str = "certificate";
 /// The release that is judged. v1.0.0 runs before it.
 const TAG: &str = "v1.1.0";
 /// A busy node needs minutes for three restarts and their back-offs.
-const PATIENCE: Duration = Duration::from_mins(10);
+const TIMEOUT: Duration = Duration::from_mins(10);
 
 pub(crate) fn repository(name: &str) -> String {
     format!("acme/{name}")
@@ -147,7 +147,7 @@ impl<'n> App<'n> {
             let found = find(&conditions, kind).filter(|one| holds(one));
             found.cloned().ok_or_else(|| anyhow!("{conditions:?}"))
         };
-        Ok(wait::until(&format!("{kind} of {TAG}"), PATIENCE, look).await?)
+        Ok(wait::until(&format!("{kind} of {TAG}"), TIMEOUT, look).await?)
     }
 
     /// Waits until v1.0.0 is healthy again.
@@ -163,7 +163,7 @@ impl<'n> App<'n> {
             let is_so = find(&conditions, "Ready").is_some_and(|one| one.reason == reason);
             is_so.then_some(()).ok_or_else(|| anyhow!("{conditions:?}"))
         };
-        Ok(wait::until(&format!("the target to be {reason}"), PATIENCE, look).await?)
+        Ok(wait::until(&format!("the target to be {reason}"), TIMEOUT, look).await?)
     }
 
     pub(crate) async fn plugin(&self, verb: &str) -> Result<(Option<i32>, String)> {

@@ -20,7 +20,7 @@ use crate::{app, images::Images};
 pub(crate) const REPOSITORY: &str = "acme/shop";
 const MEMBERS: [&str; 4] =
     ["deployment/web", "deployment/worker", "statefulset/queue", "cronjob/report"];
-const PATIENCE: Duration = Duration::from_mins(4);
+const TIMEOUT: Duration = Duration::from_mins(4);
 
 struct Application<'n> {
     node: &'n RealNode,
@@ -59,7 +59,7 @@ pub(crate) async fn play(node: &RealNode, images: &Images<'_>) -> Result<()> {
     ensure!(shown.contains("all members run 1.1.0") && shown.contains("CronJob"), "{shown}");
 
     release("1.3.0", "migrate").await?;
-    wait::until("why to name the failed migration", PATIENCE, || async {
+    wait::until("why to name the failed migration", TIMEOUT, || async {
         let (_, shown) = app::plugin(node, &shop.namespace, "why").await?;
         let parts = ["v1.3.0", "Job shop-migrate-", "exit code 1", "migrate is broken"];
         ensure!(parts.iter().all(|part| shown.contains(part)), "{shown}");
@@ -118,7 +118,7 @@ impl Application<'_> {
             }
             Ok(())
         };
-        Ok(wait::until(&format!("the application to run {version}"), PATIENCE, look).await?)
+        Ok(wait::until(&format!("the application to run {version}"), TIMEOUT, look).await?)
     }
 
     /// The pods of the Deployments and the StatefulSet.

@@ -18,7 +18,7 @@ use kube::{
 use serde_json::{Value, json};
 
 use crate::support::{
-    polls, roll, stalled, told, traced, wait_for_release, wait_for_target, wired,
+    polls, roll, stalled, traced, wait_for_event, wait_for_release, wait_for_target, wired,
 };
 
 /// The host that admission writes into images.
@@ -150,7 +150,7 @@ async fn an_image_that_admission_refuses_is_said_and_a_newer_one_is_tried() -> R
     bed.release("v1.1.0").await?;
     let message = stalled(&bed, "web", StalledReason::ApplyRefused).await?;
     assert!(message.contains("1.1.0 is unsafe"), "{message}");
-    told(&bed, "ApplyRefused", &["Warning", "1.1.0 is unsafe"]).await?;
+    wait_for_event(&bed, "ApplyRefused", &["Warning", "1.1.0 is unsafe"]).await?;
     let applies = || {
         let apply = Calls::any().verb(Verb::Patch(PatchKind::Apply)).resource("deployments");
         plan.trace().count(&apply)

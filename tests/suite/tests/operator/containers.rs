@@ -10,8 +10,8 @@ use rstest::rstest;
 use serde_json::{Value, json};
 
 use crate::support::{
-    REPO, events, going_on, live, polls, roll, stalled, target, told, wait_for_release,
-    wait_for_target,
+    REPO, events, live, polls, roll, stalled, target, wait_for_event, wait_for_release,
+    wait_for_target, wait_until_unstalled,
 };
 
 /// A Deployment with an init container and two containers of the repository, and a sidecar of
@@ -117,7 +117,7 @@ async fn a_bad_annotation_stalls_its_own_target_alone(
         _ => json!(null),
     };
     bed.annotate("bad", key, good).await?;
-    going_on(&bed, "bad").await?;
+    wait_until_unstalled(&bed, "bad").await?;
     bed.wait_for_image("bad", &bed.image("1.1.0")).await?;
     operator.stop().await
 }
@@ -136,7 +136,8 @@ async fn of_two_workloads_with_one_target_the_older_keeps_it() -> Result<()> {
     // By name it would come first.
     let younger = bed.workload("a-web", "1.0.0").annotation("belay.dev/target", "web");
     bed.create(&younger, "helm").await?;
-    told(&bed, "DuplicateTarget", &["Warning", "Deployment/web", "belay.dev/target"]).await?;
+    wait_for_event(&bed, "DuplicateTarget", &["Warning", "Deployment/web", "belay.dev/target"])
+        .await?;
     roll(&bed, "v1.1.0").await?;
     polls(&bed, 4).await?;
     assert_eq!(bed.live("a-web").await?, bed.image("1.0.0"));
@@ -151,7 +152,7 @@ async fn of_two_workloads_with_one_target_the_older_keeps_it() -> Result<()> {
     })
     .await?;
     bed.wait_for_image("a-web", &bed.image("1.1.0")).await?;
-    told(&bed, "Restored", &["v1.1.0"]).await?;
+    wait_for_event(&bed, "Restored", &["v1.1.0"]).await?;
     wait_for_release(&bed, "web", "v1.1.0", ("Active", "True", "Restored")).await?;
     let release = bed.wait_for_healthy("web", "v1.1.0").await?;
     let blocked = condition(&release.status.unwrap_or_default().conditions, "Blocked")
@@ -170,7 +171,7 @@ async fn a_target_that_is_no_name_does_not_touch_who_has_the_workloads_name() ->
     let operator = bed.operator()?;
     bed.wait_for_healthy("web", "v1.0.0").await?;
     bed.create(&bed.web("1.0.0").annotation("belay.dev/target", ".."), "helm").await?;
-    told(&bed, "InvalidConfig", &["Warning", "belay.dev/target", ".."]).await?;
+    wait_for_event(&bed, "InvalidConfig", &["Warning", "belay.dev/target", ".."]).await?;
     bed.release("v1.1.0").await?;
     bed.wait_for_image("shop", &bed.image("1.1.0")).await?;
     bed.wait_for_healthy("web", "v1.1.0").await?;

@@ -10,7 +10,8 @@ use belay_testkit::github::{LimitSettings, Matching, Reply, Rights, Times};
 use rstest::rstest;
 
 use crate::support::{
-    REPO, following_to, gated, going_on, polls, roll, stalled, target, told, wait_for_target,
+    REPO, following_to, gated, polls, roll, stalled, target, wait_for_event, wait_for_target,
+    wait_until_unstalled,
 };
 
 /// Waits until `Ready` is Unknown with these words.
@@ -89,7 +90,7 @@ async fn a_used_up_budget_is_no_absence_of_releases() -> Result<()> {
     })
     .await?;
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-    going_on(&bed, "web").await?;
+    wait_until_unstalled(&bed, "web").await?;
     operator.stop().await
 }
 
@@ -121,7 +122,7 @@ async fn another_repository_under_the_same_name_is_not_followed() -> Result<()> 
     bed.release("v6.6.6").await?;
     let message = stalled(&bed, "web", StalledReason::RepositoryReplaced).await?;
     assert!(message.contains(&before.to_string()) && message.contains(&now.to_string()));
-    told(&bed, "RepositoryReplaced", &["Warning", REPO]).await?;
+    wait_for_event(&bed, "RepositoryReplaced", &["Warning", REPO]).await?;
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
     operator.stop().await
@@ -137,7 +138,7 @@ async fn a_repository_that_was_renamed_is_followed_under_its_old_name() -> Resul
     bed.github.publish("acme/shop", belay_testkit::github::NewRelease::new("v1.1.0"))?;
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;
     bed.wait_for_healthy("web", "v1.1.0").await?;
-    going_on(&bed, "web").await?;
+    wait_until_unstalled(&bed, "web").await?;
     operator.stop().await
 }
 
@@ -153,7 +154,7 @@ async fn a_repository_that_is_not_there_is_said_and_followed_once_it_is() -> Res
     bed.github.create_repository(REPO)?;
     bed.release("v1.1.0").await?;
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;
-    going_on(&bed, "web").await?;
+    wait_until_unstalled(&bed, "web").await?;
     operator.stop().await
 }
 
@@ -166,7 +167,7 @@ async fn a_release_that_is_withdrawn_stays_where_it_runs() -> Result<()> {
     gated(&bed, "web", "v1.0.0", Gate::Lower).await?;
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
-    going_on(&bed, "web").await?;
+    wait_until_unstalled(&bed, "web").await?;
     roll(&bed, "v1.2.0").await?;
     operator.stop().await
 }

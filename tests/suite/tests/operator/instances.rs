@@ -9,7 +9,7 @@ use kube::{
 };
 use serde_json::json;
 
-use crate::support::{events, polls, roll, target, told, wait_for_target, wired};
+use crate::support::{events, polls, roll, target, wait_for_event, wait_for_target, wired};
 
 const OTHER: &str = "other-operator";
 
@@ -52,7 +52,7 @@ async fn a_target_of_another_operator_that_lives_is_left_to_it() -> Result<()> {
     bed.release("v1.1.0").await?;
     let operator = bed.operator()?;
     let way_out = format!("belay.dev/adopt: instance={}", instance(&bed));
-    told(&bed, "AnotherOperator", &["Warning", &way_out]).await?;
+    wait_for_event(&bed, "AnotherOperator", &["Warning", &way_out]).await?;
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
     assert_eq!(bed.targets().get("web").await?, before, "its record is not ours to write");
@@ -60,7 +60,7 @@ async fn a_target_of_another_operator_that_lives_is_left_to_it() -> Result<()> {
     // A user overrides the owner.
     bed.annotate("web", "adopt", json!(format!("instance={}", instance(&bed)))).await?;
     follows(&bed, "belay-operator").await?;
-    told(&bed, "TakenOver", &[&instance(&bed)]).await?;
+    wait_for_event(&bed, "TakenOver", &[&instance(&bed)]).await?;
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;
     operator.stop().await
 }
@@ -74,9 +74,9 @@ async fn a_target_of_an_operator_whose_lease_ends_is_taken_over() -> Result<()> 
     hand_over(&bed, 2, Some("pod-7")).await?;
     bed.release("v1.1.0").await?;
     let operator = bed.operator()?;
-    told(&bed, "AnotherOperator", &["Warning"]).await?;
+    wait_for_event(&bed, "AnotherOperator", &["Warning"]).await?;
     follows(&bed, "belay-operator").await?;
-    told(&bed, "TakenOver", &[&instance(&bed)]).await?;
+    wait_for_event(&bed, "TakenOver", &[&instance(&bed)]).await?;
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;
     operator.stop().await
 }
@@ -121,7 +121,7 @@ async fn of_two_operators_one_follows() -> Result<()> {
     let second = named("second")?;
     second.ready().await?;
     roll(&bed, "v1.1.0").await?;
-    told(&bed, "AnotherOperator", &["first"]).await?;
+    wait_for_event(&bed, "AnotherOperator", &["first"]).await?;
     polls(&bed, 8).await?;
     follows(&bed, "first").await?;
     let version = bed.targets().get("web").await?.metadata.resource_version;

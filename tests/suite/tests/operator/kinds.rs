@@ -6,7 +6,9 @@ use belay_engine::workload::WorkloadKind;
 use belay_suite::operator::{Bed, Running, Wiring, condition};
 use belay_testkit::objects::Workload;
 
-use crate::support::{APP, REPO, events, kubectl, told, wait_for_release, wait_for_target, wired};
+use crate::support::{
+    APP, REPO, events, kubectl, wait_for_event, wait_for_release, wait_for_target, wired,
+};
 
 const DB: &str = "statefulset.db";
 const BROKEN: &str = "v1.2.0+crash-loop";
@@ -71,7 +73,7 @@ async fn an_ordered_stateful_set_rolls_and_returns_from_a_broken_release() -> Re
     wait_for_release(&bed, DB, BROKEN, ("Healthy", "False", "CrashLoopBackOff")).await?;
     wait_until_rolled_back(&bed).await?;
     assert_pods(&bed, "1.1.0", 2).await?;
-    told(&bed, "PodDeleted", &["db-1"]).await?;
+    wait_for_event(&bed, "PodDeleted", &["db-1"]).await?;
     ensure!(events(&bed, "PodDeleted").await?.iter().all(|one| !one.contains("db-0")));
     operator.stop().await
 }
@@ -153,7 +155,7 @@ mod exhaustive {
             .await?;
         ended(&bed, "back", "DeploymentSucceeded").await?;
         assert_pods(&bed, "1.0.0", 2).await?;
-        told(&bed, "PodDeleted", &["db-0"]).await?;
+        wait_for_event(&bed, "PodDeleted", &["db-0"]).await?;
         operator.stop().await
     }
 

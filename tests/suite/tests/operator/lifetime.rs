@@ -11,8 +11,8 @@ use kube::{
 use serde_json::json;
 
 use crate::support::{
-    following_to, live, polls, release, roll, told, traced, wait_for_activation, wait_for_release,
-    wait_for_target, wired, writes,
+    following_to, live, polls, release, roll, traced, wait_for_activation, wait_for_event,
+    wait_for_release, wait_for_target, wired, writes,
 };
 
 /// Waits until a ReleaseTarget is gone.
@@ -79,7 +79,7 @@ async fn a_workload_that_comes_back_with_an_older_version_is_restored() -> Resul
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;
     wait_for_release(&bed, "web", "v1.1.0", ("Active", "True", "Restored")).await?;
     let again = wait_for_activation(&bed, "web", "v1.1.0", 2).await?;
-    told(&bed, "Restored", &["v1.1.0"]).await?;
+    wait_for_event(&bed, "Restored", &["v1.1.0"]).await?;
     let before = release(&bed, "web", "v1.1.0").await?.status.unwrap_or_default();
     let first = before.activations.first().context("no activation")?;
     assert_eq!(first.message.as_deref(), Some("the workload was recreated"), "{first:?}");

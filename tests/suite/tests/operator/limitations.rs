@@ -7,7 +7,7 @@ use belay_testkit::fault::{Answer, Calls, Fault, FaultPlan, Nth, Verb};
 use http::StatusCode;
 
 use crate::support::{
-    ask_for, ended, rollback, told, traced, wait_for_activation, wait_for_target, wired,
+    ask_for, ended, rollback, traced, wait_for_activation, wait_for_event, wait_for_target, wired,
 };
 
 #[tokio::test]
@@ -29,7 +29,7 @@ async fn pods_that_may_not_be_watched_are_listed_and_that_is_said_while_it_is_so
     })
     .await?;
     assert!(message.contains("no right to watch pods"), "{message}");
-    told(&bed, "PodsNotWatched", &["Warning", "no right to watch pods"]).await?;
+    wait_for_event(&bed, "PodsNotWatched", &["Warning", "no right to watch pods"]).await?;
     // The rollout is over, and nothing is listed any more.
     ask_for(&bed, rollback("web-back", ""), |_| {}).await?;
     ended(&bed, "web-back", "DeploymentSucceeded").await?;

@@ -11,8 +11,9 @@ use rstest::rstest;
 use serde_json::json;
 
 use crate::support::{
-    APP, events, following_to, gated, going_on, live, polls, roll, scale, stalled, target, told,
-    traced, wait_for_activation, wait_for_release, wait_for_target, wired,
+    APP, events, following_to, gated, live, polls, roll, scale, stalled, target, traced,
+    wait_for_activation, wait_for_event, wait_for_release, wait_for_target, wait_until_unstalled,
+    wired,
 };
 
 /// How Helm writes an image.
@@ -78,7 +79,7 @@ async fn an_image_that_helm_puts_back_is_applied_again(
     })
     .await?;
     assert_eq!((revert.manager.as_str(), revert.value.as_str()), ("helm", old.as_str()));
-    told(&bed, "ImageReverted", &["Warning", "helm", &old, "post-renderer"]).await?;
+    wait_for_event(&bed, "ImageReverted", &["Warning", "helm", &old, "post-renderer"]).await?;
     bed.wait_for_image("web", &bed.image("1.1.0")).await?;
     let again = wait_for_activation(&bed, "web", "v1.1.0", 2).await?;
     assert!(again.start_time >= revert.time, "applied again only after a while");
@@ -121,7 +122,7 @@ async fn an_image_that_a_gitops_controller_lets_go_of_is_followed() -> Result<()
     stalled(&bed, "web", StalledReason::ManagedByGitOps).await?;
     apply(&bed, "helm", Some(&bed.image("1.0.0"))).await?;
     apply(&bed, "argocd-controller", None).await?;
-    going_on(&bed, "web").await?;
+    wait_until_unstalled(&bed, "web").await?;
     roll(&bed, "v1.1.0").await?;
     operator.stop().await
 }
@@ -188,7 +189,7 @@ async fn after_each_apply_nothing_but_image_and_annotation_is_ours() -> Result<(
     forced.dedup();
     // The third update has no conflict.
     assert_eq!(forced, [false, true, false, true, false], "{}", plan.trace().of(&apply));
-    told(&bed, "ImageReverted", &["helm"]).await?;
+    wait_for_event(&bed, "ImageReverted", &["helm"]).await?;
     assert_eq!(events(&bed, "UnexpectedOwnership").await?, [""; 0]);
     operator.stop().await
 }

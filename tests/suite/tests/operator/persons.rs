@@ -6,8 +6,8 @@ use belay_suite::operator::Bed;
 use serde_json::json;
 
 use crate::support::{
-    following_to, gated, going_on, kubectl, polls, roll, stalled, target, wait_for_activation,
-    wait_for_release, wired,
+    following_to, gated, kubectl, polls, roll, stalled, target, wait_for_activation,
+    wait_for_release, wait_until_unstalled, wired,
 };
 
 /// The field manager of `kubectl set image`.
@@ -29,7 +29,7 @@ async fn a_newer_image_of_a_person_is_never_lowered() -> Result<()> {
     gated(&bed, "web", "v1.1.0", Gate::Lower).await?;
     assert_eq!(target(&bed, "web").await?.blocked, [], "nothing was taken back");
     bed.annotate("web", "adopt", json!(format!("{SET}={hotfix}"))).await?;
-    going_on(&bed, "web").await?;
+    wait_until_unstalled(&bed, "web").await?;
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, hotfix);
     roll(&bed, "v1.2.0").await?;
@@ -50,7 +50,7 @@ async fn kubectl_rollout_undo_is_respected_and_newer_releases_are_followed() -> 
     wait_for_release(&bed, "web", "v1.1.0", ("Healthy", "True", "Baked")).await?;
     polls(&bed, 4).await?;
     assert_eq!(bed.live("web").await?, bed.image("1.1.0"));
-    going_on(&bed, "web").await?;
+    wait_until_unstalled(&bed, "web").await?;
     roll(&bed, "v1.3.0").await?;
     operator.stop().await
 }
@@ -70,7 +70,7 @@ mod exhaustive {
         wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
         polls(&bed, 4).await?;
         assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
-        going_on(&bed, "web").await?;
+        wait_until_unstalled(&bed, "web").await?;
         roll(&bed, "v1.1.1").await?;
         operator.stop().await
     }

@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::{
     automation::policy,
-    support::{ask_for, ended, rollback, told, wait_for_release, wait_for_rollback},
+    support::{ask_for, ended, rollback, wait_for_event, wait_for_release, wait_for_rollback},
 };
 
 const REPO: &str = "acme/web";
@@ -103,7 +103,7 @@ async fn github_deploys_once_although_its_answer_is_lost_and_the_operator_dies()
         bed.github.report_deployment(REPO, id.parse()?, state)?;
     }
     ended(&bed, name, "DeploymentSucceeded").await?;
-    told(&bed, "RolledBack", &["v1 is deployed"]).await?;
+    wait_for_event(&bed, "RolledBack", &["v1 is deployed"]).await?;
     shows(&bed, "why web", "v1 is deployed").await?;
     shows(&bed, "history web", "rolled back from").await?;
     shows(&bed, "status web -o json", r#""id": "v1""#).await?;

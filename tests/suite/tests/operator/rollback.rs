@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::support::{
     ask_for, ended, following_to, gated, kubectl, polls, release_name, roll, rollback, scale,
-    target, told, wait_for_activation, wait_for_release, wait_for_rollback, wired,
+    target, wait_for_activation, wait_for_event, wait_for_release, wait_for_rollback, wired,
 };
 
 #[tokio::test]
@@ -30,8 +30,8 @@ async fn a_named_rollback_goes_there_and_blocks_what_lies_between() -> Result<()
     assert_eq!(condition(&conditions, "Active").map(|one| &*one.reason), Some("RolledBack"));
     let again = wait_for_activation(&bed, "web", "v1.0.0", 2).await?;
     assert_eq!(again.initiator.as_deref(), Some("alice"));
-    told(&bed, "RollingBack", &["v1.3.0", "v1.0.0"]).await?;
-    told(&bed, "RolledBack", &["v1.0.0"]).await?;
+    wait_for_event(&bed, "RollingBack", &["v1.3.0", "v1.0.0"]).await?;
+    wait_for_event(&bed, "RolledBack", &["v1.0.0"]).await?;
     let block = target(&bed, "web").await?.blocked;
     let block = block.first().map(|one| (one.from.clone(), one.to.clone()));
     assert_eq!(block, Some(("v1.3.0".to_owned(), Some("v1.0.0".to_owned()))));

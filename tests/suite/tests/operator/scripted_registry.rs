@@ -17,7 +17,7 @@ use tokio::{
 
 const INDEX: &str = "application/vnd.oci.image.index.v1+json";
 /// Larger than any request head that the operator sends.
-const LONGEST_HEAD: usize = 64 << 10;
+const MAX_HEAD_BYTES: usize = 64 << 10;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Asked {
@@ -110,7 +110,7 @@ impl Drop for ScriptedRegistry {
 async fn serve(mut stream: TcpStream, script: &Script, log: &Mutex<Vec<Asked>>) -> Result<()> {
     let mut head = Vec::new();
     while !head.windows(4).any(|end| end == b"\r\n\r\n") {
-        if stream.read_buf(&mut head).await? == 0 || head.len() > LONGEST_HEAD {
+        if stream.read_buf(&mut head).await? == 0 || head.len() > MAX_HEAD_BYTES {
             return Ok(());
         }
     }

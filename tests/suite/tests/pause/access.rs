@@ -5,7 +5,7 @@ use belay_suite::{
     keda::{Kind, SCALE_IN},
     operator::{
         Running, Wiring,
-        support::{roll, told},
+        support::{roll, wait_for_event},
     },
 };
 use belay_testkit::objects::ScaledObject;
@@ -25,7 +25,7 @@ async fn a_scaled_object_that_may_not_be_read_is_one_sentence() -> Result<()> {
     let operator = Running::start(&scene, without_keda(&scene, &["get", "list", "watch"]).await?)?;
     operator.ready().await?;
     roll(&scene, "v1.1.0").await?;
-    told(&scene, "RolledUnpaused", &["Warning", WEB, "forbidden"]).await?;
+    wait_for_event(&scene, "RolledUnpaused", &["Warning", WEB, "forbidden"]).await?;
     assert_eq!(scene.claims()?, [None]);
     operator.stop().await
 }
@@ -37,7 +37,7 @@ async fn a_claim_that_is_refused_is_one_sentence_and_not_hammered() -> Result<()
     operator.stop().await?;
     let operator = Running::start(&scene, without_keda(&scene, &["patch"]).await?)?;
     roll(&scene, "v1.1.0").await?;
-    told(&scene, "RolledUnpaused", &["Warning", WEB, "forbidden"]).await?;
+    wait_for_event(&scene, "RolledUnpaused", &["Warning", WEB, "forbidden"]).await?;
     assert_eq!(scene.claims()?, [None]);
     operator.stop().await
 }
@@ -144,7 +144,7 @@ async fn scaled_objects_of_another_version_are_read_as_far_as_they_go() -> Resul
     operator.ready().await?;
     bed.wait_for_healthy(WEB, "v1.0.0").await?;
     roll(&bed, "v1.1.0").await?;
-    told(&bed, "RolledUnpaused", &["Warning", WEB]).await?;
+    wait_for_event(&bed, "RolledUnpaused", &["Warning", WEB]).await?;
     // The operator claims and releases one that parses as the workload's.
     let real = ScaledObject::of(WEB).named("real");
     objects.create(&PostParams::default(), &serde_json::from_value(real.json().clone())?).await?;

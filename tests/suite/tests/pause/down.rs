@@ -6,7 +6,7 @@ use belay_suite::{
     keda::{FULL, SCALE_IN, is_frozen},
     operator::{
         Bed, Running, World, condition,
-        support::{events, release, roll, told, wait_for_target},
+        support::{events, release, roll, wait_for_event, wait_for_target},
     },
 };
 use belay_testkit::{
@@ -23,7 +23,7 @@ async fn a_rollout_goes_on_without_a_dead_keda_and_says_so() -> Result<()> {
     scene.scaling.keda.kill();
     scene.release("v1.1.0").await?;
     scene.until_claimed(WEB).await?;
-    told(&scene, "RolledUnpaused", &["Warning", WEB, "not proven"]).await?;
+    wait_for_event(&scene, "RolledUnpaused", &["Warning", WEB, "not proven"]).await?;
     scene.wait_for_healthy(WEB, "v1.1.0").await?;
     scene.until_dropped().await?;
     scene.unnoted(Note::RolledUnpaused).await?;
@@ -35,7 +35,7 @@ async fn a_rollout_goes_on_without_a_dead_keda_and_says_so() -> Result<()> {
 /// healthy, and the note stays until KEDA is back.
 async fn told_until_keda_is_back(scene: &Scene, tag: &str) -> Result<()> {
     scene.until_dropped().await?;
-    told(scene, "ResumeUnproven", &["Warning", WEB]).await?;
+    wait_for_event(scene, "ResumeUnproven", &["Warning", WEB]).await?;
     scene.wait_for_healthy(WEB, tag).await?;
     scene.noted(Note::ResumeUnproven).await?;
     ensure!(is_frozen(&scene.scaling.hpa(WEB).await?.unwrap_or_default()));
@@ -56,7 +56,7 @@ async fn keda_may_be_absent_and_come_and_go() -> Result<()> {
     operator.ready().await?;
     bed.wait_for_healthy(WEB, "v1.0.0").await?;
     roll(&bed, "v1.1.0").await?;
-    told(&bed, "RolledUnpaused", &["Warning", "KEDA is not installed"]).await?;
+    wait_for_event(&bed, "RolledUnpaused", &["Warning", "KEDA is not installed"]).await?;
     // Installed: the next rollout finds it.
     let keda = Keda::of_namespace(world.cluster, &bed.namespace).await?;
     let client = world.cluster.admin()?;
@@ -81,7 +81,7 @@ async fn keda_may_be_absent_and_come_and_go() -> Result<()> {
             break;
         }
     }
-    told(&bed, "Pausing", &[WEB]).await?;
+    wait_for_event(&bed, "Pausing", &[WEB]).await?;
     until_let_go(&bed, &objects).await?;
     // Removed: only one message remains.
     objects.delete(WEB, &kube::api::DeleteParams::default()).await?;

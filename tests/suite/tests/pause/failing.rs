@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use belay_suite::operator::{
     condition,
-    support::{ask_for, ended, roll, rollback, told},
+    support::{ask_for, ended, roll, rollback, wait_for_event},
 };
 use kube::{ResourceExt as _, api::DeleteParams};
 use rstest::rstest;
@@ -78,7 +78,7 @@ mod exhaustive {
         scene.scaling.keda.kill();
         ask_for(&scene, rollback("web-back", ""), |_| ()).await?;
         ended(&scene, "web-back", "DeploymentSucceeded").await?;
-        told(&scene, "RolledUnpaused", &["Warning", WEB]).await?;
+        wait_for_event(&scene, "RolledUnpaused", &["Warning", WEB]).await?;
         scene.until_dropped().await?;
         operator.stop().await
     }

@@ -4,7 +4,7 @@ use anyhow::{Result, ensure};
 use belay_api::reasons::Note;
 use belay_suite::{
     keda::{FULL, SCALE_IN},
-    operator::support::{events, roll, told},
+    operator::support::{events, roll, wait_for_event},
 };
 use rstest::rstest;
 use serde_json::{Value, json};
@@ -60,7 +60,7 @@ mod exhaustive {
         scene.rolling("1.1.0").await?;
         let before = scene.until_claimed(WEB).await?;
         scene.scaling.annotate(WEB, SCALE_IN, Value::Null).await?;
-        told(&scene, "PauseLost", &["Warning", WEB]).await?;
+        wait_for_event(&scene, "PauseLost", &["Warning", WEB]).await?;
         scene
             .wait("the pause to be back", || async {
                 let found = scene.scaling.annotation(WEB, SCALE_IN).await?;

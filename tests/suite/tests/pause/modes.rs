@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use belay_suite::{
     keda::{Change, FULL, MANAGER},
-    operator::support::{going_on, release, roll},
+    operator::support::{release, roll, wait_until_unstalled},
 };
 use jiff::{SignedDuration, Timestamp};
 use kube::api::{Patch, PatchParams};
@@ -78,7 +78,7 @@ mod exhaustive {
             roll(&scene, tag).await?;
             scene.until_dropped().await?;
         }
-        going_on(&scene, WEB).await?;
+        wait_until_unstalled(&scene, WEB).await?;
         let mut wanted = Vec::new();
         for tag in ["v1.1.0", "v1.2.0"] {
             wanted.push(release(&scene, WEB, tag).await?.metadata.name.unwrap_or_default());

@@ -6,7 +6,7 @@ use belay_suite::{
     keda::MANAGER,
     operator::{
         Running,
-        support::{events, roll, stalled, told},
+        support::{events, roll, stalled, wait_for_event},
     },
 };
 use belay_testkit::objects::ScaledObject;
@@ -143,7 +143,7 @@ mod exhaustive {
             scene.annotate(WEB, "pause", serde_json::Value::Null).await?;
         }
         scene.wait_for_healthy(WEB, "v1.1.0").await?;
-        told(&scene, "RolledUnpaused", &["Warning", words]).await?;
+        wait_for_event(&scene, "RolledUnpaused", &["Warning", words]).await?;
         ensure!(scene.scaling.owned_by(MANAGER).await?.is_empty());
         operator.stop().await
     }
@@ -159,7 +159,7 @@ mod exhaustive {
         let operator = Running::start(&scene, impatient())?;
         scene.wait_for_healthy(WEB, "v1.0.0").await?;
         roll(&scene, "v1.1.0").await?;
-        told(&scene, "RolledUnpaused", &["Warning", WEB]).await?;
+        wait_for_event(&scene, "RolledUnpaused", &["Warning", WEB]).await?;
         scene.until_dropped().await?;
         operator.stop().await
     }

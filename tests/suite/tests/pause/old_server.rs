@@ -5,7 +5,7 @@ use belay_suite::{
     keda::{Kind, condition},
     operator::{
         Bed, Running, World,
-        support::{events, roll, told},
+        support::{events, roll, wait_for_event},
     },
 };
 use belay_testkit::{cluster::Options, keda::Keda, objects::ScaledObject};
@@ -45,7 +45,7 @@ async fn without_generations_a_pause_is_proven_by_what_the_hpa_is_to_do() -> Res
     let hpa = hpas.get(HPA.1).await?;
     let observed = hpa.status.and_then(|status| status.observed_generation);
     assert_eq!((hpa.metadata.generation, observed), (None, None));
-    told(&bed, "Pausing", &[WEB]).await?;
+    wait_for_event(&bed, "Pausing", &[WEB]).await?;
     for note in ["RolledUnpaused", "ResumeUnproven"] {
         ensure!(events(&bed, note).await?.is_empty(), "{note}");
     }

@@ -6,7 +6,7 @@ use belay_suite::{
     keda::{FULL, MANAGER, SCALE_IN},
     operator::{
         Running, migrating,
-        support::{events, told},
+        support::{events, wait_for_event},
     },
 };
 use jiff::{SignedDuration, Timestamp};
@@ -119,7 +119,7 @@ async fn a_claim_that_outlives_its_time_is_told() -> Result<()> {
     let operator = Running::start(&scene, without_keda(&scene, &["patch"]).await?)?;
     let words = scene.noted(Note::PauseOverdue).await?;
     ensure!(words.contains("cannot be dropped: ") && words.contains("forbidden"), "{words}");
-    told(&scene, "PauseOverdue", &["Warning", WEB, "forbidden"]).await?;
+    wait_for_event(&scene, "PauseOverdue", &["Warning", WEB, "forbidden"]).await?;
     operator.stop().await?;
     let operator = Running::start(&scene, wired(|_| ()))?;
     scene.until_dropped().await?;

@@ -25,7 +25,7 @@ use tokio::{
 const TICK: Duration = Duration::from_millis(10);
 
 /// Larger than any request head that belay sends.
-const LONGEST_HEAD: usize = 64 << 10;
+const MAX_HEAD_BYTES: usize = 64 << 10;
 
 /// What the server does once it has read the head of a request.
 #[derive(Debug, Clone)]
@@ -182,7 +182,7 @@ async fn serve(mut stream: TcpStream, script: &Script, seen: &Seen) -> io::Resul
         if head.first() == Some(&0x16) {
             return stream.write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n").await;
         }
-        if stream.read_buf(&mut head).await? == 0 || head.len() > LONGEST_HEAD {
+        if stream.read_buf(&mut head).await? == 0 || head.len() > MAX_HEAD_BYTES {
             return Ok(());
         }
     }

@@ -19,7 +19,7 @@ const fn both(words: &'static str) -> Expected {
 const LEFT: Expected = both("rolling > baking");
 const GOOD: Expected = both("rolling > baking > healthy");
 /// Breaks during the bake, and recovers.
-const MENDED: Expected = both("rolling > baking > broken > baking > healthy");
+const RECOVERED: Expected = both("rolling > baking > broken > baking > healthy");
 const BAD_IMAGE: Expected = both("rolling > rolling ImagePull > failed ImagePullFailed");
 
 pub(crate) const EXPECTED: &[(&str, &[Expected])] = &[
@@ -68,11 +68,11 @@ pub(crate) const EXPECTED: &[(&str, &[Expected])] = &[
     ("crash-after-success", &[LEFT, both("rolling > baking > broken > failed BakeFailed")]),
     ("unready-after-success", &[LEFT, both("rolling > baking > broken > failed BakeFailed")]),
     ("replacement-crashes-in-bake", &[LEFT, both("rolling > baking > broken > failed BakeFailed")]),
-    ("evicted-in-bake", &[LEFT, MENDED]),
-    ("evicted-by-api-in-bake", &[LEFT, MENDED]),
-    ("preempted-in-bake", &[LEFT, MENDED]),
-    ("node-lost-in-bake", &[LEFT, MENDED]),
-    ("restarted-in-bake", &[LEFT, MENDED]),
+    ("evicted-in-bake", &[LEFT, RECOVERED]),
+    ("evicted-by-api-in-bake", &[LEFT, RECOVERED]),
+    ("preempted-in-bake", &[LEFT, RECOVERED]),
+    ("node-lost-in-bake", &[LEFT, RECOVERED]),
+    ("restarted-in-bake", &[LEFT, RECOVERED]),
     ("scaled-out-in-bake", &[LEFT, GOOD]),
     ("zero-in-bake", &[LEFT, both("rolling > baking > zero > rolling > baking > healthy")]),
 ];

@@ -12,7 +12,7 @@ use jiff::{SignedDuration, Timestamp};
 /// More wake-ups than any rollout asks for after its last event.
 const MOST_WAKES: usize = 20;
 /// The longest gap between events that are merged.
-const SOON: SignedDuration = SignedDuration::from_millis(200);
+const MERGE_WINDOW: SignedDuration = SignedDuration::from_millis(200);
 /// How far one watch may lag behind the other.
 const LATE: SignedDuration = SignedDuration::from_millis(400);
 
@@ -105,7 +105,7 @@ impl View {
         // one.
         let is_last = |number: usize| {
             let next = samples.get(number + 1);
-            next.is_none_or(|next| next.at.duration_since(samples[number].at) > SOON)
+            next.is_none_or(|next| next.at.duration_since(samples[number].at) > MERGE_WINDOW)
         };
         let see = |number: usize, pods: Option<usize>| Seen {
             at: samples[number].at,

@@ -28,7 +28,7 @@ use tokio::{sync::Semaphore, task::JoinSet};
 use self::case::{Case, Change, Owned};
 use belay_suite::helms::{self, Major, WEB};
 
-const AT_ONCE: usize = 4;
+const CONCURRENCY: usize = 4;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Verb {
@@ -416,7 +416,7 @@ async fn every_chart_keeps_all_but_the_owned_image(
     let plugins = Arc::new(plugins()?);
     let charts = charts()?;
     ensure!(charts.len() >= 22, "only {} charts", charts.len());
-    let turns = Arc::new(Semaphore::new(AT_ONCE));
+    let turns = Arc::new(Semaphore::new(CONCURRENCY));
     let mut runs = JoinSet::new();
     for chart in charts {
         let (turns, plugins) = (turns.clone(), plugins.clone());

@@ -14,7 +14,7 @@ use tokio::{sync::Semaphore, task::JoinSet};
 
 use self::{cell::Outcome, data::Matrix};
 
-const AT_ONCE: usize = 6;
+const CONCURRENCY: usize = 6;
 
 fn read() -> Result<Matrix> {
     let path = belay_suite::helms::suite("matrix/post-renderer.json");
@@ -36,7 +36,7 @@ async fn the_usual_modes_are_as_the_matrix_says() -> Result<()> {
 async fn check(is_wanted: fn(&str) -> bool) -> Result<()> {
     let matrix = Arc::new(read()?);
     let part = std::env::var("BELAY_MATRIX").unwrap_or_default();
-    let permits = Arc::new(Semaphore::new(AT_ONCE));
+    let permits = Arc::new(Semaphore::new(CONCURRENCY));
     for mode in &matrix.modes {
         println!("{:<16} {}", mode.name, mode.about);
     }
