@@ -98,6 +98,20 @@ async fn the_rights_of_people_are_as_the_table_says() -> Result<()> {
     same(&values, &format!("{first}\n\n{people}\n{rest}")).await
 }
 
+#[tokio::test]
+async fn optional_features_add_the_rights_that_the_table_lists() -> Result<()> {
+    let values = json!({
+        "kinds": ["Deployment", "StatefulSet", "CronJob"], "statefulSets": { "deleteStuckPods": true },
+        "analysis": { "enabled": true }, "migrations": { "enabled": true },
+        "rbac": { "aggregateToPeople": false },
+    });
+    let found = table(&render(Binary::Helm4, &values).await?)?;
+    let default: Vec<_> = include_str!("rbac/cluster.txt").lines().collect();
+    let added = found.lines().filter(|line| !default.contains(line));
+    ensure!(added.eq(include_str!("rbac/optional.txt").lines().skip(1)), "{found}");
+    Ok(())
+}
+
 async fn same(values: &Value, expected: &str) -> Result<()> {
     for helm in [Binary::Helm3, Binary::Helm4] {
         let found = table(&render(helm, values).await?)?;
