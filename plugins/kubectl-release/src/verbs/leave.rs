@@ -179,33 +179,26 @@ async fn leave(
     session: &mut Session<'_>,
 ) -> Result<DynamicObject, Error> {
     let (name, namespace) = (target.snapshot.name.clone(), target.snapshot.namespace.clone());
-    for _ in 1..MAX_ATTEMPTS {
+    for _ in 0..MAX_ATTEMPTS {
         let patch = patch(&target.workload, &target.live, &target.prefix)?;
-        match target.patch(&patch, dry_run).await {
-            // The object has changed: a failed `test` gives 422, and a stale resourceVersion 409.
-            Err(error) if error.class == Class::Conflict || is_failed_test(&error) => {
-                target = read(&name, &namespace, session).await?;
-            }
+        let error = match target.patch(&patch, dry_run).await {
+            Err(error) if may_be_stale(&error) => error,
             answer => return answer,
+        };
+        let version = target.workload.metadata.resource_version.take();
+        target = read(&name, &namespace, session).await?;
+        if target.workload.metadata.resource_version == version {
+            return Err(error);
         }
     }
-    let patch = patch(&target.workload, &target.live, &target.prefix)?;
-    target.patch(&patch, dry_run).await.map_err(|error| {
-        if !is_failed_test(&error) {
-            return error;
-        }
-        Error::new(
-            Class::Conflict,
-            format!("{} was changed by others each time", target.live.resource),
-        )
-        .hint(format!("try again: kubectl release leave {}", target.subject().command_args()))
-    })
+    let message = format!("{} was changed by others each time", target.live.resource);
+    Err(Error::new(Class::Conflict, message)
+        .hint(format!("try again: kubectl release leave {}", target.subject().command_args())))
 }
 
-fn is_failed_test(error: &Error) -> bool {
-    error.reason.as_deref() == Some("Invalid")
-        && (error.message.contains("the server rejected our request")
-            || error.message.contains("test operation"))
+/// A stale resourceVersion gives 409. A failed `test` gives 422, as a denial by admission does.
+fn may_be_stale(error: &Error) -> bool {
+    error.class == Class::Conflict || error.reason.as_deref() == Some("Invalid")
 }
 
 /// Builds the JSON patch with its preconditions.
