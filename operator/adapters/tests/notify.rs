@@ -109,7 +109,7 @@ impl Scene {
             assert!(!log.contains(PATH) && !log.contains(receiver::key().trim()), "{log}");
             let own = log.lines().filter(|line| line.contains(self.name(0)));
             let own = own.filter(|line| line.contains("attempt=")).collect::<String>();
-            assert!(!own.contains(&self.host), "{own}");
+            assert!(!own.contains(&self.host) && !log.contains("chat.example"), "{log}");
             if own.contains(words) { Ok(()) } else { Err(own) }
         };
         wait::until(words, wait::SOON, probe).await.unwrap();

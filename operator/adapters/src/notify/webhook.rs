@@ -10,6 +10,7 @@ use http::header::CONTENT_TYPE;
 use jiff::Timestamp;
 use reqwest::Url;
 use sha2::{Digest as _, Sha256};
+use tracing::{Dispatch, instrument::WithSubscriber as _};
 
 use super::signature::Keys;
 use crate::{
@@ -76,8 +77,10 @@ impl Webhook {
             .header("webhook-id", id)
             .header("webhook-timestamp", timestamp)
             .body(body.to_owned());
+        // The HTTP and TLS libraries would log the host.
+        let response = request.send().with_subscriber(Dispatch::none()).await;
         // The response's body is never read: it may be endless, or repeat the address.
-        let response = request.send().await.map_err(|error| transport(error, &url))?;
+        let response = response.map_err(|error| transport(error, &url))?;
         let status = response.status();
         if status.is_success() {
             return Ok(());
