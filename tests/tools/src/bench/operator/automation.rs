@@ -12,15 +12,12 @@ use serde_json::json;
 use super::{
     moves::size,
     pauses::at_rest,
-    scene::{PATIENCE, Scene, Size},
+    scene::{Scene, Size, TIMEOUT},
 };
 
 const TARGETS: usize = 1_000;
 
 /// The resident memory of an operator with everything switched on, less that of one without.
-///
-/// # Errors
-/// Why it could not be measured.
 pub fn automation_memory() -> Result<Vec<f64>> {
     wait::block_on(async {
         let mut scene = Scene::start(Size { repositories: 100, ..size(TARGETS, &[]) }).await?;
@@ -31,7 +28,7 @@ pub fn automation_memory() -> Result<Vec<f64>> {
         switch_on(&mut scene).await?;
         let (second, _) = scene.operator().await?;
         let releases = Api::<Release>::all(scene.client.clone());
-        wait::until("a run for each target", PATIENCE, || async {
+        wait::until("a run for each target", TIMEOUT, || async {
             let all = releases.list(&ListParams::default()).await?;
             let done = all
                 .iter()

@@ -1,11 +1,11 @@
-//! What the system says about a process, and the API server about writes.
+//! Reads a process's memory and CPU time, and the API server's count of writes.
 
 use std::fs;
 
 use anyhow::{Context as _, Result};
 use kube::Client;
 
-/// Kinds that the operator writes at all; its Lease, which is renewed, is not among them.
+/// The resources that the operator writes, other than its Lease.
 const WRITTEN: [&str; 5] = ["deployments", "releases", "rollbacks", "releasetargets", "events"];
 const WRITES: [&str; 6] = ["POST", "PUT", "PATCH", "APPLY", "DELETE", "DELETECOLLECTION"];
 
@@ -14,8 +14,8 @@ pub(super) fn resident(process: u32) -> Result<f64> {
     of_status(process, "VmRSS:")
 }
 
-/// The most memory of a process that was ever resident, in bytes.
-pub(super) fn most_resident(process: u32) -> Result<f64> {
+/// Peak resident memory, in bytes.
+pub(super) fn peak_resident(process: u32) -> Result<f64> {
     of_status(process, "VmHWM:")
 }
 
@@ -28,7 +28,7 @@ fn of_status(process: u32, key: &str) -> Result<f64> {
     Ok(kilobytes * 1024.0)
 }
 
-/// The time that a process was on a processor, in ticks of 10 ms.
+/// CPU time, in ticks of 10 ms.
 pub(super) fn ticks(process: u32) -> Result<f64> {
     let path = format!("/proc/{process}/stat");
     let text = fs::read_to_string(&path).with_context(|| format!("read {path}"))?;
@@ -40,7 +40,7 @@ pub(super) fn ticks(process: u32) -> Result<f64> {
     Ok(field(11)? + field(12)?)
 }
 
-/// How many writes of the kinds that the operator writes the API server has answered.
+/// The API server's count of writes to the resources in [`WRITTEN`].
 pub(super) async fn writes(client: &Client) -> Result<f64> {
     let mut request = http::Request::new(Vec::new());
     *request.uri_mut() = "/metrics".parse()?;

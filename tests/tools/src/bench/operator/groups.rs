@@ -12,7 +12,7 @@ use serde_json::json;
 use super::{
     counts::writes,
     pauses::at_rest,
-    scene::{AT_ONCE, Scene},
+    scene::{CONCURRENCY, Scene},
 };
 
 const MEMBERS: usize = 5;
@@ -25,7 +25,7 @@ pub(super) async fn measure(scene: &mut Scene) -> Result<(f64, f64)> {
     // The list is sorted by namespace, and each namespace has a multiple of five.
     stream::iter(scene.all().await?.into_iter().enumerate())
         .map(|(number, deployment)| join(scene, deployment, number / MEMBERS))
-        .buffer_unordered(AT_ONCE)
+        .buffer_unordered(CONCURRENCY)
         .try_collect::<()>()
         .await?;
     settle(scene).await?;

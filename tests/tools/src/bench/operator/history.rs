@@ -15,7 +15,7 @@ use serde_json::json;
 
 use super::{
     moves::size,
-    scene::{AT_ONCE, PATIENCE, Scene, WEB},
+    scene::{CONCURRENCY, Scene, TIMEOUT, WEB},
 };
 
 /// The image tag of the newest earlier Release.
@@ -76,7 +76,7 @@ pub(super) async fn fill(scene: &Scene, model: &str) -> Result<()> {
     .await?;
     stream::iter(0..scene.size.targets * EARLIER)
         .map(|number| create(number, false))
-        .buffer_unordered(AT_ONCE)
+        .buffer_unordered(CONCURRENCY)
         .map_ok(drop)
         .try_collect::<()>()
         .await?;
@@ -89,7 +89,7 @@ pub(super) async fn fill(scene: &Scene, model: &str) -> Result<()> {
         Api::<Release>::namespaced(scene.client.clone(), "default"),
         ListParams::default().match_any(),
     );
-    Ok(wait::until("Releases to be served again", PATIENCE, || async {
+    Ok(wait::until("Releases to be served again", TIMEOUT, || async {
         ensure!(
             releases.create(&DRY_RUN, &copy(model, 0, 0, repository)?).await?.status.is_none(),
             "the status is still kept"

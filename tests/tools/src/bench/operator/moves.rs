@@ -1,4 +1,4 @@
-//! How long it takes until something has moved.
+//! Latencies of updates and rollbacks.
 
 use std::{
     sync::{Mutex, PoisonError},
@@ -14,7 +14,6 @@ use belay_testkit::{
 
 use super::scene::{self, Scene, Size};
 
-/// Targets of the figure with many rollouts at once.
 const MANY: usize = 50;
 
 pub(super) fn size(targets: usize, options: &[&str]) -> Size {
@@ -24,9 +23,6 @@ pub(super) fn size(targets: usize, options: &[&str]) -> Size {
 
 /// From the publication of a release to the patched Deployment, with the default interval; one
 /// sample for each of ten repositories, whose polls are spread.
-///
-/// # Errors
-/// Why it could not be measured.
 pub fn publish_to_patched() -> Result<Vec<Duration>> {
     wait::block_on(async {
         let scene = Scene::start(size(10, &[])).await?;
@@ -50,7 +46,7 @@ pub fn publish_to_patched() -> Result<Vec<Duration>> {
         .await?;
         let patched = patched.into_inner().unwrap_or_else(PoisonError::into_inner);
         drop(operator);
-        // The goal holds for each of them, not for half.
+        // The goal applies to the slowest, not to the median.
         Ok(patched.into_iter().flatten().max().into_iter().collect())
     })?
 }
@@ -86,9 +82,6 @@ pub fn webhook_to_patched() -> Result<Vec<Duration>> {
 }
 
 /// From the patch with an image that cannot be pulled to the old image, with default settings.
-///
-/// # Errors
-/// Why it could not be measured.
 pub fn pull_error_to_reverted() -> Result<Vec<Duration>> {
     wait::block_on(async {
         let scene = Scene::start(size(1, &["--poll-interval", "5s"])).await?;
@@ -103,9 +96,6 @@ pub fn pull_error_to_reverted() -> Result<Vec<Duration>> {
 }
 
 /// The time of fifty releases at once over fifty targets, against the time of one.
-///
-/// # Errors
-/// Why it could not be measured.
 pub fn fifty_at_once() -> Result<Vec<f64>> {
     let many = roll(MANY)?;
     let one = roll(1)?;

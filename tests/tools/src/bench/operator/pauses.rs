@@ -1,4 +1,4 @@
-//! What holding KEDA still costs.
+//! What a KEDA pause costs.
 
 use std::time::{Duration, Instant};
 
@@ -11,19 +11,14 @@ use super::{
     scene::{Scene, WEB},
 };
 
-/// Rolls of each kind.
+/// Rollouts with a pause, and as many without.
 const ROLLS: usize = 11;
-/// ScaledObjects of the figure about memory.
 const MANY: usize = 1_000;
-/// For how long the memory is looked at, and how often.
 const REST: Duration = Duration::from_secs(30);
-const LOOK: Duration = Duration::from_secs(1);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// How much longer a roll takes that is paused, from its Release to healthy: the median of eleven against
-/// the median of eleven without a pause, in turn, on the real KEDA.
-///
-/// # Errors
-/// Why it could not be measured.
+/// The time that a pause of the real KEDA adds to a rollout, from its Release until it is healthy.
+/// Rollouts with and without a pause alternate, and their medians are compared.
 pub fn pause_adds() -> Result<Vec<Duration>> {
     wait::block_on(async {
         let scene = Scene::start(size(1, &["--poll-interval", "1s"])).await?;
@@ -50,9 +45,6 @@ pub fn pause_adds() -> Result<Vec<Duration>> {
 }
 
 /// The memory that a thousand ScaledObjects add to an operator at rest, in bytes.
-///
-/// # Errors
-/// Why it could not be measured.
 pub fn scaled_objects_memory() -> Result<Vec<f64>> {
     wait::block_on(async {
         let scene = Scene::start(size(1, &[])).await?;
@@ -67,13 +59,13 @@ pub fn scaled_objects_memory() -> Result<Vec<f64>> {
     })?
 }
 
-/// The most memory of an operator that has just been started.
+/// The highest sample of resident memory after a start.
 pub(super) async fn at_rest(scene: &Scene) -> Result<f64> {
     let (operator, _) = scene.operator().await?;
-    let mut looks = tokio::time::interval(LOOK);
+    let mut samples = tokio::time::interval(SAMPLE_INTERVAL);
     let (mut memory, begun) = (0.0_f64, Instant::now());
     while begun.elapsed() < REST {
-        looks.tick().await;
+        samples.tick().await;
         memory = memory.max(resident(operator.id())?);
     }
     Ok(memory)

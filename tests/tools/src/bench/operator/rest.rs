@@ -15,7 +15,7 @@ use kube::{
 };
 
 use super::{
-    counts::{most_resident, resident, ticks, writes},
+    counts::{peak_resident, resident, ticks, writes},
     groups, history, once,
     scene::{Scene, Size, has_tag},
 };
@@ -26,11 +26,10 @@ const QUIET: Duration = Duration::from_secs(30);
 const REST: Duration = Duration::from_secs(70);
 const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// What one run showed.
 struct Rest {
-    /// The most memory that was ever resident while all targets were adopted at once, in bytes.
+    /// Peak resident memory while all targets were adopted, in bytes.
     adoption: f64,
-    /// The most memory that was resident at any look, in bytes.
+    /// The highest sample of resident memory, in bytes.
     memory: f64,
     writes: f64,
     /// Per cent of one core.
@@ -59,7 +58,7 @@ async fn restarted(targets: usize, model: &str) -> Result<(Scene, Process, f64, 
     history::fill(&scene, model).await?;
     let (first, _) = scene.operator().await?;
     scene.settled_at("1.0.0").await?;
-    let adoption = most_resident(first.id())?;
+    let adoption = peak_resident(first.id())?;
     drop(first);
     let (operator, ready) = scene.operator().await?;
     let (mut samples, quiet) = (tokio::time::interval(SAMPLE_INTERVAL), Instant::now());
@@ -86,7 +85,7 @@ async fn measure(model: &str) -> Result<Rest> {
     let log = scene.github.log().since(mark);
     let (all, unchanged) = (log.len(), log.count(|request| request.status == Some(304)));
     let share = |part: usize| f64::from(u32::try_from(part).unwrap_or(u32::MAX));
-    let adoption = adoption.max(most_resident(operator.id())?);
+    let adoption = adoption.max(peak_resident(operator.id())?);
     drop(operator);
     let text = |error: anyhow::Error| format!("{error:#}");
     let can_roll_back = roll_back_after_start(&mut scene).await.map_err(text);
@@ -145,17 +144,15 @@ pub fn groups_writes() -> Result<Vec<f64>> {
     Ok(vec![rest()?.groups.clone().map_err(|error| anyhow!(error))?.1])
 }
 
-/// The most that the operator ever needed while it adopted all targets at once.
 pub fn adoption_memory() -> Result<Vec<f64>> {
     Ok(vec![rest()?.adoption])
 }
 
-/// Resident memory of the operator.
 pub fn rest_memory() -> Result<Vec<f64>> {
     Ok(vec![rest()?.memory])
 }
 
-/// Writes to the API server but for the renewal of the Lease.
+/// Writes to the API server, other than renewals of the Lease.
 pub fn rest_writes() -> Result<Vec<f64>> {
     Ok(vec![rest()?.writes])
 }
@@ -180,7 +177,7 @@ pub fn restart_cpu() -> Result<Vec<Duration>> {
     Ok(vec![rest()?.restart])
 }
 
-/// The same against that with 100 targets.
+/// CPU time of a restart with 1,000 targets, divided by that with 100.
 pub fn restart_growth() -> Result<Vec<f64>> {
     let model = history::model()?;
     let few = wait::block_on(async { ticks(restarted(TARGETS / 10, model).await?.1.id()) })??;

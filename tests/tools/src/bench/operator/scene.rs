@@ -29,27 +29,23 @@ use serde_json::json;
 
 use crate::bench::programs::Programs;
 
-/// How long things of this size may take on a busy machine.
-pub(super) const PATIENCE: Duration = Duration::from_mins(10);
-/// Requests of the bench itself that are under way at a time.
-pub(super) const AT_ONCE: usize = 16;
+/// Long enough for 1,000 targets on a busy machine.
+pub(super) const TIMEOUT: Duration = Duration::from_mins(10);
+/// The benchmark's own concurrent requests.
+pub(super) const CONCURRENCY: usize = 16;
 
 /// The first target.
 pub(super) const WEB: &str = "web-0";
 
-/// How large it is, and how the operator runs.
 pub(super) struct Size {
-    /// Targets.
     pub(super) targets: usize,
-    /// Repositories that they follow.
     pub(super) repositories: usize,
-    /// Options of `belay-operator run` beyond where things are.
+    /// Additional options of `belay-operator run`.
     pub(super) options: Vec<String>,
-    /// How long success must hold, in seconds.
+    /// In seconds.
     pub(super) bake: u32,
 }
 
-/// All of it.
 pub(super) struct Scene {
     pub(super) cluster: Cluster,
     pub(super) client: Client,
@@ -88,7 +84,7 @@ impl Scene {
         scene.release("v1.0.0").await?;
         stream::iter(0..scene.size.targets)
             .map(|number| scene.create(number, replicas))
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENCY)
             .try_collect::<()>()
             .await?;
         if replicas > 0 {
@@ -103,7 +99,6 @@ impl Scene {
         self.publish(tag)
     }
 
-    /// Pushes the images alone.
     pub(super) async fn push(&self, tag: &str) -> Result<()> {
         for number in 0..self.size.repositories {
             self.registry.push(&repo(number), &image_tag(tag)).await?;
@@ -111,7 +106,6 @@ impl Scene {
         Ok(())
     }
 
-    /// Publishes the release alone.
     pub(super) fn publish(&self, tag: &str) -> Result<()> {
         for number in 0..self.size.repositories {
             self.github.publish(&repo(number), NewRelease::new(tag))?;
@@ -129,7 +123,7 @@ impl Scene {
             .annotation("belay.dev/fail-fast", "true")
             .annotation("belay.dev/bake", &format!("{}s", self.size.bake));
         let deployment: Deployment = serde_json::from_value(workload.json().clone())?;
-        // Whom the operator may take the image from without being asked.
+        // The operator may take the image over from Helm.
         let field_manager = Some("helm".to_owned());
         let installs = PostParams { field_manager, ..PostParams::default() };
         self.deployments(number).create(&installs, &deployment).await?;
@@ -141,7 +135,6 @@ impl Scene {
         Api::namespaced(self.client.clone(), namespace)
     }
 
-    /// All Deployments.
     pub(super) async fn all(&self) -> Result<Vec<Deployment>> {
         let api: Api<Deployment> = Api::all(self.client.clone());
         Ok(api.list(&ListParams::default()).await?.items)
@@ -149,7 +142,7 @@ impl Scene {
 
     /// Waits until every Deployment runs an image tag and is complete.
     pub(super) async fn complete(&self, tag: &str) -> Result<Instant> {
-        wait::until(&format!("{} Deployments of {tag}", self.size.targets), PATIENCE, || async {
+        wait::until(&format!("{} Deployments of {tag}", self.size.targets), TIMEOUT, || async {
             let all = self.all().await.map_err(|error| format!("{error:#}"))?;
             let done = all.iter().filter(|one| is_complete(one, tag)).count();
             if done == self.size.targets { Ok(Instant::now()) } else { Err(format!("{done}")) }
@@ -160,7 +153,7 @@ impl Scene {
 
     /// Waits until a Deployment's image has this tag, complete or not.
     pub(super) async fn runs(&self, tag: &str) -> Result<Instant> {
-        wait::until(&format!("an image with the tag {tag}"), PATIENCE, || async {
+        wait::until(&format!("an image with the tag {tag}"), TIMEOUT, || async {
             let all = self.all().await.map_err(|error| format!("{error:#}"))?;
             let runs = all.iter().any(|one| has_tag(one, tag));
             if runs { Ok(Instant::now()) } else { Err("another one".to_owned()) }
@@ -172,7 +165,7 @@ impl Scene {
     /// Waits until the Releases of a tag are healthy on every target.
     pub(super) async fn healthy(&self, tag: &str) -> Result<Instant> {
         let api: Api<Release> = Api::all(self.client.clone());
-        wait::until(&format!("{} healthy Releases", self.size.targets), PATIENCE, || async {
+        wait::until(&format!("{} healthy Releases", self.size.targets), TIMEOUT, || async {
             let all = api.list(&ListParams::default()).await.map_err(|error| error.to_string())?;
             let of_tag = all.items.iter().filter(|release| {
                 release.config().revisions.iter().any(|revision| revision.id == tag)
@@ -195,11 +188,11 @@ impl Scene {
     /// there may be many.
     pub(super) async fn settled_at(&self, image_tag: &str) -> Result<()> {
         let api: Api<belay_api::ReleaseTarget> = Api::all(self.client.clone());
-        let (mut looks, mut written, begun) =
+        let (mut samples, mut written, begun) =
             (tokio::time::interval(Duration::from_secs(4)), 0.0, Instant::now());
-        looks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        samples.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
-            looks.tick().await;
+            samples.tick().await;
             let all = api.list(&ListParams::default()).await?;
             let conditions = all
                 .iter()
@@ -216,7 +209,7 @@ impl Scene {
                 return Ok(());
             }
             anyhow::ensure!(
-                begun.elapsed() < PATIENCE,
+                begun.elapsed() < TIMEOUT,
                 "only {ready} targets are ready, or writes go on"
             );
         }
@@ -248,7 +241,7 @@ impl Scene {
         Api::namespaced_with(self.client.clone(), &self.namespaces[0], &kind)
     }
 
-    /// So many ScaledObjects, of which the first scales the first target.
+    /// Creates ScaledObjects. The first one scales the first target.
     pub(super) async fn scaled_objects(&self, count: usize) -> Result<()> {
         let api = &self.scaled_object_api();
         stream::iter(0..count)
@@ -257,7 +250,7 @@ impl Scene {
                 let params = PatchParams::apply("bench");
                 api.patch(object.name(), &params, &Patch::Apply(object.json())).await
             })
-            .buffer_unordered(AT_ONCE)
+            .buffer_unordered(CONCURRENCY)
             .try_for_each(|_| std::future::ready(Ok(())))
             .await?;
         Ok(())
@@ -266,7 +259,7 @@ impl Scene {
     /// Waits until KEDA has made the HPA of the first target.
     pub(super) async fn scaled(&self) -> Result<()> {
         let api = self.scaled_object_api();
-        wait::until("KEDA to have made an HPA", PATIENCE, || async {
+        wait::until("KEDA to have made an HPA", TIMEOUT, || async {
             let object = api.get(WEB).await.map_err(|error| error.to_string())?;
             let name = object.data.pointer("/status/hpaName").and_then(|name| name.as_str());
             name.map(drop).ok_or_else(|| object.data["status"].to_string())
@@ -278,7 +271,7 @@ impl Scene {
     /// Waits until there is a Release of a tag.
     pub(super) async fn begins(&self, tag: &str) -> Result<Instant> {
         let api: Api<Release> = Api::all(self.client.clone());
-        wait::until(&format!("a Release of {tag}"), PATIENCE, || async {
+        wait::until(&format!("a Release of {tag}"), TIMEOUT, || async {
             let all = api.list(&ListParams::default()).await.map_err(|error| error.to_string())?;
             let is_it = |release: &Release| {
                 release.config().revisions.iter().any(|revision| revision.id == tag)
@@ -313,7 +306,7 @@ impl Scene {
         let (http, begun) = (reqwest::Client::new(), Instant::now());
         let (process, url) = self.spawn_operator()?;
         process
-            .ready(PATIENCE, || async {
+            .ready(TIMEOUT, || async {
                 let answer = http.get(&url).send().await.map_err(|error| error.to_string())?;
                 if answer.status().is_success() {
                     return Ok(());
@@ -325,7 +318,6 @@ impl Scene {
     }
 }
 
-/// Whether a Deployment's image has a tag.
 pub(super) fn has_tag(deployment: &Deployment, tag: &str) -> bool {
     let spec = deployment.spec.as_ref();
     let pod = spec.and_then(|spec| spec.template.spec.as_ref());

@@ -5,14 +5,14 @@ use belay_testkit::wait;
 use serde_json::json;
 
 use super::{
-    counts::most_resident,
-    scene::{PATIENCE, Scene, Size},
+    counts::peak_resident,
+    scene::{Scene, Size, TIMEOUT},
 };
 
 const REPOSITORIES: usize = 100;
 const TAGS: usize = 20_000;
 
-/// The peak resident memory over two polls, less that of the same targets following GitHub, in bytes.
+/// Peak resident memory over two polls, less that of a restarted operator whose targets follow GitHub.
 pub fn tags_memory() -> Result<Vec<f64>> {
     Ok(vec![wait::block_on(measure())??])
 }
@@ -21,11 +21,13 @@ async fn measure() -> Result<f64> {
     let size =
         Size { targets: REPOSITORIES, repositories: REPOSITORIES, options: Vec::new(), bake: 1 };
     let mut scene = Scene::start(size).await?;
-    let without = {
+    // The first start adopts the targets, and that peak would hide the cost of the tags.
+    let mut without = 0.0;
+    for _ in 0..2 {
         let (operator, _) = scene.operator().await?;
         scene.settled_at("1.0.0").await?;
-        most_resident(operator.id())?
-    };
+        without = peak_resident(operator.id())?;
+    }
     // All but 1.0.0 are below it, so the targets stay at rest.
     let lower = (1..TAGS).map(|number| format!("0.{}.{}", number / 100, number % 100));
     scene.registry.push_tags("large", lower.chain(["1.0.0".to_owned()])).await?;
@@ -47,11 +49,11 @@ async fn measure() -> Result<f64> {
     }
     let (operator, _) = scene.operator().await?;
     let pages = 2 * REPOSITORIES * (TAGS / 1_000 + 1);
-    wait::until("two polls of every repository", PATIENCE, || async {
+    wait::until("two polls of every repository", TIMEOUT, || async {
         let served = front.pages();
         if served >= pages { Ok(()) } else { Err(format!("{served} of {pages} pages")) }
     })
     .await?;
     scene.settled_at("1.0.0").await?;
-    Ok(most_resident(operator.id())? - without)
+    Ok(peak_resident(operator.id())? - without)
 }
