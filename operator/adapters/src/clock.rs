@@ -10,7 +10,7 @@ pub struct Clock(Arc<dyn Fn() -> Timestamp + Send + Sync>);
 
 impl Clock {
     /// The system clock.
-    pub fn machine() -> Self {
+    pub fn system() -> Self {
         Self::of(Timestamp::now)
     }
 

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use belay_adapters::{
     argocd::ArgoCd,
-    cluster::{Events, Lead, LeaseObserver, PauseKeys, Scalers, ServerClock, Writer},
+    cluster::{Events, Leadership, LeaseObserver, PauseKeys, Scalers, ServerClock, Writer},
     forge::Poller,
     notify::Notifier,
 };
@@ -46,7 +46,7 @@ pub(crate) struct Operator {
     pub(crate) argocd: Option<ArgoCd>,
     pub(crate) notifier: Option<Notifier>,
     pub(crate) namespaces: Namespaces,
-    pub(crate) lead: Lead,
+    pub(crate) lead: Leadership,
     pub(crate) leases: LeaseObserver,
     /// Held from observing to planning, so that two targets never take the same rollout slot.
     pub(crate) deciding: Mutex<()>,

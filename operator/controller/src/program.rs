@@ -74,7 +74,7 @@ fn run(arguments: &Run, config: Config) -> Result<()> {
 
 fn run_explain(arguments: &Explain) -> Result<()> {
     tls();
-    let explanation = runtime(1)?.block_on(explain(arguments, Clock::machine()))?;
+    let explanation = runtime(1)?.block_on(explain(arguments, Clock::system()))?;
     let text = match arguments.output {
         Output::Table => explanation.table(),
         Output::Json => serde_json::to_string_pretty(&explanation)? + "\n",

@@ -73,11 +73,11 @@ impl Queue {
     }
 }
 
-/// Reconciles the queued keys, at most `at_once` at a time, until `stop`. Then waits for the
+/// Reconciles the queued keys, at most `concurrency` at a time, until `stop`. Then waits for the
 /// reconciles that have started.
 pub(crate) async fn run<F, P>(
     requests: Requests,
-    at_once: usize,
+    concurrency: usize,
     stop: impl Future<Output = ()>,
     priority: impl Fn(&Key) -> Priority,
     reconcile: F,
@@ -94,7 +94,7 @@ pub(crate) async fn run<F, P>(
     let mut busy: HashSet<Key> = HashSet::new();
     let mut line = Line::default();
     loop {
-        while busy.len() < at_once.max(1)
+        while busy.len() < concurrency.max(1)
             && let Some(key) = line.take_first(&busy)
         {
             busy.insert(key.clone());
@@ -144,13 +144,13 @@ mod tests {
     struct Watched {
         begun: mpsc::UnboundedReceiver<Key>,
         go: Arc<Semaphore>,
-        at_once: Arc<AtomicUsize>,
+        concurrency: Arc<AtomicUsize>,
         stop: oneshot::Sender<()>,
         run: tokio::task::JoinHandle<()>,
         queue: Queue,
     }
 
-    fn watched(at_once: usize) -> Watched {
+    fn watched(concurrency: usize) -> Watched {
         let (queue, requests) = channel();
         let (begin, begun) = mpsc::unbounded_channel();
         let (stop, stopped) = oneshot::channel::<()>();
@@ -160,7 +160,7 @@ mod tests {
             let stop = async { drop(stopped.await) };
             run(
                 requests,
-                at_once,
+                concurrency,
                 stop,
                 |_| Priority::Routine,
                 |key: Key| {
@@ -176,7 +176,7 @@ mod tests {
             )
             .await;
         });
-        Watched { begun, go, at_once: running, stop, run, queue }
+        Watched { begun, go, concurrency: running, stop, run, queue }
     }
 
     #[tokio::test]
@@ -205,7 +205,7 @@ mod tests {
         }
         for _ in 0..4 {
             watched.begun.recv().await.unwrap();
-            assert!(watched.at_once.load(Ordering::SeqCst) <= 2);
+            assert!(watched.concurrency.load(Ordering::SeqCst) <= 2);
             watched.go.add_permits(1);
         }
     }
@@ -266,7 +266,7 @@ mod tests {
         watched.stop.send(()).unwrap();
         watched.go.add_permits(1);
         watched.run.await.unwrap();
-        assert_eq!(watched.at_once.load(Ordering::SeqCst), 0);
+        assert_eq!(watched.concurrency.load(Ordering::SeqCst), 0);
     }
 
     #[tokio::test(start_paused = true)]

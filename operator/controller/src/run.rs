@@ -10,7 +10,7 @@ use anyhow::{Context as _, anyhow};
 use belay_adapters::{
     argocd::ArgoCd,
     cluster::{
-        AnalysisRun, Election, Events, Lead, LeaseObserver, LeaseSettings, PauseKeys, Role,
+        AnalysisRun, Election, Events, Leadership, LeaseObserver, LeaseSettings, PauseKeys, Role,
         ScaledObject, Scalers, ServerClock, Writer, WriterSettings, check_crds,
     },
     forge::{Forge, Poller, PollerSettings},
@@ -90,7 +90,7 @@ pub struct Options {
     /// over.
     pub absence: Duration,
     /// Concurrent reconciles.
-    pub at_once: usize,
+    pub concurrency: usize,
     pub metrics: Arc<Metrics>,
 }
 
@@ -203,7 +203,7 @@ pub async fn operate(
 }
 
 /// Waits for the lead. A standby watches and polls nothing, but is ready: otherwise no upgrade would complete.
-async fn stand_by(lead: &Lead, handle: &Handle) -> Option<Role> {
+async fn stand_by(lead: &Leadership, handle: &Handle) -> Option<Role> {
     if lead.until(|role| *role != Role::Unknown).await? == Role::Standby {
         tracing::info!("another replica leads; standing by");
         handle.unready(None);
@@ -214,7 +214,7 @@ async fn stand_by(lead: &Lead, handle: &Handle) -> Option<Role> {
 /// The leader's work.
 async fn follow(
     parts: Parts,
-    lead: Lead,
+    lead: Leadership,
     handle: &Handle,
     mut stop: impl Future<Output = ()> + Unpin,
 ) -> anyhow::Result<()> {
@@ -310,7 +310,7 @@ async fn follow(
             _ = started.recv() => {}
         }
         let priority = |key: &Key| operator.stores.priority(key);
-        queue::run(requests, options.at_once, stop, priority, |key| {
+        queue::run(requests, options.concurrency, stop, priority, |key| {
             operator.clone().reconcile(key)
         })
         .await;

@@ -138,7 +138,7 @@ fn parts(config: &Config, metrics: Arc<Metrics>) -> anyhow::Result<Parts> {
             holder: std::env::var("HOSTNAME").unwrap_or_else(|_| "belay-operator".to_owned()),
             lease: LEASE_DURATION,
             absence: TAKEOVER_DELAY,
-            at_once: MAX_RECONCILES,
+            concurrency: MAX_RECONCILES,
             metrics,
         },
         clock,

@@ -402,7 +402,7 @@ fn what_cannot_be_compared_is_for_a_person(
     #[case] expected: bool,
 ) {
     let selection = Case::new(&[], releases, image_tag).select();
-    assert_eq!(selection.question.is_some(), expected);
+    assert_eq!(selection.obstacle.is_some(), expected);
     assert_eq!(selection.choice.is_none(), expected);
 }
 

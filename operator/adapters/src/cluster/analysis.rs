@@ -108,7 +108,7 @@ pub async fn analysis_templates(
     struct List {
         items: Vec<Value>,
     }
-    let sender = Sender::new(client.clone(), Clock::machine(), WriterSettings::default().timeout);
+    let sender = Sender::new(client.clone(), Clock::system(), WriterSettings::default().timeout);
     let mut templates = Templates { queries, ..Templates::default() };
     for TemplateQuery { cluster_wide, selector } in &templates.queries {
         let (kind, path) = if *cluster_wide {

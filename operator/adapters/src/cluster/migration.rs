@@ -19,7 +19,7 @@ pub async fn read_migration(
     namespace: &str,
     query: &Query,
 ) -> Result<Found, String> {
-    let sender = Sender::new(client.clone(), Clock::machine(), REQUEST_TIMEOUT);
+    let sender = Sender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
     read(&sender, namespace, query).await.map_err(|error| error_chain(&error))
 }
 

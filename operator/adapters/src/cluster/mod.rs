@@ -40,7 +40,7 @@ pub use self::{
     clock::{JumpGuard, ServerClock},
     error::{Class, WriteError},
     events::Events,
-    lease::{Election, LEASE_RETRY, Lead, LeaseObserver, LeaseSettings, LeaseState, Role},
+    lease::{Election, LEASE_RETRY, Leadership, LeaseObserver, LeaseSettings, LeaseState, Role},
     migration::read_migration,
     pods::{NoSelector, PodWatch, PodsOf},
     scaler::{Found, PauseKeys, ScaledObject, Scalers},

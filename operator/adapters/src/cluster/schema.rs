@@ -48,7 +48,7 @@ fn version(found: Option<u32>) -> String {
 /// # Errors
 /// The first [`SchemaProblem`].
 pub async fn check_crds(client: &Client, prefix: &AnnotationPrefix) -> Result<(), SchemaProblem> {
-    let sender = Sender::new(client.clone(), Clock::machine(), REQUEST_TIMEOUT);
+    let sender = Sender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
     for wanted in crd::all(prefix) {
         let name = wanted.metadata.name.unwrap_or_default();
         let request = Request::new(CustomResourceDefinition::url_path(&(), None));

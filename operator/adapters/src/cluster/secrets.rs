@@ -38,7 +38,7 @@ pub async fn keyring(
     pull_secrets: &[String],
     service_account: &str,
 ) -> Result<Keyring, SecretsError> {
-    let sender = Sender::new(client.clone(), Clock::machine(), REQUEST_TIMEOUT);
+    let sender = Sender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
     let named = pull_secrets.iter().map(|name| LocalObjectReference { name: name.clone() });
     let pod = PodSpec { image_pull_secrets: Some(named.collect()), ..PodSpec::default() };
     let account: Option<ServiceAccount> = if Keyring::secrets(&pod, None).is_empty() {

@@ -47,7 +47,7 @@ impl Validator {
         self.modified
             .as_ref()
             .zip(headers.get(header::LAST_MODIFIED))
-            .is_some_and(|((known, _), told)| known != told)
+            .is_some_and(|((known, _), value)| known != value)
     }
 }
 

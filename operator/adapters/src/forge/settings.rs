@@ -34,7 +34,7 @@ impl Settings {
             concurrency: 4,
             cache_size: 16_384,
             http,
-            clock: Clock::machine(),
+            clock: Clock::system(),
         }
     }
 }

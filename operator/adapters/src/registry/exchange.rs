@@ -65,7 +65,7 @@ impl Settings {
             timeout: Duration::from_secs(30),
             limit: 4 << 20,
             lookup: Lookup::system(),
-            clock: Clock::machine(),
+            clock: Clock::system(),
             proxy: None,
             credentials_file: None,
             identity: None,

@@ -203,7 +203,7 @@ pub(crate) fn client(access: &Access) -> Result<Client> {
 }
 
 pub(crate) fn writer(client: &Client) -> Writer {
-    Writer::new(client.clone(), Clock::machine(), WriterSettings::default())
+    Writer::new(client.clone(), Clock::system(), WriterSettings::default())
 }
 
 pub(crate) fn parsed(deployment: &Deployment) -> WorkloadObject {

@@ -22,7 +22,7 @@ fn terms(bed: &Bed, holder: &str, duration: Duration) -> LeaseSettings {
 }
 
 fn start(bed: &Bed, holder: &str, duration: Duration) -> Election {
-    Election::start(bed.client.clone(), Clock::machine(), terms(bed, holder, duration))
+    Election::start(bed.client.clone(), Clock::system(), terms(bed, holder, duration))
 }
 
 async fn held_by(bed: &Bed, holder: Option<&str>) -> Result<Lease> {
@@ -42,13 +42,13 @@ async fn an_instance_is_seen_from_its_start_to_its_release() -> Result<()> {
     let bed = Bed::new().await?;
     let instance = format!("{}/op", bed.namespace);
     let leases = LeaseObserver::new(bed.client.clone());
-    assert_eq!(leases.look(&instance).await, LeaseState::NotHeld);
+    assert_eq!(leases.state(&instance).await, LeaseState::NotHeld);
     let election = start(&bed, "pod-1", MINUTE);
     held_by(&bed, Some("pod-1")).await?;
-    assert!(matches!(leases.look(&instance).await, LeaseState::Held { .. }));
+    assert!(matches!(leases.state(&instance).await, LeaseState::Held { .. }));
     election.release().await?;
     held_by(&bed, None).await?;
-    assert_eq!(leases.look(&instance).await, LeaseState::NotHeld);
+    assert_eq!(leases.state(&instance).await, LeaseState::NotHeld);
     Ok(())
 }
 
@@ -84,9 +84,9 @@ async fn an_instance_that_ends_without_a_word_is_held_until_its_lease_has_not_ch
     wait::until("a renewal", wait::SOON, probe).await?;
     drop(election);
     let leases = LeaseObserver::new(bed.client.clone());
-    assert!(leases.look(&instance).await.is_held());
+    assert!(leases.state(&instance).await.is_held());
     let probe = || async {
-        match leases.look(&instance).await {
+        match leases.state(&instance).await {
             LeaseState::NotHeld => Ok(()),
             other => Err(format!("{other:?}")),
         }
@@ -101,7 +101,7 @@ async fn a_lease_that_may_not_be_read_counts_as_held() -> Result<()> {
     let bed = Bed::new().await?;
     let access = bed.with_rights(&[]).await?;
     let instance = format!("{}/op", bed.namespace);
-    let state = LeaseObserver::new(client(&access)?).look(&instance).await;
+    let state = LeaseObserver::new(client(&access)?).state(&instance).await;
     let LeaseState::Unknown { why } = &state else { anyhow::bail!("{state:?}") };
     assert!(why.contains("cannot get resource \"leases\""), "{why}");
     assert!(state.is_held());

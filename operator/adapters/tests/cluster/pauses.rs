@@ -58,7 +58,7 @@ impl Paused {
         CRDS.get_or_try_init(|| Keda::apply_crds(bed.cluster)).await?;
         let keys =
             PauseKeys::of(&Settings { pause_marks: vec![MARK.to_owned()], ..Settings::default() });
-        let scalers = Scalers::new(bed.client.clone(), Clock::machine(), keys.clone());
+        let scalers = Scalers::new(bed.client.clone(), Clock::system(), keys.clone());
         let paused = Self { bed, scalers, keys };
         paused.apply("helm", &scaled_object()).await?;
         Ok(paused)
@@ -298,11 +298,11 @@ async fn what_may_not_be_read_or_written_is_not_absent() -> Result<()> {
     let status = json!({ "status": { "hpaName": "keda-hpa-web-scaler" } });
     let api = paused.bed.api::<ScaledObject>();
     api.patch_status(NAME, &PatchParams::default(), &Patch::Merge(&status)).await?;
-    let scalers = Scalers::new(client.clone(), Clock::machine(), paused.keys.clone());
+    let scalers = Scalers::new(client.clone(), Clock::system(), paused.keys.clone());
     let error = refused(scalers.read(&paused.bed.namespace, NAME).await, Class::Denied)?;
     ensure!(error.to_string().starts_with("read HorizontalPodAutoscaler"), "{error}");
     let writer =
-        belay_adapters::cluster::Writer::new(client, Clock::machine(), WriterSettings::default());
+        belay_adapters::cluster::Writer::new(client, Clock::system(), WriterSettings::default());
     let step = claim(PauseMode::ScaleIn, from(&paused.object().await?));
     let Done::Refused(Refusal::Denied { message }) = writer.act(paused.place(), &step).await?
     else {

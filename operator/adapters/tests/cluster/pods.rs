@@ -33,7 +33,7 @@ impl Watched {
         let changed = Arc::new(Notify::new());
         let tell = Arc::clone(&changed);
         let of = PodsOf::of(&crate::bed::parsed(deployment))?;
-        let watch = PodWatch::open(client, Clock::machine(), &of, move || tell.notify_one());
+        let watch = PodWatch::open(client, Clock::system(), &of, move || tell.notify_one());
         Ok(Self { watch, changed })
     }
 

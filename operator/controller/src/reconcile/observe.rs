@@ -70,7 +70,7 @@ impl Operator {
         let record = snapshot.record.as_ref().filter(|_| snapshot.workload.is_some());
         let instance = record.and_then(|record| record.status.as_ref()?.instance.as_ref());
         if let Some(other) = instance.filter(|other| **other != self.settings.instance)
-            && self.leases.look(other).await.is_held()
+            && self.leases.state(other).await.is_held()
         {
             prefetched.held_lease = Some(other.clone());
         }
@@ -106,7 +106,7 @@ impl Operator {
         prefetched: &Prefetched,
     ) -> Observed {
         let now = self.clock.now();
-        let forge = self.source_fact(key, snapshot);
+        let source = self.source_fact(key, snapshot);
         let scaler = self.scaler(key, workload);
         let mut neighbours = self.neighbours(snapshot, prefetched);
         if prefetched.is_warming_up {
@@ -123,7 +123,7 @@ impl Operator {
                 target: Fact::known(snapshot.record.as_deref().map(record_of), now),
                 releases: Fact::known(releases, now),
                 rollbacks: Fact::known(rollbacks, now),
-                forge,
+                source,
                 images: state.images.answers().iter().cloned().collect(),
                 running_tag: state.running_tag.answers().last().cloned(),
                 pods: match watch {

@@ -48,7 +48,7 @@ fn file() -> DebugFile {
         target: Fact::known(None, now),
         releases: Fact::known(Vec::new(), now),
         rollbacks: Fact::known(Vec::new(), now),
-        forge: Fact::known(forge, now),
+        source: Fact::known(forge, now),
         images: BTreeMap::new(),
         scaler: None,
         claims: Vec::new(),

@@ -23,7 +23,7 @@ fn file() -> Value {
         target: Fact::known(None, now),
         releases: Fact::known(Vec::new(), now),
         rollbacks: Fact::known(Vec::new(), now),
-        forge: Fact::Unknown { why: unknown(), read: now },
+        source: Fact::Unknown { why: unknown(), read: now },
         images: BTreeMap::new(),
         scaler: None,
         claims: Vec::new(),

@@ -42,7 +42,8 @@ pub struct Observed {
     /// The target's Rollbacks.
     pub rollbacks: Fact<Vec<Rollback>>,
     /// The versions of the source that is followed.
-    pub forge: Fact<SourceAnswer>,
+    #[serde(rename = "forge")]
+    pub source: Fact<SourceAnswer>,
     /// The registry's responses, by image reference.
     #[serde(default)]
     pub images: BTreeMap<String, Fact<ImageAnswer>>,

@@ -84,14 +84,14 @@ fn another_release(object: &LiveObject, settings: &Settings) -> Option<String> {
     {
         return None;
     }
-    let told = |name: &Option<String>, namespace: &Option<String>| {
+    let release = |name: &Option<String>, namespace: &Option<String>| {
         let name = name.as_deref().unwrap_or("(unknown)");
         namespace.as_ref().map_or(name.to_owned(), |namespace| format!("{namespace}/{name}"))
     };
     Some(format!(
         "the live object belongs to the release {}, not to {}",
-        told(&object.release_name, &object.release_namespace),
-        told(&settings.release, &settings.release_namespace),
+        release(&object.release_name, &object.release_namespace),
+        release(&settings.release, &settings.release_namespace),
     ))
 }
 

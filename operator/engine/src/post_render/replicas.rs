@@ -110,11 +110,11 @@ pub fn autoscaler<'o>(
     let named = |object: &Value| {
         let own = (group(object["apiVersion"].as_str()?), object["kind"].as_str()?);
         let target = &object["spec"]["scaleTargetRef"];
-        let told = |key: &str| target[key].as_str().filter(|text| !text.is_empty());
+        let value = |key: &str| target[key].as_str().filter(|text| !text.is_empty());
         let is_it = AUTOSCALERS.iter().any(|(version, kind, _)| own == (group(version), kind))
-            && told("apiVersion").is_none_or(|version| group(version) == "apps")
-            && told("kind").unwrap_or("Deployment") == kind
-            && told("name") == Some(name);
+            && value("apiVersion").is_none_or(|version| group(version) == "apps")
+            && value("kind").unwrap_or("Deployment") == kind
+            && value("name") == Some(name);
         let own_name = object["metadata"]["name"].as_str().unwrap_or("(no name)");
         let is_keda = [object, &object["metadata"]["ownerReferences"][0]]
             .iter()

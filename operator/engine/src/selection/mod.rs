@@ -85,7 +85,7 @@ pub struct Selection {
     /// The image tags that have been missing for too long to wait for, but should still be checked.
     pub overdue: Vec<String>,
     /// What a user must decide, if nothing is chosen.
-    pub question: Option<Question>,
+    pub obstacle: Option<Obstacle>,
     /// Why nothing is chosen although a release may be newer.
     pub unclear: Option<String>,
     /// The earliest time at which a temporary gate opens, and the reason for the wait.
@@ -94,7 +94,7 @@ pub struct Selection {
 
 /// A problem that stops all updates until a user acts.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Question {
+pub enum Obstacle {
     /// This candidate cannot be compared with the running version.
     Order(Candidate),
     /// The next image tag cannot be derived from the running one. The message names the annotation

@@ -6,7 +6,7 @@ use belay_api::{AnnotationPrefix, annotations::TargetAnnotation, gates::Gate, li
 use jiff::Timestamp;
 
 use super::{
-    Candidate, ListedVersion, Question, Running, RunningVersion, Selection, Versions,
+    Candidate, ListedVersion, Obstacle, Running, RunningVersion, Selection, Versions,
     gates::{Concern, Gates, Ranked, Refusal},
     running::Mismatch,
     scope::Scope,
@@ -71,13 +71,13 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
         match concern {
             _ if selection.choice.is_some() => {}
             _ if fits_no_release && one.mismatch == Some(Mismatch::Product) => {
-                selection.question.get_or_insert_with(|| Question::Form(sentence()));
+                selection.obstacle.get_or_insert_with(|| Obstacle::Form(sentence()));
             }
             Some(Concern::Order) => {
-                selection.question.get_or_insert_with(|| Question::Order(candidate.clone()));
+                selection.obstacle.get_or_insert_with(|| Obstacle::Order(candidate.clone()));
             }
             Some(Concern::Form) => {
-                selection.question.get_or_insert_with(|| Question::Form(sentence()));
+                selection.obstacle.get_or_insert_with(|| Obstacle::Form(sentence()));
             }
             Some(Concern::MayBeNewer) => {
                 selection.unclear.get_or_insert_with(sentence);

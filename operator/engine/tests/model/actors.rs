@@ -80,8 +80,8 @@ impl World {
                 _ => self.applies_fail(),
             },
             38 => {
-                self.forge_is_down = !self.forge_is_down;
-                self.show_forge();
+                self.source_is_down = !self.source_is_down;
+                self.show_source();
             }
             39 | 40 => {
                 self.show(|| "somebody changes the rest of the template".to_owned());
@@ -315,8 +315,8 @@ impl World {
     /// Runs only the operator and Kubernetes, until neither has work left.
     pub(crate) fn converge(&mut self) -> Result<(), String> {
         self.show(|| "now the world is left alone".to_owned());
-        self.forge_is_down = false;
-        self.show_forge();
+        self.source_is_down = false;
+        self.show_source();
         self.registry_is_down = false;
         self.keda.is_down = false;
         self.keda.is_unreadable = false;

@@ -389,7 +389,7 @@ impl World {
             .is_some_and(|refused| matches!(refused.cause, Refusal::Failed { .. }));
         let is_young =
             object.claim.as_ref().is_some_and(|(claim, _)| claim.since.as_second() + 60 > self.now);
-        is_pausing || has_failed || (self.forge_is_down && is_young)
+        is_pausing || has_failed || (self.source_is_down && is_young)
     }
 
     /// After convergence no pause of Belay's may remain, unless a rollout is waiting for its pause.

@@ -83,7 +83,7 @@ pub(crate) struct World {
     pub(crate) mirrors: bool,
     /// Errors to return for the next applies.
     pub(crate) trouble: Vec<Refusal>,
-    pub(crate) forge_is_down: bool,
+    pub(crate) source_is_down: bool,
     pub(crate) registry_is_down: bool,
     /// Whether the last plan asked the operator to watch pods.
     pub(crate) watches_pods: bool,
@@ -125,7 +125,7 @@ impl World {
             target: known(None),
             releases: known(Vec::new()),
             rollbacks: known(Vec::new()),
-            forge: known(forge),
+            source: known(forge),
             images: BTreeMap::new(),
             pods: known(Vec::new()),
             neighbours: known(Neighbours::default()),
@@ -157,7 +157,7 @@ impl World {
             moved: BTreeSet::new(),
             mirrors: false,
             trouble: Vec::new(),
-            forge_is_down: false,
+            source_is_down: false,
             registry_is_down: false,
             watches_pods: false,
             by_person: None,
@@ -247,7 +247,7 @@ impl World {
         if has_image {
             self.registry.insert(format!("{REPOSITORY}:{version}"));
         }
-        self.show_forge();
+        self.show_source();
     }
 
     fn follows_registry(&self) -> bool {
@@ -255,16 +255,16 @@ impl World {
     }
 
     /// Updates the observed releases from the source.
-    pub(crate) fn show_forge(&mut self) {
+    pub(crate) fn show_source(&mut self) {
         let read = at(self.now);
-        if self.forge_is_down {
+        if self.source_is_down {
             let why = "GitHub cannot be reached".to_owned();
-            self.seen.forge = Fact::Unknown { why, read };
+            self.seen.source = Fact::Unknown { why, read };
             return;
         }
         if self.follows_registry() {
             let tags = Versions { items: self.github.clone(), ..Versions::default() };
-            self.seen.forge = Fact::known(SourceAnswer::tags(tags), read);
+            self.seen.source = Fact::known(SourceAnswer::tags(tags), read);
             return;
         }
         let latest = self.github.iter().max_by_key(|release| release.published);
@@ -279,7 +279,7 @@ impl World {
             is_anonymous: false,
             is_low: false,
         };
-        self.seen.forge = Fact::known(found, read);
+        self.seen.source = Fact::known(found, read);
     }
 
     pub(crate) fn annotate(&mut self, name: &str, value: Option<&str>) {

@@ -48,7 +48,7 @@ fn objects_of_the_first_version_keep_history_blocks_and_holds(
     }
     let active = case.releases().iter().find(|one| one.metadata.name == status.active).cloned();
     let Fact::Known { value: SourceAnswer::Found { repository_id, .. }, .. } =
-        &mut case.observed.forge
+        &mut case.observed.source
     else {
         panic!()
     };

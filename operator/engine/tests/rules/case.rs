@@ -159,7 +159,7 @@ impl Case {
             target: Fact::known(None, read),
             releases: Fact::known(Vec::new(), read),
             rollbacks: Fact::known(Vec::new(), read),
-            forge: Fact::known(forge, read),
+            source: Fact::known(forge, read),
             images: BTreeMap::new(),
             pods: Fact::known(Vec::new(), read),
             neighbours: Fact::known(Neighbours::default(), read),
@@ -226,7 +226,7 @@ impl Case {
 
     pub(crate) fn github(&mut self) -> &mut Versions {
         let Fact::Known { value: SourceAnswer::Found { releases, .. }, .. } =
-            &mut self.observed.forge
+            &mut self.observed.source
         else {
             panic!("GitHub's answer is not known")
         };

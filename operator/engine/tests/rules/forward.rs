@@ -194,7 +194,7 @@ fn another_repository_under_the_old_name_stops(#[case] id: i64, #[case] expected
     let mut case = Case::new();
     case.publish("v1.1.0");
     let Fact::Known { value: SourceAnswer::Found { repository_id, .. }, .. } =
-        &mut case.observed.forge
+        &mut case.observed.source
     else {
         panic!()
     };
@@ -217,7 +217,7 @@ fn what_github_says_is_shown_and_moves_nothing(
     case.reconcile_until_idle();
     let mut case = Case::new();
     let is_throttled = matches!(forge, SourceAnswer::Throttled { .. });
-    case.observed.forge = Fact::known(forge, at(case.now));
+    case.observed.source = Fact::known(forge, at(case.now));
     assert_eq!(case.work(100), []);
     assert_eq!(
         (case.stalled().as_deref(), case.reason("Ready").as_deref()),

@@ -44,7 +44,7 @@ fn what_is_left_of_githubs_limit_is_shown_in_one_word() {
     let budget = |case: &mut Case| case.status().forge.clone().unwrap().budget.known();
     let mut case = Case::new();
     assert_eq!(budget(&mut case), Some(ForgeBudget::Ok));
-    let Fact::Known { value: SourceAnswer::Found { is_low, .. }, .. } = &mut case.observed.forge
+    let Fact::Known { value: SourceAnswer::Found { is_low, .. }, .. } = &mut case.observed.source
     else {
         panic!("GitHub's answer is not known")
     };
@@ -52,7 +52,7 @@ fn what_is_left_of_githubs_limit_is_shown_in_one_word() {
     case.reconcile_until_idle();
     assert_eq!(budget(&mut case), Some(Low));
     let until = at(case.now + 60);
-    case.observed.forge = Fact::known(SourceAnswer::Throttled { until }, at(case.now));
+    case.observed.source = Fact::known(SourceAnswer::Throttled { until }, at(case.now));
     case.reconcile_until_idle();
     assert_eq!(budget(&mut case), Some(Exhausted));
 }

@@ -16,12 +16,12 @@ fn a_block_that_was_written_without_github_gets_its_times_once_github_is_known()
     case.publish("v1.1.0");
     case.work(599);
     case.fate = Fate::Succeeds;
-    let github = case.observed.forge.clone();
-    case.observed.forge = unknown(&case);
+    let github = case.observed.source.clone();
+    case.observed.source = unknown(&case);
     case.work(200);
     let block = case.block("v1.1.0").unwrap();
     assert_eq!((block.from.published, block.to.unwrap().published), (None, None));
-    case.observed.forge = github;
+    case.observed.source = github;
     case.reconcile_until_idle();
     let block = case.block("v1.1.0").unwrap();
     assert!(block.from.published.is_some());

@@ -238,13 +238,13 @@ fn without_github_there_is_no_baseline_yet() {
     let mut case = Case::bare("1.0.0");
     let now = at(case.now);
     let known = std::mem::replace(
-        &mut case.observed.forge,
+        &mut case.observed.source,
         Fact::Unknown { why: "GitHub cannot be reached".to_owned(), read: now },
     );
     assert_eq!(case.work(HOUR), []);
-    case.observed.forge = Fact::known(SourceAnswer::Throttled { until: at(case.now + 60) }, now);
+    case.observed.source = Fact::known(SourceAnswer::Throttled { until: at(case.now + 60) }, now);
     assert_eq!(case.work(30), []);
-    case.observed.forge = known;
+    case.observed.source = known;
     case.work(100);
     assert!(case.has_release("v1.0.0"));
 }

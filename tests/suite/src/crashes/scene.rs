@@ -169,20 +169,20 @@ impl Scene {
             None => Allow::default(),
         };
         let has_faults = matches!(self.disturbance, Some(Disturbance::Fault(_)));
-        let (lease, patience) =
+        let (lease, timeout) =
             if has_faults { (FAULT_TIMEOUT, FAULT_TIMEOUT) } else { (LEASE, wait::SOON) };
         // A hanging fault is injected above the connection, so this replaces the connection's own
         // timeout.
         let service = service
-            .map_future(move |answer| async move { tokio::time::timeout(patience, answer).await? });
+            .map_future(move |answer| async move { tokio::time::timeout(timeout, answer).await? });
         let client = cluster::over(&self.config, &clock, service);
         Running::start(
             &self.bed,
             Wiring {
                 settings: self.settings.clone(),
                 lease,
-                github_timeout: patience,
-                registry_timeout: patience,
+                github_timeout: timeout,
+                registry_timeout: timeout,
                 client: Some(client),
                 clock,
                 github: Some(self.github.url()),
@@ -312,18 +312,18 @@ impl Scene {
     }
 
     /// Waits until the current operator has read GitHub and stopped writing, and `look` holds.
-    /// Gives up if `look` still fails after a further `patience` without a write.
-    pub(super) async fn rest_on<F>(&self, patience: Duration, look: impl FnMut() -> F) -> Result<()>
+    /// Gives up if `look` still fails after a further `timeout` without a write.
+    pub(super) async fn rest_on<F>(&self, timeout: Duration, look: impl FnMut() -> F) -> Result<()>
     where
         F: Future<Output = Result<()>>,
     {
-        self.rest_for(QUIET, patience, look).await
+        self.rest_for(QUIET, timeout, look).await
     }
 
     async fn rest_for<F>(
         &self,
         span: Duration,
-        patience: Duration,
+        timeout: Duration,
         mut look: impl FnMut() -> F,
     ) -> Result<()>
     where
@@ -347,7 +347,7 @@ impl Scene {
             };
             match look().await {
                 Ok(()) => return Ok(()),
-                Err(error) if quiet >= span + patience || begin.elapsed() >= wait::SOON => {
+                Err(error) if quiet >= span + timeout || begin.elapsed() >= wait::SOON => {
                     return Err(error);
                 }
                 Err(error) => looked = Some((Instant::now(), format!("{error:#}"))),

@@ -50,7 +50,7 @@ pub struct Wiring {
     /// The timeout of all registry requests for one image.
     pub registry_timeout: Duration,
     /// How many workloads are reconciled concurrently.
-    pub at_once: usize,
+    pub concurrency: usize,
     pub metrics: Arc<Metrics>,
 }
 
@@ -82,7 +82,7 @@ impl Default for Wiring {
             only: None,
             github_timeout: Duration::from_secs(30),
             registry_timeout: Duration::from_secs(30),
-            at_once: 8,
+            concurrency: 8,
             metrics: Arc::new(Metrics::new()),
         }
     }
@@ -159,7 +159,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
         only,
         github_timeout,
         registry_timeout,
-        at_once,
+        concurrency,
         metrics,
     } = wiring;
     if settings.instance == Settings::default().instance {
@@ -210,7 +210,7 @@ fn parts(bed: &Bed, wiring: Wiring) -> Result<Parts> {
             holder: "belay-operator-test".to_owned(),
             lease,
             absence: Duration::ZERO,
-            at_once,
+            concurrency,
             metrics,
         },
     })

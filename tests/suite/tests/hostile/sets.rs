@@ -53,7 +53,7 @@ async fn every_bad_set_of_annotations_is_named_and_no_good_one() -> Result<()> {
 async fn play(world: &'static World, permits_skip: bool) -> Result<()> {
     let (field, neighbours) = Field::new(world, permits_skip).await?;
     let field = Arc::new(field);
-    let mut wiring = Wiring { at_once: CONCURRENCY, interval: INTERVAL, ..Wiring::default() };
+    let mut wiring = Wiring { concurrency: CONCURRENCY, interval: INTERVAL, ..Wiring::default() };
     wiring.settings.image_check_skip = permits_skip;
     let metrics = wiring.metrics.clone();
     let operator = Running::start(&field.bed, wiring)?;

@@ -16,13 +16,13 @@ use kube::{
 use tokio::task::JoinHandle;
 
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Told {
+pub(crate) struct Reported {
     pub(crate) status: TargetStatus,
     /// The first message that called it invalid.
     pub(crate) invalid: Option<String>,
 }
 
-type All = Arc<Mutex<HashMap<String, Told>>>;
+type All = Arc<Mutex<HashMap<String, Reported>>>;
 
 /// The ReleaseTargets of a namespace. Dropping it ends the watch.
 pub(crate) struct Targets {
@@ -53,18 +53,18 @@ impl Targets {
         Self { all, watch }
     }
 
-    pub(crate) fn of(&self, name: &str) -> Option<Told> {
+    pub(crate) fn of(&self, name: &str) -> Option<Reported> {
         lock(&self.all).get(name).cloned()
     }
 
     /// Whether a target's status satisfies the predicate.
-    pub(crate) fn says(&self, name: &str, is_it: impl FnOnce(&Told) -> bool) -> bool {
+    pub(crate) fn says(&self, name: &str, is_it: impl FnOnce(&Reported) -> bool) -> bool {
         lock(&self.all).get(name).is_some_and(is_it)
     }
 
     /// Fails unless the target runs this image tag and is healthy.
     pub(crate) fn is_healthy(&self, name: &str, tag: &str) -> Result<(), String> {
-        let Some(Told { status, .. }) = self.of(name) else { return Err("nothing".to_owned()) };
+        let Some(Reported { status, .. }) = self.of(name) else { return Err("nothing".to_owned()) };
         let current = status.current.as_ref().and_then(|current| current.tag.as_deref());
         let is_ready = find(&status.conditions, "Ready").is_some_and(|one| one.status == "True");
         if is_ready && current == Some(tag) { Ok(()) } else { Err(format!("{status:?}")) }
@@ -98,6 +98,6 @@ fn note(all: &All, target: &ReleaseTarget) {
     told.status = status;
 }
 
-fn lock(all: &All) -> MutexGuard<'_, HashMap<String, Told>> {
+fn lock(all: &All) -> MutexGuard<'_, HashMap<String, Reported>> {
     all.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -61,7 +61,7 @@ async fn apply(bed: &Bed, manager: &str, image: Option<&str>) -> Result<()> {
 }
 
 /// A healthy Release counts as meant to stay immediately.
-fn at_once(settings: &mut Settings) {
+fn without_delay(settings: &mut Settings) {
     settings.revert_window = belay_api::Duration::from_secs(0);
 }
 
@@ -71,7 +71,7 @@ async fn an_image_that_helm_puts_back_is_applied_again(
     #[values(How::Patch, How::Put, How::Apply)] how: How,
 ) -> Result<()> {
     let bed = Bed::new("reverted").await?;
-    let operator = following_to(&bed, wired(at_once), &["v1.1.0"]).await?;
+    let operator = following_to(&bed, wired(without_delay), &["v1.1.0"]).await?;
     let old = bed.image("1.0.0");
     helm(&bed, how, &old).await?;
     let revert = wait_for_target(&bed, "web", "a revert is recorded", |status| {
@@ -168,7 +168,7 @@ async fn the_image_of_an_unknown_manager_is_never_forced() -> Result<()> {
 async fn after_each_apply_nothing_but_image_and_annotation_is_ours() -> Result<()> {
     let bed = Bed::new("fields").await?;
     let plan = FaultPlan::new();
-    let mut wiring = wired(at_once);
+    let mut wiring = wired(without_delay);
     wiring.client = Some(traced(&bed, &plan)?);
     let operator = bed.following(wiring).await?;
     scale(&bed, "web", 3).await?;
@@ -249,7 +249,7 @@ mod exhaustive {
     async fn a_controller_that_puts_its_image_back_at_once_is_given_up_on() -> Result<()> {
         let bed = Bed::new("hotloop").await?;
         let plan = FaultPlan::new();
-        let mut wiring = wired(at_once);
+        let mut wiring = wired(without_delay);
         wiring.client = Some(traced(&bed, &plan)?);
         let operator = following_to(&bed, wiring, &["v1.1.0"]).await?;
         bed.annotate("web", "take-over", json!("shipper")).await?;

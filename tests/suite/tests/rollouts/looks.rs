@@ -18,7 +18,7 @@ const LATE: SignedDuration = SignedDuration::from_millis(400);
 
 /// The target's deadline settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Patience {
+pub(crate) enum Deadline {
     /// The default: the Deployment's own deadline, and 30 s for definite causes, which is longer
     /// here.
     OfKubernetes,
@@ -28,7 +28,7 @@ pub(crate) enum Patience {
     WhileAvailable,
 }
 
-impl Patience {
+impl Deadline {
     pub(crate) const ALL: [Self; 2] = [Self::OfKubernetes, Self::Long];
 
     pub(crate) fn terms(self, rollout: &Rollout) -> Terms {
@@ -166,7 +166,7 @@ struct Seen {
 
 /// One judgement.
 #[derive(Debug, Clone)]
-pub(crate) struct Look {
+pub(crate) struct Judged {
     pub(crate) at: Timestamp,
     /// The sample that it saw.
     pub(crate) sample: usize,
@@ -175,7 +175,7 @@ pub(crate) struct Look {
     pub(crate) state: RolloutState,
 }
 
-impl Look {
+impl Judged {
     pub(crate) fn word(&self) -> String {
         match &self.state {
             RolloutState::Rolling { trouble: Some(trouble), .. } => {
@@ -197,11 +197,11 @@ impl Look {
 }
 
 /// All judgements of a rollout up to its verdict. Unless it is superseded, its last state persists.
-pub(crate) fn looks(rollout: &Rollout, patience: Patience, view: View) -> Vec<Look> {
-    looks_with(rollout, patience.terms(rollout), view)
+pub(crate) fn looks(rollout: &Rollout, deadline: Deadline, view: View) -> Vec<Judged> {
+    looks_with(rollout, deadline.terms(rollout), view)
 }
 
-pub(crate) fn looks_with(rollout: &Rollout, terms: Terms, view: View) -> Vec<Look> {
+pub(crate) fn looks_with(rollout: &Rollout, terms: Terms, view: View) -> Vec<Judged> {
     let mut looker = Looker { terms, progress: Progress::default(), wake: None, looks: Vec::new() };
     let mut before = None;
     for seen in view.of(rollout) {
@@ -218,8 +218,8 @@ pub(crate) fn looks_with(rollout: &Rollout, terms: Terms, view: View) -> Vec<Loo
 }
 
 /// The distinct judgements, in order.
-pub(crate) fn words(looks: &[Look]) -> String {
-    let mut words: Vec<_> = looks.iter().map(Look::word).collect();
+pub(crate) fn words(looks: &[Judged]) -> String {
+    let mut words: Vec<_> = looks.iter().map(Judged::word).collect();
     words.dedup();
     words.join(" > ")
 }
@@ -228,12 +228,12 @@ struct Looker {
     terms: Terms,
     progress: Progress,
     wake: Option<Timestamp>,
-    looks: Vec<Look>,
+    looks: Vec<Judged>,
 }
 
 impl Looker {
     fn is_done(&self) -> bool {
-        self.looks.last().is_some_and(Look::is_verdict)
+        self.looks.last().is_some_and(Judged::is_verdict)
     }
 
     fn look(&mut self, seen: &Seen, at: Timestamp, is_wake: bool) {
@@ -246,7 +246,7 @@ impl Looker {
         assert_eq!(again.state, state, "a second look at {at} says something else");
         assert_eq!(again.progress, progress, "a second look at {at} has something to remember");
         assert!(wake.is_none_or(|wake| wake > at), "a wake-up in the past at {at}: {wake:?}");
-        self.looks.push(Look { at, sample: seen.sample, is_wake, state });
+        self.looks.push(Judged { at, sample: seen.sample, is_wake, state });
         (self.progress, self.wake) = (progress, wake);
     }
 
@@ -264,7 +264,7 @@ impl Looker {
 /// The time of the last progress before a judgement. Progress is a new high of new or available
 /// pods, or a new low of old ones, since the rollout began, resumed or got its first replicas.
 /// After success, any change counts.
-pub(crate) fn moved(rollout: &Rollout, look: &Look) -> Timestamp {
+pub(crate) fn moved(rollout: &Rollout, look: &Judged) -> Timestamp {
     let samples = &rollout.samples[..=look.sample];
     let mut best: Option<Truth> = None;
     let mut moved = rollout.applied.time;

@@ -21,7 +21,7 @@ use belay_suite::rollouts::{
 };
 
 use expected::EXPECTED;
-use looks::{Look, Patience, View, looks, words};
+use looks::{Deadline, Judged, View, looks, words};
 
 /// A scenario and what was recorded of it.
 struct Recorded {
@@ -103,12 +103,12 @@ fn verdicts_are_as_written_down() -> Result<()> {
         rows.insert(*name);
         assert_eq!(rollouts.len(), row.len(), "rollouts of {name}");
         for (number, (rollout, expected)) in rollouts.iter().zip(*row).enumerate() {
-            for (patience, expected) in
-                [(Patience::OfKubernetes, expected.own), (Patience::Long, expected.patient)]
+            for (deadline, expected) in
+                [(Deadline::OfKubernetes, expected.own), (Deadline::Long, expected.patient)]
             {
-                let found = words(&looks(rollout, patience, View::Everything));
+                let found = words(&looks(rollout, deadline, View::Everything));
                 if found != expected {
-                    wrong.push(format!("{name} {number} {patience:?}:\n  {expected}\n  {found}"));
+                    wrong.push(format!("{name} {number} {deadline:?}:\n  {expected}\n  {found}"));
                 }
             }
         }
@@ -121,14 +121,14 @@ fn verdicts_are_as_written_down() -> Result<()> {
 #[test]
 fn no_success_is_false_whatever_is_seen_of_it() -> Result<()> {
     for (name, rollout) in all()? {
-        for (patience, view) in everywhere() {
-            let looks = looks(rollout, patience, view);
+        for (deadline, view) in everywhere() {
+            let looks = looks(rollout, deadline, view);
             let first = looks.iter().position(|look| is_success(&look.state));
             let ends = looks.last().filter(|last| last.state == RolloutState::Healthy);
             for look in first.map(|at| &looks[at]).into_iter().chain(ends) {
                 assert!(
                     rollout.was(look.sample, Truth::has_succeeded),
-                    "{name}, {patience:?}, {view:?}: {} at {}, {:?}",
+                    "{name}, {deadline:?}, {view:?}: {} at {}, {:?}",
                     look.word(),
                     look.at,
                     rollout.samples[look.sample].truth
@@ -137,7 +137,7 @@ fn no_success_is_false_whatever_is_seen_of_it() -> Result<()> {
             for look in looks.iter().filter(|look| look.state == RolloutState::ScaledToZero) {
                 // The remaining pods are only terminating.
                 let is_zero = rollout.was(look.sample, |truth| truth.wanted == 0);
-                assert!(is_zero, "{name}, {patience:?}, {view:?}: zero at {}", look.at);
+                assert!(is_zero, "{name}, {deadline:?}, {view:?}: zero at {}", look.at);
             }
         }
     }
@@ -160,7 +160,7 @@ fn no_success_is_that_of_another_image() -> Result<()> {
                 sample.facts.images_are_stored = next.applied.image == left.applied.image;
                 sample
             }));
-            for look in looks(&both, Patience::Long, View::WithoutPods) {
+            for look in looks(&both, Deadline::Long, View::WithoutPods) {
                 let word = look.word();
                 assert!(!is_success(&look.state), "{} {number}: {word}", scenario.name);
             }
@@ -173,16 +173,16 @@ fn no_success_is_that_of_another_image() -> Result<()> {
 #[test]
 fn no_failure_is_false_or_early_whatever_is_seen_of_it() -> Result<()> {
     for (name, rollout) in all()? {
-        for (patience, view) in everywhere() {
-            let looks = looks(rollout, patience, view);
+        for (deadline, view) in everywhere() {
+            let looks = looks(rollout, deadline, view);
             let failed = looks.last().map(|last| (last, &last.state));
             let Some((last, RolloutState::Failed(failure))) = failed else { continue };
-            let context = format!("{name}, {patience:?}, {view:?}: {failure:?} at {}", last.at);
+            let context = format!("{name}, {deadline:?}, {view:?}: {failure:?} at {}", last.at);
             assert!(!rollout.ends_well(), "{context}");
             // The rollout made no progress during the cause's window.
             let moved = looks::moved(rollout, last);
             let stood = last.at.duration_since(moved);
-            assert!(stood + LAG >= patience.window(failure), "{context}, moved at {moved}");
+            assert!(stood + LAG >= deadline.window(failure), "{context}, moved at {moved}");
         }
     }
     Ok(())
@@ -191,20 +191,20 @@ fn no_failure_is_false_or_early_whatever_is_seen_of_it() -> Result<()> {
 #[test]
 fn verdicts_come_in_time() -> Result<()> {
     for (name, rollout) in all()? {
-        for patience in Patience::ALL {
-            let looks = looks(rollout, patience, View::Everything);
+        for deadline in Deadline::ALL {
+            let looks = looks(rollout, deadline, View::Everything);
             let late = LAG + LAG;
             if let Some(true_since) = looks::lasting_success(rollout) {
                 let said = looks.iter().find(|look| is_success(&look.state));
-                let said = said.with_context(|| format!("{name}, {patience:?}: no success"))?;
+                let said = said.with_context(|| format!("{name}, {deadline:?}: no success"))?;
                 let waited = said.at.duration_since(true_since);
-                assert!(waited <= late, "{name}, {patience:?}: success after {waited}");
+                assert!(waited <= late, "{name}, {deadline:?}: success after {waited}");
             }
             let Some(last) = looks.last() else { continue };
             if let RolloutState::Failed(failure) = &last.state {
                 let stood = last.at.duration_since(looks::moved(rollout, last));
-                let longest = patience.window(failure) + late;
-                assert!(stood <= longest, "{name}, {patience:?}: {failure:?} after {stood}");
+                let longest = deadline.window(failure) + late;
+                assert!(stood <= longest, "{name}, {deadline:?}: {failure:?} after {stood}");
             }
         }
     }
@@ -214,17 +214,17 @@ fn verdicts_come_in_time() -> Result<()> {
 #[test]
 fn whatever_is_seen_of_it_the_end_is_the_same() -> Result<()> {
     for (name, rollout) in all()? {
-        for (patience, view) in everywhere() {
+        for (deadline, view) in everywhere() {
             if view == View::WithoutPods {
                 continue;
             }
             // The reported cause may differ, because a late view of a pod does not show why it
             // waits.
             let end = |view| {
-                let word = looks(rollout, patience, view).last().map(Look::word)?;
+                let word = looks(rollout, deadline, view).last().map(Judged::word)?;
                 word.split(' ').next().map(str::to_owned)
             };
-            assert_eq!(end(view), end(View::Everything), "{name}, {patience:?}, {view:?}");
+            assert_eq!(end(view), end(View::Everything), "{name}, {deadline:?}, {view:?}");
         }
     }
     Ok(())
@@ -246,7 +246,7 @@ fn a_failing_rollout_gets_its_deadline_while_old_pods_keep_the_promise(
         recorded()?.iter().find(|one| one.scenario.name == name).context("no recording")?;
     let rollout = Rollout { is_superseded: false, ..recorded.rollouts[1].clone() };
     let last =
-        looks(&rollout, Patience::WhileAvailable, View::Everything).pop().context("no look")?;
+        looks(&rollout, Deadline::WhileAvailable, View::Everything).pop().context("no look")?;
     assert!(matches!(last.state, RolloutState::Failed(_)), "{last:?}");
     let took = last.at.duration_since(rollout.applied.time).as_secs();
     assert!(if waits { took >= 600 } else { took < 45 }, "{took} s");
@@ -258,7 +258,7 @@ fn a_failing_rollout_gets_its_deadline_while_old_pods_keep_the_promise(
 fn without_pods_the_deadline_decides() -> Result<()> {
     let mut failed = 0;
     for (name, rollout) in all()? {
-        let end = |view| looks(rollout, Patience::OfKubernetes, view).last().cloned();
+        let end = |view| looks(rollout, Deadline::OfKubernetes, view).last().cloned();
         let (blind, seeing) = (end(View::WithoutPods), end(View::Everything));
         let (blind, seeing) = (blind.context("no look")?, seeing.context("no look")?);
         match (&blind.state, &seeing.state) {
@@ -284,7 +284,7 @@ fn we_do_not_say_what_is_wrong_of_the_naive_predicates() -> Result<()> {
             let (Trap::Wrong(naive) | Trap::WrongForLong(naive)) = trap else { continue };
             let name = scenario.name;
             let rollout = rollouts.get(*number).context("no such rollout")?;
-            let looks = looks(rollout, Patience::OfKubernetes, View::Everything);
+            let looks = looks(rollout, Deadline::OfKubernetes, View::Everything);
             let mut compared = 0;
             for sample in naive.is_wrong_at(rollout) {
                 let look = looks.iter().find(|look| look.sample == sample && !look.is_wake);
@@ -307,8 +307,8 @@ fn is_success(state: &RolloutState) -> bool {
     matches!(state, RolloutState::Baking { until: Some(_) } | RolloutState::Healthy)
 }
 
-fn everywhere() -> impl Iterator<Item = (Patience, View)> {
-    Patience::ALL.into_iter().flat_map(|patience| View::ALL.map(move |view| (patience, view)))
+fn everywhere() -> impl Iterator<Item = (Deadline, View)> {
+    Deadline::ALL.into_iter().flat_map(|deadline| View::ALL.map(move |view| (deadline, view)))
 }
 
 /// Checks the table itself: an undisturbed rollout ends in a verdict or waits for a user.

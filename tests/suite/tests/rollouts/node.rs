@@ -13,7 +13,7 @@ use belay_suite::rollouts::{
 use belay_testkit::fate::Fate;
 use serde_json::Value;
 
-use crate::looks::{Patience, View, looks_with};
+use crate::looks::{Deadline, View, looks_with};
 
 fn recording(scenario: &Scenario) -> Result<Recording> {
     Recording::read(&folder(), scenario.name)
@@ -25,7 +25,7 @@ fn every_recording_gets_its_verdict_and_cause_whatever_is_seen_of_it() -> Result
     for scenario in &SCENARIOS {
         let rollout = rollouts(&recording(scenario)?)?.pop().context("no rollout")?;
         let terms =
-            Terms { deadline: scenario.deadline(), ..Patience::OfKubernetes.terms(&rollout) };
+            Terms { deadline: scenario.deadline(), ..Deadline::OfKubernetes.terms(&rollout) };
         for view in View::ALL.into_iter().filter(|view| *view != View::WithoutPods) {
             let last = looks_with(&rollout, terms.clone(), view).pop().context("no look")?;
             match last.state {

@@ -207,10 +207,10 @@ async fn a_hanging_call_ends_with_the_callers_own_timeout() {
     let mut service = fake.below(&plan);
     for sent in [0, 1] {
         let start = tokio::time::Instant::now();
-        let patience = Duration::from_hours(1);
-        let call = tokio::time::timeout(patience, service.call(get("/version")));
+        let timeout = Duration::from_hours(1);
+        let call = tokio::time::timeout(timeout, service.call(get("/version")));
         assert!(call.await.is_err());
-        assert_eq!(start.elapsed(), patience);
+        assert_eq!(start.elapsed(), timeout);
         assert_eq!(fake.count(), sent);
     }
     assert!(service.call(get("/version")).await.is_ok());

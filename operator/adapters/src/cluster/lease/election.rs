@@ -23,7 +23,7 @@ use tokio::{
     time::Instant,
 };
 
-use super::{Lead, Role};
+use super::{Leadership, Role};
 use crate::{
     clock::Clock,
     cluster::{
@@ -48,7 +48,7 @@ pub struct LeaseSettings {
 /// A running leader election. Dropping it leaves the Lease to expire.
 #[derive(Debug)]
 pub struct Election {
-    lead: Lead,
+    lead: Leadership,
     stop: oneshot::Sender<()>,
     task: JoinSet<Result<(), WriteError>>,
 }
@@ -61,10 +61,10 @@ impl Election {
         let sender = Sender::new(client, clock.clone(), settings.duration / 3);
         let mut task = JoinSet::new();
         task.spawn(Candidate { sender, clock, settings, role, other_holder: None }.run(stopped));
-        Self { lead: Lead(lead), stop, task }
+        Self { lead: Leadership(lead), stop, task }
     }
 
-    pub fn lead(&self) -> Lead {
+    pub fn lead(&self) -> Leadership {
         self.lead.clone()
     }
 

@@ -24,9 +24,9 @@ pub enum Role {
 
 /// A handle for following this process's role.
 #[derive(Debug, Clone)]
-pub struct Lead(pub(super) watch::Receiver<Role>);
+pub struct Leadership(pub(super) watch::Receiver<Role>);
 
-impl Lead {
+impl Leadership {
     /// Whether this process may write now.
     pub fn holds(&self) -> bool {
         matches!(*self.0.borrow(), Role::Leader { until } if Instant::now() < until)

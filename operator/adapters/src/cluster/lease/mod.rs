@@ -9,6 +9,6 @@ mod tests;
 
 pub use self::{
     election::{Election, LEASE_RETRY, LeaseSettings},
-    lead::{Lead, Role},
+    lead::{Leadership, Role},
     observer::{LeaseObserver, LeaseState},
 };

@@ -71,7 +71,7 @@ struct Seen {
 
 impl LeaseObserver {
     pub fn new(client: Client) -> Self {
-        let sender = Sender::new(client, Clock::machine(), REQUEST_TIMEOUT);
+        let sender = Sender::new(client, Clock::system(), REQUEST_TIMEOUT);
         Self { sender, seen: Arc::default(), min_duration: Duration::ZERO }
     }
 
@@ -82,7 +82,7 @@ impl LeaseObserver {
     }
 
     /// Reads the Lease of `instance`, which has the form `NAMESPACE/NAME`.
-    pub async fn look(&self, instance: &str) -> LeaseState {
+    pub async fn state(&self, instance: &str) -> LeaseState {
         let Some((namespace, name)) = instance.split_once('/') else { return LeaseState::NotHeld };
         // No Lease can have an invalid name.
         if !is_dns1123_subdomain(namespace) || !is_dns1123_subdomain(name) {
@@ -208,7 +208,7 @@ mod tests {
     async fn what_cannot_be_read_counts_as_held() {
         let no = Answer::refusal(403, "Forbidden", "you may not", json!({ "name": "op" }));
         let server = Server::answering([no]);
-        let state = LeaseObserver::new(server.client()).look("belay/op").await;
+        let state = LeaseObserver::new(server.client()).state("belay/op").await;
         let why = "read Lease belay/op: the API server answered 403: you may not".to_owned();
         assert_eq!(state, LeaseState::Unknown { why });
         assert!(state.is_held());
@@ -224,7 +224,7 @@ mod tests {
     async fn without_a_lease_nobody_holds_it(#[case] instance: &str, #[case] asked: usize) {
         let missing = Answer::refusal(404, "NotFound", "", json!({ "name": "op" }));
         let server = Server::answering([missing]);
-        let state = LeaseObserver::new(server.client()).look(instance).await;
+        let state = LeaseObserver::new(server.client()).state(instance).await;
         assert_eq!((state.is_held(), server.lines().len()), (false, asked));
     }
 }

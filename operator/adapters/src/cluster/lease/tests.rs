@@ -50,7 +50,7 @@ impl Server {
             holder: holder.to_owned(),
             duration: Duration::from_secs(15),
         };
-        Pod { election: Election::start(client.clone(), Clock::machine(), settings), client, plan }
+        Pod { election: Election::start(client.clone(), Clock::system(), settings), client, plan }
     }
 }
 

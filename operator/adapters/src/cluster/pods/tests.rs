@@ -77,7 +77,7 @@ fn read<K: serde::de::DeserializeOwned>(objects: &[Value]) -> Vec<K> {
 }
 
 fn view_with(sets: &[Value], pods: &[Value]) -> View {
-    let view = View::new(Clock::machine(), "d-1", || {});
+    let view = View::new(Clock::system(), "d-1", || {});
     view.listed(&read::<ReplicaSet>(sets));
     view.listed(&read::<Pod>(pods));
     view
@@ -126,7 +126,7 @@ fn one_container_more_is_another_template() {
 
 #[test]
 fn nothing_is_known_until_both_kinds_are_listed() {
-    let view = View::new(Clock::machine(), "d-1", || {});
+    let view = View::new(Clock::system(), "d-1", || {});
     let why = |view: &View| view.facts(&deployment("i:1", true)).get().unwrap_err().to_owned();
     assert_eq!(why(&view), "pods have not been listed yet");
     view.listed(&read::<Pod>(&[pod("a", "one")]));
@@ -141,7 +141,7 @@ fn nothing_is_known_until_both_kinds_are_listed() {
 fn only_what_differs_is_told() {
     let told = Arc::new(AtomicUsize::new(0));
     let count = Arc::clone(&told);
-    let view = View::new(Clock::machine(), "d-1", move || {
+    let view = View::new(Clock::system(), "d-1", move || {
         count.fetch_add(1, Ordering::Relaxed);
     });
     let told = || told.swap(0, Ordering::Relaxed);
@@ -210,7 +210,7 @@ async fn pods_that_may_not_be_watched_are_listed_instead() {
         list(&[pod("b", "one")]),
     ]);
     let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
-    let view = Arc::new(View::new(Clock::machine(), "d-1", move || {
+    let view = Arc::new(View::new(Clock::system(), "d-1", move || {
         let _ = tell.send(());
     }));
     view.listed(&read::<ReplicaSet>(&[set("one", "1", "i:1")]));
@@ -246,7 +246,7 @@ async fn pods_that_may_not_be_watched_are_listed_instead() {
 async fn pods_that_may_not_even_be_listed_are_unknown() {
     let server = Server::answering([forbidden("list"), list(&[])]);
     let (tell, mut told) = tokio::sync::mpsc::unbounded_channel();
-    let view = Arc::new(View::new(Clock::machine(), "d-1", move || {
+    let view = Arc::new(View::new(Clock::system(), "d-1", move || {
         let _ = tell.send(());
     }));
     view.listed(&read::<ReplicaSet>(&[]));

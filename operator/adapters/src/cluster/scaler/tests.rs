@@ -142,7 +142,7 @@ fn a_pause_has_owners(#[case] entries: &[Value], #[case] expected: PauseKey) {
 
 async fn read(answers: Vec<Answer>) -> (Result<Scaler, WriteError>, Vec<String>) {
     let server = Server::answering(answers);
-    let scalers = Scalers::new(server.client(), Clock::machine(), keys());
+    let scalers = Scalers::new(server.client(), Clock::system(), keys());
     let found = scalers.read("shop", "web-scaler").await;
     (found, server.lines())
 }

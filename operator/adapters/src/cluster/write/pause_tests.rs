@@ -29,7 +29,7 @@ fn writer(server: &Server) -> Writer {
     };
     let pause = PauseKeys::of(&settings);
     let settings = WriterSettings { pause, ..WriterSettings::default() };
-    Writer::new(server.client(), Clock::machine(), settings)
+    Writer::new(server.client(), Clock::system(), settings)
 }
 
 async fn act(

@@ -38,7 +38,7 @@ fn writer(server: &Server) -> Writer {
         field_manager: "mover".to_owned(),
         ..WriterSettings::default()
     };
-    Writer::new(server.client(), Clock::machine(), settings)
+    Writer::new(server.client(), Clock::system(), settings)
 }
 
 fn workload() -> WorkloadFacts {

@@ -17,7 +17,7 @@ use crate::{
         report::{Findings, Stall},
         target::Target,
     },
-    selection::{Candidate, Question},
+    selection::{Candidate, Obstacle},
 };
 
 pub(super) fn choose(
@@ -29,11 +29,11 @@ pub(super) fn choose(
     let selection = select::candidates(target, findings)?;
     select::report(target, &selection, true, findings);
     select::poll_overdue_images(target, &selection, findings);
-    match &selection.question {
-        Some(Question::Order(one)) => {
+    match &selection.obstacle {
+        Some(Obstacle::Order(one)) => {
             findings.stall(Stall::CannotCompare, how_to_order(target, one));
         }
-        Some(Question::Form(message)) => findings.stall(Stall::CannotCompare, message),
+        Some(Obstacle::Form(message)) => findings.stall(Stall::CannotCompare, message),
         None => {}
     }
     let candidate = selection.chosen()?;

@@ -38,7 +38,7 @@ pub(super) fn list_only(target: &Target<'_>, findings: &mut Findings) {
 /// `None` if the source has not given a usable answer.
 pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option<Selection> {
     let repo = &target.config.repo;
-    match target.observed.forge.get() {
+    match target.observed.source.get() {
         Ok(SourceAnswer::Found { releases, is_anonymous, .. }) => {
             if *is_anonymous {
                 findings.note(Note::Unauthenticated, "the operator has no GitHub token");

@@ -69,7 +69,7 @@ pub(crate) fn drop_unused(
             return true;
         }
         let until = facts.claim.as_ref().map(|claim| time::plus(claim.since, SOURCE_TIMEOUT));
-        let is_waiting = awaits_apply(target, facts) && target.observed.forge.value().is_none();
+        let is_waiting = awaits_apply(target, facts) && target.observed.source.value().is_none();
         let until = until.filter(|until| is_waiting && target.now < *until);
         until.inspect(|until| findings.wake(*until)).is_some()
     };

@@ -161,7 +161,7 @@ fn forge(target: &Target<'_>) -> Option<ForgeStatus> {
     if target.config.repo.is_registry() {
         return None;
     }
-    let (budget, reset_time) = match target.observed.forge.value() {
+    let (budget, reset_time) = match target.observed.source.value() {
         Some(SourceAnswer::Throttled { until }) => (ForgeBudget::Exhausted, Some(Time(*until))),
         Some(SourceAnswer::Found { is_low: true, .. }) => (ForgeBudget::Low, None),
         Some(_) => (ForgeBudget::Ok, None),

@@ -19,14 +19,14 @@ use crate::{
 impl<'a> Target<'a> {
     /// The published versions, if the source has answered.
     pub(crate) fn versions(&self) -> Option<&'a Versions> {
-        match self.observed.forge.value()? {
+        match self.observed.source.value()? {
             SourceAnswer::Found { releases, .. } => Some(releases),
             _ => None,
         }
     }
 
     pub(crate) fn repository_id(&self) -> Option<i64> {
-        match self.observed.forge.value()? {
+        match self.observed.source.value()? {
             SourceAnswer::Found { repository_id, .. } => *repository_id,
             _ => None,
         }

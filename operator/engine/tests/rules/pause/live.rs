@@ -258,7 +258,7 @@ fn a_rollback_of_a_paused_workload_waits_without_a_pause() {
     case.github().latest = Some("v1.0.0".to_owned());
 })]
 #[case::a_repository_that_is_gone(|case: &mut Case|
-    case.observed.forge = Fact::known(SourceAnswer::NotFound, crate::case::at(case.now)))]
+    case.observed.source = Fact::known(SourceAnswer::NotFound, crate::case::at(case.now)))]
 fn a_claim_for_what_is_not_applied_after_all_is_dropped(#[case] change: fn(&mut Case)) {
     let mut case = Case::scaled();
     case.keda.is_down = true;
@@ -293,14 +293,14 @@ fn until_github_has_answered_a_claim_for_a_candidate_is_kept_for_a_minute() {
     case.publish("v1.1.0");
     let start = case.now;
     case.reconcile_until_idle();
-    let found = case.observed.forge.clone();
+    let found = case.observed.source.clone();
     let why = "not asked yet".to_owned();
-    case.observed.forge = Fact::Unknown { why, read: crate::case::at(case.now) };
+    case.observed.source = Fact::Unknown { why, read: crate::case::at(case.now) };
     assert_eq!(brief(&case.work(59)), [] as [&str; 0]);
     assert_eq!(case.pauses(), OURS);
     assert_eq!(case.plan().wake.unwrap().as_second(), start + 60);
     assert_eq!(brief(&case.work(1)), ["drop"]);
-    case.observed.forge = found;
+    case.observed.source = found;
     assert_eq!(brief(&case.reconcile_until_idle()), ["claim scale-in"]);
 }
 

@@ -35,7 +35,7 @@ fn list(case: &mut Case, tags: &str) {
             shortlist.add(tag);
             case.serve(tag, 'a');
         }
-        case.observed.forge = Fact::known(SourceAnswer::tags(shortlist.finish()), at(case.now));
+        case.observed.source = Fact::known(SourceAnswer::tags(shortlist.finish()), at(case.now));
         case.work(HOUR);
     }
 }

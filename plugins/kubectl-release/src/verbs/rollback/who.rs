@@ -12,10 +12,10 @@ pub(super) async fn principal(cluster: &Cluster, session: &Session<'_>) -> Strin
     let review = SelfSubjectReview::default();
     let params = PostParams::default();
     let asked = cluster.within("create selfsubjectreviews", api.create(&params, &review)).await;
-    let told = asked.ok().and_then(|review| review.status?.user_info?.username);
-    let told = told.filter(|name| !name.is_empty()).unwrap_or_else(|| {
+    let user = asked.ok().and_then(|review| review.status?.user_info?.username);
+    let user = user.filter(|name| !name.is_empty()).unwrap_or_else(|| {
         let login = session.out.variable("USER").or_else(|| session.out.variable("USERNAME"));
         login.map_or_else(|| "unknown".to_owned(), |login| format!("{login} (not verified)"))
     });
-    belay_api::limits::clip(&told, belay_api::limits::PRINCIPAL)
+    belay_api::limits::clip(&user, belay_api::limits::PRINCIPAL)
 }

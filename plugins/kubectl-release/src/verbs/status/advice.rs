@@ -132,10 +132,13 @@ impl TargetView<'_> {
     /// Returns a note if the operator has not processed the live image yet. Its status is stale
     /// until then.
     pub(super) fn stale_note(&self) -> Option<String> {
-        let told = self.status.current.as_ref()?.image.as_deref()?;
+        let reported = self.status.current.as_ref()?.image.as_deref()?;
         let container = self.followed().into_iter().next()?;
-        (container.image != told).then(|| {
-            format!("the operator last saw {told}; it has not processed {} yet", container.image)
+        (container.image != reported).then(|| {
+            format!(
+                "the operator last saw {reported}; it has not processed {} yet",
+                container.image
+            )
         })
     }
 }

@@ -17,7 +17,7 @@ use serde_json::json;
 
 use super::{
     data::{Expected, Matrix, Mode, Place, Situation, Step, Way},
-    look::{Look, Scene, image_of},
+    look::{Scene, Snapshot, image_of},
 };
 use belay_suite::helms::{self, OPERATOR, WEB};
 
@@ -45,7 +45,7 @@ struct Cell<'m> {
     chart: PathBuf,
     /// `$XDG_STATE_HOME`.
     state: PathBuf,
-    look: Look,
+    look: Snapshot,
     outcome: Outcome,
 }
 
@@ -78,7 +78,7 @@ pub(crate) async fn run(matrix: &Matrix, mode: &Mode, situation: &Situation) -> 
         chart: chart(situation, &folder, &group)?,
         state: folder.join("state"),
         scene: Scene { client: cluster.admin()?, namespace, other, group },
-        look: Look::default(),
+        look: Snapshot::default(),
         outcome: Outcome::default(),
     };
     for (number, step) in situation.steps.iter().enumerate() {
@@ -304,7 +304,7 @@ impl Cell<'_> {
         &mut self,
         step: &Step,
         expected: &Expected,
-        before: &Look,
+        before: &Snapshot,
         done: &Done,
         problems: &mut Vec<String>,
     ) {
@@ -398,7 +398,7 @@ impl Cell<'_> {
     }
 
     /// Compares the state of the cluster.
-    fn compare_states(&self, expected: &Expected, before: &Look, problems: &mut Vec<String>) {
+    fn compare_states(&self, expected: &Expected, before: &Snapshot, problems: &mut Vec<String>) {
         let mut places: BTreeSet<_> = self.situation.watch.clone();
         places.extend([Place::Web, Place::Sidecar, Place::Init]);
         for place in places {

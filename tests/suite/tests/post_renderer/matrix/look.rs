@@ -28,7 +28,7 @@ pub(crate) struct Scene {
 
 /// A snapshot of everything that the matrix checks.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Look {
+pub(crate) struct Snapshot {
     /// `1.1.0 by helm/U`, or `absent`.
     pub(crate) live: BTreeMap<Place, String>,
     /// The image in the stored manifest, `none` where the container has none, `absent` where there
@@ -50,7 +50,7 @@ pub(crate) struct Rollouts {
     pub(crate) replica_sets: BTreeSet<String>,
 }
 
-impl Look {
+impl Snapshot {
     /// The state of a container as the matrix writes it.
     pub(crate) fn state(&self, place: Place) -> String {
         let of = |map: &BTreeMap<Place, String>| map.get(&place).cloned();
@@ -116,8 +116,8 @@ impl Scene {
     }
 
     /// Reads everything but the stored manifest.
-    pub(crate) async fn look(&self, watch: &BTreeSet<Place>) -> Result<Look> {
-        let mut look = Look::default();
+    pub(crate) async fn look(&self, watch: &BTreeSet<Place>) -> Result<Snapshot> {
+        let mut look = Snapshot::default();
         for place in watch.iter().chain([&Place::Web]) {
             self.look_at(*place, &mut look).await?;
         }
@@ -130,7 +130,7 @@ impl Scene {
         Ok(look)
     }
 
-    async fn look_at(&self, place: Place, look: &mut Look) -> Result<()> {
+    async fn look_at(&self, place: Place, look: &mut Snapshot) -> Result<()> {
         let api = self.api(place);
         let Some(mut object) = api.get_opt(place.object()).await? else { return Ok(()) };
         if place != Place::Custom {
