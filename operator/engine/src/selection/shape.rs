@@ -1,11 +1,43 @@
 //! The shape of an image tag. A repository holds far more than releases: variants, floating tags such
 //! as `1.6`, and builds of branches. Only a tag of the running tag's shape can follow it.
 
+use std::ops::RangeInclusive;
+
 use super::{Versions, form::own_version};
 use crate::version::{TagParts, TagPattern, TagTemplate, Version};
 
-/// A single number of this length is a date or a commit, not a build number.
+/// A number of this length is a date or a commit, not a build number or a major version.
 const LONG_NUMBER: usize = 7;
+
+/// The kind of a version's first number. A date is higher than any major version, and a commit that
+/// has only digits is higher than most dates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum FirstNumber {
+    Short,
+    Year,
+    Date { digits: usize },
+    Long { digits: usize },
+}
+
+impl FirstNumber {
+    /// `count` is how many numbers the version has.
+    fn of(number: &str, count: usize) -> Self {
+        let has = |at, range: RangeInclusive<u32>| {
+            number
+                .get(at)
+                .and_then(|part: &str| part.parse().ok())
+                .is_some_and(|n| range.contains(&n))
+        };
+        let has_year = has(0..4, 2000..=2099);
+        match number.len() {
+            4 if has_year && count > 1 => Self::Year,
+            digits if digits < LONG_NUMBER => Self::Short,
+            // Unix time has ten digits, and would change its kind in 2033.
+            digits @ (8 | 12..) if has_year && has(4..6, 1..=12) => Self::Date { digits },
+            digits => Self::Long { digits },
+        }
+    }
+}
 
 /// What stays the same from one version to the next: all of `v1.6.0-debian-12-r4` but `1.6.0` and `4`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -13,8 +45,8 @@ pub(super) struct Shape {
     /// Whether the tag has the `v` that the pattern leaves optional; `None` for either.
     has_v: Option<bool>,
     product: String,
-    /// How many numbers the version has, and the digits of a single long one; `None` for two or more.
-    numbers: Option<(usize, usize)>,
+    /// How many numbers the version has, and the kind of the first; `None` for any two or more.
+    numbers: Option<(usize, FirstNumber)>,
     /// The suffix without a prerelease, with `#` for each build number and commit.
     suffix: String,
 }
@@ -30,11 +62,11 @@ impl Shape {
         let parts = TagParts::of(text)?;
         let version = parts.version()?;
         let count = parts.numbers.split(['.', '-']).count();
-        let digits = Some(parts.numbers.len()).filter(|&len| count == 1 && len >= LONG_NUMBER);
+        let first = FirstNumber::of(parts.numbers.split(['.', '-']).next()?, count);
         let shape = Self {
             has_v: None,
             product: version.product().to_owned(),
-            numbers: Some((count, digits.unwrap_or_default())),
+            numbers: Some((count, first)),
             suffix: version.suffix_shape(),
         };
         Some((shape, version))
