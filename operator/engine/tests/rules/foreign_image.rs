@@ -1,12 +1,14 @@
 //! When someone else changes the image.
 
-use belay_api::{annotations::TargetAnnotation, gates::Gate, reasons::BlockedReason};
-use belay_engine::observed::Refusal;
+use belay_api::{
+    annotations::TargetAnnotation, gates::Gate, reasons::BlockedReason, rollback::InitiatorType,
+};
+use belay_engine::observed::{Fact, Refusal};
 use rstest::rstest;
 
 use crate::{
     act::{applies, writes_workload},
-    case::{Case, DAY, HOUR, held_by, image, name_of},
+    case::{Case, DAY, HOUR, at, held_by, image, name_of},
 };
 
 /// A version that has no Release and is lower than the running one.
@@ -134,7 +136,7 @@ fn what_a_tool_puts_above_ours_is_not_taken_back() {
 #[test]
 fn a_refused_release_that_a_tool_puts_back_is_taken_away_again() {
     let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
-    case.request_rollback("by-hand", "", belay_api::rollback::InitiatorType::User);
+    case.request_rollback("by-hand", "", InitiatorType::User);
     // Run until the Release that was rolled back to counts as healthy for a long time.
     case.work(2 * HOUR);
     assert_eq!(case.live(), image("1.0.0"));
@@ -323,6 +325,34 @@ fn an_image_of_ours_without_its_annotation_is_no_undo(#[case] annotated: &str) {
     case.publish("v1.2.0");
     assert!(!writes_workload(&case.work(DAY)));
     assert_eq!(case.stalled().as_deref(), Some("ChangedByPerson"));
+}
+
+#[test]
+fn going_back_from_an_image_that_belay_did_not_write_is_no_undo() {
+    let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
+    for tag in ["v1.0.0", "v1.1.0"] {
+        let status = case.release_mut(tag).status.as_mut().unwrap();
+        status.activations[0].initiator = Some("helm".to_owned());
+    }
+    case.write("kubectl-edit", false, &image("1.0.0"));
+    case.workload().annotations.remove("belay.dev/release");
+    case.publish("v1.2.0");
+    assert!(!writes_workload(&case.work(DAY)));
+    assert_eq!(case.stalled().as_deref(), Some("ChangedByPerson"));
+}
+
+#[test]
+fn a_hotfix_that_helm_sets_is_not_replaced_while_github_is_down() {
+    let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
+    case.request_rollback("back", "", InitiatorType::User);
+    case.work(2 * HOUR);
+    case.publish("v1.0.1");
+    let down = Fact::Unknown { why: "timeout".to_owned(), read: at(case.now) };
+    let answer = std::mem::replace(&mut case.observed.source, down);
+    case.write("helm", false, &image("1.0.1"));
+    assert!(!writes_workload(&case.work(HOUR)));
+    case.observed.source = answer;
+    assert!(!writes_workload(&case.work(HOUR)));
 }
 
 #[test]

@@ -77,10 +77,18 @@ fn by_tool<'a>(
     }
     // Replacing a higher version would be a downgrade without a Rollback.
     let (live, rank) = target.live_version();
-    let is_ahead = rank.is_above(&target.rank(release))
-        && !target.blocks().any(|(_, block)| target.covers(block, &live, &rank));
+    let is_higher = rank.is_above(&target.rank(release));
+    let is_ahead =
+        is_higher && !target.blocks().any(|(_, block)| target.covers(block, &live, &rank));
     if is_ahead || target.is_blocked(release) || group::has_left(target, release) {
         return Continue(ImageChange::Accepted);
+    }
+    // Only the source can tell a blocked version from a hotfix that was published later.
+    if is_higher
+        && target.versions().is_none()
+        && target.blocks().all(|(_, one)| one.from.tag != live)
+    {
+        return Continue(ImageChange::Contested);
     }
     findings.want_release(release);
     if is_reassert_due(target, replaced, manager, findings)
@@ -148,10 +156,13 @@ fn by_person<'a>(
         write(target.block_down_to(replaced.release, ordinal, &to, reason))?;
     }
     // `kubectl rollout undo` also restores the annotations of the old ReplicaSet. One from before
-    // Belay's first update has no `release` annotation.
+    // Belay's first update has no `release` annotation. That proves an undo only if Belay wrote the
+    // replaced image, and so the annotation was there.
+    let lost_annotation = is_back && is_update(replaced.release, replaced.activation);
     let is_undo = target.active.is_some_and(|active| {
         let before = activations(active).iter().nth_back(1);
-        let ran_before_belay = is_back && before.is_some_and(|before| !is_update(active, before));
+        let ran_before_belay =
+            lost_annotation && before.is_some_and(|before| !is_update(active, before));
         target.annotated().map_or(ran_before_belay, |annotated| annotated == name(active))
     });
     if is_undo {
