@@ -182,7 +182,7 @@ impl TargetAnnotation {
             Self::Repo => Required,
             Self::Image => Derived("the last one that Belay applied, or the running image's"),
             Self::Container => Derived("the only container; required if there are several"),
-            Self::Target => Derived("the Deployment's name"),
+            Self::Target => Derived("a Deployment's name, or `statefulset.NAME` or `cronjob.NAME`"),
             Self::ScaledObject
             | Self::Range
             | Self::Hold

@@ -15,6 +15,9 @@ pub const FOREIGN_ROLLOUT: &str = "a rollout that Belay did not begin is under w
 /// Message of a Release's `Healthy`. Any other message of a running rollout describes a pod.
 pub const WORKLOAD_PAUSED: &str = "the workload is paused (spec.paused)";
 
+/// Part of the message with which versions that moved only one image per pod stalled a target.
+pub const ONE_REPOSITORY: &str = "the containers must be of one image repository";
+
 /// Initiator of an activation that Belay began for a GitHub release.
 pub fn github_initiator(tag: &str) -> String {
     format!("GitHub {tag}")
@@ -64,6 +67,7 @@ mod tests {
         let prefix = AnnotationPrefix::default();
         assert_eq!(FOREIGN_ROLLOUT, "a rollout that Belay did not begin is under way");
         assert_eq!(WORKLOAD_PAUSED, "the workload is paused (spec.paused)");
+        assert_eq!(ONE_REPOSITORY, "the containers must be of one image repository");
         assert_eq!(github_initiator("v2.0.1"), "GitHub v2.0.1");
         assert_eq!(registry_initiator("2.0.1"), "registry 2.0.1");
         assert_eq!(replaced_by("api-0a1b2c3"), "replaced by api-0a1b2c3");

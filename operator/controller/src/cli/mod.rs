@@ -52,7 +52,7 @@ pub enum Command {
     /// Reads the releases of a repository once, and shows why each would or would not be deployed
     ///
     /// Annotations are given as options: --range '^1' stands for the annotation range. Contacts no
-    /// cluster and no registry.
+    /// cluster, and checks no image.
     Explain(Box<Explain>),
     /// Removes all of Belay's pauses from KEDA ScaledObjects, and prints one line for each
     ///

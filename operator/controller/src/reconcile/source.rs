@@ -32,6 +32,7 @@ impl Operator {
             match Query::of(&workload.facts, releases, &self.settings, latest, self.clock.now()) {
                 None => return SourceRequest::None,
                 Some(Query::Releases(query)) => {
+                    let query = query.with_peers(&snapshot.peers);
                     let repo = query.repo.as_str();
                     let may = |is_private| self.allow.may_follow(key.namespace(), repo, is_private);
                     let is_anonymous = self.poller.forge().client().is_anonymous();

@@ -20,10 +20,13 @@ impl Inner {
             let key = self.key_of(&other.id);
             let id = key.target();
             let rollbacks = id.into_iter().flat_map(|id| self.rollbacks.of(id)).map(|one| &**one);
+            let status = id.and_then(|id| self.targets.get(id)?.status.clone());
+            let wanted =
+                status.as_ref().and_then(|status| status.wanted.as_ref()?.release.as_deref());
             Peer {
                 workload: other.facts.clone(),
-                status: id.and_then(|id| self.targets.get(id)?.status.clone()),
-                releases: id.map(|id| self.releases.for_peers(id)).unwrap_or_default(),
+                releases: id.map(|id| self.releases.for_peers(id, wanted)).unwrap_or_default(),
+                status,
                 rollback: Peer::current_rollback(rollbacks).cloned(),
             }
         };

@@ -93,8 +93,9 @@ impl Releases {
         self.rolling.iter().map(|(id, _)| id)
     }
 
-    pub(super) fn for_peers(&self, id: &TargetId) -> Vec<Release> {
-        let releases = self.for_peers.get(id).filter_map(|name| self.get(&id.sibling(name)));
+    pub(super) fn for_peers(&self, id: &TargetId, wanted: Option<&str>) -> Vec<Release> {
+        let names: BTreeSet<_> = self.for_peers.get(id).map(|name| &**name).chain(wanted).collect();
+        let releases = names.into_iter().filter_map(|name| self.get(&id.sibling(name)));
         releases.map(Arc::unwrap_or_clone).collect()
     }
 

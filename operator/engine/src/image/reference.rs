@@ -1,6 +1,7 @@
 use std::{fmt, str::FromStr};
 
 use super::{InvalidImage, Repository, is_tag};
+use crate::version::Version;
 
 const WHAT: &str = "an image reference";
 
@@ -22,6 +23,12 @@ impl ImageRef {
     /// The tag as written. A missing tag is not replaced by `latest`.
     pub fn tag(&self) -> Option<&str> {
         self.tag.as_deref()
+    }
+
+    /// Whether the tags name different variants. One without a version, such as `main`, may be of any.
+    pub fn is_other_variant(&self, other: &Self) -> bool {
+        let variant = |image: &Self| Some(Version::find(image.tag()?)?.variant());
+        variant(self).zip(variant(other)).is_some_and(|(own, other)| own != other)
     }
 
     /// The digest, `sha256:…`.

@@ -102,7 +102,7 @@ impl Migration<'_> {
         format!("{stem}-migrate-{hash}{retry}")
     }
 
-    /// Before there is a record of this attempt. `images` are those that the workload will get.
+    /// Before there is a record of this attempt. `images` are those that the group will run.
     pub fn begin(&self, template: &str, attempt: u32, images: &[&str]) -> Decision {
         let query = Query { job: self.job_name(attempt), template: Some(template.to_owned()) };
         self.decide(query, |job, found| match (&found.job, &found.template) {
@@ -196,8 +196,19 @@ impl Migration<'_> {
             ));
         }
         let images: Vec<ImageRef> = images.iter().filter_map(|image| image.parse().ok()).collect();
-        let updated: Vec<_> =
-            template.containers.iter().filter_map(|one| with_release(one, &images)).collect();
+        let mut updated = Vec::new();
+        for container in &template.containers {
+            match with_release(container, &images) {
+                Ok(image) => updated.extend(image),
+                Err(OtherVariant) => {
+                    return Next::CannotStart(format!(
+                        "the migration's template, CronJob {}/{name}, has {}, a variant that no \
+                         followed container runs; give it the image of a followed container",
+                        self.namespace, container.image
+                    ));
+                }
+            }
+        }
         if updated.is_empty() {
             let mut followed: Vec<_> =
                 images.iter().map(|one| one.repository().spelled()).collect();
@@ -231,16 +242,28 @@ impl Migration<'_> {
     }
 }
 
+/// The template runs another program than the workloads do, and Belay has checked no image of it.
+struct OtherVariant;
+
 /// Gives a container of a followed repository the release's tag and digest. It keeps its own host and
 /// path, so whoever edits only the workload cannot put another image into somebody else's template.
-fn with_release(container: &LiveContainer, images: &[ImageRef]) -> Option<LiveContainer> {
-    let own: ImageRef = container.image.parse().ok()?;
+fn with_release(
+    container: &LiveContainer,
+    images: &[ImageRef],
+) -> Result<Option<LiveContainer>, OtherVariant> {
+    let Ok(own) = container.image.parse::<ImageRef>() else { return Ok(None) };
     let mirrors = images.iter().filter(|new| new.repository().is_mirror_of(own.repository()));
-    let new = mirrors.min_by_key(|new| new.repository() != own.repository())?;
-    let image = own.repository().with_tag(new.tag()?);
+    let mirrors = mirrors.filter_map(|new| Some((new, new.tag()?)));
+    let best = mirrors
+        .min_by_key(|(new, _)| (new.is_other_variant(&own), new.repository() != own.repository()));
+    let Some((new, tag)) = best else { return Ok(None) };
+    if new.is_other_variant(&own) {
+        return Err(OtherVariant);
+    }
+    let image = own.repository().with_tag(tag);
     let image = match new.digest() {
         Some(digest) => format!("{image}@{digest}"),
         None => image,
     };
-    Some(LiveContainer { name: container.name.clone(), image })
+    Ok(Some(LiveContainer { name: container.name.clone(), image }))
 }

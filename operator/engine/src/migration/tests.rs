@@ -68,6 +68,8 @@ fn a_group_has_one_job_name_and_any_name_fits_a_label() {
 #[rstest]
 #[case::only_the_followed(&["r.io/web:1", "r.io/psql:1"], &["r.io/web:2"], &["r.io/web:2"])]
 #[case::each_its_own(&["r.io/ui:1", "r.io/web"], &["r.io/web:2", "r.io/ui:2"], &["r.io/ui:2", "r.io/web:2"])]
+#[case::its_variant(&["r.io/web:1.0-cli"], &["r.io/web:2.0", "r.io/web:2.0-cli"], &["r.io/web:2.0-cli"])]
+#[case::never_another_variant(&["r.io/web:1.0", "r.io/web:1.0-cli"], &["r.io/web:2.0"], &[])]
 #[case::never_the_workloads_host(&["r.io/web:1"], &["tenant.io/web:2"], &["r.io/web:2"])]
 #[case::never_another_repository(&["r.io/backup:1"], &["r.io/web:2"], &[])]
 #[case::pinned(

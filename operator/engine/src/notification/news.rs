@@ -62,7 +62,15 @@ impl Subject<'_> {
             let had = condition(before, type_).is_some_and(|one| one.status == status);
             condition(after, type_).filter(|one| one.status == status && !had)
         };
-        if let Some(blocked) = turned("Blocked", "True") {
+        // A migration that fails again changes only the message, which names its new Job.
+        let failed_again = condition(after, "Blocked").filter(|now| {
+            let had = condition(before, "Blocked").is_some_and(|one| one.message == now.message);
+            last_activation(after).is_none()
+                && now.status == "True"
+                && !now.message.is_empty()
+                && !had
+        });
+        if let Some(blocked) = turned("Blocked", "True").or(failed_again) {
             let mut event = event(Kind::Blocked, blocked);
             // A Release that never ran has no other event, and its message says what failed.
             if last_activation(after).is_some() || event.cause.is_none() {

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::WorkloadFacts;
 use crate::history::{created, has_ended, open_activation};
+use crate::migration::{Outcome, Record};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -14,7 +15,7 @@ pub struct Peer {
     pub workload: WorkloadFacts,
     /// Its ReleaseTarget's status, which may lag behind its Releases.
     pub status: Option<TargetStatus>,
-    /// Only those for which [`Peer::needs`] holds.
+    /// Only those for which [`Peer::needs`] holds, and the one that its status names as wanted.
     pub releases: Vec<Release>,
     /// The one that [`Peer::current_rollback`] picks.
     pub rollback: Option<Rollback>,
@@ -24,11 +25,15 @@ impl Peer {
     /// Each member reads all others, so the size of a group is limited.
     pub const MAX_MEMBERS: usize = 50;
 
-    /// Whether other members must see this Release: it is active or blocked.
+    /// Whether other members must see this Release: it is active, blocked or being migrated.
     pub fn needs(release: &Release, prefix: &AnnotationPrefix) -> bool {
         let annotations = release.metadata.annotations.as_ref();
         open_activation(release).is_some()
             || annotations.is_some_and(|all| all.contains_key(&prefix.key(OwnAnnotation::Blocked)))
+            || matches!(
+                Record::of(release, prefix),
+                Some(Ok(Record { outcome: Outcome::Running, .. }))
+            )
     }
 
     /// A Rollback that has not ended, or else the newest.

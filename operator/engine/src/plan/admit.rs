@@ -7,13 +7,14 @@ use jiff::Timestamp;
 
 use super::{
     Notice, Plan, Step, pause,
-    report::{self, Findings},
+    report::{self, Findings, Stall},
     target::{NoTarget, Target},
 };
 use crate::{
     annotations::Adopt,
     observed::{Neighbours, Observed, TargetRecord, WorkloadFacts},
     settings::Settings,
+    stored::ONE_REPOSITORY,
 };
 
 /// The target, or the whole plan if the stages must not run.
@@ -59,7 +60,25 @@ pub(super) fn admit<'a>(
         }
     };
     claim(&target)?;
+    if let Some(message) = awaits_opt_in(&target) {
+        return Break(report::invalid(message, workload, settings, stored, now));
+    }
     Continue(target)
+}
+
+/// An earlier version refused containers of several repositories. Upgrading Belay must not move such
+/// a workload, so it stays stalled until a hold replaces the stall.
+fn awaits_opt_in(target: &Target<'_>) -> Option<String> {
+    let stall = target.stored_stall()?;
+    let was_refused =
+        Stall::InvalidConfig.is_reason(&stall.reason) && stall.message.contains(ONE_REPOSITORY);
+    (was_refused && !target.has_one_image() && target.config.hold.is_none()).then(|| {
+        let args = format!("{} -n {}", target.config.target, target.observed.namespace);
+        format!(
+            "before Belay's upgrade this was refused ({ONE_REPOSITORY}); to update all of them now: \
+             kubectl release hold {args}, then kubectl release resume {args}"
+        )
+    })
 }
 
 /// Belay acts only after the ReleaseTarget names this operator.

@@ -46,7 +46,9 @@ pub(super) fn gate(
             return Break(Outcome::Idle);
         }
     };
-    let images: Vec<_> = images(release).iter().map(|image| image.asked.as_str()).collect();
+    let of_peers = target.peers.iter().filter_map(|peer| peer.release(tag(release)));
+    let all = [release].into_iter().chain(of_peers).flat_map(images);
+    let images: Vec<_> = all.map(|image| image.asked.as_str()).collect();
     let decision = migration(target, release).begin(template, attempt, &images);
     Break(wait(target, release, decision, findings))
 }

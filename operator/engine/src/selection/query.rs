@@ -8,8 +8,9 @@ use jiff::Timestamp;
 use super::{ListedVersion, Running, RunningVersion, TagFilter, Versions, scope::Scope};
 use crate::{
     annotations::{ParsedAnnotations, RepoSlug, Source, TargetSettings},
+    history::open_activation,
     image::{ImageRef, Repository},
-    observed::WorkloadFacts,
+    observed::{Peer, WorkloadFacts},
     settings::Settings,
     version::{
         TagParts, TagTemplate, Version, possible_tags,
@@ -28,6 +29,20 @@ pub enum Query {
 pub struct ReleaseQuery {
     pub repo: RepoSlug,
     pub wants: Wants,
+}
+
+impl ReleaseQuery {
+    /// Also asks for the releases that the other members of the group run, so that this one can catch up.
+    #[must_use]
+    pub fn with_peers(mut self, peers: &[Peer]) -> Self {
+        if !self.wants.list {
+            let source = Source::Github(self.repo.clone());
+            let releases = peers.iter().flat_map(|peer| &peer.releases);
+            let active = releases.filter(|release| open_activation(release).is_some());
+            self.wants.tags.extend(active.filter_map(|one| tag_from(one, &source)).map(Into::into));
+        }
+        self
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -1,5 +1,7 @@
 //! Groups: several worlds that share a clock and a GitHub repository, and see each other.
 
+use std::collections::BTreeSet;
+
 use belay_api::conditions::find;
 use belay_engine::{
     history::{has_failed, is_healthy, open_activation, tag},
@@ -10,6 +12,7 @@ use belay_engine::{
 use rstest::rstest;
 
 use crate::{
+    jobs::Jobs,
     operator::{Crash, Effects},
     scenarios::{image, ready, world},
     world::{REPOSITORY, Rng, World, value_mut},
@@ -22,6 +25,8 @@ const SEQUENCES: u64 = 40;
 
 struct Group {
     members: Vec<World>,
+    /// The namespace's Jobs. A member has them while it is reconciled.
+    jobs: Jobs,
     /// The operator crashes after every write.
     is_crashing: bool,
     /// The targets in the order in which they applied images.
@@ -40,7 +45,10 @@ fn member(name: &str, kind: WorkloadKind) -> World {
 }
 
 fn peer(world: &World) -> Peer {
-    let releases = world.releases().iter().filter(|one| Peer::needs(one, &world.settings.prefix));
+    let wanted = world.target().and_then(|record| record.status.wanted.as_ref()?.release.as_ref());
+    let releases = world.releases().iter().filter(|one| {
+        Peer::needs(one, &world.settings.prefix) || one.metadata.name.as_ref() == wanted
+    });
     Peer {
         workload: world.deployment.facts(),
         status: world.target().map(|record| record.status.clone()),
@@ -76,9 +84,27 @@ impl Group {
             member("report", WorkloadKind::CronJob),
         ];
         members.iter_mut().for_each(change);
-        let mut group = Self { members, is_crashing: false, applied: Vec::new() };
+        let mut group =
+            Self { members, jobs: Jobs::default(), is_crashing: false, applied: Vec::new() };
         group.work(100).unwrap();
         group
+    }
+
+    /// The same, with `before` on every member.
+    fn migrating() -> Self {
+        let mut group = Self::with(|member| {
+            member.settings.migrations = true;
+            member.annotate("before", Some("migrate"));
+        });
+        group.jobs.template = vec![image("1.0.0")];
+        group
+    }
+
+    /// Lets the migration start and end, and the group react.
+    fn migrate(&mut self, succeeds: bool) -> Result<(), String> {
+        self.work(10)?;
+        self.jobs.end(succeeds);
+        self.work(200)
     }
 
     fn publish(&mut self, version: &str) {
@@ -98,7 +124,9 @@ impl Group {
         let peers = others.map(|(_, other)| peer(other)).collect();
         value_mut(&mut self.members[index].seen.neighbours).peers = peers;
         let before = self.members[index].image().to_owned();
+        std::mem::swap(&mut self.jobs, &mut self.members[index].jobs);
         let (effects, plan) = self.members[index].reconcile(crash)?;
+        std::mem::swap(&mut self.jobs, &mut self.members[index].jobs);
         if self.is_crashing && effects.wrote && self.members[index].seen.refused.is_none() {
             self.members[index].forget();
         }
@@ -113,6 +141,9 @@ impl Group {
 
     fn check_update(&self, index: usize) -> Result<(), String> {
         let moved = &self.members[index];
+        if !self.jobs.template.is_empty() && !self.jobs.has_succeeded(moved.image()) {
+            return Err(format!("{index} moved to {} before its migration", version(moved)));
+        }
         for other in self.members.iter().filter(|other| !std::ptr::eq(*other, moved)) {
             let wrong = |what| Err(format!("{index} moved to {} although {what}", version(moved)));
             let mut releases = other.releases().iter();
@@ -158,6 +189,9 @@ impl Group {
 
     fn random_move(&mut self, rng: &mut Rng, next: &mut u32) -> Result<(), String> {
         let index = rng.roll(self.members.len());
+        if rng.roll(2) == 0 {
+            self.jobs.end(rng.roll(4) > 0);
+        }
         match rng.roll(20) {
             0..=5 => {
                 (0..=rng.roll(8))
@@ -193,8 +227,12 @@ impl Group {
 }
 
 fn run(seed: u64) -> Result<(), String> {
-    let (mut group, mut rng, mut next) = (Group::new(), Rng::new(seed), 0);
+    let mut group = if seed.is_multiple_of(2) { Group::migrating() } else { Group::new() };
+    let (mut rng, mut next) = (Rng::new(seed), 0);
     (0..40).try_for_each(|_| group.random_move(&mut rng, &mut next))?;
+    for _ in 0..3 {
+        group.migrate(true)?;
+    }
     group.work(2_000)?;
     let is_split = |group: &Group| group.versions().iter().any(|one| *one != group.versions()[0]);
     if is_split(&group) && group.members.iter().any(|one| ready(one).starts_with('R')) {
@@ -204,7 +242,13 @@ fn run(seed: u64) -> Result<(), String> {
     group.members.iter_mut().for_each(|one| one.annotate("hold", None));
     group.set_time(group.members[0].now + 25 * 3_600);
     group.publish("2.0.0");
+    for _ in 0..2 {
+        group.migrate(true)?;
+    }
     group.work(2_000)?;
+    if BTreeSet::from_iter(&group.jobs.started).len() < group.jobs.started.len() {
+        return Err(format!("a migration ran twice: {:?}", group.jobs.started));
+    }
     if group.versions() != ["2.0.0"; 3] || group.members.iter().any(|one| ready(one) != "Ready") {
         let states: Vec<_> = group.members.iter().map(|one| condition(one, "Ready")).collect();
         return Err(format!("the group ends on {:?}: {states:?}", group.versions()));
@@ -430,4 +474,109 @@ fn a_member_that_disappears_in_mid_rollout_does_not_hold_the_others(
     group.members[WEB].request_rollback("by-hand", String::new(), false);
     group.work(200).unwrap();
     assert!(group.versions().iter().all(|one| *one == "1.0.0"), "{:?}", group.versions());
+}
+
+#[test]
+fn a_rejected_release_stays_blocked_when_the_member_that_went_back_is_deleted() {
+    let mut group = Group::new();
+    group.publish("1.1.0");
+    group.work(200).unwrap();
+    group.members[JOBS].request_rollback("by-hand", String::new(), false);
+    group.work(200).unwrap();
+    group.members.remove(JOBS);
+    group.work(2_000).unwrap();
+    assert_eq!(group.versions(), ["1.0.0"; 2]);
+    group.members.iter_mut().for_each(|one| one.annotate("allow", Some("v1.1.0")));
+    group.work(200).unwrap();
+    assert_eq!(group.versions(), ["1.1.0"; 2]);
+}
+
+#[test]
+fn a_member_that_helm_moved_ahead_shows_and_the_others_follow() {
+    let mut group = Group::new();
+    group.members.remove(REPORT);
+    group.members[JOBS].write_image("helm", &image("1.1.0"));
+    group.work(200).unwrap();
+    let status = condition(&group.members[WEB], "Ready");
+    assert_eq!(status, "Progressing: jobs of the group shop runs 1.1.0, not v1.0.0");
+    group.publish("1.1.0");
+    group.work(200).unwrap();
+    assert_eq!((group.versions(), &*ready(&group.members[WEB])), (vec!["1.1.0"; 2], "Ready"));
+}
+
+#[test]
+fn a_member_catches_up_when_the_latest_release_has_failed() {
+    let mut group = Group::new();
+    group.publish("1.1.0");
+    group.work(30).unwrap();
+    assert_eq!(group.versions(), ["1.1.0", "1.1.0", "1.0.0"]);
+    group.members[JOBS].crashing.insert(image("1.2.0"));
+    group.publish("1.2.0");
+    group.work(2_000).unwrap();
+    assert_eq!(group.versions(), ["1.1.0"; 3]);
+}
+
+/// What happens while the migration to 1.1.0 is due or running.
+#[derive(Debug, Clone, Copy)]
+enum Change {
+    None,
+    /// `jobs` sorts first, and would run the migration.
+    FirstMemberJoinsAhead,
+    BeforeIsRemoved,
+    FirstMemberIsDeleted,
+}
+
+#[rstest]
+fn a_group_moves_only_after_its_one_migration(
+    #[values(
+        Change::None,
+        Change::FirstMemberJoinsAhead,
+        Change::BeforeIsRemoved,
+        Change::FirstMemberIsDeleted
+    )]
+    change: Change,
+    #[values(false, true)] succeeds: bool,
+    #[values(false, true)] is_crashing: bool,
+) {
+    let mut group = Group { is_crashing, ..Group::migrating() };
+    group.publish("1.1.0");
+    if matches!(change, Change::FirstMemberJoinsAhead) {
+        let member = &mut group.members[JOBS];
+        member.recreate_workload();
+        member.write_image("helm", &image("1.1.0"));
+        value_mut(&mut member.seen.releases).clear();
+    }
+    group.work(100).unwrap();
+    match change {
+        Change::None | Change::FirstMemberJoinsAhead => {}
+        Change::BeforeIsRemoved => {
+            group.members.iter_mut().for_each(|one| one.annotate("before", None));
+        }
+        Change::FirstMemberIsDeleted => drop(group.members.remove(JOBS)),
+    }
+    group.migrate(succeeds).unwrap();
+    assert_eq!(group.jobs.started, [[image("1.1.0")]]);
+    assert_eq!(version(&group.members[WEB]), if succeeds { "1.1.0" } else { "1.0.0" });
+    assert_eq!(gate_names_job(&group.members[WEB]), !succeeds);
+}
+
+fn gate_names_job(world: &World) -> bool {
+    let best = &world.target().unwrap().status.candidates[0];
+    best.message.as_ref().is_some_and(|message| message.contains("Job shop-migrate-"))
+}
+
+#[test]
+fn the_migration_gets_the_images_of_all_members() {
+    let worker = |version| format!("ghcr.io/acme/worker:{version}");
+    let mut group = Group::migrating();
+    let member = &mut group.members[WEB];
+    member.recreate_workload();
+    member.write_image("helm", &worker("1.0.0"));
+    member.registry.extend([worker("1.0.0"), worker("1.1.0")]);
+    value_mut(&mut member.seen.releases).clear();
+    group.jobs.template.push(worker("1.0.0"));
+    group.work(200).unwrap();
+    group.publish("1.1.0");
+    group.work(10).unwrap();
+    assert_eq!(group.jobs.started, [[image("1.1.0"), worker("1.1.0")]]);
 }

@@ -13,6 +13,7 @@ mod actors;
 mod cuts;
 mod deployment;
 mod group;
+mod jobs;
 mod keda;
 mod operator;
 mod pauses;

@@ -62,13 +62,19 @@ impl World {
             return Ok((effects, decided));
         }
         for lookup in &decided.lookups {
-            let Lookup::Image(image) = lookup else {
-                effects.fetched |= self.poll_scaler();
-                continue;
+            effects.fetched |= match lookup {
+                Lookup::Image(image) => {
+                    let answer = self.answer(image);
+                    self.seen.images.insert(image.clone(), answer);
+                    true
+                }
+                Lookup::Migration(query) => {
+                    let found = Fact::known(self.jobs.read(query), now);
+                    self.seen.automation.migration.answer = Some((query.clone(), found));
+                    true
+                }
+                _ => self.poll_scaler(),
             };
-            effects.fetched = true;
-            let answer = self.answer(image);
-            self.seen.images.insert(image.clone(), answer);
         }
         self.check_world()?;
         self.check_claims()?;
@@ -118,6 +124,7 @@ impl World {
         self.seen.refused = None;
         self.seen.pause_refused = None;
         self.seen.scaler = None;
+        self.seen.automation.migration.answer = None;
         self.watches_pods = false;
     }
 
@@ -154,11 +161,17 @@ impl World {
                 release.status = Some(status.as_ref().clone());
                 release.metadata.resource_version = Some(version);
             }
-            Step::BlockRelease { name, value, .. } => {
+            Step::BlockRelease { name, value, .. } | Step::RecordMigration { name, value, .. } => {
+                let is_block = matches!(step, Step::BlockRelease { .. });
+                let key = if is_block { "belay.dev/blocked" } else { "belay.dev/migration" };
                 let release = named(&mut self.seen.releases, name);
                 let annotations = release.metadata.annotations.get_or_insert_default();
-                annotations.insert("belay.dev/blocked".to_owned(), value.clone());
+                annotations.insert(key.to_owned(), value.clone());
                 release.metadata.resource_version = Some(version);
+            }
+            Step::WriteJob(write) => {
+                self.jobs.write(write);
+                self.seen.automation.migration.answer = None;
             }
             Step::Apply(intent) => return Ok(self.apply(intent)),
             Step::ClaimPause(intent) => return self.claim_pause(intent),
@@ -198,8 +211,6 @@ impl World {
             Step::DeleteTarget { .. } => *value_mut(&mut self.seen.target) = None,
             Step::SaveStatus { .. }
             | Step::Annotate { .. }
-            | Step::WriteJob(_)
-            | Step::RecordMigration { .. }
             | Step::DeletePod { .. }
             | Step::MarkActive { .. }
             | Step::PolicyStatus { .. }

@@ -17,6 +17,7 @@ use belay_engine::{
 
 use crate::{
     deployment::Deployment,
+    jobs::Jobs,
     keda::{Keda, ScaledObject},
 };
 
@@ -67,6 +68,7 @@ pub(crate) struct World {
     pub(crate) settings: Settings,
     pub(crate) deployment: Deployment,
     pub(crate) keda: Keda,
+    pub(crate) jobs: Jobs,
     /// The state that the operator observes, and its memory: registry responses and the last
     /// refusal.
     pub(crate) seen: Observed,
@@ -153,6 +155,7 @@ impl World {
             github: Vec::new(),
             registry: BTreeSet::new(),
             crashing: BTreeSet::new(),
+            jobs: Jobs::default(),
             was_scaled_to_zero: false,
             moved: BTreeSet::new(),
             mirrors: false,

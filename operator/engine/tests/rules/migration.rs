@@ -19,8 +19,14 @@ pub(crate) struct Jobs {
     starts: usize,
 }
 
+impl Jobs {
+    pub(crate) fn end(&mut self, state: JobState) {
+        self.all.values_mut().find(|job| job.state == JobState::Running).unwrap().state = state;
+    }
+}
+
 impl Case {
-    fn with_migration() -> Self {
+    pub(crate) fn with_migration() -> Self {
         let mut case = Self::new();
         case.settings.migrations = true;
         case.workload().annotations.insert("belay.dev/before".to_owned(), "migrate".to_owned());
@@ -61,8 +67,7 @@ impl Case {
 
     /// Ends the running Job, and lets the operator react.
     fn end_job(&mut self, state: JobState) {
-        let mut jobs = self.jobs.all.values_mut();
-        jobs.find(|job| job.state == JobState::Running).unwrap().state = state;
+        self.jobs.end(state);
         self.work(200);
     }
 

@@ -8,7 +8,9 @@ use belay_engine::{
     Timestamp,
     driver::State,
     judge::Availability,
+    migration::JobState,
     notification::{Event, Kind, news::Subject},
+    observed::{Fact, SourceAnswer},
 };
 use rstest::rstest;
 use serde_json::{from_value, json};
@@ -186,4 +188,33 @@ fn a_policy_without_a_way_back_stalls_a_pipelines_target() {
     case.wait(1);
     case.judge("a", "Healthy", "False");
     assert_eq!(brief(&news(&mut case, DAY)), ["Stalled a -"]);
+}
+
+#[test]
+fn each_failure_of_a_migration_is_told_with_its_error() {
+    let mut case = Case::with_migration();
+    for error in ["BackoffLimitExceeded", "DeadlineExceeded"] {
+        assert_eq!(news(&mut case, 10), []);
+        case.jobs.end(JobState::Failed(error.to_owned()));
+        let events = news(&mut case, HOUR);
+        assert_eq!(brief(&events), ["Blocked v1.0.0 v1.1.0"]);
+        assert!(events[0].cause.as_ref().unwrap().contains(error), "{events:?}");
+        case.strip(TargetAnnotation::Allow);
+        assert_eq!(news(&mut case, 10), []);
+        case.annotate(TargetAnnotation::Allow, "v1.1.0");
+    }
+}
+
+#[rstest]
+#[case::failed(Fact::Unknown { why: "timeout".to_owned(), read: at(0) })]
+#[case::throttled(Fact::known(SourceAnswer::Throttled { until: Timestamp::MAX }, at(0)))]
+fn a_poll_without_an_answer_does_not_repeat_a_stall(#[case] poll: Fact<SourceAnswer>) {
+    let mut case = Case::new();
+    let not_found = Fact::known(SourceAnswer::NotFound, at(case.now));
+    let mut events = Vec::new();
+    for answer in [not_found.clone(), poll, not_found] {
+        case.observed.source = answer;
+        events.extend(news(&mut case, 60));
+    }
+    assert_eq!(events.iter().map(|event| event.kind).collect::<Vec<_>>(), [Kind::Stalled]);
 }

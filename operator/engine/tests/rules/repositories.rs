@@ -3,6 +3,7 @@
 use belay_api::{annotations::TargetAnnotation, gates::Gate};
 use belay_engine::observed::ImageAnswer;
 use rstest::rstest;
+use serde_json::json;
 
 use crate::{
     act::applies,
@@ -16,23 +17,31 @@ fn assets(tag: &str) -> String {
 impl Case {
     /// Belay has followed `app` for a day, and now also follows `assets`, which Helm installed.
     fn with_assets(tag: &str) -> Self {
+        Self::with_second(&assets(tag))
+    }
+
+    fn with_second(image: &str) -> Self {
         let mut case = Self::new();
         let mut second = case.workload().containers[0].clone();
         second.live.name = "assets".parse().unwrap();
-        second.live.image = assets(tag);
+        second.live.image = image.to_owned();
         second.held_by = vec![held_by("helm", false, 0)];
         case.workload().containers.push(second);
         case.annotate(TargetAnnotation::Container, "app,assets");
-        case.serve_assets(tag, 'b');
+        case.serve_image(image, 'b');
         case.reconcile_until_idle();
         case.publish("v1.1.0");
         case
     }
 
     fn serve_assets(&mut self, tag: &str, letter: char) {
+        self.serve_image(&assets(tag), letter);
+    }
+
+    fn serve_image(&mut self, image: &str, letter: char) {
         let answer =
             ImageAnswer::Present { digest: Some(digest(letter)), missing_platforms: Vec::new() };
-        self.registry.insert(assets(tag), answer);
+        self.registry.insert(image.to_owned(), answer);
     }
 
     fn both(&mut self) -> Vec<String> {
@@ -95,5 +104,42 @@ fn images_that_a_person_set_in_both_can_be_adopted() {
     assert_eq!(applies(&case.work(100)), []);
     case.annotate(TargetAnnotation::Adopt, &format!("kubectl-set={}", image("1.0.1")));
     case.work(200);
+    assert_eq!(case.both(), [image("1.1.0"), assets("1.1.0")]);
+}
+
+#[rstest]
+#[case::derived(None, ["1.1.0", "1.1.0-nginx"], None)]
+#[case::one_template_for_both(Some("{version}"), ["1.0.0", "1.0.0-nginx"], Some("CannotCompare"))]
+fn containers_of_one_repository_keep_their_variants(
+    #[case] template: Option<&str>,
+    #[case] expected: [&str; 2],
+    #[case] stalled: Option<&str>,
+) {
+    let mut case = Case::with_second(&image("1.0.0-nginx"));
+    if let Some(template) = template {
+        case.annotate(TargetAnnotation::TagTemplate, template);
+    }
+    case.serve("1.1.0-nginx", 'c');
+    case.work(600);
+    assert_eq!(case.both(), expected.map(image));
+    assert_eq!(case.stalled().as_deref(), stalled);
+}
+
+#[test]
+fn a_target_that_an_earlier_version_refused_moves_only_after_hold_and_resume() {
+    let mut case = Case::with_assets("1.0.0");
+    case.serve_assets("1.1.0", 'c');
+    let stalled = json!({
+        "type": "Stalled", "status": "True", "reason": "InvalidConfig",
+        "message": "belay.dev/container: the containers must be of one image repository; assets has \"x\"",
+        "lastTransitionTime": "2026-01-01T00:00:00Z",
+    });
+    case.status().conditions.push(serde_json::from_value(stalled).unwrap());
+    assert_eq!(applies(&case.work(600)), []);
+    assert!(case.message("Stalled").contains("kubectl release hold web -n shop, then"));
+    case.annotate(TargetAnnotation::Hold, "true");
+    assert_eq!(applies(&case.work(600)), []);
+    case.strip(TargetAnnotation::Hold);
+    case.work(600);
     assert_eq!(case.both(), [image("1.1.0"), assets("1.1.0")]);
 }

@@ -63,6 +63,7 @@ fn rules<'a>(target: &Target<'a>, rollout: &Rollout, findings: &mut Findings) ->
     write(policy_steps(target).rollback)?;
     failure::report_failed_rollback(target, rollout, findings);
     write(group::follow_retreat(target, findings))?;
+    write(group::take_over_block(target))?;
 
     let may_move = baseline::record(target, findings)? && change != ImageChange::Contested;
     baseline::restore(target, may_move, findings)?;

@@ -16,7 +16,7 @@ use crate::{
         report::{Findings, Stall},
         target::Target,
     },
-    selection::{Context, Missing, Selection, select},
+    selection::{Context, Missing, Selection, Versions, select},
 };
 
 /// For the mode `observe`: reports what Belay would deploy.
@@ -83,27 +83,53 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
             let message = format!("{repo} is not permitted, or does not exist");
             findings.stall(Stall::NotAllowed, message);
         }
-        Ok(SourceAnswer::Throttled { until }) if repo.is_registry() => {
-            findings.wait_until(WaitReason::RegistryThrottled, *until);
-        }
         Ok(SourceAnswer::Throttled { until }) => {
-            findings.wait_until(WaitReason::GitHubThrottled, *until);
+            let reason = if repo.is_registry() {
+                WaitReason::RegistryThrottled
+            } else {
+                WaitReason::GitHubThrottled
+            };
+            findings.wait_until(reason, *until);
+            keep_stall(target, findings);
         }
-        Err(why) => findings.unknown(why),
+        Err(why) => {
+            findings.unknown(why);
+            keep_stall(target, findings);
+        }
     }
     None
 }
 
+/// Only the source's answer can end a stall of the next update. Otherwise each failed poll would
+/// end it, and the next one would announce it again.
+fn keep_stall(target: &Target<'_>, findings: &mut Findings) {
+    let Some(stored) = target.stored_stall() else { return };
+    let stall = Stall::OF_NEXT_UPDATE.into_iter().find(|one| one.is_reason(&stored.reason));
+    if let Some(stall) = stall {
+        findings.stall(stall, &stored.message);
+    }
+}
+
 /// Chooses among the versions that no member has blocked, so that all members choose the same one.
 fn select_for_group(target: &Target<'_>, own: &Context<'_>) -> Option<Selection> {
-    let mut blocks: Vec<_> = group::blocks(target).cloned().collect();
-    if blocks.is_empty() {
+    if target.peers.is_empty() {
         return None;
     }
-    blocks.extend_from_slice(own.blocks);
-    let selection = select(&target.config, &Context { blocks: &blocks, ..*own });
+    let blocks: Vec<_> = group::blocks(target).chain(own.blocks).cloned().collect();
     // Without a choice, the member's own selection gives the better message: who refuses, and why.
-    selection.choice.is_some().then_some(selection)
+    let choose = |releases: &Versions| {
+        let selection = select(&target.config, &Context { releases, blocks: &blocks, ..*own });
+        selection.choice.is_some().then_some(selection)
+    };
+    // If the latest release is no candidate, a member that is behind must still reach the others.
+    let catch_up = || {
+        let running = target.live_version().1;
+        let mut ahead = group::running_versions(target)
+            .filter(|tag| target.rank_of_tag(tag).is_above(&running) && !target.config.lists_all());
+        let latest = Some(ahead.next()?.to_owned());
+        choose(&Versions { latest, ..own.releases.clone() })
+    };
+    choose(own.releases).or_else(catch_up)
 }
 
 /// The numeric id shows that another repository has taken the name.

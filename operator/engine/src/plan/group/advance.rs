@@ -5,7 +5,8 @@ use belay_api::{annotations::Mode, reasons::ReleaseReadyReason};
 use super::{Member, mismatch};
 use crate::{
     block::Block,
-    history::{is_healthy, is_update, must_roll_back, open_activation, reason},
+    history::{self, is_healthy, is_update, must_roll_back, open_activation, reason},
+    migration::Outcome,
     plan::target::Target,
     selection::Candidate,
     workload::WorkloadKind,
@@ -50,9 +51,8 @@ pub(crate) fn obstacle(target: &Target<'_>, candidate: &Candidate) -> Option<Str
 
 /// Why a member that could apply `tag` still waits for another one.
 pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
-    let migrations = migrations(target);
     let is_cron_job = target.workload.kind == WorkloadKind::CronJob.as_str();
-    let mut behind = target.peers.iter().filter(|peer| !peer.runs(tag));
+    let mut behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
     let describe = |peer: &Member<'_>, state: &str| {
         let cause = peer.cause(tag).map(|cause| format!(": {cause}")).unwrap_or_default();
         format!("{} {state}{cause}", peer.name)
@@ -61,10 +61,17 @@ pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
         return Some(describe(peer, &format!("cannot take {tag} yet")));
     }
     // The member that runs the migration moves as soon as that has succeeded.
-    if let Some(peer) =
-        behind.find(|peer| migrations.first().is_some_and(|m| m.member == peer.name))
-    {
+    let migrating = migration(target, tag).map(|(member, _)| member);
+    if let Some(peer) = behind.find(|peer| migrating == Some(&peer.name)) {
         return Some(describe(peer, "migrates and moves first"));
+    }
+    // A Job outlasts a change of `before` or of the members.
+    let is_migrating = |peer: &&Member<'_>| {
+        let mut records = peer.peer.releases.iter().filter_map(|one| target.migration(one));
+        records.any(|record| record.outcome == Outcome::Running)
+    };
+    if let Some(peer) = target.peers.iter().find(is_migrating) {
+        return Some(describe(peer, "runs a migration"));
     }
     let is_done = |peer: &Member<'_>| {
         peer.runs(tag)
@@ -86,7 +93,7 @@ pub(super) struct Migration<'t> {
     pub(super) template: &'t str,
 }
 
-/// Every member sees the same order, and the first one runs the group's migration.
+/// Every member sees the same order.
 pub(super) fn migrations<'t>(target: &'t Target<'_>) -> Vec<Migration<'t>> {
     let own = (&*target.config, target.workload.kind == WorkloadKind::CronJob.as_str());
     let peers =
@@ -104,10 +111,28 @@ pub(super) fn migrations<'t>(target: &'t Target<'_>) -> Vec<Migration<'t>> {
 
 /// The template of the migration, if this target must run it for `tag`.
 pub(crate) fn migration_template<'t>(target: &'t Target<'_>, tag: &str) -> Option<&'t str> {
+    let (member, template) = migration(target, tag)?;
+    (member == target.config.target.as_str()).then_some(template)
+}
+
+/// The member that runs the migration for `tag`, and its template. It is one that has yet to move, and
+/// has `before` if possible: only those certainly follow the Job's image.
+fn migration<'t>(target: &'t Target<'_>, tag: &str) -> Option<(&'t str, &'t str)> {
     // Belay has moved a member already, so this one has joined after the group's migration.
     let has_run = target.peers.iter().filter(|peer| peer.runs(tag)).any(|peer| {
         peer.active.is_some_and(|one| open_activation(one).is_some_and(|open| is_update(one, open)))
     });
-    let first = migrations(target).into_iter().next().filter(|_| !has_run)?;
-    (first.member == target.config.target.as_str()).then_some(first.template)
+    let template = migrations(target).first().filter(|_| !has_run)?.template;
+    let own = (&*target.config, target.workload.kind == WorkloadKind::CronJob.as_str());
+    let behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
+    let members = behind.filter_map(|peer| Some((peer.config.as_deref()?, peer.is_cron_job())));
+    let (first, _) = members.chain([own]).min_by_key(|(config, is_cron_job)| {
+        (*is_cron_job, config.before.is_none(), config.target.as_str())
+    })?;
+    Some((first.target.as_str(), template))
+}
+
+/// The versions that the other members run.
+pub(crate) fn running_versions<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t str> {
+    target.peers.iter().filter_map(|peer| peer.active.map(history::tag))
 }

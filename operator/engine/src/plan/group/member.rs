@@ -25,6 +25,8 @@ pub(crate) struct Member<'a> {
     /// `None` if its annotations are invalid.
     pub(super) config: Option<Box<TargetSettings>>,
     pub(super) active: Option<&'a Release>,
+    /// Without an active Release: the version of its live image.
+    pub(super) unrecorded: Option<String>,
     /// The blocks in force. One that `allow` has since overridden on the active Release is left out.
     pub(super) blocks: Vec<(&'a Release, Block)>,
     pub(super) peer: &'a Peer,
@@ -47,7 +49,12 @@ impl<'a> Member<'a> {
                 && open_activation(release).is_some_and(|open| open.ordinal != block.ordinal);
             (!is_retried).then_some((release, block))
         };
+        let container = config.as_ref().and_then(|config| config.containers.first());
+        let live = container.and_then(|name| peer.workload.image(name));
         Self {
+            unrecorded: live
+                .filter(|_| active.is_none())
+                .map(|live| target.version_of_image(live).0),
             name: config
                 .as_ref()
                 .map_or(&*peer.workload.name, |one| one.target.as_str())
@@ -65,6 +72,17 @@ impl<'a> Member<'a> {
 
     pub(super) fn runs(&self, wanted: &str) -> bool {
         self.active.is_some_and(|active| tag(active) == wanted)
+    }
+
+    /// Whether it still has to move to `tag`, or to record that it has. A version that Helm or a person
+    /// has set gets no Release.
+    pub(super) fn is_behind(&self, tag: &str) -> bool {
+        !self.runs(tag) && (self.unrecorded.as_deref() != Some(tag) || self.wants(tag))
+    }
+
+    /// Its Release of this tag, if that is active, blocked or wanted.
+    pub(crate) fn release(&self, wanted: &str) -> Option<&'a Release> {
+        self.peer.releases.iter().find(|release| tag(release) == wanted)
     }
 
     pub(super) fn is_rolling_back(&self) -> bool {
@@ -110,7 +128,7 @@ impl<'a> Member<'a> {
     pub(super) fn cause(&self, tag: &str) -> Option<&'a str> {
         let own_gate = self.candidate(tag).filter(|candidate| {
             let gate = candidate.gate.as_ref().and_then(AnyGate::of);
-            gate.is_some_and(|gate| gate != ExtraGate::WaitingForGroup)
+            gate.is_some_and(|gate| gate != ExtraGate::WaitingForGroup && gate != Gate::Lower)
         });
         own_gate.and_then(|one| one.message.as_deref()).or_else(|| Some(&self.stall()?.message))
     }

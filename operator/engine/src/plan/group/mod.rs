@@ -14,9 +14,9 @@ use belay_api::{
 };
 
 pub(super) use self::{
-    advance::{blocks, migration_template, obstacle, unready_member},
+    advance::{blocks, migration_template, obstacle, running_versions, unready_member},
     member::Member,
-    retreat::{follow_retreat, has_left},
+    retreat::{follow_retreat, has_left, take_over_block},
 };
 use super::{
     report::{Findings, Stall},
@@ -83,7 +83,7 @@ pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
         return;
     };
     // A member is not Ready while the group runs two versions.
-    let differs = |peer: &Member<'_>| match peer.active.map(tag) {
+    let differs = |peer: &Member<'_>| match peer.active.map(tag).or(peer.unrecorded.as_deref()) {
         Some(other) => (other != running).then(|| format!("runs {other}, not {running}")),
         None => peer.stall().map(|_| format!("does not run {running}")),
     };

@@ -1,7 +1,8 @@
 //! Follows a member that has gone back.
 //!
 //! A follower writes no block of its own. The first member's block holds the whole group, so
-//! `allow` on that member, or the end of a temporary block, frees all of them.
+//! `allow` on that member, or the end of a temporary block, frees all of them. Only when that member
+//! leaves does each follower take the block over.
 
 use belay_api::{Release, reasons::BlockedReason};
 use jiff::Timestamp;
@@ -10,8 +11,8 @@ use super::Member;
 use crate::{
     block::{Block, MIGRATION},
     history::{
-        analysis_failure, from_release, has_failed, is_same, is_system, is_update, name,
-        open_activation, tag, was_healthy,
+        analysis_failure, from_release, has_failed, is_group_rollback, is_same, is_system,
+        is_update, last_activation, name, open_activation, tag, was_healthy,
     },
     plan::{
         Step,
@@ -97,6 +98,24 @@ pub(crate) fn follow_retreat(target: &Target<'_>, findings: &mut Findings) -> Op
     // A member without replicas has never been judged.
     rollback.spec.force = !was_healthy(to);
     Some(Step::CreateRollback(Box::new(rollback)))
+}
+
+/// Blocks the version that this target left with the group, once no member has that block any more.
+pub(crate) fn take_over_block(target: &Target<'_>) -> Option<Step> {
+    let rollback = target.history.rollbacks.iter().rfind(|one| is_group_rollback(one))?;
+    let (left, active) = (target.history.release(from_release(rollback)?)?, target.active?);
+    let (ordinal, rank) = (last_activation(left)?.ordinal, target.rank(left));
+    let is_held_by = |peer: &Member<'_>| {
+        // An expired block counts: its end has freed the group.
+        let mut blocks = peer.peer.releases.iter().filter_map(|one| target.parse_block(one));
+        peer.runs(tag(left))
+            || blocks.any(|block| block.covers(tag(left), &rank, &target.config.tag_pattern))
+    };
+    let is_due = target.rank(active).is_back_from(&rank)
+        && target.block_of(left, ordinal).is_none()
+        && !target.is_blocked(left)
+        && !target.peers.iter().any(is_held_by);
+    is_due.then(|| target.block_down_to(left, ordinal, tag(active), BlockedReason::RolledBack))?
 }
 
 fn destination<'a>(

@@ -39,6 +39,10 @@ fn refresh(target: &Target<'_>, release: &Release, block: &Block) -> Option<Step
         |mark: &Mark| if mark.published.is_some() { mark.clone() } else { target.mark(&mark.tag) };
     let mut new =
         Block { from: complete(&block.from), to: block.to.as_ref().map(complete), ..block.clone() };
+    // The same holds for a registry's tags, which have `last_patch` instead of times.
+    if let (None, Some(to), Some(all)) = (&block.last_patch, &block.to, target.versions()) {
+        new.last_patch = Block::last_patch(&to.tag, all, &target.config.tag_pattern);
+    }
     let has_recovered = is_healthy(release)
         && open_activation(release).is_some_and(|open| open.ordinal > block.ordinal);
     if has_recovered
@@ -64,6 +68,9 @@ fn mirror(
     let state = ReleaseState::from(if counts { block.reason } else { BlockedReason::Expired });
     let message = match (target.migration(release).map(|record| record.outcome), &block.to) {
         (Some(Outcome::Failed(error)), _) => error,
+        // The block is written before the failure. The condition waits for the error, because the
+        // notification is sent when it changes.
+        (Some(Outcome::Running), _) if block.ordinal == MIGRATION => return None,
         (_, Some(to)) if block.ordinal != MIGRATION => format!("left for {}", to.tag),
         _ => String::new(),
     };

@@ -41,6 +41,24 @@ pub(crate) enum Stall {
 }
 
 impl Stall {
+    /// The stalls that a plan finds only while the source answers.
+    pub(crate) const OF_NEXT_UPDATE: [Self; 10] = [
+        Self::ApplyRefused,
+        Self::FieldConflict,
+        Self::RepositoryDiffers,
+        Self::ReleaseNameTaken,
+        Self::MigrationCannotStart,
+        Self::RepositoryReplaced,
+        Self::RepositoryNotFound,
+        Self::CannotCompare,
+        Self::BreakerOpen,
+        Self::NotAllowed,
+    ];
+
+    pub(crate) fn is_reason(self, reason: &str) -> bool {
+        reason.parse().ok() == Some(self.reason())
+    }
+
     pub(super) fn reason(self) -> AnyStalledReason {
         use AnyStalledReason::{Base, Extra};
         match self {

@@ -24,31 +24,53 @@ impl<'a> Target<'a> {
         Some(self.live(container).parse::<ImageRef>().ok()?.repository().clone())
     }
 
-    /// The first followed container with the same repository. Both get the same image.
+    /// Whether `image` is another variant than a container runs. A Rollback by digest hides the
+    /// variant in the live image, so the active Release comes first.
+    fn is_other_variant(&self, container: &ContainerName, image: &str) -> bool {
+        let [own, other] = [self.recorded(container), image].map(str::parse::<ImageRef>);
+        own.ok().zip(other.ok()).is_some_and(|(own, other)| own.is_other_variant(&other))
+    }
+
+    fn recorded(&self, container: &ContainerName) -> &'a str {
+        let name = container.to_string();
+        let image = self.active.into_iter().flat_map(images).find(|one| one.container == name);
+        image.map_or(self.live(container), |image| &image.asked)
+    }
+
+    /// The first followed container with the same repository and variant. Both get the same image.
     pub(crate) fn leader<'s>(&'s self, container: &'s ContainerName) -> &'s ContainerName {
         let mut containers = self.config.containers.iter();
-        let leader = match self.live_repository(container) {
-            Some(own) => containers
-                .find(|one| self.live_repository(one).is_some_and(|one| one.is_mirror_of(&own))),
-            None => containers.next(),
+        let is_alike = |other: &&ContainerName| {
+            *other == container
+                || self.live_repository(container).is_none_or(|own| {
+                    self.live_repository(other).is_some_and(|other| other.is_mirror_of(&own))
+                        && !self.is_other_variant(container, self.recorded(other))
+                })
         };
-        leader.unwrap_or(container)
+        containers.find(is_alike).unwrap_or(container)
+    }
+
+    pub(crate) fn has_one_image(&self) -> bool {
+        let containers = &self.config.containers;
+        containers.iter().all(|one| Some(self.leader(one)) == containers.first())
     }
 
     /// A container's image in a Release. A Release from before the container was followed gives
-    /// another container's image of that repository, if it has one.
+    /// another container's image of that repository and variant, if it has one.
     pub(crate) fn image_in<'r>(
         &self,
         release: &'r Release,
         container: &ContainerName,
     ) -> Option<&'r ContainerImage> {
         let (all, text) = (images(release), container.to_string());
-        let has_one_repository =
-            || self.config.containers.iter().all(|one| self.leader(one) == self.leader(container));
+        let is_alike = |one: &&ContainerImage| {
+            self.is_of_repository(container, &one.asked)
+                && (self.has_one_image() || !self.is_other_variant(container, &one.asked))
+        };
         all.iter()
             .find(|one| one.container == text)
-            .or_else(|| all.iter().find(|one| self.is_of_repository(container, &one.asked)))
-            .or_else(|| all.first().filter(|_| has_one_repository()))
+            .or_else(|| all.iter().find(is_alike))
+            .or_else(|| all.first().filter(|_| self.has_one_image()))
     }
 
     /// The running image as Belay asked for it. Admission or a Rollback by digest may have changed
@@ -93,13 +115,15 @@ impl<'a> Target<'a> {
             let image_tag = if running == first.as_ref().and_then(ImageRef::tag) {
                 Some(image_tag.to_owned())
             } else {
+                // `tag-template` and a registry's tags give every container the same variant.
                 self.image_tag_like(running, tag)
+                    .filter(|new| !self.is_other_variant(container, &repository.with_tag(new)))
             };
             let image_tag = image_tag.ok_or_else(|| {
                 let key = self.settings.prefix.key(TargetAnnotation::Container);
                 let message = format!(
-                    "{container} runs {}, which is not a known version of {}; set it to the running \
-                     version once, or remove it from {key}",
+                    "{container} runs {}, from which Belay cannot derive a tag of {}; set it to the \
+                     running version once, or remove it from {key}",
                     self.live(container),
                     self.config.repo
                 );

@@ -136,6 +136,10 @@ impl<'a> Target<'a> {
         find(&self.stored?.conditions, TargetCondition::Progressing.as_str())
     }
 
+    pub(super) fn stored_stall(&self) -> Option<&'a Condition> {
+        find(&self.stored?.conditions, "Stalled")
+    }
+
     pub(super) fn stored_note(&self, note: Note) -> Option<&'a Condition> {
         find(&self.stored?.conditions, note.as_str())
     }

@@ -104,10 +104,15 @@ impl<'a> Target<'a> {
         if let Some(active) = self.active {
             return (tag(active).to_owned(), self.rank(active));
         }
-        let image = self.live_image().parse::<ImageRef>().ok();
-        let image_tag = image.as_ref().and_then(ImageRef::tag);
+        self.version_of_image(self.live_image())
+    }
+
+    /// The release tag and rank that fit an image. Its own tag stands in for an unknown release.
+    pub(crate) fn version_of_image(&self, image: &str) -> (String, Rank) {
+        let parsed = image.parse::<ImageRef>().ok();
+        let image_tag = parsed.as_ref().and_then(ImageRef::tag);
         let version = self.version_of(Running { release_tag: None, image_tag });
-        let fallback = || image_tag.unwrap_or(self.live_image()).to_owned();
+        let fallback = || image_tag.unwrap_or(image).to_owned();
         (version.tag.unwrap_or_else(fallback), version.rank)
     }
 

@@ -13,7 +13,8 @@ use crate::{
 };
 
 /// Tags that most repositories have besides their releases.
-const STRAY: &str = "latest main 9999 20260101 9 9.9 pr-123 sha-0a1b2c3 9.9.9-0a1b2c3 9.9.9-rc.1";
+const STRAY: &str = "latest main 9999 20260101 2026-01-01 2026.01.01 2026.1 48151623 20260101.1.0 9 9.9 \
+                     pr-123 sha-0a1b2c3 9.9.9-0a1b2c3 9.9.9-rc.1";
 
 fn following(running: &str, annotations: &[(&str, &str)]) -> Case {
     let mut case = Case::bare(running);
@@ -55,6 +56,7 @@ const ANY: &[(&str, &str)] = &[("range", ">=1")];
 #[case::product(ANY, "web-1.6.0", "web-1.7.0 cli-3.0.0", "web-1.7.0")]
 #[case::build_numbers(&[("tag-pattern", "b{version}")], "b99", "b100 b1234567", "b100")]
 #[case::dates(&[("tag-pattern", "{version}")], "20251231", "20251231", "20260101")]
+#[case::calendar_versions(ANY, "2026.9.1", "2026.10.0 2027.1.0 3000.0.0", "2027.1.0")]
 #[case::only_a_pattern(&[("tag-pattern", "v?{version}")], "1.6.0", "1.7.0", "1.7.0")]
 #[case::after_a_prerelease(ANY, "1.6.0-rc.2-slim", "1.6.0 1.6.0-slim", "1.6.0-slim")]
 #[case::to_a_prerelease(&[("range", ">=1"), ("prereleases", "true")], "1.6.0", "1.7.0", "9.9.9-rc.1")]
@@ -100,13 +102,21 @@ fn a_tag_that_may_be_newer_is_named(
     assert!(note.zip(words).is_none_or(|(note, words)| note.message.contains(words)), "{note:?}");
 }
 
-#[test]
-fn a_rollback_blocks_the_tags_that_existed_and_not_a_later_hotfix() {
+#[rstest]
+fn a_rollback_blocks_the_tags_that_existed_and_not_a_later_hotfix(
+    #[values(false, true)] is_registry_down: bool,
+) {
     let mut case = following("1.5.0", ANY);
     list(&mut case, "1.5.0");
     list(&mut case, "1.5.0 1.5.1 1.6.0 1.7.0");
     assert_eq!(case.live(), image("1.7.0"));
     case.request_rollback("back", &name_of("1.5.0"), InitiatorType::User);
+    if is_registry_down {
+        let down = Fact::Unknown { why: "timeout".to_owned(), read: at(case.now) };
+        let answer = std::mem::replace(&mut case.observed.source, down);
+        case.work(HOUR);
+        case.observed.source = answer;
+    }
     list(&mut case, "1.5.0 1.5.1 1.6.0 1.7.0");
     assert_eq!(case.live(), image("1.5.0"));
     list(&mut case, "1.5.0 1.5.1 1.5.2 1.6.0 1.7.0");
