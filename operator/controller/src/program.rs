@@ -20,8 +20,6 @@ use crate::{
     start,
 };
 
-/// Two workers are enough, because the operator mostly waits.
-const WORKERS: usize = 2;
 /// Threads for DNS lookups and file reads. A lookup that hangs occupies one.
 const BLOCKING: usize = 8;
 /// The stack size of each thread, in bytes.
@@ -66,7 +64,7 @@ fn run(arguments: &Run, config: Config) -> Result<()> {
     log(&arguments.log);
     tls();
     raise_open_file_limit();
-    runtime(WORKERS)?.block_on(async {
+    runtime()?.block_on(async {
         let stop = signal()?;
         Box::pin(start::run(config, stop)).await
     })
@@ -74,7 +72,7 @@ fn run(arguments: &Run, config: Config) -> Result<()> {
 
 fn run_explain(arguments: &Explain) -> Result<()> {
     tls();
-    let explanation = runtime(1)?.block_on(explain(arguments, Clock::system()))?;
+    let explanation = runtime()?.block_on(explain(arguments, Clock::system()))?;
     let text = match arguments.output {
         Output::Table => explanation.table(),
         Output::Json => serde_json::to_string_pretty(&explanation)? + "\n",
@@ -85,7 +83,7 @@ fn run_explain(arguments: &Explain) -> Result<()> {
 fn run_release_pauses(arguments: &ReleasePauses) -> Result<()> {
     log(&arguments.log);
     tls();
-    runtime(1)?.block_on(async {
+    runtime()?.block_on(async {
         let stop = signal()?;
         let mut out = io::stdout();
         tokio::select! {
@@ -138,10 +136,10 @@ fn raise_open_file_limit() {
 #[cfg(not(unix))]
 fn raise_open_file_limit() {}
 
-/// Uses few threads with small stacks, because the C library also gives each its own heap arena.
-fn runtime(workers: usize) -> Result<Runtime> {
-    Builder::new_multi_thread()
-        .worker_threads(workers)
+/// All tasks share one thread. The operator mostly waits, and plans one target at a time anyway. More
+/// threads would spend CPU time waking each other, and the C library gives each its own heap arena.
+fn runtime() -> Result<Runtime> {
+    Builder::new_current_thread()
         .max_blocking_threads(BLOCKING)
         .thread_stack_size(STACK)
         .enable_all()

@@ -143,8 +143,9 @@ impl Inspect for Handle {
         let operator = self.operator()?;
         let key = operator.stores.find(&NamespacedName::new(namespace, name))?;
         let snapshot = operator.stores.snapshot(&key);
-        let observed = match operator.observe(&key, &snapshot, &Prefetched::default()) {
-            Observation::Workload(observed) => *observed,
+        let request = operator.request(&key, &snapshot);
+        let observed = match operator.observe(&key, &snapshot, &Prefetched::default(), &request) {
+            Observation::Workload { observed, .. } => *observed,
             Observation::Pipeline(..) | Observation::Nothing => return None,
         };
         let now = operator.clock.now();

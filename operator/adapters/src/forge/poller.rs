@@ -120,7 +120,7 @@ impl Poller {
         let now = self.forge.client().now();
         let mut state = self.state();
         let before = state.followers.insert(follower.to_owned(), followed.clone());
-        let left = before.map(|before| before.repo);
+        let left = before.map(|before| before.repo).filter(|repo| *repo != followed.repo);
         let gone = state.settle(left, now);
         state.settle(Some(followed.repo), now);
         drop(state);

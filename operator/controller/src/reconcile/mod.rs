@@ -87,11 +87,12 @@ impl Operator {
     ) -> Option<(Snapshot, Observation, Plan)> {
         let _deciding = self.deciding.lock().unwrap_or_else(PoisonError::into_inner);
         let snapshot = self.stores.snapshot(key);
-        self.follow(key, &snapshot);
-        let observation = self.observe(key, &snapshot, prefetched);
+        let request = self.request(key, &snapshot);
+        self.follow(key, &snapshot, &request);
+        let observation = self.observe(key, &snapshot, prefetched, &request);
         let now = self.clock.now();
         let mut plan = match &observation {
-            Observation::Workload(observed) => plan(observed, &self.settings, now),
+            Observation::Workload { observed, .. } => plan(observed, &self.settings, now),
             Observation::Pipeline(name, facts) => plan_pipeline(name, facts, &self.settings, now),
             Observation::Nothing => Plan::default(),
         };

@@ -5,12 +5,12 @@ use belay_api::{ReleaseTarget, TargetName};
 use belay_engine::{
     analysis::Templates,
     observed::{
-        Fact, Limitations, Neighbours, Observed, PipelineFacts, Registries, ReleaseLimit,
-        TargetRecord,
+        Fact, Limitations, Neighbours, Observed, PipelineFacts, Registries, ReleaseLimit, Shared,
+        SourceAnswer, TargetRecord,
     },
 };
 
-use super::warmup;
+use super::{source::SourceRequest, warmup};
 use crate::{
     key::Key,
     operator::Operator,
@@ -19,7 +19,10 @@ use crate::{
 
 /// The input of a plan.
 pub(crate) enum Observation {
-    Workload(Box<Observed>),
+    Workload {
+        observed: Box<Observed>,
+        is_source_pending: bool,
+    },
     Pipeline(TargetName, Box<PipelineFacts>),
     /// There is at most something to clean up.
     Nothing,
@@ -82,10 +85,13 @@ impl Operator {
         key: &Key,
         snapshot: &Snapshot,
         prefetched: &Prefetched,
+        request: &SourceRequest,
     ) -> Observation {
         if let Some(workload) = &snapshot.workload {
-            let observed = self.observe_workload(key, snapshot, workload, prefetched);
-            return Observation::Workload(Box::new(observed));
+            let source = self.source_answer(request);
+            let is_source_pending = source.is_none();
+            let observed = self.observe_workload(key, snapshot, workload, prefetched, source);
+            return Observation::Workload { observed: Box::new(observed), is_source_pending };
         }
         // A ReleaseTarget means that the target has a workload: it is deleted only after that
         // workload, and may belong to an operator with another annotation prefix.
@@ -104,16 +110,20 @@ impl Operator {
         snapshot: &Snapshot,
         workload: &Workload,
         prefetched: &Prefetched,
+        source: Option<Fact<SourceAnswer>>,
     ) -> Observed {
         let now = self.clock.now();
-        let source = self.source_fact(key, snapshot);
+        let source = source.unwrap_or_else(|| Fact::Unknown {
+            why: "the repository has not been read yet".to_owned(),
+            read: now,
+        });
         let scaler = self.scaler(key, workload);
         let mut neighbours = self.neighbours(snapshot, prefetched);
         if prefetched.is_warming_up {
             warmup::limit_neighbours(&mut neighbours);
         }
         let automation = self.automation(key, snapshot, prefetched);
-        let releases = snapshot.releases.iter().map(|one| (**one).clone()).collect();
+        let releases = snapshot.releases.iter().cloned().map(Shared).collect();
         let rollbacks = snapshot.rollbacks.iter().map(|one| (**one).clone()).collect();
         self.memory.of(key, |state| {
             let watch = state.pods.as_ref().map(|(_, watch, _)| watch);

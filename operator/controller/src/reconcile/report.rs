@@ -55,7 +55,10 @@ impl Operator {
             // After each start the source is unknown for a moment, which is not worth two writes to each target.
             (None, Some(_))
                 if instance == Some(&self.settings.instance)
-                    && self.source_answer(key, snapshot).is_none() => {}
+                    && matches!(
+                        observation,
+                        Observation::Workload { is_source_pending: true, .. }
+                    ) => {}
             (None, Some(status)) => {
                 return self.write_status(key, place, record, status, plan.notices).await;
             }

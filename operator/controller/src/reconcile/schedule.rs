@@ -54,12 +54,17 @@ impl Operator {
     }
 
     /// Points the memory at the key's current workload, and the pollers at its source.
-    pub(super) fn follow(self: &Arc<Self>, key: &Key, snapshot: &Snapshot) {
+    pub(super) fn follow(
+        self: &Arc<Self>,
+        key: &Key,
+        snapshot: &Snapshot,
+        request: &SourceRequest,
+    ) {
         self.memory.of(key, |state| state.set_workload(snapshot.workload.as_deref()));
         let Some(target) = key.target() else { return };
-        let (followed, tags) = match self.request(key, snapshot) {
-            SourceRequest::Releases(query, _) => (Some(query), None),
-            SourceRequest::Tags(request) => (None, Some(*request)),
+        let (followed, tags) = match request {
+            SourceRequest::Releases(query, _) => (Some(query.clone()), None),
+            SourceRequest::Tags(request) => (None, Some((**request).clone())),
             SourceRequest::NotAllowed | SourceRequest::None => (None, None),
         };
         self.follow_tags(target, tags);

@@ -15,7 +15,7 @@ use crate::{
     tags::TagRequest,
 };
 
-pub(super) enum SourceRequest {
+pub(crate) enum SourceRequest {
     /// The target has no workload, or invalid annotations.
     None,
     NotAllowed,
@@ -24,7 +24,7 @@ pub(super) enum SourceRequest {
 }
 
 impl Operator {
-    pub(super) fn request(&self, key: &Key, snapshot: &Snapshot) -> SourceRequest {
+    pub(crate) fn request(&self, key: &Key, snapshot: &Snapshot) -> SourceRequest {
         let Some(workload) = &snapshot.workload else { return SourceRequest::None };
         let releases = snapshot.releases.iter().map(|one| &**one);
         let latest = |repo: &_| self.poller.view(repo)?.reading.latest_version();
@@ -50,28 +50,17 @@ impl Operator {
     }
 
     /// `None` while the answer is pending. Its poller queues the target when it arrives.
-    pub(super) fn source_answer(
-        &self,
-        key: &Key,
-        snapshot: &Snapshot,
-    ) -> Option<Fact<SourceAnswer>> {
+    pub(crate) fn source_answer(&self, request: &SourceRequest) -> Option<Fact<SourceAnswer>> {
         let read = self.clock.now();
-        match self.request(key, snapshot) {
+        match request {
             SourceRequest::None => {
                 Some(Fact::Unknown { why: "no repository is followed".to_owned(), read })
             }
             SourceRequest::NotAllowed => Some(Fact::known(SourceAnswer::NotAllowed, read)),
             SourceRequest::Releases(query, access) => {
-                forge::fact(&*self.poller.view(&query.repo)?, &query, access)
+                forge::fact(&*self.poller.view(&query.repo)?, query, *access)
             }
-            SourceRequest::Tags(request) => self.tags.answer(&request),
+            SourceRequest::Tags(request) => self.tags.answer(request),
         }
-    }
-
-    pub(super) fn source_fact(&self, key: &Key, snapshot: &Snapshot) -> Fact<SourceAnswer> {
-        self.source_answer(key, snapshot).unwrap_or_else(|| {
-            let why = "the repository has not been read yet".to_owned();
-            Fact::Unknown { why, read: self.clock.now() }
-        })
     }
 }

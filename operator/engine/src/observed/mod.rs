@@ -6,6 +6,7 @@
 mod fact;
 mod peer;
 mod scaler;
+mod shared;
 mod workload;
 
 use std::collections::BTreeMap;
@@ -18,6 +19,7 @@ pub use self::{
     fact::Fact,
     peer::Peer,
     scaler::{ClaimFacts, HpaFacts, PauseKey, PauseKind, Scaler, ScalerFacts},
+    shared::Shared,
     workload::{ContainerState, HeldBy, WorkloadFacts},
 };
 use crate::{
@@ -38,7 +40,7 @@ pub struct Observed {
     /// The target's ReleaseTarget, if it exists.
     pub target: Fact<Option<TargetRecord>>,
     /// The target's Releases.
-    pub releases: Fact<Vec<Release>>,
+    pub releases: Fact<Vec<Shared<Release>>>,
     /// The target's Rollbacks.
     pub rollbacks: Fact<Vec<Rollback>>,
     /// The versions of the source that is followed.

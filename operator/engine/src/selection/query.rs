@@ -78,7 +78,12 @@ impl Wants {
         self.recent |= other.recent;
         self.backport |= other.backport;
         self.commits |= other.commits;
-        self.tags.extend(other.tags.iter().cloned());
+        for tag in &other.tags {
+            // Most followers of a repository want the same tags.
+            if !self.tags.contains(tag) {
+                self.tags.insert(tag.clone());
+            }
+        }
     }
 }
 

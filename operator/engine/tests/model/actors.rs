@@ -159,7 +159,6 @@ impl World {
     fn person_undoes(&mut self) {
         let known: Vec<_> = self
             .releases()
-            .iter()
             .filter_map(|release| {
                 let image = release.status.as_ref()?.images.first()?;
                 Some((release.metadata.name.clone()?, image.stored.clone()?))
@@ -220,7 +219,7 @@ impl World {
 
     fn person_rolls_back(&mut self) {
         let names: Vec<_> =
-            self.releases().iter().filter_map(|release| release.metadata.name.clone()).collect();
+            self.releases().filter_map(|release| release.metadata.name.clone()).collect();
         let name = if self.rng.roll(2) == 0 || names.is_empty() {
             String::new()
         } else {

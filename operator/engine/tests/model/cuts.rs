@@ -161,7 +161,7 @@ fn run_story(world: &mut World, story: Story, cut: Option<(u32, Cut)>) -> Result
 fn is_active(world: &World, version: &str) -> bool {
     let tag = format!("v{version}");
     let is_of = |one: &&belay_api::Release| one.config().revisions[0].id == tag;
-    let release = world.releases().iter().find(is_of);
+    let release = world.releases().find(is_of);
     let status = release.and_then(|release| release.status.as_ref());
     status.is_some_and(|status| status.activations.last().is_some_and(|one| one.end_time.is_none()))
 }
@@ -175,7 +175,7 @@ fn person_acts(world: &mut World, story: Story) {
     match story {
         Story::Roll | Story::Stuck => {}
         Story::Undo => {
-            let name = world.releases().iter().find(|one| one.config().revisions[0].id == "v1.0.0");
+            let name = world.releases().find(|one| one.config().revisions[0].id == "v1.0.0");
             let name = name.and_then(|release| release.metadata.name.clone());
             world.write_image("kubectl", &image("1.0.0"));
             world.deployment.release = name;

@@ -46,7 +46,7 @@ fn member(name: &str, kind: WorkloadKind) -> World {
 
 fn peer(world: &World) -> Peer {
     let wanted = world.target().and_then(|record| record.status.wanted.as_ref()?.release.as_ref());
-    let releases = world.releases().iter().filter(|one| {
+    let releases = world.releases().filter(|one| {
         Peer::needs(one, &world.settings.prefix) || one.metadata.name.as_ref() == wanted
     });
     Peer {
@@ -146,7 +146,7 @@ impl Group {
         }
         for other in self.members.iter().filter(|other| !std::ptr::eq(*other, moved)) {
             let wrong = |what| Err(format!("{index} moved to {} although {what}", version(moved)));
-            let mut releases = other.releases().iter();
+            let mut releases = other.releases();
             let active = releases.find(|one| open_activation(one).is_some());
             let active = active.filter(|one| tag(one).trim_start_matches('v') == version(moved));
             if !other.registry.contains(moved.image()) {

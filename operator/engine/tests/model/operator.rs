@@ -4,7 +4,7 @@
 use belay_api::{NamedValue as _, Release, Rollback, gates::Gate};
 use belay_engine::{
     Timestamp,
-    observed::{Fact, ImageAnswer, Observed, Refusal, Refused, TargetRecord},
+    observed::{Fact, ImageAnswer, Observed, Refusal, Refused, Shared, TargetRecord},
     plan::{Intent, Lookup, Plan, Step, plan},
     settings::Settings,
 };
@@ -149,7 +149,7 @@ impl World {
                 }
                 let (metadata, spec) = (self.created(name), release.spec.clone());
                 let release = Release { metadata, spec, status: None };
-                value_mut(&mut self.seen.releases).push(release);
+                value_mut(&mut self.seen.releases).push(release.into());
             }
             Step::ReleaseStatus { name, from, status } => {
                 let Some(old) = self.release(name) else { return Ok(false) };
@@ -290,7 +290,7 @@ impl World {
     }
 }
 
-fn named<'r>(all: &'r mut Fact<Vec<Release>>, name: &str) -> &'r mut Release {
+fn named<'r>(all: &'r mut Fact<Vec<Shared<Release>>>, name: &str) -> &'r mut Release {
     value_mut(all).iter_mut().find(|one| one.metadata.name.as_deref() == Some(name)).unwrap()
 }
 

@@ -356,7 +356,7 @@ impl World {
             && self.annotation("pause") != Some("none")
             && self.deployment.wanted > 0
             && !self.deployment.paused;
-        let open = self.releases().iter().filter_map(|release| {
+        let open = self.releases().filter_map(|release| {
             let status = release.status.as_ref()?;
             let last = status.activations.last().filter(|last| last.end_time.is_none())?;
             let has_succeeded =

@@ -153,11 +153,8 @@ impl World {
     /// Whether the active Release was judged healthy, so that any current rollout is someone
     /// else's.
     fn is_healthy_target(&self) -> bool {
-        let open = self
-            .releases()
-            .iter()
-            .filter_map(last)
-            .find(|activation| activation.end_time.is_none());
+        let open =
+            self.releases().filter_map(last).find(|activation| activation.end_time.is_none());
         verdict(open) == Some(Verdict::Healthy)
     }
 
@@ -175,7 +172,7 @@ impl World {
         let pattern = TagPattern::default();
         let published = self.github.iter().find(|one| one.tag == tag).and_then(|one| one.published);
         let rank = Rank { version: version.cloned(), published };
-        self.releases().iter().filter_map(block).any(|block| {
+        self.releases().filter_map(block).any(|block| {
             block.until.is_none_or(|until| until.as_second() > self.now)
                 && block.covers(tag, &rank, &pattern)
         })
@@ -304,7 +301,7 @@ impl World {
     pub(crate) fn check_world(&self) -> Result<(), String> {
         let is_open =
             |release: &&Release| last(release).is_some_and(|last| last.end_time.is_none());
-        let mut open = self.releases().iter().filter(is_open);
+        let mut open = self.releases().filter(is_open);
         match (open.next(), open.next()) {
             (Some(one), Some(other)) => {
                 let names = [&one.metadata.name, &other.metadata.name];

@@ -70,7 +70,7 @@ fn gate(world: &World, tag: &str) -> Option<Gate> {
 }
 
 pub(crate) fn verdict(world: &World, tag: &str) -> Option<Verdict> {
-    let release = world.releases().iter().find(|one| one.config().revisions[0].id == tag)?;
+    let release = world.releases().find(|one| one.config().revisions[0].id == tag)?;
     release.status.as_ref()?.activations.last()?.verdict.as_ref()?.known()
 }
 
@@ -347,7 +347,7 @@ fn a_workload_that_came_back_lower_gets_the_good_release_back() {
     let steps = work(&mut world, 200);
     assert!(steps.contains(&"step Apply"), "{steps:?}");
     assert_eq!(world.image(), image("1.1.0"));
-    let release = world.releases().iter().find(|one| one.config().revisions[0].id == "v1.1.0");
+    let release = world.releases().find(|one| one.config().revisions[0].id == "v1.1.0");
     let conditions = release.unwrap().status.clone().unwrap().conditions;
     assert_eq!(find(&conditions, "Active").unwrap().reason, "Restored");
 }

@@ -330,8 +330,8 @@ impl World {
         &self.deployment.containers[0].image
     }
 
-    pub(crate) fn releases(&self) -> &[Release] {
-        self.seen.releases.value().unwrap()
+    pub(crate) fn releases(&self) -> impl Iterator<Item = &Release> {
+        self.seen.releases.value().unwrap().iter().map(|one| &**one)
     }
 
     pub(crate) fn rollbacks(&self) -> &[Rollback] {
@@ -343,7 +343,7 @@ impl World {
     }
 
     pub(crate) fn release(&self, name: &str) -> Option<&Release> {
-        self.releases().iter().find(|one| one.metadata.name.as_deref() == Some(name))
+        self.releases().find(|one| one.metadata.name.as_deref() == Some(name))
     }
 
     pub(crate) fn rollback(&self, name: &str) -> Option<&Rollback> {

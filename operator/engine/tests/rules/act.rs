@@ -2,7 +2,7 @@
 
 use belay_api::{Release, Rollback};
 use belay_engine::{
-    observed::{Fact, Refusal, Refused, TargetRecord},
+    observed::{Fact, Refusal, Refused, Shared, TargetRecord},
     plan::{Intent, Lookup, Plan, RecordKind, Step, plan},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
@@ -90,7 +90,7 @@ impl Case {
         }
     }
 
-    fn named<'r>(all: &'r mut [Release], wanted: &str) -> &'r mut Release {
+    fn named<'r>(all: &'r mut [Shared<Release>], wanted: &str) -> &'r mut Release {
         all.iter_mut().find(|one| one.metadata.name.as_deref() == Some(wanted)).unwrap()
     }
 
@@ -106,7 +106,7 @@ impl Case {
                 let metadata = self.metadata(release.metadata.name.as_ref());
                 let mut release = release.as_ref().clone();
                 release.metadata = ObjectMeta { labels: release.metadata.labels, ..metadata };
-                self.releases().push(release);
+                self.releases().push(release.into());
             }
             Step::ReleaseStatus { name, from, status } => {
                 let release = Self::named(self.releases(), name);

@@ -20,7 +20,7 @@ pub(crate) fn query(case: &mut Case) -> Option<Query> {
     let workload = case.workload().clone();
     let github = case.github().clone();
     let latest = |_: &_| github.get(github.latest.as_ref()?).cloned();
-    Query::of(&workload, &releases, &case.settings, latest, at(case.now))
+    Query::of(&workload, releases.iter().map(|one| &**one), &case.settings, latest, at(case.now))
 }
 
 fn tags(case: &mut Case) -> Vec<String> {

@@ -159,7 +159,7 @@ impl Case {
         let facts = PipelineFacts {
             drivers: self.outside.drivers.clone()?,
             namespace: "shop".to_owned(),
-            releases: self.observed.releases.value()?.clone(),
+            releases: self.observed.releases.value()?.iter().map(|one| (**one).clone()).collect(),
             rollbacks: self.observed.rollbacks.value()?.clone(),
             automation: self.observed.automation.clone(),
             release_limit: self.observed.neighbours.value()?.release_limit.clone(),

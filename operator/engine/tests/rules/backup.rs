@@ -52,7 +52,7 @@ fn objects_of_the_first_version_keep_history_blocks_and_holds(
     else {
         panic!()
     };
-    *repository_id = active.unwrap().status.unwrap().repository_id;
+    *repository_id = active.unwrap().status.as_ref().unwrap().repository_id;
 
     assert_eq!(case.work(DAY), []);
     let now = case.status();

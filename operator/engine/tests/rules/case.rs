@@ -21,7 +21,7 @@ use belay_engine::{
     judge::{Facts, ProgressingFacts},
     observed::{
         Automation, ContainerState, Fact, HeldBy, ImageAnswer, Limitations, Neighbours, Observed,
-        SourceAnswer, WorkloadFacts,
+        Shared, SourceAnswer, WorkloadFacts,
     },
     selection::{ListedVersion, Versions},
     settings::{Settings, Windows},
@@ -214,7 +214,7 @@ impl Case {
             belay_engine::observed::ReleaseLimit::Set(limit.to_owned());
     }
 
-    pub(crate) fn releases(&mut self) -> &mut Vec<Release> {
+    pub(crate) fn releases(&mut self) -> &mut Vec<Shared<Release>> {
         let Fact::Known { value, .. } = &mut self.observed.releases else { panic!() };
         value
     }
@@ -423,7 +423,7 @@ impl Case {
             ..ObjectMeta::default()
         };
         let release = Release { metadata, spec: ReleaseFields { config }, status: Some(status) };
-        self.releases().push(release);
+        self.releases().push(release.into());
         self.serve(version, 'a');
     }
 

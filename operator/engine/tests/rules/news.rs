@@ -25,7 +25,7 @@ fn reconcile(case: &mut Case, events: &mut Vec<Event>) -> bool {
     let subject = Subject {
         namespace: "shop",
         target: "web",
-        releases: &after.releases.value().unwrap().iter().collect::<Vec<_>>(),
+        releases: &after.releases.value().unwrap().iter().map(|one| &**one).collect::<Vec<_>>(),
         rollbacks: &after.rollbacks.value().unwrap().iter().collect::<Vec<_>>(),
         prefix: &case.settings.prefix,
         now: at(case.now),

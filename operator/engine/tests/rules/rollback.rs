@@ -94,7 +94,7 @@ fn a_release_of_another_target_is_not_gone_to() {
     let mut other = case.release_mut("v1.2.0").clone();
     other.metadata.name = Some("api-1234567".to_owned());
     other.spec.config.target_name = "api".to_owned();
-    case.releases().push(other);
+    case.releases().push(other.into());
     case.request_rollback(OWN, "api-1234567", User).force = true;
     assert!(!writes_workload(&case.work(100)));
     assert_eq!(rejection(&mut case), Some(Rejection::OtherTarget));

@@ -231,7 +231,10 @@ fn observe(
         namespace: snapshot.namespace.clone(),
         workload: EngineFact::known(Some(facts), now),
         target: EngineFact::known(record, now),
-        releases: EngineFact::known(releases.iter().map(|one| one.value.clone()).collect(), now),
+        releases: EngineFact::known(
+            releases.iter().map(|one| one.value.clone().into()).collect(),
+            now,
+        ),
         rollbacks: EngineFact::known(Vec::new(), now),
         source: EngineFact::Unknown { why: unasked(), read: now },
         images: BTreeMap::new(),

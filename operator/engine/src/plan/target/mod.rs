@@ -77,7 +77,7 @@ impl<'a> Target<'a> {
         };
         let target = config.target.clone();
         let mut releases: Vec<_> =
-            observed.releases.get().map_err(NoTarget::Unknown)?.iter().collect();
+            observed.releases.get().map_err(NoTarget::Unknown)?.iter().map(|one| &**one).collect();
         releases.retain(|one| one.config().target_name == target.as_str());
         releases.sort_by_key(|release| name(release));
         let mut rollbacks: Vec<_> =
