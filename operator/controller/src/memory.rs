@@ -71,6 +71,8 @@ pub(crate) struct State {
     pub(crate) limitation_recorded: bool,
     /// The claim time of the last proven pause, so that it is counted once.
     pub(crate) proven: Option<Timestamp>,
+    /// Whether the last reconcile ran before the first list of Releases ended, and its step got an answer.
+    pub(crate) continues_warm_up: bool,
     /// The notices of the last reconcile, so that each is sent once.
     pub(crate) recorded: Vec<Notice>,
     /// When the failed write is due again, and the delay that led there.

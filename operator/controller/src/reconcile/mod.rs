@@ -45,6 +45,9 @@ impl Operator {
             return;
         }
         let outcome = self.run_stages(&key, is_warming_up).instrument(span::open(&key)).await;
+        if is_warming_up && matches!(outcome, Outcome::Written | Outcome::Refused) {
+            self.memory.with(&key, |state| state.continues_warm_up = true);
+        }
         // After a write the key is queued again, so it can keep its turn.
         if outcome != Outcome::Written
             && let Some(next) = self.backups.finish(&key)

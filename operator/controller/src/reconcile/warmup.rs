@@ -1,7 +1,7 @@
 //! Lets urgent targets act while the first list of all Releases is still running.
 //!
 //! That list takes over half a minute for 30,000 Releases. Until it ends, an urgent target lists its
-//! own Releases before each reconcile, and all other keys wait. Whatever depends on other targets'
+//! own Releases before each series of steps, and all other keys wait. Whatever depends on other targets'
 //! Releases is unknown, so no new rollout starts and no Release is deleted.
 
 use std::time::Duration;
@@ -30,6 +30,12 @@ impl Operator {
         else {
             return false;
         };
+        // The answer to the last step has updated the store. Another list would take seconds while the API
+        // server is busy, and a rollback has six steps.
+        if self.memory.with(key, |state| std::mem::take(&mut state.continues_warm_up)) == Some(true)
+        {
+            return true;
+        }
         let group = self.stores.with_peers(target);
         let lists = group.iter().map(|member| self.list_releases(member));
         let Err(error) = futures::future::try_join_all(lists).await else { return true };
