@@ -36,8 +36,7 @@ impl World {
         }
         let Some(object) = self.object_mut(&intent.scaled_object) else { return Ok(false) };
         // A renewal only extends a pause that exists, whatever others have changed since.
-        let is_new = object.claim.as_ref().is_none_or(|(claim, _)| *claim != intent.claim)
-            || !object.keys.iter().any(|key| key.is_ours && key.kind == kind);
+        let is_new = !object.keys.iter().any(|key| key.is_ours && key.kind == kind);
         if is_new && object.keys.iter().any(|key| holds(key) && !key.is_ours) {
             return Err(format!("a claim on top of somebody else's pause: {intent:?}"));
         }

@@ -12,7 +12,10 @@ use crate::{
 
 /// 1.1.0 was healthy, then the workload was recreated with 1.0.0.
 fn recreated(version: &str) -> Case {
-    let mut case = Case::moved(3 * HOUR, Some(2 * HOUR));
+    recreate(Case::moved(3 * HOUR, Some(2 * HOUR)), version)
+}
+
+fn recreate(mut case: Case, version: &str) -> Case {
     let now = case.now;
     let workload = case.workload();
     "uid-new".clone_into(&mut workload.uid);
@@ -172,4 +175,19 @@ fn a_twin_whose_older_one_a_person_had_changed_is_not_that_persons() {
     );
     assert_eq!((case.block("v1.1.0"), case.stalled()), (None, None));
     assert_eq!(case.status().active, Some(name_of("v1.1.0")));
+}
+
+#[test]
+fn a_failure_is_blocked_even_if_the_workload_is_recreated_first() {
+    let mut case = Case::moved(60, None);
+    case.wait(HOUR);
+    assert!((0..5).any(|_| {
+        case.reconcile();
+        case.verdict("v1.1.0") == Some(Verdict::Failed)
+    }));
+    assert_eq!(case.block("v1.1.0"), None);
+    let mut case = recreate(case, "1.0.0");
+    case.complete();
+    assert!(!writes_workload(&case.work(HOUR)));
+    assert!(case.block("v1.1.0").is_some());
 }

@@ -20,8 +20,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use crate::{
     history::{
-        activations, attempts, from_release, last_activation, name, open_activation, tag,
-        to_release,
+        activations, attempts, from_release, last_activation, must_roll_back, name,
+        open_activation, tag, to_release,
     },
     image::ImageRef,
     plan::{
@@ -42,7 +42,12 @@ pub(super) fn record(target: &Target<'_>, findings: &mut Findings) -> Option<Ste
         })
     });
     if let Some(ended) = ended {
-        return update_release(ended, |status| end(target, ended, status, findings));
+        // The workload may have been recreated between a failure and its block.
+        let failed = open_activation(ended)
+            .filter(|open| must_roll_back(ended) && !target.is_of_this_workload(open));
+        return failed
+            .and_then(|open| target.block_failure(ended, open.ordinal))
+            .or_else(|| update_release(ended, |status| end(target, ended, status, findings)));
     }
     let active = target.active?;
     update_release(active, |status| {
