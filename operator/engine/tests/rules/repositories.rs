@@ -24,7 +24,7 @@ impl Case {
         let mut case = Self::new();
         let mut second = case.workload().containers[0].clone();
         second.live.name = "assets".parse().unwrap();
-        second.live.image = image.to_owned();
+        image.clone_into(&mut second.live.image);
         second.held_by = vec![held_by("helm", false, 0)];
         case.workload().containers.push(second);
         case.annotate(TargetAnnotation::Container, "app,assets");

@@ -60,7 +60,7 @@ impl ChartNode {
         let thread = std::thread::Builder::new()
             .name("chart-node".to_owned())
             .spawn(move || {
-                runtime.block_on(serve(cluster, &kubelet, &thread_trouble, &started, stopped))
+                runtime.block_on(serve(cluster, &kubelet, &thread_trouble, &started, stopped));
             })
             .map_err(failed)?;
         Ok(Self { stop, trouble, processes, thread: Some(thread) })
