@@ -24,14 +24,20 @@ use belay_testkit::{
 use rstest::rstest;
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use tempfile::{NamedTempFile, TempDir};
+use tracing::{Level, level_filters::LevelFilter};
+use tracing_subscriber::{filter::Targets, prelude::*};
 
 const SHORT: Duration = Duration::from_millis(2);
 
 /// Everything that any test logs, libraries included, at the most verbose level.
 static LOG: LazyLock<NamedTempFile> = LazyLock::new(|| {
     let file = NamedTempFile::new().unwrap();
-    let lines = tracing_subscriber::fmt().with_max_level(tracing::Level::TRACE).with_ansi(false);
-    lines.with_writer(Mutex::new(file.reopen().unwrap())).init();
+    let lines = tracing_subscriber::fmt().with_max_level(Level::TRACE).with_ansi(false);
+    let lines = lines.with_writer(Mutex::new(file.reopen().unwrap())).finish();
+    // The receiver runs in this process too, and logs the name that it was asked for.
+    let sender =
+        Targets::new().with_default(Level::TRACE).with_target("rustls::server", LevelFilter::OFF);
+    lines.with(sender).init();
     file
 });
 

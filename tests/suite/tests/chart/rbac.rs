@@ -103,7 +103,7 @@ async fn optional_features_add_the_rights_that_the_table_lists() -> Result<()> {
     let values = json!({
         "kinds": ["Deployment", "StatefulSet", "CronJob"], "statefulSets": { "deleteStuckPods": true },
         "analysis": { "enabled": true }, "migrations": { "enabled": true },
-        "rbac": { "aggregateToPeople": false },
+        "rbac": { "aggregateToPeople": false }, "admissionPolicy": { "install": true },
     });
     let found = table(&render(Binary::Helm4, &values).await?)?;
     let default: Vec<_> = include_str!("rbac/cluster.txt").lines().collect();

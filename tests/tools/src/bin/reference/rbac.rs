@@ -82,7 +82,13 @@ const OPERATOR: [Purpose; 25] = [
 ];
 
 /// What the rights of optional features are for.
-const OPTIONAL: [Purpose; 7] = [
+const OPTIONAL: [Purpose; 8] = [
+    (
+        "clusteranalysistemplates.argoproj.io",
+        "list",
+        false,
+        "find shared templates, with `analysis.enabled`",
+    ),
     (
         "statefulsets.apps",
         "get list watch patch",
@@ -168,7 +174,7 @@ pub(crate) fn page() -> Result<String> {
          - With `rbac.clusterWide: false`, the operator is not ready until a cluster admin grants the \
          missing rows. `helm template --show-only templates/clusterrole.yaml` prints them with `true`.\n\n\
          ## Optional features\n\n\
-         With `scope: namespace`, these rules go into the Role.\n\n{}\n\
+         With `scope: namespace`, the rules for namespaced resources go into the Role.\n\n{}\n\
          ## Users\n\n\
          With `rbac.aggregateToPeople` and `rbac.clusterWide`, both on by default, these rules extend \
          the default role of the same name and those above it. `kubectl release` runs with its \
