@@ -1,6 +1,6 @@
 //! What only a StatefulSet needs: a supported update strategy, and help past a stuck pod.
 
-use belay_api::{conditions::find, extra::ExtraStalledReason};
+use belay_api::extra::ExtraStalledReason;
 
 use super::{
     Step,
@@ -64,7 +64,7 @@ pub(super) fn check(
 
 /// The pods are unknown for a moment after each restart.
 fn keep_stall(target: &Target<'_>, findings: &mut Findings) {
-    let stored = target.stored.and_then(|stored| find(&stored.conditions, "Stalled"));
+    let stored = target.stored_stall();
     let is_stuck = |reason: &str| reason.parse() == Ok(ExtraStalledReason::StuckPod);
     if let Some(stalled) = stored.filter(|one| is_stuck(&one.reason)) {
         findings.stall(Stall::StuckPod, &stalled.message);

@@ -4,6 +4,7 @@ use belay_api::{annotations::Mode, reasons::ReleaseReadyReason};
 
 use super::{Member, mismatch};
 use crate::{
+    annotations::TargetSettings,
     block::Block,
     history::{self, is_healthy, is_update, must_roll_back, open_activation, reason},
     migration::Outcome,
@@ -51,7 +52,6 @@ pub(crate) fn obstacle(target: &Target<'_>, candidate: &Candidate) -> Option<Str
 
 /// Why a member that could apply `tag` still waits for another one.
 pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
-    let is_cron_job = target.workload.kind == WorkloadKind::CronJob.as_str();
     let mut behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
     let describe = |peer: &Member<'_>, state: &str| {
         let cause = peer.cause(tag).map(|cause| format!(": {cause}")).unwrap_or_default();
@@ -80,9 +80,22 @@ pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
                     || reason(active, "Ready") == Some(ReleaseReadyReason::ScaledToZero)
             })
     };
-    let mut judged = target.peers.iter().filter(|peer| is_cron_job && !peer.is_cron_job());
+    let mut judged = target.peers.iter().filter(|peer| is_cron_job(target) && !peer.is_cron_job());
     let peer = judged.find(|peer| !is_done(peer))?;
     Some(format!("a CronJob moves last, and {} is not healthy on {tag} yet", peer.name))
+}
+
+fn is_cron_job(target: &Target<'_>) -> bool {
+    target.workload.kind == WorkloadKind::CronJob.as_str()
+}
+
+/// The annotations of these peers and of the target, and whether each is a CronJob.
+fn members<'t>(
+    target: &'t Target<'_>,
+    peers: impl Iterator<Item = &'t Member<'t>>,
+) -> impl Iterator<Item = (&'t TargetSettings, bool)> {
+    let peers = peers.filter_map(|peer| Some((peer.config.as_deref()?, peer.is_cron_job())));
+    peers.chain([(&*target.config, is_cron_job(target))])
 }
 
 /// A member's annotation `before`.
@@ -95,11 +108,7 @@ pub(super) struct Migration<'t> {
 
 /// Every member sees the same order.
 pub(super) fn migrations<'t>(target: &'t Target<'_>) -> Vec<Migration<'t>> {
-    let own = (&*target.config, target.workload.kind == WorkloadKind::CronJob.as_str());
-    let peers =
-        target.peers.iter().filter_map(|one| Some((one.config.as_deref()?, one.is_cron_job())));
-    let mut all: Vec<_> = peers
-        .chain([own])
+    let mut all: Vec<_> = members(target, target.peers.iter())
         .filter_map(|(config, is_cron_job)| {
             let (member, template) = (config.target.as_str(), config.before.as_deref()?);
             Some(Migration { is_cron_job, member, template })
@@ -116,17 +125,15 @@ pub(crate) fn migration_template<'t>(target: &'t Target<'_>, tag: &str) -> Optio
 }
 
 /// The member that runs the migration for `tag`, and its template. It is one that has yet to move, and
-/// has `before` if possible: only those certainly follow the Job's image.
+/// has `before` if possible.
 fn migration<'t>(target: &'t Target<'_>, tag: &str) -> Option<(&'t str, &'t str)> {
     // Belay has moved a member already, so this one has joined after the group's migration.
     let has_run = target.peers.iter().filter(|peer| peer.runs(tag)).any(|peer| {
         peer.active.is_some_and(|one| open_activation(one).is_some_and(|open| is_update(one, open)))
     });
     let template = migrations(target).first().filter(|_| !has_run)?.template;
-    let own = (&*target.config, target.workload.kind == WorkloadKind::CronJob.as_str());
     let behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
-    let members = behind.filter_map(|peer| Some((peer.config.as_deref()?, peer.is_cron_job())));
-    let (first, _) = members.chain([own]).min_by_key(|(config, is_cron_job)| {
+    let (first, _) = members(target, behind).min_by_key(|(config, is_cron_job)| {
         (*is_cron_job, config.before.is_none(), config.target.as_str())
     })?;
     Some((first.target.as_str(), template))
