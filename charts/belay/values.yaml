@@ -154,7 +154,8 @@ argocd:
 
 notifications:
   # Where Belay reports updates, failures, rollbacks and stalls: [{secretName: deploys}]. Each Secret has the keys "url", the
-  # webhook's address, and "key", 24 to 64 bytes in base64 that sign the messages.
+  # webhook's address, and "key", 24 to 64 bytes in base64 that sign the messages. A webhook can also have the lists
+  # "namespaces" and "types", which limit what it gets, and "format": full or text.
   webhooks: []
   # Names this cluster in each message.
   clusterName: ""

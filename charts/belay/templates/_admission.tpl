@@ -32,6 +32,14 @@ before 1.33 reject.
 {{ range . }}k.startsWith('{{ . }}') || {{ end }}false
 {{- end -}}
 
+{{/*
+CEL: the key `k` is one of those in which Kyverno records a verification. It verifies each changed image whatever they say,
+so forging them gains nothing.
+*/}}
+{{- define "belay.verifierAnnotations" -}}
+k in ['kyverno.io/verify-images', 'kyverno.io/verify-images-scoped', 'kyverno.io/image-verification-outcomes']
+{{- end -}}
+
 {{/* CEL: only allowed annotations have changed. */}}
 {{- define "belay.equalAnnotations" -}}
 {{- include "belay.unchanged" (dict "of" ".metadata.?annotations.orValue({})" "allowed" .allowed) -}}

@@ -19,7 +19,7 @@
 {{- fail "statefulSets.deleteStuckPods needs StatefulSet in kinds" -}}
 {{- end -}}
 {{- if not (include "belay.admissionPolicy" .) -}}
-{{- fail "statefulSets.deleteStuckPods needs the admission policy, which limits it to unready pods of followed StatefulSets: set admissionPolicy.install=true" -}}
+{{- fail "statefulSets.deleteStuckPods needs the admission policy, which limits it to unready pods of StatefulSets: set admissionPolicy.install=true" -}}
 {{- end -}}
 true
 {{- end -}}

@@ -47,6 +47,10 @@ that somebody deleted.
 - apiGroups: [batch]
   resources: [jobs]
   verbs: [get, create, patch]
+# Only a Job's events say why its pod was refused.
+- apiGroups: [events.k8s.io]
+  resources: [events]
+  verbs: [list]
 {{- end }}
 - apiGroups: [events.k8s.io]
   resources: [events]

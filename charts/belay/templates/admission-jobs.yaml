@@ -10,7 +10,7 @@ suspended and starts them once. A policy cannot compare a Job with the CronJob t
   (include "belay.equalBut" (dict "of" "" "keys" (list "metadata" "spec")))
   (include "belay.equalBut" (dict "of" ".metadata" "keys" (list "annotations" "labels" "managedFields" "generation" "resourceVersion")))
   (include "belay.unchanged" (dict "of" ".metadata.?labels.orValue({})" "allowed" (include "belay.hasPrefix" $mutations.labels)))
-  (include "belay.equalAnnotations" (dict "allowed" (include "belay.hasPrefix" $mutations.annotations)))
+  (include "belay.equalAnnotations" (dict "allowed" (print (include "belay.verifierAnnotations" .) " || " (include "belay.hasPrefix" $mutations.annotations))))
   (include "belay.equalBut" (dict "of" ".spec" "keys" (list "suspend")))
 }}
 apiVersion: admissionregistration.k8s.io/v1

@@ -55,7 +55,7 @@ spec:
   - message: the operator changes no labels; {{ $hint }}
     expression: {{ include "belay.unchanged" (dict "of" ".metadata.?labels.orValue({})" "allowed" $labels) | quote }}
   - message: the operator may change only the annotations {{ $prefix }}/*; {{ $hint }}
-    expression: {{ include "belay.equalAnnotations" (dict "allowed" (printf "k.startsWith('%s/') || %s" $prefix $annotations)) | quote }}
+    expression: {{ include "belay.equalAnnotations" (dict "allowed" (printf "k.startsWith('%s/') || %s || %s" $prefix (include "belay.verifierAnnotations" $) $annotations)) | quote }}
   {{- if eq .resource "cronjobs" }}
   - message: the operator changes nothing in the spec but the job template
     expression: {{ include "belay.equalBut" (dict "of" ".spec" "keys" (list "jobTemplate")) | quote }}
@@ -167,54 +167,6 @@ metadata:
     {{- include "belay.labels" . | nindent 4 }}
 spec:
   policyName: {{ $name }}.stuck-pods
-  validationActions: [Deny]
----
-{{- /*
-Only the StatefulSet shows that it is followed, so this policy runs once for each StatefulSet of the pod's namespace.
-The API server looks up parameters before it checks who is asking. A failed lookup must therefore not deny the request,
-or it would keep everybody from deleting pods. That is why this is separate from the policy above.
-*/}}
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicy
-metadata:
-  name: {{ $name }}.followed-pods
-  labels:
-    {{- include "belay.labels" . | nindent 4 }}
-spec:
-  failurePolicy: Ignore
-  paramKind:
-    apiVersion: apps/v1
-    kind: StatefulSet
-  matchConstraints:
-    objectSelector:
-      matchExpressions:
-      - key: statefulset.kubernetes.io/pod-name
-        operator: Exists
-    resourceRules:
-    - apiGroups: [""]
-      apiVersions: [v1]
-      operations: [DELETE]
-      resources: [pods]
-  matchConditions:
-  - name: the-operator
-    expression: request.userInfo.username == {{ $account | squote }}
-  validations:
-  - message: the operator deletes only pods of StatefulSets that have {{ $prefix }}/repo
-    expression: >-
-      '{{ $prefix }}/repo' in params.metadata.?annotations.orValue({})
-      || !oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.name == params.metadata.name)
----
-apiVersion: admissionregistration.k8s.io/v1
-kind: ValidatingAdmissionPolicyBinding
-metadata:
-  name: {{ $name }}.followed-pods
-  labels:
-    {{- include "belay.labels" . | nindent 4 }}
-spec:
-  policyName: {{ $name }}.followed-pods
-  paramRef:
-    selector: {}
-    parameterNotFoundAction: Allow
   validationActions: [Deny]
 {{- end }}
 {{- end }}

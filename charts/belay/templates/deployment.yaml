@@ -144,6 +144,16 @@ spec:
         {{- end }}
         {{- range $notifications.webhooks }}
         - --notify-dir=/etc/belay/notify/{{ .secretName }}
+        {{- $name := .secretName }}
+        {{- range .namespaces }}
+        - --notify-namespace={{ $name }}={{ . }}
+        {{- end }}
+        {{- range .types }}
+        - --notify-type={{ $name }}={{ . }}
+        {{- end }}
+        {{- with .format }}
+        - --notify-format={{ $name }}={{ . }}
+        {{- end }}
         {{- end }}
         {{- with $notifications.clusterName }}
         - {{ printf "--notify-cluster-name=%s" . | quote }}

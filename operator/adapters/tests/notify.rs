@@ -14,7 +14,7 @@ use belay_adapters::{
     notify::{Notifier, Outcome, Settings, Timing},
     registry::{HostPolicy, Lookup},
 };
-use belay_engine::notification::{Event, Kind};
+use belay_engine::notification::{Event, Format, Kind, Subscription};
 use belay_testkit::{
     cluster::pki::Authority,
     proxy::{EgressProxy, LOGIN},
@@ -40,6 +40,20 @@ static LOG: LazyLock<NamedTempFile> = LazyLock::new(|| {
     lines.with(sender).init();
     file
 });
+
+fn event(target: &str) -> Event {
+    Event {
+        kind: Kind::Succeeded,
+        timestamp: jiff::Timestamp::now(),
+        namespace: "shop".to_owned(),
+        target: target.to_owned(),
+        from: None,
+        to: None,
+        reason: "Baked".to_owned(),
+        cause: None,
+        next: "kubectl release status".to_owned(),
+    }
+}
 
 struct Scene {
     folders: Vec<TempDir>,
@@ -79,17 +93,7 @@ impl Scene {
         });
         let notifier = notifier.unwrap();
         for number in 0..events {
-            notifier.send(&Event {
-                kind: Kind::Succeeded,
-                timestamp: jiff::Timestamp::now(),
-                namespace: "shop".to_owned(),
-                target: format!("web-{number}"),
-                from: None,
-                to: None,
-                reason: "Baked".to_owned(),
-                cause: None,
-                next: "kubectl release status".to_owned(),
-            });
+            notifier.send(&event(&format!("web-{number}")));
         }
         notifier
     }
@@ -242,4 +246,27 @@ async fn the_proxy_carries_a_message_over_tls() {
 
 fn trusting(authority: &Authority) -> Vec<CertificateDer<'static>> {
     vec![CertificateDer::from_pem_slice(authority.certificate().as_bytes()).unwrap()]
+}
+
+#[tokio::test]
+async fn each_webhook_gets_what_it_has_subscribed_to_in_its_format() {
+    let receivers = [(); 2].map(|()| Receiver::start(None, &[]).unwrap());
+    let origins =
+        receivers.each_ref().map(|one| format!("http://chat.example:{}", one.server.port));
+    let mut scene = Scene::new(&[&origins[0], &origins[1]]);
+    let own = Subscription { namespaces: vec!["pay".to_owned()], ..Subscription::default() };
+    let short =
+        Subscription { types: vec![Kind::Failed], format: Format::Text, namespaces: Vec::new() };
+    scene.settings.subscriptions =
+        [(scene.name(0).to_owned(), own), (scene.name(1).to_owned(), short)].into();
+    let notifier = scene.send(1);
+    notifier.send(&Event { kind: Kind::Failed, ..event("api") });
+    notifier.send(&Event { namespace: "pay".to_owned(), ..event("ledger") });
+    for webhook in [0, 1] {
+        scene.counted(webhook, Outcome::Delivered, 1).await;
+    }
+    let [own, short] = receivers.map(|one| one.requests()[0].body.clone());
+    assert_eq!(own["events"][0]["target"], "ledger");
+    let text = "`shop/api` failed to update. Next: `kubectl release status`";
+    assert_eq!(short, serde_json::json!({ "text": text }));
 }

@@ -113,7 +113,8 @@ named_values! {
         /// The image repository that tags are appended to.
         Image = "image",
         /// The containers to update: a comma-separated list of `NAME` or `init:NAME`. Each keeps its
-        /// image repository, and all are updated in one write.
+        /// image repository, and all are updated in one write. On a migration's template, it names the
+        /// containers that get the release's tag.
         Container = "container",
         /// The `targetName` of the workload's Releases and Rollbacks.
         Target = "target",

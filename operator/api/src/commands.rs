@@ -1,4 +1,5 @@
-//! Commands that several reasons suggest as a next step. `{t}` stands for the target.
+//! Commands that several reasons suggest as a next step. `{t}` stands for the target, and a word in
+//! capitals for another name. A program leaves out a command for which it lacks a name.
 
 pub(crate) const WHY: &str = "kubectl release why {t}";
 pub(crate) const STATUS: &str = "kubectl release status {t}";
@@ -9,5 +10,7 @@ pub(crate) const RESUME: &str = "kubectl release resume {t}";
 pub(crate) const ALLOW: &str = "kubectl release resume {t} --allow TAG";
 pub(crate) const ROLLBACK: &str = "kubectl release rollback {t}";
 pub(crate) const ROLLBACK_TO_TAG: &str = "kubectl release rollback {t} --to TAG";
-pub(crate) const ROLLBACK_TO_RELEASE: &str = "kubectl release rollback {t} --to RELEASE";
-pub(crate) const FORCE: &str = "kubectl release rollback {t} --to RELEASE --force";
+pub(crate) const OTHER_RELEASE: &str = "roll back to another Release of the history, with `--to`";
+pub(crate) const FORCE: &str = "to go there anyway, roll back again with `--force`";
+pub(crate) const DESCRIBE_JOB: &str = "kubectl describe job JOB";
+pub(crate) const JOB_LOGS: &str = "kubectl logs job/JOB --all-containers";

@@ -9,7 +9,7 @@ use std::{fmt, str::FromStr};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 
 use crate::{
-    commands::{STATUS, WHY},
+    commands::{DESCRIBE_JOB, HISTORY, JOB_LOGS, STATUS, WHY},
     conditions::{ConditionStatus, TargetCondition},
     events::EventReason,
     gates::Gate,
@@ -26,7 +26,7 @@ named_values! {
         /// This target could take the release, but another member of its group cannot yet.
         WaitingForGroup = "WaitingForGroup" => [STATUS],
         /// The migration that `before` names has not succeeded for this release yet.
-        WaitingForMigration = "WaitingForMigration" => ["kubectl describe job JOB"],
+        WaitingForMigration = "WaitingForMigration" => [DESCRIBE_JOB, JOB_LOGS],
     }
 }
 
@@ -39,17 +39,22 @@ named_values! {
         GroupMismatch = "GroupMismatch"
             => ["give every member the same value of the annotation that the message names"],
         /// The migration cannot start: migrations are disabled, its CronJob is missing, not suspended
-        /// or unsuitable, or the API server refuses its Job.
-        MigrationCannotStart = "MigrationCannotStart" => ["correct what the message names"],
+        /// or unsuitable, or the API server refuses its Job or the Job's pod.
+        MigrationCannotStart = "MigrationCannotStart"
+            => ["correct the CronJob that `before` names, or what refuses its Job", DESCRIBE_JOB],
         /// The migration has run for longer than the `deadline`. Belay does not stop it, and continues
         /// once it succeeds.
         MigrationOverdue = "MigrationOverdue"
-            => ["kubectl describe job JOB", "to give up and block the release, delete the Job"],
+            => [DESCRIBE_JOB, JOB_LOGS, "to give up and block the release, delete the Job"],
         /// The StatefulSet uses `OnDelete` or a partition, so a new image would not reach every pod.
         UnsupportedStrategy = "UnsupportedStrategy"
             => ["use `RollingUpdate` without a partition"],
         /// The StatefulSet's template has changed, but Kubernetes waits for an unready old pod.
         StuckPod = "StuckPod" => ["delete the pod with the command in the message", WHY],
+        /// The migration failed, so its release is blocked and the schema may be half changed. A newer
+        /// release may start.
+        MigrationFailed = "MigrationFailed"
+            => [JOB_LOGS, DESCRIBE_JOB, "publish a newer release, or correct the cause and retry"],
     }
 }
 
@@ -62,6 +67,18 @@ named_values! {
         /// version that runs here.
         NeighbourRolledBack = "NeighbourRolledBack"
             => ["give both the same `group` annotation if they must run one version"],
+        /// The migration of a higher version has succeeded, and this version runs on its schema.
+        NewerSchema = "NewerSchema" => [HISTORY],
+    }
+}
+
+named_values! {
+    "reason of Progressing";
+    /// More reasons of a ReleaseTarget's `Progressing`.
+    #[non_exhaustive]
+    pub enum ExtraProgressingReason {
+        /// True: the migration of the next release is under way, and no member moves before it ends.
+        Migrating = "Migrating" => [DESCRIBE_JOB, JOB_LOGS],
     }
 }
 
@@ -195,6 +212,13 @@ impl AnyStalledReason {
     /// The condition `Stalled` with this reason.
     pub fn condition(self, message: &str, now: Time) -> Condition {
         true_condition(TargetCondition::Stalled.as_str(), self.as_str(), message, now)
+    }
+}
+
+impl ExtraProgressingReason {
+    /// The condition `Progressing` with this reason.
+    pub fn condition(self, message: &str, now: Time) -> Condition {
+        true_condition(TargetCondition::Progressing.as_str(), self.as_str(), message, now)
     }
 }
 

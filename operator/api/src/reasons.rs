@@ -2,8 +2,8 @@
 
 use crate::{
     commands::{
-        ALLOW, FORCE, HISTORY, OWNERS, RESUME, ROLLBACK, ROLLBACK_TO_RELEASE, ROLLBACK_TO_TAG,
-        STATUS, WATCH, WHY,
+        ALLOW, FORCE, HISTORY, OTHER_RELEASE, OWNERS, RESUME, ROLLBACK, ROLLBACK_TO_TAG, STATUS,
+        WATCH, WHY,
     },
     values::named_values,
 };
@@ -186,9 +186,10 @@ named_values! {
         /// True: every template that matches has its AnalysisRun.
         Started = "Started",
         /// True: some templates cannot be run, and the others have their AnalysisRun.
-        TemplatesSkipped = "TemplatesSkipped" => ["correct what the message names"],
+        TemplatesSkipped = "TemplatesSkipped"
+            => ["correct each skipped AnalysisTemplate, or remove its label"],
         /// False: templates cannot be listed, or an AnalysisRun cannot be created; Belay tries again.
-        Unavailable = "Unavailable" => ["install Argo Rollouts, or correct what the message names"],
+        Unavailable = "Unavailable" => ["install Argo Rollouts, and let the operator list templates and create AnalysisRuns"],
     }
 }
 
@@ -198,7 +199,8 @@ named_values! {
     pub enum ContainersStartedReason {
         /// False: its containers never started because of the environment, such as a missing or held
         /// volume, no node, or old pods that end slowly. The block is temporary.
-        EnvironmentNotReady = "EnvironmentNotReady" => ["correct what the message names", STATUS],
+        EnvironmentNotReady = "EnvironmentNotReady"
+            => ["check the pods' volumes, the nodes, and how long old pods take to end", STATUS],
         /// False: no container can be created from its image: it has no command or an unknown user, or
         /// it violates `runAsNonRoot`.
         ImageCannotRun = "ImageCannotRun" => ["correct the image, and publish a new release"],
@@ -230,7 +232,7 @@ named_values! {
         /// True: an attempt failed and another one follows.
         Retrying = "Retrying" => [WATCH],
         /// True: the workload is paused (`spec.paused`), so nothing can roll.
-        TargetPaused = "TargetPaused" => ["kubectl rollout resume deployment {t}"],
+        TargetPaused = "TargetPaused" => ["kubectl rollout resume deployment WORKLOAD"],
         /// False: it completed.
         Completed = "Completed",
         /// False: it ended without reaching the Release.
@@ -249,7 +251,7 @@ named_values! {
         /// True: the Release is running and healthy, or the driver reported success.
         DeploymentSucceeded = "DeploymentSucceeded",
         /// False: the Release was tried and failed, or the driver gave up.
-        DeploymentFailed = "DeploymentFailed" => [STATUS, ROLLBACK_TO_RELEASE],
+        DeploymentFailed = "DeploymentFailed" => [STATUS, HISTORY, OTHER_RELEASE],
         /// False: something else changed the target in the meantime.
         DeploymentSuperseded = "DeploymentSuperseded" => [HISTORY],
         /// False: `spec.timeout` passed.
@@ -283,11 +285,11 @@ named_values! {
         NotAllowed = "NotAllowed" => ["ask the cluster admin"],
         /// The driver is `native` and no workload that Belay follows has this target.
         NotFollowed = "NotFollowed"
-            => ["kubectl release status", "annotate the workload with `repo`"],
+            => ["annotate the workload with `repo`"],
         /// The driver is not `native` and Belay follows the workload of this target.
         Followed = "Followed" => ["leave out the driver"],
         /// An option of the driver is missing or has a wrong value.
-        InvalidOptions = "InvalidOptions" => ["correct what the message names"],
+        InvalidOptions = "InvalidOptions" => ["create a new Rollback with corrected `deploymentOptions`"],
     }
 }
 
@@ -315,7 +317,8 @@ named_values! {
     pub enum PolicyProblem {
         /// Its Rollback would be rejected: the driver, an option or consent is missing. `Automated` is False, and
         /// `RollbackBlocked` is True while its trigger is met. It fires once that is corrected.
-        CannotRollBack = "CannotRollBack" => ["correct what the message names"],
+        CannotRollBack = "CannotRollBack"
+            => ["correct the policy's `rollbackTemplate`, or ask the cluster admin to allow its driver"],
     }
 }
 
@@ -368,7 +371,7 @@ named_values! {
         /// True: pods with the new image are starting.
         Rolling = "Rolling" => [WATCH],
         /// True: the Deployment has spec.paused set, which also suspends the deadline.
-        TargetPaused = "TargetPaused" => ["kubectl rollout resume deployment {t}"],
+        TargetPaused = "TargetPaused" => ["kubectl rollout resume deployment WORKLOAD"],
         /// True: an image cannot be pulled; the error may be temporary.
         ImagePullFailed = "ImagePullFailed" => [WATCH, ROLLBACK],
         /// True: new pods cannot be scheduled.
@@ -395,13 +398,13 @@ named_values! {
     /// Reasons of a ReleaseTarget's `Stalled`, which is present only while updates have stopped.
     pub enum StalledReason {
         /// An annotation or the workload's configuration is invalid.
-        InvalidConfig = "InvalidConfig" => ["correct what the message names"],
+        InvalidConfig = "InvalidConfig" => ["correct the workload's annotations, in its chart too"],
         /// An older workload uses the same target name or ScaledObject.
         DuplicateTarget = "DuplicateTarget"
             => ["give this workload another `target` or `scaledobject` annotation"],
         /// Another instance of the operator follows this target.
         AnotherOperator = "AnotherOperator"
-            => ["stop one of the two", "annotate the workload with adopt: instance=NS/NAME"],
+            => ["stop one of the two", "set the `adopt` annotation that the message shows"],
         /// The operator's allow-lists do not permit the repository, registry or host, or it does not exist.
         NotAllowed = "NotAllowed"
             => ["check the name, and the chart's allowRepos, registry.allow and allowHosts"],
@@ -425,12 +428,12 @@ named_values! {
         /// Two updates were rolled back within 24 hours, so no new one starts.
         BreakerOpen = "BreakerOpen" => [ALLOW, HISTORY],
         /// The Rollback failed too.
-        RollbackFailed = "RollbackFailed" => [STATUS, ROLLBACK_TO_RELEASE],
+        RollbackFailed = "RollbackFailed" => [STATUS, HISTORY, OTHER_RELEASE],
         /// A GitOps controller owns the image; Belay does not fight it.
         ManagedByGitOps = "ManagedByGitOps"
             => ["take the workload out of the GitOps controller", "kubectl release leave {t}", OWNERS],
         /// Another field manager keeps reverting the image.
-        TugOfWar = "TugOfWar" => ["run Helm with --post-renderer belay", ROLLBACK_TO_TAG, OWNERS],
+        TugOfWar = "TugOfWar" => ["run Helm with --post-renderer belay", OWNERS],
         /// A person changed the image, and Belay leaves it alone.
         ChangedByPerson = "ChangedByPerson"
             => ["kubectl release resume {t} --dry-run", "kubectl release hold {t}"],
@@ -440,7 +443,8 @@ named_values! {
         [reserved] Forbidden = "Forbidden"
             => ["compare the operator's Role with its chart", "kubectl release doctor {t}"],
         /// The API server or an admission check rejects the change to the workload.
-        ApplyRefused = "ApplyRefused" => ["correct what the message names", WHY],
+        ApplyRefused = "ApplyRefused"
+            => ["make the image meet the admission policy, or ask the cluster admin; Belay retries", WHY],
     }
 }
 

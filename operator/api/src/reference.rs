@@ -12,7 +12,7 @@ use crate::{
         PolicyCondition, PolicyState, ReleaseCondition, ReleaseState, RollbackCondition,
         RollbackState, State, TargetCondition, TargetState,
     },
-    extra::{AnyEventReason, ExtraGate, ExtraNote, ExtraStalledReason},
+    extra::{AnyEventReason, ExtraGate, ExtraNote, ExtraProgressingReason, ExtraStalledReason},
     gates::{ForgeBudget, Gate, SelectionNote, Verdict, WaitReason},
     reasons::{
         AnalysisStartedReason, AvailableReason, ContainersStartedReason, Note, PolicyProblem,
@@ -44,6 +44,7 @@ pub fn conditions_page() -> String {
     object::<PolicyCondition, PolicyState>(&mut page, "AutomatedRollbackPolicy", "arbp");
     values::<PolicyProblem>(&mut page, "Further reasons of a policy");
     object::<TargetCondition, TargetState>(&mut page, "ReleaseTarget", "rt");
+    values::<ExtraProgressingReason>(&mut page, "`Progressing`: migrations");
     values::<ExtraStalledReason>(&mut page, "`Stalled`: groups, migrations and StatefulSets");
     values::<Note>(&mut page, "Notes");
     rows::<ExtraNote>(&mut page);

@@ -15,9 +15,9 @@ use belay_engine::{
     analysis::{TemplateQuery, Templates},
     driver::{Answer, Request},
     migration::{Found, Query, RefusedJob},
-    observed::{Fact, ImageAnswer, PauseRefused, Refused},
+    observed::{DryRun, Fact, ImageAnswer, PauseRefused, Refusal, Refused},
     placement::Placement,
-    plan::Notice,
+    plan::{Intent, Notice},
     selection::ReleaseQuery,
 };
 use tokio::time::Instant;
@@ -61,7 +61,11 @@ pub(crate) struct State {
     pub(crate) job_refused: Option<Box<RefusedJob>>,
     /// The pull secrets, ServiceAccount and placement that `images` were checked with.
     checked_with: Option<(Vec<String>, String, Placement)>,
-    /// The last apply, if it was refused.
+    /// Only what is pending. The answer goes to `dry_run` or to `refused`.
+    pub(crate) dry_runs: Lookups<Box<Intent>, ()>,
+    /// The last dry run, if it was accepted and no apply has followed.
+    pub(crate) dry_run: Option<Box<DryRun>>,
+    /// The last apply or dry run, if it was refused.
     pub(crate) refused: Option<Refused>,
     /// The last write of a pause, if it was refused.
     pub(crate) pause_refused: Option<PauseRefused>,
@@ -188,13 +192,21 @@ impl State {
     }
 
     /// Stores a refused apply, and counts how often in a row it was refused.
-    pub(crate) fn refuse(&mut self, new: Refused) {
-        let times = self
-            .refused
-            .as_ref()
-            .filter(|old| old.release == new.release && old.attempt == new.attempt)
-            .map_or(0, |old| old.times);
-        self.refused = Some(Refused { times: times.saturating_add(1), ..new });
+    pub(crate) fn refuse(&mut self, intent: &Intent, cause: Refusal, at: Timestamp) {
+        let Intent { release, attempt, generation, .. } = intent.clone();
+        let old =
+            self.refused.as_ref().filter(|old| old.release == release && old.attempt == attempt);
+        let times = old.map_or(0, |old| old.times).saturating_add(1);
+        self.refused = Some(Refused { release, attempt, times, generation, at, cause });
+        self.dry_run = None;
+    }
+
+    /// Stores an accepted dry run. A conflict stays, because it is what makes the apply use force.
+    pub(crate) fn accept(&mut self, intent: Intent, at: Timestamp) {
+        self.refused.take_if(|refused| {
+            refused.attempt.is_none() && !matches!(refused.cause, Refusal::Conflict { .. })
+        });
+        self.dry_run = Some(Box::new(DryRun { intent, at }));
     }
 
     /// Stores a refused write of a pause, and counts how often in a row it was refused.

@@ -6,13 +6,13 @@ belay.dev/before: migrate
 belay.dev/bake: {{ .Values.bake }}
 {{- end -}}
 
-{{/* The one container of a pod. Takes the chart's context and the program's argument. */}}
+{{/* The one container of a pod. Takes the chart's context, the program's argument and the image. */}}
 {{- define "application.containers" -}}
 {{- $values := (first .).Values -}}
 containers:
 - name: app
-  image: {{ $values.image }}
-  args: [{{ last . }}]
+  image: {{ last . }}
+  args: [{{ index . 1 }}]
   env:
   - {name: LOG_LEVEL, value: {{ $values.logLevel }}}
 {{- end -}}

@@ -3,6 +3,8 @@ apiVersion: batch/v1
 kind: CronJob
 metadata:
   name: migrate
+  annotations:
+    belay.dev/container: app
 spec:
   suspend: true
   schedule: "@yearly"
@@ -13,4 +15,4 @@ spec:
       template:
         spec:
           restartPolicy: Never
-          {{- include "application.containers" (list . "migrate") | nindent 10 }}
+          {{- include "application.containers" (list . "migrate" (.Values.migrationImage | default .Values.image)) | nindent 10 }}

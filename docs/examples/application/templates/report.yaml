@@ -11,4 +11,4 @@ spec:
       template:
         spec:
           restartPolicy: Never
-          {{- include "application.containers" (list . "report") | nindent 10 }}
+          {{- include "application.containers" (list . "report" .Values.image) | nindent 10 }}

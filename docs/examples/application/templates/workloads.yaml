@@ -16,5 +16,5 @@ spec:
     metadata:
       labels: {app: {{ $name }}}
     spec:
-      {{- include "application.containers" (list $ $name) | nindent 6 }}
+      {{- include "application.containers" (list $ $name $.Values.image) | nindent 6 }}
 {{- end }}

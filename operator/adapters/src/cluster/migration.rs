@@ -1,9 +1,14 @@
 //! Reads the Job of a migration, or its template.
 
+use belay_api::AnnotationPrefix;
 use belay_connect::error_chain;
-use belay_engine::migration::{Found, Job, JobState, Query, Template};
-use k8s_openapi::api::{batch::v1 as batch, core::v1::Pod};
-use kube::{Client, api::ListParams, core::ObjectList};
+use belay_engine::migration::{EarlierPod, Found, JOB_LABEL, Job, JobState, Query, Template};
+use k8s_openapi::api::{batch::v1 as batch, core::v1::Pod, events::v1::Event};
+use kube::{
+    Client,
+    api::ListParams,
+    core::{ObjectList, PartialObjectMeta},
+};
 
 use super::{
     WriteError,
@@ -13,31 +18,75 @@ use crate::Clock;
 
 /// A Job retries six times by default, with one pod each.
 const MAX_PODS: u32 = 20;
+const PAGE_SIZE: u32 = 250;
 
 pub async fn read_migration(
     client: &Client,
     namespace: &str,
     query: &Query,
+    prefix: &AnnotationPrefix,
 ) -> Result<Found, String> {
     let sender = Sender::new(client.clone(), Clock::system(), REQUEST_TIMEOUT);
-    read(&sender, namespace, query).await.map_err(|error| error_chain(&error))
+    Reader { sender, namespace, prefix }.read(query).await.map_err(|error| error_chain(&error))
 }
 
-async fn read(sender: &Sender, namespace: &str, query: &Query) -> Result<Found, WriteError> {
-    let Some(object) = sender.get_opt::<batch::Job>(namespace, &query.job).await? else {
-        let Some(name) = &query.template else { return Ok(Found::default()) };
-        let template = sender.get_opt::<batch::CronJob>(namespace, name).await?;
-        return Ok(Found { job: None, template: template.as_ref().map(Template::of) });
-    };
-    let mut job = Job::of(&object, &[]);
-    if matches!(job.state, JobState::Running | JobState::Failed(_)) {
-        let selector = format!("batch.kubernetes.io/controller-uid={}", job.uid);
-        let request =
-            path::<Pod>(namespace).list(&ListParams::default().labels(&selector).limit(MAX_PODS));
-        // Pods only add detail to a message, so the Job's result does not wait for them.
-        if let Ok(pods) = sender.send::<ObjectList<Pod>>("list a Job's pods", request).await {
-            job = Job::of(&object, &pods.items);
+struct Reader<'a> {
+    sender: Sender,
+    namespace: &'a str,
+    prefix: &'a AnnotationPrefix,
+}
+
+impl Reader<'_> {
+    async fn read(&self, query: &Query) -> Result<Found, WriteError> {
+        let Self { sender, namespace, prefix } = self;
+        let Some(object) = sender.get_opt::<batch::Job>(namespace, &query.job).await? else {
+            let Some(name) = &query.template else { return Ok(Found::default()) };
+            let template = sender.get_opt::<batch::CronJob>(namespace, name).await?;
+            let template = template.map(|template| Template::of(&template, prefix));
+            return Ok(Found { job: None, template, earlier: self.earlier_pod(&query.job).await? });
+        };
+        let (mut job, mut earlier) = (Job::of(&object), None);
+        match job.state {
+            JobState::New => earlier = self.earlier_pod(&query.job).await?,
+            // Pods only add detail to a message, so the Job's result does not wait for them.
+            JobState::Running | JobState::Failed(_) => {
+                job = self.with_details(&object, &job.uid).await.unwrap_or(job);
+            }
+            JobState::Suspended | JobState::Queued(_) | JobState::Succeeded => {}
+        }
+        Ok(Found { job: Some(job), template: None, earlier })
+    }
+
+    async fn with_details(&self, object: &batch::Job, uid: &str) -> Result<Job, WriteError> {
+        let selector = format!("batch.kubernetes.io/controller-uid={uid}");
+        let params = ListParams::default().labels(&selector).limit(MAX_PODS);
+        let request = path::<Pod>(self.namespace).list(&params);
+        let pods: ObjectList<Pod> = self.sender.send("list a Job's pods", request).await?;
+        let job = Job::with_pods(object, &pods.items, self.prefix);
+        let is_active = object.status.as_ref().and_then(|status| status.active) > Some(0);
+        if is_active {
+            return Ok(job);
+        }
+        let params = ListParams::default().fields(&format!("regarding.uid={uid}"));
+        let request = path::<Event>(self.namespace).list(&params);
+        let events = self.sender.send::<ObjectList<Event>>("list a Job's events", request).await;
+        // A Role that was written by hand may not allow this.
+        Ok(job.with_events(&events.map(|list| list.items).unwrap_or_default()))
+    }
+
+    async fn earlier_pod(&self, job: &str) -> Result<Option<EarlierPod>, WriteError> {
+        let unfinished = "status.phase!=Succeeded,status.phase!=Failed";
+        let mut params =
+            ListParams::default().labels(JOB_LABEL).fields(unfinished).limit(PAGE_SIZE);
+        loop {
+            let request = path::<Pod>(self.namespace).list_metadata(&params);
+            let page: ObjectList<PartialObjectMeta<Pod>> =
+                self.sender.send("list the pods of earlier migrations", request).await?;
+            let found = EarlierPod::among(job, page.items.iter().map(|pod| &pod.metadata));
+            params.continue_token = page.metadata.continue_.filter(|token| !token.is_empty());
+            if found.is_some() || params.continue_token.is_none() {
+                return Ok(found);
+            }
         }
     }
-    Ok(Found { job: Some(job), template: None })
 }

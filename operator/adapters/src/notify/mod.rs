@@ -7,13 +7,16 @@ mod signature;
 mod webhook;
 
 use std::{
+    collections::BTreeMap,
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use belay_engine::notification::{Backlog, Event, Message};
+use belay_engine::notification::{Backlog, Event, Format, Message, Subscription};
+use data_encoding::HEXLOWER;
 use rustls::pki_types::CertificateDer;
+use sha2::{Digest as _, Sha256};
 use tokio::{sync::Notify, task::JoinSet};
 
 use self::webhook::Webhook;
@@ -28,6 +31,8 @@ const ATTEMPTS: u32 = 5;
 pub struct Settings {
     /// One folder for each webhook, with the files `url` and `key`. Logs and metrics use its name.
     pub folders: Vec<PathBuf>,
+    /// By the name of a webhook. One without an entry gets everything.
+    pub subscriptions: BTreeMap<String, Subscription>,
     /// Tells apart the clusters that post to one channel.
     pub cluster: Option<String>,
     pub hosts: HostPolicy,
@@ -59,6 +64,7 @@ impl Settings {
     pub fn new(folders: Vec<PathBuf>, hosts: HostPolicy) -> Self {
         Self {
             folders,
+            subscriptions: BTreeMap::new(),
             cluster: None,
             hosts,
             ca: Vec::new(),
@@ -117,8 +123,14 @@ impl Notifier {
         let (http, count) = (settings.client(&hosts)?, Arc::new(count));
         let (mut outboxes, mut tasks) = (Vec::new(), JoinSet::new());
         for folder in &settings.folders {
+            let webhook = Webhook::new(folder.clone(), hosts.clone(), http.clone());
             let outbox = Arc::new(Outbox {
-                webhook: Webhook::new(folder.clone(), hosts.clone(), http.clone()),
+                subscription: settings
+                    .subscriptions
+                    .get(&webhook.name)
+                    .cloned()
+                    .unwrap_or_default(),
+                webhook,
                 cluster: settings.cluster.clone(),
                 timing: settings.timing,
                 backlog: Mutex::default(),
@@ -131,9 +143,9 @@ impl Notifier {
         Ok(Self { outboxes, _tasks: tasks })
     }
 
-    /// Queues an event for every webhook, and returns at once.
+    /// Queues an event for every webhook that wants it, and returns at once.
     pub fn send(&self, event: &Event) {
-        for outbox in &self.outboxes {
+        for outbox in self.outboxes.iter().filter(|outbox| outbox.subscription.wants(event)) {
             outbox.push(event.clone());
         }
     }
@@ -141,6 +153,7 @@ impl Notifier {
 
 struct Outbox {
     webhook: Webhook,
+    subscription: Subscription,
     cluster: Option<String>,
     timing: Timing,
     backlog: Mutex<Backlog>,
@@ -186,11 +199,16 @@ impl Outbox {
     /// Also returns how long the receiver last asked to be left alone.
     async fn deliver(&self, events: &[Event]) -> (Outcome, Duration) {
         // A struct of strings always has a JSON form.
-        let body = serde_json::to_string(&Message::new(self.cluster.as_deref(), events));
-        let (body, webhook) = (body.unwrap_or_default(), &self.webhook.name);
+        let json = |format| {
+            let message = Message::new(format, self.cluster.as_deref(), events);
+            serde_json::to_string(&message).unwrap_or_default()
+        };
+        let (body, webhook) = (json(self.subscription.format), &self.webhook.name);
+        // Retries keep the id. Two messages differ at least in the times of their events.
+        let id = format!("msg_{}", HEXLOWER.encode(&Sha256::digest(json(Format::Full))[..16]));
         let (mut attempt, mut backoff) = (1, self.timing.retry);
         loop {
-            let Err(failure) = self.webhook.post(&body).await else {
+            let Err(failure) = self.webhook.post(&id, &body).await else {
                 return (Outcome::Delivered, Duration::ZERO);
             };
             let error = failure.cause;

@@ -5,11 +5,9 @@
 use std::{error::Error, iter, path::PathBuf, sync::Arc, time::Duration};
 
 use belay_connect::error_chain;
-use data_encoding::HEXLOWER;
 use http::header::CONTENT_TYPE;
 use jiff::Timestamp;
 use reqwest::Url;
-use sha2::{Digest as _, Sha256};
 use tracing::{Dispatch, instrument::WithSubscriber as _};
 
 use super::signature::Keys;
@@ -64,16 +62,14 @@ impl Webhook {
         })
     }
 
-    pub(super) async fn post(&self, body: &str) -> Result<(), Failure> {
+    pub(super) async fn post(&self, id: &str, body: &str) -> Result<(), Failure> {
         let (url, keys) = self.read_secret().await?;
-        // Retries keep the id. Two messages differ at least in the times of their events.
-        let id = format!("msg_{}", HEXLOWER.encode(&Sha256::digest(body)[..16]));
         let timestamp = Timestamp::now().as_second();
         let request = self
             .http
             .post(url.clone())
             .header(CONTENT_TYPE, "application/json")
-            .header("webhook-signature", keys.sign(&id, timestamp, body))
+            .header("webhook-signature", keys.sign(id, timestamp, body))
             .header("webhook-id", id)
             .header("webhook-timestamp", timestamp)
             .body(body.to_owned());
@@ -86,7 +82,11 @@ impl Webhook {
             return Ok(());
         }
         let is_final = !status.is_server_error() && !matches!(status.as_u16(), 408 | 429);
-        let hint = if is_final { "; check the Secret's url and key" } else { "" };
+        let hint = match status.as_u16() {
+            400 | 413 => "; it may not take this format: try the webhook's format text",
+            _ if is_final => "; check the Secret's url and key",
+            _ => "",
+        };
         Err(Failure {
             cause: format!("the receiver answered {status}{hint}"),
             is_final,

@@ -280,6 +280,23 @@ pub struct Run {
     #[arg(long, value_name = "DIR", value_delimiter = ',', env = "BELAY_NOTIFY_DIR")]
     pub notify_dir: Vec<PathBuf>,
 
+    /// Send the webhook whose directory is called NAME only the events of this namespace; repeatable
+    #[arg(
+        long,
+        value_name = "NAME=NAMESPACE",
+        value_delimiter = ',',
+        env = "BELAY_NOTIFY_NAMESPACE"
+    )]
+    pub notify_namespace: Vec<String>,
+
+    /// Send that webhook only events of this type, such as release.failed; repeatable
+    #[arg(long, value_name = "NAME=TYPE", value_delimiter = ',', env = "BELAY_NOTIFY_TYPE")]
+    pub notify_type: Vec<String>,
+
+    /// The format of that webhook's messages: full, the default, or text for only a short text; repeatable
+    #[arg(long, value_name = "NAME=FORMAT", value_delimiter = ',', env = "BELAY_NOTIFY_FORMAT")]
+    pub notify_format: Vec<String>,
+
     /// The name of this cluster in notifications
     #[arg(long, value_name = "NAME", env = "BELAY_NOTIFY_CLUSTER_NAME")]
     pub notify_cluster_name: Option<String>,

@@ -42,6 +42,8 @@ pub enum ConfigError {
     Certificates { option: &'static str, path: PathBuf, source: std::io::Error },
     #[error("read the certificates of {option} from {path:?}: expected PEM blocks CERTIFICATE")]
     NoCertificate { option: &'static str, path: PathBuf },
+    #[error("{option} {text}: {problem}")]
+    Subscription { option: &'static str, text: String, problem: String },
     #[error("set up TLS for {what}")]
     Tls { what: &'static str, source: Box<dyn std::error::Error + Send + Sync> },
 }

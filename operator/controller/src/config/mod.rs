@@ -4,6 +4,7 @@ mod allow;
 mod argo;
 mod error;
 mod forge;
+mod notifications;
 mod proxy;
 mod registry;
 
@@ -117,6 +118,7 @@ impl Config {
             ..Settings::default()
         };
         let notify = notify::Settings {
+            subscriptions: notifications::subscriptions(run)?,
             cluster: run.notify_cluster_name.clone(),
             ca: forge::certificates("--notify-ca-file", run.notify_ca_file.as_deref())?,
             proxy: proxy.clone(),

@@ -164,3 +164,27 @@ fn a_registry_with_the_operators_credentials_may_be_behind_a_private_endpoint() 
     let allows = |host| hosts.check_address(host, [10, 0, 0, 7].into()).is_ok();
     assert_eq!(["acme.azurecr.io", "other.azurecr.io"].map(allows), [true, false]);
 }
+
+#[rstest]
+#[case(
+    "--notify-namespace team=pay --notify-type team=target.resumed --notify-format team=text",
+    None
+)]
+#[case("--notify-namespace other=pay", Some("last part of a --notify-dir"))]
+#[case("--notify-namespace team=", Some("expected NAME=VALUE"))]
+#[case("--notify-type team=failed", Some("release.failed"))]
+#[case("--notify-format team=slack", Some("full or text"))]
+fn a_webhook_s_options_name_it(#[case] words: &str, #[case] problem: Option<&str>) {
+    use belay_engine::notification::{Format, Kind, Subscription};
+
+    match (config(&format!("--notify-dir /etc/team,/etc/all {words}")), problem) {
+        (Ok(config), None) => {
+            let all = config.notify.unwrap().subscriptions;
+            let (namespaces, types) = (vec!["pay".to_owned()], vec![Kind::Resumed]);
+            assert_eq!(all["team"], Subscription { namespaces, types, format: Format::Text });
+            assert_eq!(all["all"], Subscription::default());
+        }
+        (Err(error), Some(problem)) => assert!(error.to_string().contains(problem), "{error}"),
+        (config, _) => panic!("{:?}", config.err()),
+    }
+}

@@ -7,7 +7,7 @@ use belay_api::events::EventReason;
 use belay_connect::error_chain;
 use belay_engine::{
     migration::RefusedJob,
-    observed::{PauseRefused, Refusal, Refused, ReleaseLimit},
+    observed::{PauseRefused, Refusal, ReleaseLimit},
     plan::{Intent, Notice, PauseIntent, Precondition, RecordKind, Step, refuse_saved_status},
 };
 
@@ -95,10 +95,9 @@ impl Operator {
     async fn write(&self, key: &Key, place: Place<'_>, step: &Step) -> Outcome {
         let kind = step_name(step);
         if let Step::Apply(intent) = step
-            && let Some(image) = intent.images.iter().find(|one| !self.allow.may_run(&one.image))
+            && let Some(cause) = self.forbidden_image(intent)
         {
-            let message = format!("{} is not permitted, or does not exist", image.image);
-            self.refused(key, intent, Refusal::Denied { message });
+            self.refused(key, intent, cause);
             return Outcome::Refused;
         }
         self.before_write(key, step);
@@ -156,7 +155,7 @@ impl Operator {
             Done::AnalysisRun(run) => self.stores.put(*run),
             Done::Job => self.memory.of(key, |state| state.job_refused = None),
             Done::Applied { workload, surprise } => {
-                self.memory.of(key, |state| state.refused = None);
+                self.memory.of(key, |state| (state.refused, state.dry_run) = (None, None));
                 if let Some(surprise) = surprise {
                     let message = belay_api::limits::clip(&surprise, 1_000);
                     let notice = Notice::of(EventReason::UnexpectedOwnership, message);
@@ -309,16 +308,14 @@ impl Operator {
 
     /// Remembers why an apply was refused, for the next decision.
     fn refused(&self, key: &Key, intent: &Intent, cause: Refusal) {
-        let refused = Refused {
-            release: intent.release.clone(),
-            attempt: intent.attempt,
-            times: 0,
-            generation: intent.generation,
-            at: self.clock.now(),
-            cause,
-        };
-        self.memory.of(key, |state| state.refuse(refused));
+        self.memory.of(key, |state| state.refuse(intent, cause, self.clock.now()));
         self.queue.enqueue(key);
+    }
+
+    pub(super) fn forbidden_image(&self, intent: &Intent) -> Option<Refusal> {
+        let image = intent.images.iter().find(|one| !self.allow.may_run(&one.image))?;
+        let message = format!("{} is not permitted, or does not exist", image.image);
+        Some(Refusal::Denied { message })
     }
 
     /// Schedules the retry of a failed write by the class of its error.

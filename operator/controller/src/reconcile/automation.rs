@@ -43,7 +43,8 @@ impl Operator {
             answer: state.migration.answers().last().cloned(),
             refused: state.job_refused.as_deref().cloned(),
         });
-        Automation { policies, analysis, migration: migration.unwrap_or_default() }
+        let (migration, dry_runs) = (migration.unwrap_or_default(), self.dry_runs(target));
+        Automation { policies, analysis, migration, dry_runs }
     }
 
     pub(super) fn look_up_migration(self: &Arc<Self>, key: &Key, query: &Query) {
@@ -51,7 +52,8 @@ impl Operator {
         let (namespace, own_query) = (key.namespace().to_owned(), query.clone());
         let read = move |this: Arc<Self>, _| async move {
             let _permit = this.lists.acquire().await;
-            let found = read_migration(&this.client, &namespace, &own_query).await;
+            let found =
+                read_migration(&this.client, &namespace, &own_query, &this.settings.prefix).await;
             let read = this.clock.now();
             found.map_or_else(|why| Fact::Unknown { why, read }, |found| Fact::known(found, read))
         };

@@ -4,6 +4,7 @@ mod act;
 mod automation;
 mod cleanup;
 mod count;
+mod dry_run;
 mod notify;
 pub(crate) mod observe;
 mod pipeline;

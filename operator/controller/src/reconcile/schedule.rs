@@ -9,7 +9,7 @@ use jiff::SignedDuration;
 use super::{observe::Prefetched, source::SourceRequest};
 use crate::{
     images::{self, ImageCheck},
-    key::Key,
+    key::{Key, TargetId},
     memory::wait_until,
     operator::Operator,
     stores::Snapshot,
@@ -44,6 +44,9 @@ impl Operator {
                     }
                 }
                 Lookup::Migration(query) => self.look_up_migration(key, query),
+                Lookup::DryRun { target, intent } => {
+                    self.dry_run(TargetId::new(key.namespace(), target), intent);
+                }
                 Lookup::Templates(queries) => self.look_up_templates(key, queries),
                 Lookup::Deployment(request) => self.call_driver(key, (**request).clone()),
             }

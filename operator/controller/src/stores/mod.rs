@@ -180,6 +180,11 @@ impl Stores {
         self.inner().workloads.owner(target).is_some()
     }
 
+    /// The workload that has this target.
+    pub(crate) fn workload(&self, target: &TargetId) -> Option<Arc<Workload>> {
+        self.inner().workloads.owner(target).cloned()
+    }
+
     /// The policies and AnalysisRuns of a target.
     pub(crate) fn automation(&self, target: &TargetId) -> (Vec<AutomatedRollbackPolicy>, Vec<Run>) {
         let inner = self.inner();

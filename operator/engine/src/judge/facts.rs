@@ -1,6 +1,6 @@
 //! The observed state of a rollout.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::annotations::ContainerName;
@@ -54,6 +54,22 @@ impl Facts {
         };
         self.replicas != self.updated || has_not_come_up
     }
+
+    /// How long a Ready pod shows no progress. Kubernetes keeps a Deployment's deadline above that, but a
+    /// StatefulSet has none.
+    pub(super) fn min_ready(&self) -> SignedDuration {
+        let KindFacts::StatefulSet(set) = &self.kind else { return SignedDuration::ZERO };
+        SignedDuration::from_secs(set.min_ready_seconds)
+    }
+
+    /// How long the controller may wait on purpose during a whole rollout, for pods to stop and to become
+    /// available. It extends the deadline of a rollout whose pods Belay does not watch.
+    pub(crate) fn planned_waits(&self) -> SignedDuration {
+        let KindFacts::StatefulSet(set) = &self.kind else { return SignedDuration::ZERO };
+        let each =
+            SignedDuration::from_secs(set.min_ready_seconds.saturating_add(set.grace_seconds));
+        each.saturating_mul(self.wanted)
+    }
 }
 
 /// What only one kind of workload has.
@@ -74,8 +90,11 @@ pub struct StatefulSetFacts {
     pub update_revision: String,
     /// Whether all pods have been Ready on that revision.
     pub is_complete: bool,
-    /// Whether its `podManagementPolicy` is `OrderedReady`.
+    /// Whether its controller waits for an unready pod before it replaces any.
     pub is_ordered: bool,
+    pub min_ready_seconds: i64,
+    /// The pods' `terminationGracePeriodSeconds`.
+    pub grace_seconds: i64,
     /// The field, and its value, that keeps a new template from reaching all pods.
     pub unsupported: Option<String>,
 }
@@ -122,6 +141,9 @@ pub struct PodFacts {
     pub ready: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub deleting: bool,
+    /// While it is being deleted: when its grace period ends.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub grace_ends: Option<Timestamp>,
     /// Whether it was evicted or preempted, or its node is lost.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub disrupted: bool,

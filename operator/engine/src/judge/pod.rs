@@ -39,6 +39,7 @@ impl PodFacts {
             started: status.and_then(|status| status.start_time.as_ref()).map(|time| time.0),
             ready: is(conditions, "Ready", "True"),
             deleting: metadata.deletion_timestamp.is_some(),
+            grace_ends: metadata.deletion_timestamp.as_ref().map(|time| time.0),
             disrupted: is(conditions, "DisruptionTarget", "True")
                 || reason.is_some_and(|reason| DISRUPTIONS.contains(&reason))
                 || is_node_unreachable(conditions),

@@ -94,14 +94,17 @@ impl Judge<'_> {
             return self.baking(progress, self.now);
         }
         self.record_progress(&mut progress);
-        if stuck::is_blocked(self.facts, self.terms) {
+        if stuck::is_blocked(self.facts, self.terms, self.now) {
             // The deadline starts over once the pods are gone.
             progress.last_progress_time = None;
             let state = RolloutState::Rolling { trouble: None, deadline: None };
             return Judgement { state, progress, wake: None };
         }
-        let since = progress.last_progress_time.get_or_insert(Time(self.now)).0;
-        let deadline = time::after(since, self.terms.deadline);
+        let since = progress.last_progress_time.get_or_insert(Time(self.now));
+        // This is stored, because the pod is gone a moment before the status shows its successor.
+        since.0 = self.old_pods_end().map_or(since.0, |end| end.max(since.0));
+        let deadline =
+            time::plus(time::after(since.0, self.terms.deadline), self.facts.min_ready());
         let promised = self.needed(&progress).saturating_sub(self.facts.max_unavailable);
         let is_degraded = self.facts.available < promised.max(1);
         let early = self
@@ -111,7 +114,8 @@ impl Judge<'_> {
             .filter(|_| self.is_current())
             .and_then(|pods| pods::early_failure(pods, self.terms, is_degraded));
         let is_late = self.now >= deadline || self.kubernetes_gave_up();
-        let mut wake = deadline;
+        let stuck_from = stuck::parallel_from(self.facts, self.terms).filter(|at| *at > self.now);
+        let mut wake = stuck_from.map_or(deadline, |at| at.min(deadline));
         if let Some(early) = early {
             // Registries replicate, Secrets arrive and migrations end, but an invalid name stays
             // invalid.
@@ -131,6 +135,13 @@ impl Judge<'_> {
         }
         let state = RolloutState::Rolling { trouble, deadline: Some(deadline) };
         Judgement { state, progress, wake: Some(wake) }
+    }
+
+    /// When the grace period of a StatefulSet's old pods ends. Their successors need their names.
+    fn old_pods_end(&self) -> Option<Timestamp> {
+        let KindFacts::StatefulSet(_) = self.facts.kind else { return None };
+        let old = self.facts.pods.iter().flatten().filter(|pod| !pod.is_new);
+        old.filter_map(|pod| pod.grace_ends).max()
     }
 
     /// Whether `progressDeadlineSeconds` has passed for *this* rollout. The condition of an earlier
@@ -159,7 +170,7 @@ impl Judge<'_> {
             return Failure::new(trouble.kind.healthy_reason(), trouble.message);
         }
         let (cause, never_started) = pods::stuck(known, self.terms).unwrap_or_else(|| {
-            if let Some(pod) = stuck::unready_old_pods(self.facts).next() {
+            if let Some(pod) = stuck::unready_old_pods(self.facts, self.terms, self.now).next() {
                 let cause =
                     format!("the StatefulSet waits for its old pod {} to be ready", pod.name);
                 return (cause, progress.updated.unwrap_or_default() == 0);
@@ -277,6 +288,7 @@ impl Judge<'_> {
         let window = time::signed(bake)
             .saturating_mul(3)
             .saturating_add(time::signed(self.terms.deadline))
+            .saturating_add(self.facts.min_ready())
             .saturating_add(time::signed(self.terms.resume));
         let unstable = time::plus(succeeded, window);
         // If the bake only began after this window, the operator was not watching and saw no

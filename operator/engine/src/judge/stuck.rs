@@ -1,11 +1,15 @@
 //! Pods that block the rollout of a StatefulSet.
 //!
 //! With `podManagementPolicy: OrderedReady` the controller waits for an unready pod before it does
-//! anything else, even after the template has changed. Only deleting that pod ends the wait.
+//! anything else, even after the template has changed. Only deleting that pod ends the wait. With
+//! `Parallel`, Kubernetes 1.35.0 to 1.35.3 do the same once `maxUnavailable` pods are down.
 
 use std::cmp::Reverse;
 
+use jiff::Timestamp;
+
 use super::{Facts, KindFacts, PodFacts, Terms, pods};
+use crate::time;
 
 /// The old pods that must be deleted before the rollout can go on, highest ordinal first. In that
 /// order the controller recreates each of them from the new template.
@@ -13,10 +17,10 @@ use super::{Facts, KindFacts, PodFacts, Terms, pods};
 /// During a rollback every unready old pod counts. Any other rollout must not have begun, and the pod
 /// must be broken: a pod that is only slow may recover, and one that a new pod has broken is evidence
 /// against the new release.
-pub fn stuck_pods<'f>(facts: &'f Facts, terms: &Terms) -> Vec<&'f PodFacts> {
+pub fn stuck_pods<'f>(facts: &'f Facts, terms: &Terms, now: Timestamp) -> Vec<&'f PodFacts> {
     let all = facts.pods.as_deref().unwrap_or_default();
     let has_begun = all.iter().any(|pod| pod.is_new && pod.created >= terms.applied);
-    let mut stuck: Vec<_> = unready_old_pods(facts)
+    let mut stuck: Vec<_> = unready_old_pods(facts, terms, now)
         .filter(|pod| terms.is_rollback || (!has_begun && pods::is_broken(pod)))
         .collect();
     stuck.sort_by_key(|pod| Reverse((pod.name.len(), &pod.name)));
@@ -24,14 +28,30 @@ pub fn stuck_pods<'f>(facts: &'f Facts, terms: &Terms) -> Vec<&'f PodFacts> {
 }
 
 /// Whether the rollout waits only for stuck pods, which says nothing about the new image.
-pub(super) fn is_blocked(facts: &Facts, terms: &Terms) -> bool {
+pub(super) fn is_blocked(facts: &Facts, terms: &Terms, now: Timestamp) -> bool {
     facts.pods.iter().flatten().all(|pod| !pod.is_new || pod.ready)
-        && !stuck_pods(facts, terms).is_empty()
+        && !stuck_pods(facts, terms, now).is_empty()
 }
 
-pub(super) fn unready_old_pods(facts: &Facts) -> impl Iterator<Item = &PodFacts> {
+/// From when a `Parallel` StatefulSet has had time to replace its unready pods in a rollback. `None`
+/// while it is busy with another pod.
+pub(super) fn parallel_from(facts: &Facts, terms: &Terms) -> Option<Timestamp> {
+    let all = facts.pods.as_deref().filter(|_| terms.is_rollback)?;
+    let is_parallel = matches!(&facts.kind, KindFacts::StatefulSet(set) if !set.is_ordered);
+    let is_busy = all.iter().any(|pod| pod.deleting || (pod.is_new && !pod.ready));
+    let last =
+        all.iter().filter(|pod| pod.is_new).map(|pod| pod.created).fold(terms.applied, Ord::max);
+    (is_parallel && !is_busy).then(|| time::plus(time::after(last, terms.fast), facts.min_ready()))
+}
+
+pub(super) fn unready_old_pods<'f>(
+    facts: &'f Facts,
+    terms: &Terms,
+    now: Timestamp,
+) -> impl Iterator<Item = &'f PodFacts> + use<'f> {
+    let is_ordered = matches!(&facts.kind, KindFacts::StatefulSet(set) if set.is_ordered);
     // Until the controller has seen the template, a deleted pod comes back from the old one.
-    let waits = matches!(&facts.kind, KindFacts::StatefulSet(set) if set.is_ordered)
+    let waits = (is_ordered || parallel_from(facts, terms).is_some_and(|from| now >= from))
         && facts.observed_generation >= facts.generation
         && !facts.paused;
     let all = facts.pods.iter().flatten();

@@ -1,18 +1,25 @@
 //! What is read about a migration. Of its template only the images are kept, because environment
 //! variables can hold secrets and observations are written to bug reports.
 
+use belay_api::{AnnotationPrefix, annotations::TargetAnnotation};
 use jiff::Timestamp;
-use k8s_openapi::api::{batch::v1 as batch, core::v1::Pod};
+use k8s_openapi::{
+    api::{batch::v1 as batch, core::v1::Pod, events::v1::Event},
+    apimachinery::pkg::apis::meta::v1::ObjectMeta,
+};
 use serde::{Deserialize, Serialize};
 
+use super::{JOB_INFIX, trouble};
 use crate::{
     annotations::{ContainerName, LiveContainer},
-    judge::PodFacts,
     observed::Fact,
     text,
 };
 
-const MAX_MESSAGE: usize = 500;
+/// The label by which the Job controller names a pod's Job. It outlasts the Job.
+pub const JOB_LABEL: &str = "batch.kubernetes.io/job-name";
+/// Kueue starts every Job that has this label, and stops one that somebody else has started.
+const QUEUE_LABEL: &str = "kueue.x-k8s.io/queue-name";
 
 /// Which Job to read, and which CronJob if there is no such Job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,9 +38,20 @@ pub struct MigrationFacts {
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct Found {
     pub job: Option<Job>,
     pub template: Option<Template>,
+    /// Read only until the Job has started.
+    pub earlier: Option<EarlierPod>,
+}
+
+/// A pod of an earlier migration that has not ended.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EarlierPod {
+    pub name: String,
+    /// The end of its grace period, or else its creation.
+    pub since: Timestamp,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,45 +62,80 @@ pub struct RefusedJob {
 }
 
 /// The CronJob that `before` names.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
 pub struct Template {
     pub name: String,
     pub resource_version: String,
     pub is_suspended: bool,
     pub containers: Vec<LiveContainer>,
+    /// Its annotation `container`.
+    pub named: Option<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
 pub struct Job {
     pub uid: String,
     pub is_owned_by_release: bool,
     pub state: JobState,
-    /// What is wrong with its newest pod.
+    pub pod: PodState,
+    /// What is wrong with its pods, or why it has none.
     pub trouble: Option<String>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum JobState {
     /// Suspended since it was created.
+    #[default]
     New,
     /// Somebody suspended it later, which Belay does not undo.
     Suspended,
+    /// Suspended until Kueue admits it to this queue.
+    Queued(String),
     Running,
     Succeeded,
     /// Holds the reason of the condition, such as `BackoffLimitExceeded`.
     Failed(String),
 }
 
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum PodState {
+    #[default]
+    Unknown,
+    Exists,
+    /// There is none, or it is being deleted.
+    Missing,
+    /// The API server refuses to create it.
+    Refused,
+}
+
+impl EarlierPod {
+    /// Finds one of the same group or target as `job`, among the unfinished pods of any Jobs.
+    pub fn among<'p>(job: &str, mut pods: impl Iterator<Item = &'p ObjectMeta>) -> Option<Self> {
+        let (own, _) = job.rsplit_once(JOB_INFIX)?;
+        let pod = pods.find(|pod| {
+            let of = pod.labels.as_ref().and_then(|labels| labels.get(JOB_LABEL));
+            of.and_then(|of| of.rsplit_once(JOB_INFIX)).is_some_and(|(stem, _)| stem == own)
+        })?;
+        let since = pod.deletion_timestamp.as_ref().or(pod.creation_timestamp.as_ref());
+        Some(Self {
+            name: pod.name.clone().unwrap_or_default(),
+            since: since.map_or(Timestamp::MIN, |time| time.0),
+        })
+    }
+}
+
 impl Template {
-    pub fn of(cron_job: &batch::CronJob) -> Self {
+    pub fn of(cron_job: &batch::CronJob, prefix: &AnnotationPrefix) -> Self {
         let spec = cron_job.spec.as_ref();
         let pod = spec.and_then(|spec| spec.job_template.spec.as_ref()?.template.spec.as_ref());
         let init = pod.into_iter().flat_map(|pod| pod.init_containers.iter().flatten());
         let ordinary = pod.into_iter().flat_map(|pod| &pod.containers);
         let containers = init.map(|one| (true, one)).chain(ordinary.map(|one| (false, one)));
+        let of_job = spec.and_then(|spec| spec.job_template.metadata.as_ref());
         Self {
             name: cron_job.metadata.name.clone().unwrap_or_default(),
             resource_version: cron_job.metadata.resource_version.clone().unwrap_or_default(),
@@ -93,12 +146,20 @@ impl Template {
                     image: one.image.clone().unwrap_or_default(),
                 })
                 .collect(),
+            named: named(&cron_job.metadata, prefix)
+                .or_else(|| named(of_job?, prefix))
+                .map(str::to_owned),
         }
     }
 }
 
+fn named<'m>(metadata: &'m ObjectMeta, prefix: &AnnotationPrefix) -> Option<&'m str> {
+    Some(metadata.annotations.as_ref()?.get(&prefix.key(TargetAnnotation::Container))?)
+}
+
 impl Job {
-    pub fn of(job: &batch::Job, pods: &[Pod]) -> Self {
+    /// Without what its pods and events show.
+    pub fn of(job: &batch::Job) -> Self {
         let conditions = job.status.as_ref().and_then(|status| status.conditions.as_deref());
         let holds = |kind: &str| {
             conditions?
@@ -106,6 +167,7 @@ impl Job {
                 .find(|condition| condition.type_ == kind && condition.status == "True")
         };
         let is_suspended = job.spec.as_ref().and_then(|spec| spec.suspend) == Some(true);
+        let queue = job.metadata.labels.as_ref().and_then(|labels| labels.get(QUEUE_LABEL));
         let state = if holds("Complete").is_some() {
             JobState::Succeeded
         } else if let Some(failed) = holds("Failed") {
@@ -113,13 +175,14 @@ impl Job {
             JobState::Failed(reason.unwrap_or_else(|| "Failed".to_owned()))
         } else if !is_suspended {
             JobState::Running
+        } else if let Some(queue) = queue.filter(|queue| !queue.is_empty()) {
+            JobState::Queued(queue.clone())
         } else if job.metadata.generation == Some(1) {
             JobState::New
         } else {
             JobState::Suspended
         };
         let mut owners = job.metadata.owner_references.iter().flatten();
-        let newest = pods.iter().map(|pod| PodFacts::of(pod, true)).max_by_key(|pod| pod.created);
         Self {
             uid: job.metadata.uid.clone().unwrap_or_default(),
             is_owned_by_release: owners.any(|owner| {
@@ -127,22 +190,26 @@ impl Job {
                     && owner.api_version.split('/').next() == Some(belay_api::GROUP)
             }),
             state,
-            trouble: newest.as_ref().and_then(trouble),
+            ..Self::default()
         }
     }
-}
 
-fn trouble(pod: &PodFacts) -> Option<String> {
-    let exited = pod.containers.iter().find_map(|container| {
-        let exit = container.exit.as_ref().filter(|exit| exit.code != 0)?;
-        let reason = exit.reason.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
-        let message = exit.message.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
-        Some(format!("exit code {}{reason}{message}", exit.code))
-    });
-    let waiting = || {
-        let mut waiting = pod.containers.iter().filter(|container| container.waiting.is_some());
-        waiting.find_map(|one| one.summary()).map(|(word, details)| format!("{word}: {details}"))
-    };
-    let cause = exited.or_else(waiting).or_else(|| pod.unschedulable.clone())?;
-    text::one_line(&format!("pod {}: {cause}", pod.name), MAX_MESSAGE)
+    /// The Job's annotation `container` tells the migration's own containers from sidecars.
+    pub fn with_pods(job: &batch::Job, pods: &[Pod], prefix: &AnnotationPrefix) -> Self {
+        let exists = pods.iter().any(|pod| pod.metadata.deletion_timestamp.is_none());
+        Self {
+            pod: if exists { PodState::Exists } else { PodState::Missing },
+            trouble: trouble::of_pods(pods, named(&job.metadata, prefix)),
+            ..Self::of(job)
+        }
+    }
+
+    /// Only the Job's events say why its pod was not created.
+    #[must_use]
+    pub fn with_events(self, events: &[Event]) -> Self {
+        match trouble::refusal(events) {
+            Some(refusal) => Self { pod: PodState::Refused, trouble: Some(refusal), ..self },
+            None => self,
+        }
+    }
 }

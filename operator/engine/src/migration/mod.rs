@@ -5,25 +5,37 @@
 //! run, so it counts as failed. No crash or deletion can therefore run a migration twice.
 
 mod facts;
+mod images;
 mod record;
 #[cfg(test)]
 mod tests;
+mod trouble;
 
-use belay_api::{Release, Signature, annotations::GroupAnnotation};
+use belay_api::{
+    Release, Signature,
+    annotations::{GroupAnnotation, TargetAnnotation},
+    names::is_dns1123_subdomain,
+};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::record::{has_succeeded, newer_schema};
 pub use self::{
-    facts::{Found, Job, JobState, MigrationFacts, Query, RefusedJob, Template},
-    record::{Outcome, Record, has_succeeded},
+    facts::{
+        EarlierPod, Found, JOB_LABEL, Job, JobState, MigrationFacts, PodState, Query, RefusedJob,
+        Template,
+    },
+    images::Tags,
+    record::{Outcome, Record},
 };
 use crate::{
     annotations::{LiveContainer, TargetSettings},
-    image::ImageRef,
     settings::Settings,
     time,
 };
 
+/// Separates the group or target from the release in a Job's name.
+const JOB_INFIX: &str = "-migrate-";
 /// Poll interval of a running Job. Jobs are not watched, so they cost nothing at rest.
 const POLL: SignedDuration = SignedDuration::from_secs(2);
 
@@ -49,6 +61,12 @@ impl JobWrite {
         let (Self::Create { job, .. } | Self::Start { job, .. }) = self;
         job
     }
+}
+
+/// The first Job of a migration that a message names.
+pub fn job_in(message: &str) -> Option<&str> {
+    let (_, rest) = message.split_once("the migration's Job ")?;
+    rest.split([' ', ':', ';']).next().filter(|name| is_dns1123_subdomain(name))
 }
 
 /// What to do next about a migration.
@@ -99,65 +117,102 @@ impl Migration<'_> {
         let hash = Signature::of(name, [(kind, self.tag)]);
         let stem = format!("{name:.32}").replace('.', "-");
         let retry = if attempt > 1 { format!("-{attempt}") } else { String::new() };
-        format!("{stem}-migrate-{hash}{retry}")
+        format!("{stem}{JOB_INFIX}{hash}{retry}")
     }
 
-    /// Before there is a record of this attempt. `images` are those that the group will run.
-    pub fn begin(&self, template: &str, attempt: u32, images: &[&str]) -> Decision {
+    /// Before there is a record of this attempt.
+    pub fn begin(&self, template: &str, attempt: u32, tags: Tags<'_>) -> Decision {
         let query = Query { job: self.job_name(attempt), template: Some(template.to_owned()) };
         self.decide(query, |job, found| match (&found.job, &found.template) {
             (Some(found), _) if !found.is_owned_by_release => Next::CannotStart(format!(
-                "a Job {job} exists that Belay did not create; delete it"
-            )),
-            (Some(found), _) => Next::Store(Record {
-                job: job.to_owned(),
-                uid: found.uid.clone(),
-                attempt,
-                since: self.now,
-                outcome: Outcome::Running,
-            }),
-            (None, None) => Next::CannotStart(format!(
-                "the migration's template, CronJob {}/{template}, does not exist",
+                "a Job {job} exists that Belay did not create; to delete it: kubectl delete job \
+                 {job} -n {}",
                 self.namespace
             )),
-            (None, Some(template)) => self.create(job, template, images),
+            (Some(existing), _) => self.await_earlier(found).unwrap_or_else(|| {
+                Next::Store(Record {
+                    job: job.to_owned(),
+                    uid: existing.uid.clone(),
+                    attempt,
+                    since: self.now,
+                    outcome: Outcome::Running,
+                    trouble: None,
+                })
+            }),
+            (None, None) => self.unsuitable(template, "does not exist"),
+            (None, Some(template)) => {
+                self.await_earlier(found).unwrap_or_else(|| self.create(job, template, tags))
+            }
         })
     }
 
     /// While the record says that the Job runs.
     pub fn follow(&self, record: &Record) -> Decision {
-        let ended = |outcome| Next::Store(Record { outcome, since: self.now, ..record.clone() });
+        let ended = |outcome| {
+            Next::Store(Record { outcome, since: self.now, trouble: None, ..record.clone() })
+        };
         self.decide(Query { job: record.job.clone(), template: None }, |name, found| {
-            let Some(job) = found.job.as_ref().filter(|job| job.uid == record.uid) else {
-                return ended(Outcome::Failed(format!(
-                    "the migration's Job {name} was deleted before Belay saw its result"
-                )));
+            let job = found.job.as_ref().filter(|job| job.uid == record.uid);
+            let trouble = match job {
+                Some(job) if job.trouble.is_some() || job.pod == PodState::Exists => &job.trouble,
+                _ => &record.trouble,
             };
-            let trouble = job.trouble.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
-            let doing = match &job.state {
-                JobState::Succeeded => return ended(Outcome::Succeeded),
-                JobState::Failed(reason) => {
-                    let message = format!("the migration's Job {name} failed ({reason}){trouble}");
-                    return ended(Outcome::Failed(message));
+            let describe = |doing: &str| {
+                let trouble = trouble.as_ref().map(|text| format!(": {text}")).unwrap_or_default();
+                format!("the migration's Job {name} {doing}{trouble}")
+            };
+            let Some(job) = job else {
+                return ended(Outcome::Failed(describe("was deleted before Belay saw its result")));
+            };
+            let message = match (&job.state, job.pod) {
+                (JobState::Succeeded, _) => return ended(Outcome::Succeeded),
+                (JobState::Failed(reason), PodState::Missing) if trouble.is_none() => {
+                    let doing = format!("failed ({reason}), and its pod is gone");
+                    return ended(Outcome::Failed(describe(&doing)));
+                }
+                (JobState::Failed(reason), _) => {
+                    return ended(Outcome::Failed(describe(&format!("failed ({reason})"))));
                 }
                 // Tenants can edit the record, so it must not choose which Job is started.
-                JobState::New
+                (JobState::New, _)
                     if job.is_owned_by_release && name == self.job_name(record.attempt) =>
                 {
-                    return self
-                        .write(JobWrite::Start { job: name.to_owned(), uid: job.uid.clone() });
+                    let start = JobWrite::Start { job: name.to_owned(), uid: job.uid.clone() };
+                    return self.await_earlier(found).unwrap_or_else(|| self.write(start));
                 }
-                JobState::New | JobState::Suspended => "is suspended",
-                JobState::Running => "is running",
+                // The pod may be gone by the time that the Job fails.
+                _ if *trouble != record.trouble => {
+                    return Next::Store(Record { trouble: trouble.clone(), ..record.clone() });
+                }
+                (JobState::New | JobState::Suspended, _) => describe("is suspended"),
+                (JobState::Queued(queue), _) => {
+                    describe(&format!("waits until Kueue admits it to the queue {queue}"))
+                }
+                (JobState::Running, PodState::Refused) => {
+                    return Next::CannotStart(describe("has no pod"));
+                }
+                (JobState::Running, PodState::Missing) => describe("has no pod"),
+                (JobState::Running, PodState::Exists | PodState::Unknown) => describe("is running"),
             };
-            let message = format!("the migration's Job {name} {doing}{trouble}");
-            let deadline = self.target.deadline;
-            if self.now < time::after(record.since, deadline) {
-                Next::Wait(message)
-            } else {
-                Next::Overdue(format!("{message}; it has not ended within {deadline}"))
-            }
+            self.wait(record.since, message)
         })
+    }
+
+    /// A deleted Job's pod runs on through its grace period, and an orphaned one to its end.
+    fn await_earlier(&self, found: &Found) -> Option<Next> {
+        let EarlierPod { name, since } = found.earlier.as_ref()?;
+        let message =
+            format!("the migration waits until {name}, a pod of an earlier migration, is gone");
+        Some(self.wait(*since, message))
+    }
+
+    fn wait(&self, since: Timestamp, message: String) -> Next {
+        let deadline = self.target.deadline;
+        if self.now < time::after(since, deadline) {
+            Next::Wait(message)
+        } else {
+            Next::Overdue(format!("{message}; it has not ended within {deadline}"))
+        }
     }
 
     fn decide(&self, query: Query, next: impl FnOnce(&str, &Found) -> Next) -> Decision {
@@ -186,43 +241,27 @@ impl Migration<'_> {
         Decision { next, query, read_at: Some(due).filter(|due| self.now < *due) }
     }
 
-    fn create(&self, job: &str, template: &Template, images: &[&str]) -> Next {
-        let name = &template.name;
+    fn unsuitable(&self, template: &str, problem: &str) -> Next {
+        let namespace = self.namespace;
+        Next::CannotStart(format!(
+            "the migration's template, CronJob {namespace}/{template}, {problem}"
+        ))
+    }
+
+    fn create(&self, job: &str, template: &Template, tags: Tags<'_>) -> Next {
         if !template.is_suspended {
-            return Next::CannotStart(format!(
-                "the migration's template, CronJob {}/{name}, is not suspended; set its \
-                 spec.suspend to true",
-                self.namespace
-            ));
+            return self
+                .unsuitable(&template.name, "is not suspended; set its spec.suspend to true");
         }
-        let images: Vec<ImageRef> = images.iter().filter_map(|image| image.parse().ok()).collect();
-        let mut updated = Vec::new();
-        for container in &template.containers {
-            match with_release(container, &images) {
-                Ok(image) => updated.extend(image),
-                Err(OtherVariant) => {
-                    return Next::CannotStart(format!(
-                        "the migration's template, CronJob {}/{name}, has {}, a variant that no \
-                         followed container runs; give it the image of a followed container",
-                        self.namespace, container.image
-                    ));
-                }
-            }
-        }
-        if updated.is_empty() {
-            let mut followed: Vec<_> =
-                images.iter().map(|one| one.repository().spelled()).collect();
-            followed.dedup();
-            return Next::CannotStart(format!(
-                "no container of the migration's template, CronJob {}/{name}, has an image of {}",
-                self.namespace,
-                followed.join(" or ")
-            ));
-        }
+        let key = self.settings.prefix.key(TargetAnnotation::Container);
+        let images = match images::of_release(template, tags, &key) {
+            Ok(images) => images,
+            Err(problem) => return self.unsuitable(&template.name, &problem),
+        };
         self.write(JobWrite::Create {
             job: job.to_owned(),
             template: template.clone(),
-            images: updated,
+            images,
             release: self.release.metadata.name.clone().unwrap_or_default(),
             release_uid: self.release.metadata.uid.clone().unwrap_or_default(),
         })
@@ -240,30 +279,4 @@ impl Migration<'_> {
             _ => Next::Write(write),
         }
     }
-}
-
-/// The template runs another program than the workloads do, and Belay has checked no image of it.
-struct OtherVariant;
-
-/// Gives a container of a followed repository the release's tag and digest. It keeps its own host and
-/// path, so whoever edits only the workload cannot put another image into somebody else's template.
-fn with_release(
-    container: &LiveContainer,
-    images: &[ImageRef],
-) -> Result<Option<LiveContainer>, OtherVariant> {
-    let Ok(own) = container.image.parse::<ImageRef>() else { return Ok(None) };
-    let mirrors = images.iter().filter(|new| new.repository().is_mirror_of(own.repository()));
-    let mirrors = mirrors.filter_map(|new| Some((new, new.tag()?)));
-    let best = mirrors
-        .min_by_key(|(new, _)| (new.is_other_variant(&own), new.repository() != own.repository()));
-    let Some((new, tag)) = best else { return Ok(None) };
-    if new.is_other_variant(&own) {
-        return Err(OtherVariant);
-    }
-    let image = own.repository().with_tag(tag);
-    let image = match new.digest() {
-        Some(digest) => format!("{image}@{digest}"),
-        None => image,
-    };
-    Ok(Some(LiveContainer { name: container.name.clone(), image }))
 }

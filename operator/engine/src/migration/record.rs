@@ -19,11 +19,16 @@ pub struct Record {
     /// When the outcome last changed.
     pub since: Timestamp,
     pub outcome: Outcome,
+    /// While it runs: the last known trouble of the Job's pod.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub trouble: Option<String>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Outcome {
+    /// The Job exists, but the update was no longer possible when it was to start.
+    Postponed,
     Running,
     Succeeded,
     /// Names the Job and its error.
@@ -56,6 +61,11 @@ impl Record {
 }
 
 /// Whether the migration of this Release has succeeded.
-pub fn has_succeeded(release: &Release, prefix: &AnnotationPrefix) -> bool {
+pub(crate) fn has_succeeded(release: &Release, prefix: &AnnotationPrefix) -> bool {
     matches!(Record::of(release, prefix), Some(Ok(Record { outcome: Outcome::Succeeded, .. })))
+}
+
+/// Says what a version runs on after the migration of a higher one.
+pub(crate) fn newer_schema(running: &str, migrated: &str) -> String {
+    format!("{running} runs on the newer schema of {migrated}: Belay does not undo a migration")
 }

@@ -1,5 +1,5 @@
 use rstest::rstest;
-use serde_json::json;
+use serde_json::{Value, from_value, json};
 
 use super::*;
 use crate::{
@@ -36,7 +36,7 @@ fn with<T>(name: &str, group: &str, facts: &MigrationFacts, ask: impl Fn(Migrati
     ask(Migration {
         namespace: "shop",
         target: &target,
-        release: &serde_json::from_value(release).unwrap(),
+        release: &from_value(release).unwrap(),
         tag: "v2.0.0",
         facts,
         settings: &settings,
@@ -62,40 +62,151 @@ fn a_group_has_one_job_name_and_any_name_fits_a_label() {
     assert_ne!(job_name("web", "shop", 1), job_name("shop", "", 1));
     assert_ne!(job_name("web", "shop", 1), job_name("web", "shop", 2));
     let long = job_name(&format!("{}.{}", "a".repeat(31), "b".repeat(200)), "", u32::MAX);
-    assert!(long.len() <= 63 && belay_api::names::is_dns1123_subdomain(&long), "{long}");
+    assert!(long.len() <= 63 && is_dns1123_subdomain(&long), "{long}");
+}
+
+/// The images of the Job, or why there is none. Before 2.0 the target ran 1.4.
+fn job_images(
+    template: &[&str],
+    named: Option<&str>,
+    images: &[&str],
+) -> Result<Vec<String>, String> {
+    let template = Template {
+        is_suspended: true,
+        containers: containers(template),
+        named: named.map(str::to_owned),
+        ..Template::default()
+    };
+    let found = Found { template: Some(template), ..Found::default() };
+    let facts = answer(&job_name("web", "", 1), Some("migrate"), found);
+    let tags = Tags { images, earlier: &[("1.4", "2.0")] };
+    match with("web", "", &facts, |one| one.begin("migrate", 1, tags).next) {
+        Next::Write(JobWrite::Create { images, .. }) => {
+            Ok(images.into_iter().map(|one| one.image).collect())
+        }
+        Next::CannotStart(why) => Err(why),
+        other => panic!("{other:?}"),
+    }
 }
 
 #[rstest]
-#[case::only_the_followed(&["r.io/web:1", "r.io/psql:1"], &["r.io/web:2"], &["r.io/web:2"])]
-#[case::each_its_own(&["r.io/ui:1", "r.io/web"], &["r.io/web:2", "r.io/ui:2"], &["r.io/ui:2", "r.io/web:2"])]
-#[case::its_variant(&["r.io/web:1.0-cli"], &["r.io/web:2.0", "r.io/web:2.0-cli"], &["r.io/web:2.0-cli"])]
-#[case::never_another_variant(&["r.io/web:1.0", "r.io/web:1.0-cli"], &["r.io/web:2.0"], &[])]
-#[case::never_the_workloads_host(&["r.io/web:1"], &["tenant.io/web:2"], &["r.io/web:2"])]
-#[case::never_another_repository(&["r.io/backup:1"], &["r.io/web:2"], &[])]
+#[case::only_the_followed(&["r.io/web:1.0", "r.io/psql:1"], None, &["r.io/web:2"], &["r.io/web:2"])]
+#[case::each_its_own(&["r.io/ui:1", "r.io/web"], None, &["r.io/web:2", "r.io/ui:2"], &["r.io/ui:2", "r.io/web:2"])]
+#[case::its_variant(&["r.io/web:1.0-cli"], None, &["r.io/web:2.0", "r.io/web:2.0-cli"], &["r.io/web:2.0-cli"])]
+#[case::never_the_workloads_host(&["r.io/web:1"], None, &["tenant.io/web:2"], &["r.io/web:2"])]
 #[case::pinned(
     &["r.io/web:1@md5:00000000000000000000000000000000"],
+    None,
     &["r.io/web:2@md5:11111111111111111111111111111111"],
     &["r.io/web:2@md5:11111111111111111111111111111111"]
 )]
+#[case::a_longer_number(&["r.io/web:1.4", "r.io/psql:11.4", "r.io/sh:1.4.2"], None, &["r.io/web:2.0"], &["r.io/web:2.0"])]
+#[case::named(&["r.io/web:1.4", "r.io/sql:1.4", "r.io/sh:1.4"], Some("c0, c1"), &["r.io/web:2.0"], &["r.io/web:2.0", "r.io/sql:2.0"])]
+#[case::named_keeps_its_form(&["r.io/sql:v1.4-slim"], Some("c0"), &["r.io/web:2.0"], &["r.io/sql:v2.0-slim"])]
+#[case::named_variant(&["r.io/web:1.4-cli"], Some("c0"), &["r.io/web:2.0"], &["r.io/web:2.0-cli"])]
+#[case::named_placeholder(&["r.io/sql:latest"], Some("c0"), &["r.io/web:2.0"], &["r.io/sql:2.0"])]
+#[case::named_gets_no_foreign_digest(
+    &["r.io/sql:1.4@md5:00000000000000000000000000000000"],
+    Some("c0"),
+    &["r.io/web:2.0@md5:11111111111111111111111111111111"],
+    &["r.io/sql:2.0"]
+)]
 fn the_template_gets_only_a_new_tag(
     #[case] template: &[&str],
+    #[case] named: Option<&str>,
     #[case] images: &[&str],
     #[case] expected: &[&str],
 ) {
-    let template = Template {
-        name: "migrate".to_owned(),
-        resource_version: "1".to_owned(),
-        is_suspended: true,
-        containers: containers(template),
+    assert_eq!(job_images(template, named, images).unwrap(), expected);
+}
+
+#[rstest]
+#[case::another_variant(&["r.io/web:1.0", "r.io/web:1.0-cli"], None, "still run r.io/web:1.0-cli in c1")]
+#[case::another_repository(&["r.io/backup:1"], None, "no container with an image of r.io/web")]
+#[case::the_running_tag(&["r.io/web:1.4", "r.io/sql:v1.4"], None, "belay.dev/container: c0,c1")]
+#[case::the_charts_old_tag(&["r.io/web:0.9", "r.io/sql:0.9"], None, "still run r.io/sql:0.9 in c1")]
+#[case::a_missing_container(&["r.io/web:1.4"], Some("sql"), "no container sql; it has c0")]
+#[case::an_unknown_form(&["r.io/sql:0.1-slim"], Some("c0"), "cannot derive a tag")]
+fn a_job_that_would_run_old_code_does_not_start(
+    #[case] template: &[&str],
+    #[case] named: Option<&str>,
+    #[case] words: &str,
+) {
+    let why = job_images(template, named, &["r.io/web:2.0"]).unwrap_err();
+    assert!(why.contains(words), "{why}");
+}
+
+fn status(name: &str, state: &Value) -> Value {
+    json!({ "name": name, "image": "", "imageID": "", "ready": false, "restartCount": 0, "state": state })
+}
+
+fn exited(code: i32) -> Value {
+    json!({ "terminated": { "exitCode": code, "message": "no such table" } })
+}
+
+#[rstest]
+#[case::own_error(
+    exited(143),
+    exited(2),
+    exited(1),
+    Some("sql ended with exit code 1: no such table")
+)]
+#[case::stopped_native_sidecar(exited(143), exited(0), exited(0), None)]
+#[case::endless_sidecar(exited(0), json!({ "running": {} }), exited(0), Some("its sidecar mesh keeps the Job running"))]
+#[case::sidecar_has_ended_first(exited(0), exited(0), json!({ "running": {} }), None)]
+#[case::missing_secret(
+    json!({ "running": {} }),
+    json!({ "running": {} }),
+    json!({ "waiting": { "reason": "CreateContainerConfigError", "message": "secret db not found" } }),
+    Some("sql CreateContainerConfigError: secret db not found")
+)]
+fn the_cause_is_the_migration_s_own(
+    #[case] proxy: Value,
+    #[case] mesh: Value,
+    #[case] sql: Value,
+    #[case] words: Option<&str>,
+) {
+    let pod = json!({
+        "metadata": { "name": "p" },
+        "spec": { "containers": [], "initContainers": [{ "name": "proxy", "restartPolicy": "Always" }] },
+        "status": {
+            "initContainerStatuses": [status("proxy", &proxy)],
+            "containerStatuses": [status("mesh", &mesh), status("sql", &sql)],
+        },
+    });
+    let trouble = trouble::of_pods(&[from_value(pod).unwrap()], Some("sql"));
+    assert_eq!(trouble.is_some(), words.is_some(), "{trouble:?}");
+    assert!(trouble.iter().zip(words).all(|(text, words)| text.contains(words)), "{trouble:?}");
+}
+
+#[rstest]
+#[case::refused(&["FailedCreate"], Some("its pod is refused: failed quota: budget"))]
+#[case::accepted_later(&["FailedCreate", "SuccessfulCreate"], None)]
+#[case::retry_refused(&["SuccessfulCreate", "FailedCreate"], Some("its pod is refused: failed quota: budget"))]
+#[case::expired(&[], None)]
+fn the_last_attempt_says_why_there_is_no_pod(
+    #[case] reasons: &[&str],
+    #[case] expected: Option<&str>,
+) {
+    let event = |(second, reason): (usize, &&str)| {
+        let time = format!("2026-01-01T00:00:0{second}Z");
+        let note =
+            "Error creating: pods \"web-migrate-1-x7k2p\" is forbidden: failed quota: budget";
+        from_value(
+            json!({ "metadata": {}, "reason": reason, "note": note, "deprecatedLastTimestamp": time }),
+        )
     };
-    let found = Found { job: None, template: Some(template) };
-    let facts = answer(&job_name("web", "", 1), Some("migrate"), found);
-    let written = match with("web", "", &facts, |one| one.begin("migrate", 1, images).next) {
-        Next::Write(JobWrite::Create { images, .. }) => images,
-        Next::CannotStart(_) => Vec::new(),
-        other => panic!("{other:?}"),
-    };
-    assert_eq!(written, containers(expected));
+    let events: Vec<_> = reasons.iter().enumerate().map(event).map(Result::unwrap).collect();
+    assert_eq!(trouble::refusal(&events).as_deref(), expected);
+}
+
+#[test]
+fn a_job_that_kueue_has_claimed_is_not_new() {
+    let job = json!({
+        "metadata": { "generation": 1, "labels": { "kueue.x-k8s.io/queue-name": "default" } },
+        "spec": { "suspend": true, "template": {} },
+    });
+    assert_eq!(Job::of(&from_value(job).unwrap()).state, JobState::Queued("default".to_owned()));
 }
 
 #[rstest]
@@ -103,6 +214,7 @@ fn the_template_gets_only_a_new_tag(
 #[case::named_by_a_forged_record(Some("backup"), true, JobState::New, false)]
 #[case::not_belays(None, false, JobState::New, false)]
 #[case::suspended_by_a_person(None, true, JobState::Suspended, false)]
+#[case::kueue_s(None, true, JobState::Queued("default".to_owned()), false)]
 fn only_belays_own_new_job_is_started(
     #[case] name: Option<&str>,
     #[case] is_owned_by_release: bool,
@@ -110,11 +222,17 @@ fn only_belays_own_new_job_is_started(
     #[case] expected: bool,
 ) {
     let name = name.map_or_else(|| job_name("web", "", 1), str::to_owned);
-    let job = Job { uid: "7".to_owned(), is_owned_by_release, state, trouble: None };
-    let facts = answer(&name, None, Found { job: Some(job), template: None });
+    let job = Job { uid: "7".to_owned(), is_owned_by_release, state, ..Job::default() };
+    let facts = answer(&name, None, Found { job: Some(job), ..Found::default() });
     let since = Timestamp::UNIX_EPOCH;
-    let record =
-        Record { job: name, uid: "7".to_owned(), attempt: 1, since, outcome: Outcome::Running };
+    let record = Record {
+        job: name,
+        uid: "7".to_owned(),
+        attempt: 1,
+        since,
+        outcome: Outcome::Running,
+        trouble: None,
+    };
     let next = with("web", "", &facts, |one| one.follow(&record).next);
     assert_eq!(matches!(next, Next::Write(_)), expected, "{next:?}");
 }

@@ -1,6 +1,6 @@
 //! The events that wait for one webhook.
 
-use super::Event;
+use super::{Event, urgency};
 
 const CAPACITY: usize = 1_000;
 /// Keeps an ordinary message near 25 kB. Mattermost refuses requests above 300 kB.
@@ -11,11 +11,11 @@ const EVENTS_PER_MESSAGE: usize = 100;
 pub struct Backlog(Vec<Event>);
 
 impl Backlog {
-    /// Adds an event. A full queue drops and returns its oldest success, or else its oldest event.
+    /// Adds an event. A full queue drops and returns its oldest good news, or else its oldest event.
     pub fn push(&mut self, event: Event) -> Option<Event> {
         self.0.push(event);
         (self.0.len() > CAPACITY).then(|| {
-            let oldest = self.0.iter().position(Event::is_success).unwrap_or(0);
+            let oldest = self.0.iter().position(Event::is_good_news).unwrap_or(0);
             self.0.remove(oldest)
         })
     }
@@ -24,13 +24,13 @@ impl Backlog {
         self.0.is_empty()
     }
 
-    /// Removes the events of the next message, oldest first. Successes only fill the room that problems leave.
+    /// Removes the events of the next message, oldest first. Good news only fills the room that is left.
     pub fn take(&mut self) -> Vec<Event> {
-        let problems = self.0.iter().filter(|event| !event.is_success()).count();
-        let mut problems = problems.min(EVENTS_PER_MESSAGE);
-        let mut successes = EVENTS_PER_MESSAGE - problems;
-        let fits = |event: &mut Event| {
-            let room = if event.is_success() { &mut successes } else { &mut problems };
+        let urgency = urgency(&self.0);
+        let mut urgent = urgency.iter().filter(|is| **is).count().min(EVENTS_PER_MESSAGE);
+        let (mut others, mut urgency) = (EVENTS_PER_MESSAGE - urgent, urgency.into_iter());
+        let fits = |_: &mut Event| {
+            let room = if urgency.next() == Some(true) { &mut urgent } else { &mut others };
             room.checked_sub(1).map(|left| *room = left).is_some()
         };
         self.0.extract_if(.., fits).collect()
@@ -54,6 +54,14 @@ mod tests {
         assert_eq!(messages.each_ref().map(Vec::len), [100, 100, 100, 1]);
         assert_eq!((&*messages[0][0].target, &*messages[0][99].target), ("t0", "web"));
         assert!(backlog.is_empty());
+    }
+
+    #[test]
+    fn a_failure_does_not_overtake_its_own_target_s_success() {
+        let mut backlog = filled(Succeeded, 300);
+        backlog.push(Event::example(Failed, "t250"));
+        let own = backlog.take().into_iter().filter(|event| event.target == "t250");
+        assert_eq!(own.map(|event| event.kind).collect::<Vec<_>>(), [Succeeded, Failed]);
     }
 
     #[test]

@@ -2,36 +2,62 @@
 
 use std::collections::BTreeMap;
 
+use belay_api::limits;
 use serde::Serialize;
 
-use super::{Event, Kind};
+use super::{Event, Kind, urgency};
 use crate::text;
 
-/// Slack advises at most 4,000 characters. This leaves room for the summary of the rest.
-const TEXT_BYTES: usize = 3_500;
+/// Room for the cluster's name and the summary of the rest.
+const RESERVE: usize = 500;
 /// Longer than any command that an event suggests.
 const FIELD_CHARS: usize = 1_000;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Format {
+    /// `text`, `cluster` and `events`.
+    #[default]
+    Full,
+    /// Only `text`, because Google Chat refuses other fields.
+    Text,
+}
+
+impl Format {
+    /// Slack advises at most 4,000 characters, and Discord refuses more than 2,000.
+    fn limit(self) -> usize {
+        match self {
+            Self::Full => 4_000,
+            Self::Text => 2_000,
+        }
+    }
+}
 
 /// There is no `type` at this level, although Standard Webhooks recommends one: Mattermost reads it as the
 /// type of the post, and refuses those that it does not know.
 #[derive(Debug, Serialize)]
 pub struct Message<'a> {
     text: String,
+    #[serde(flatten)]
+    fields: Option<Fields<'a>>,
+}
+
+#[derive(Debug, Serialize)]
+struct Fields<'a> {
     cluster: Option<&'a str>,
     events: &'a [Event],
 }
 
 impl<'a> Message<'a> {
-    pub fn new(cluster: Option<&'a str>, events: &'a [Event]) -> Self {
+    pub fn new(format: Format, cluster: Option<&'a str>, events: &'a [Event]) -> Self {
         let mut lines: Vec<_> =
             cluster.iter().map(|name| format!("Cluster {}:", code(name))).collect();
-        let mut ordered: Vec<_> = events.iter().collect();
-        ordered.sort_by_key(|event| event.is_success());
+        let mut ordered: Vec<_> = events.iter().zip(urgency(events)).collect();
+        ordered.sort_by_key(|(_, is_urgent)| !is_urgent);
         let (mut bytes, mut omitted) = (0, BTreeMap::<Kind, usize>::new());
-        for event in ordered {
+        for (event, _) in ordered {
             let (is_first, line) = (bytes == 0, line(event));
             bytes += line.len() + 1;
-            if is_first || bytes <= TEXT_BYTES {
+            if is_first || bytes + RESERVE <= format.limit() {
                 lines.push(line);
             } else {
                 *omitted.entry(event.kind).or_default() += 1;
@@ -42,7 +68,10 @@ impl<'a> Message<'a> {
             let counts = counts.collect::<Vec<_>>().join(", ");
             lines.push(format!("And more: {counts}. Next: `kubectl release status -A`"));
         }
-        Self { text: lines.join("\n"), cluster, events }
+        Self {
+            text: limits::clip(&lines.join("\n"), format.limit()),
+            fields: (format == Format::Full).then_some(Fields { cluster, events }),
+        }
     }
 }
 
@@ -54,6 +83,8 @@ fn summary(kind: Kind) -> &'static str {
         Kind::RollbackFailed => "could not be rolled back",
         Kind::Stalled => "stalled",
         Kind::Unavailable => "unavailable",
+        Kind::Resumed => "no longer stalled",
+        Kind::Available => "available again",
         Kind::Succeeded => "updated",
     }
 }
@@ -72,6 +103,8 @@ fn line(event: &Event) -> String {
         Kind::Stalled if to.is_none() || from == to => format!("is stalled{}", part(" at", from)),
         Kind::Stalled => format!("is stalled on the way{way}"),
         Kind::Unavailable => format!("is unavailable{}", part(" at", to)),
+        Kind::Resumed => format!("is no longer stalled{}", part(" at", from)),
+        Kind::Available => format!("is available again{}", part(" at", to)),
         Kind::Succeeded => format!("was updated{way}"),
     };
     let target = code(&format!("{}/{}", event.namespace, event.target));
@@ -126,7 +159,7 @@ mod tests {
         let cause = Some("app keeps crashing".to_owned());
         let events = [Event { cause, ..Event::example(Kind::Failed, "web") }];
         assert_eq!(
-            json!(Message::new(Some("prod"), &events)),
+            json!(Message::new(Format::Full, Some("prod"), &events)),
             json!({
                 "text": "Cluster `prod`:\n`shop/web` failed to update from `v1.0.0` to `v1.1.0`. \
                          Cause: `app keeps crashing`. Next: `kubectl release why web -n shop`",
@@ -145,7 +178,7 @@ mod tests {
     fn a_long_message_shows_problems_and_counts_the_rest() {
         let mut events = vec![Event::example(Kind::Succeeded, "web"); 99];
         events.push(Event::example(Kind::RolledBack, "api.eu"));
-        let text = Message::new(None, &events).text;
+        let text = Message::new(Format::Full, None, &events).text;
         let lines: Vec<_> = text.lines().collect();
         assert_eq!(
             lines[0],
@@ -154,6 +187,18 @@ mod tests {
         );
         let rest = format!("And more: {} updated.", events.len() - (lines.len() - 1));
         assert!(lines[lines.len() - 1].starts_with(&rest) && text.len() < 4_000, "{text}");
+    }
+
+    #[test]
+    fn the_short_format_has_only_text_and_keeps_each_target_in_the_order_of_time() {
+        let mut events = vec![Event::example(Kind::Succeeded, "api"); 60];
+        let kinds = [Kind::Succeeded, Kind::Unavailable, Kind::Available, Kind::RolledBack];
+        events.extend(kinds.map(|kind| Event::example(kind, "web")));
+        let body = json!(Message::new(Format::Text, Some("prod"), &events));
+        let text = body["text"].as_str().unwrap();
+        assert!(body.as_object().unwrap().len() == 1 && text.len() <= 2_000, "{body}");
+        let lines: Vec<_> = text.lines().skip(1).take(4).collect();
+        assert_eq!(lines, events[60..].iter().map(line).collect::<Vec<_>>());
     }
 
     #[rstest]
@@ -185,7 +230,7 @@ mod tests {
                 cause: Some(value.to_owned()),
                 ..Event::example(Kind::Failed, value)
             };
-            let text = |value: &str| Message::new(Some(value), &[event(value)]).text;
+            let text = |value: &str| Message::new(Format::Full, Some(value), &[event(value)]).text;
             let outside = |text: &str| text.split('`').step_by(2).collect::<String>();
             let shown = text(&value);
             prop_assert_eq!(outside(&shown), outside(&text("plain")));

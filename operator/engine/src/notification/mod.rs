@@ -4,10 +4,15 @@ mod backlog;
 mod message;
 pub mod news;
 
-use jiff::Timestamp;
-use serde::Serialize;
+use std::{collections::BTreeSet, str::FromStr};
 
-pub use self::{backlog::Backlog, message::Message};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize, de::IntoDeserializer as _};
+
+pub use self::{
+    backlog::Backlog,
+    message::{Format, Message},
+};
 
 /// Something that happened to a target. Receivers parse these fields, so they may only be added to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
@@ -24,11 +29,11 @@ pub struct Event {
     /// The reason of the condition that changed.
     pub reason: String,
     pub cause: Option<String>,
-    /// The command to run next, quoted for a shell.
+    /// The command to run next, quoted for a shell. It only reads.
     pub next: String,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Kind {
     #[serde(rename = "release.failed")]
     Failed,
@@ -42,14 +47,56 @@ pub enum Kind {
     Stalled,
     #[serde(rename = "target.unavailable")]
     Unavailable,
+    #[serde(rename = "target.resumed")]
+    Resumed,
+    #[serde(rename = "target.available")]
+    Available,
     #[serde(rename = "release.succeeded")]
     Succeeded,
 }
 
+impl FromStr for Kind {
+    type Err = serde::de::value::Error;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        Self::deserialize(text.into_deserializer())
+    }
+}
+
+/// What one webhook gets. An empty list allows everything.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Subscription {
+    pub namespaces: Vec<String>,
+    pub types: Vec<Kind>,
+    pub format: Format,
+}
+
+impl Subscription {
+    pub fn wants(&self, event: &Event) -> bool {
+        (self.namespaces.is_empty() || self.namespaces.contains(&event.namespace))
+            && (self.types.is_empty() || self.types.contains(&event.kind))
+    }
+}
+
+/// For each event, whether it goes before good news: it is a problem, or a later event of its target is.
+/// So the events of one target stay in the order of time.
+fn urgency(events: &[Event]) -> Vec<bool> {
+    let mut troubled = BTreeSet::new();
+    let backwards = events.iter().rev().map(|event| {
+        let target = (&event.namespace, &event.target);
+        if !event.is_good_news() {
+            troubled.insert(target);
+        }
+        troubled.contains(&target)
+    });
+    let mut urgent: Vec<_> = backwards.collect();
+    urgent.reverse();
+    urgent
+}
+
 impl Event {
-    /// Successes are sent and shown after problems, and dropped before them.
-    fn is_success(&self) -> bool {
-        self.kind == Kind::Succeeded
+    fn is_good_news(&self) -> bool {
+        matches!(self.kind, Kind::Succeeded | Kind::Resumed | Kind::Available)
     }
 
     #[cfg(test)]

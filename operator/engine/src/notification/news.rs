@@ -20,10 +20,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
 use super::{Event, Kind};
 use crate::{
     history::{
-        activations, condition, from_release, has_ended, is_system, last_activation, name,
-        open_activation, tag, to_release,
+        activations, analysis_failure, condition, from_release, has_ended, has_failed, is_system,
+        last_activation, name, open_activation, tag, to_release,
     },
+    migration::{has_succeeded, newer_schema},
     text,
+    version::{Rank, TagPattern},
 };
 
 const CAUSE_CHARS: usize = 500;
@@ -71,18 +73,46 @@ impl Subject<'_> {
                 && !had
         });
         if let Some(blocked) = turned("Blocked", "True").or(failed_again) {
-            let mut event = event(Kind::Blocked, blocked);
-            // A Release that never ran has no other event, and its message says what failed.
-            if last_activation(after).is_some() || event.cause.is_none() {
-                let meaning =
-                    blocked.reason.parse::<BlockedReason>().ok().map(NamedValue::describe);
-                let meaning = meaning.and_then(|text| text.split_once(": "));
-                event.cause = meaning.map(|(_, text)| text.trim_end_matches('.').to_owned());
-            }
-            events.push(event);
+            let cause = self.cause_of_block(after, blocked);
+            events.push(Event { cause, ..event(Kind::Blocked, blocked) });
         }
         events.extend(turned(AVAILABLE, "False").map(|lost| event(Kind::Unavailable, lost)));
+        let was_lost = condition(before, AVAILABLE).is_some_and(|one| one.status == "False");
+        let is_back = turned(AVAILABLE, "True").filter(|_| was_lost);
+        events.extend(is_back.map(|back| event(Kind::Available, back)));
         events
+    }
+
+    fn cause_of_block(&self, release: &Release, blocked: &Condition) -> Option<String> {
+        // A Release that never ran has failed its migration, and the condition has the error.
+        let Some(last) = last_activation(release) else { return cause(&blocked.message) };
+        let put_back = |who: &str| {
+            let earlier = self.active().unwrap_or("an earlier image");
+            cause(&format!("{who} put {earlier} back{}", self.schema(Some(release), earlier)))
+        };
+        match blocked.reason.parse().ok()? {
+            BlockedReason::RolledBackByHelm => put_back("Helm"),
+            BlockedReason::RolledBackByPerson => put_back(last.changed_by().unwrap_or("a person")),
+            _ if has_failed(release) => {
+                let healthy = condition(release, "Healthy").map(|one| &*one.message);
+                cause(healthy.filter(|text| !text.is_empty()).or(last.message.as_deref())?)
+            }
+            _ => analysis_failure(release).and_then(cause).or_else(|| {
+                let mut all =
+                    self.rollbacks.iter().filter(|one| from_release(one) == Some(name(release)));
+                cause(&reason_for(all.find(|one| !has_ended(one))?))
+            }),
+        }
+    }
+
+    /// An addition to a cause, if the version that was left has migrated the database.
+    fn schema(&self, left: Option<&Release>, running: &str) -> String {
+        let rank = |tag| Rank::of(tag, &TagPattern::default(), None);
+        left.filter(|left| {
+            has_succeeded(left, self.prefix) && !rank(running).is_above(&rank(tag(left)))
+        })
+        .map(|left| format!("; {}", newer_schema(running, tag(left))))
+        .unwrap_or_default()
     }
 
     pub fn rollback_written(&self, before: &Rollback, after: &Rollback) -> Option<Event> {
@@ -103,16 +133,15 @@ impl Subject<'_> {
             SucceededReason::Rejected if is_automatic => Kind::RollbackFailed,
             _ => return None,
         };
-        let [from, to] = [from_release(after), to_release(after)].map(|wanted| {
-            let wanted = wanted?;
-            Some(self.releases.iter().copied().find(|one| name(one) == wanted).map_or(wanted, tag))
-        });
+        let release = |wanted: &str| self.releases.iter().copied().find(|one| name(one) == wanted);
+        let [from, to] = [from_release(after), to_release(after)]
+            .map(|wanted| wanted.map(|wanted| release(wanted).map_or(wanted, tag)));
         let mut event = self.event(kind, from, to, result);
         if kind == Kind::RolledBack {
-            let (principal, reason) = (&after.spec.initiated_by.principal, &after.spec.reason);
-            let cause =
-                if is_automatic { reason.clone() } else { format!("{principal}: {reason}") };
-            event.cause = text::one_line(&cause, CAUSE_CHARS);
+            // Added after the cut, so that a long error cannot push it out.
+            let schema = self.schema(from_release(after).and_then(release), to.unwrap_or_default());
+            event.cause =
+                text::one_line(&reason_for(after), CAUSE_CHARS).map(|text| text + &schema);
         }
         Some(event)
     }
@@ -123,10 +152,10 @@ impl Subject<'_> {
         after: &TargetStatus,
     ) -> Option<Event> {
         let before = before.map_or(&[][..], |status| &status.conditions);
-        let stalled = newly_true("Stalled", before, &after.conditions)?;
+        let (kind, stalled) = stall("Stalled", before, &after.conditions)?;
         let from = after.current.as_ref().and_then(|current| current.tag.as_deref());
         let to = after.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
-        Some(self.event(Kind::Stalled, from, to, stalled))
+        Some(self.event(kind, from, to, stalled))
     }
 
     /// A policy that should roll back and cannot. This is how a pipeline's target stalls: it has no
@@ -137,35 +166,34 @@ impl Subject<'_> {
         after: &AutomatedRollbackPolicy,
     ) -> Option<Event> {
         let before = before.status.as_ref().map_or(&[][..], |status| &status.conditions);
-        let blocked = newly_true("RollbackBlocked", before, &after.status.as_ref()?.conditions)?;
-        Some(self.event(Kind::Stalled, self.active(), None, blocked))
+        let (kind, blocked) = stall("RollbackBlocked", before, &after.status.as_ref()?.conditions)?;
+        Some(self.event(kind, self.active(), None, blocked))
     }
 
-    fn event(&self, kind: Kind, from: Option<&str>, to: Option<&str>, cause: &Condition) -> Event {
-        let command = |verb| {
-            let (target, namespace) = (shell::quote(self.target), shell::quote(self.namespace));
-            format!("kubectl release {verb} {target} -n {namespace}")
+    fn event(&self, kind: Kind, from: Option<&str>, to: Option<&str>, why: &Condition) -> Event {
+        let verb = match kind {
+            Kind::Succeeded | Kind::RolledBack | Kind::Blocked => "history",
+            Kind::Stalled => "why",
+            Kind::Failed
+            | Kind::RollbackFailed
+            | Kind::Unavailable
+            | Kind::Resumed
+            | Kind::Available => "status",
         };
+        let (target, namespace) = (shell::quote(self.target), shell::quote(self.namespace));
         let [from, to] = [from, to].map(|tag| tag.map(|tag| limits::clip(tag, limits::TAG)));
-        let next = match (kind, &to) {
-            (Kind::Blocked, Some(tag)) => {
-                format!("{} --allow {}", command("resume"), shell::quote(tag))
-            }
-            (Kind::Succeeded | Kind::RolledBack, _) => command("history"),
-            (Kind::Failed | Kind::RollbackFailed | Kind::Unavailable, _) => command("status"),
-            (Kind::Stalled | Kind::Blocked, _) => command("why"),
-        };
-        Event {
+        let event = Event {
             kind,
             timestamp: self.now,
             namespace: self.namespace.to_owned(),
             target: self.target.to_owned(),
             from,
             to,
-            reason: cause.reason.clone(),
-            cause: text::one_line(&cause.message, CAUSE_CHARS).filter(|_| kind != Kind::Succeeded),
-            next,
-        }
+            reason: why.reason.clone(),
+            cause: None,
+            next: format!("kubectl release {verb} {target} -n {namespace}"),
+        };
+        Event { cause: cause(&why.message).filter(|_| !event.is_good_news()), ..event }
     }
 
     /// Whether the active Release has failed or succeeded, and the condition that says so.
@@ -233,14 +261,30 @@ fn is(condition: &Condition, reason: impl NamedValue) -> bool {
     condition.reason == reason.as_str()
 }
 
-/// A condition that turned true, or stays true for another reason.
-fn newly_true<'a>(
+/// A message without the commands that it suggests. They change something, and are for somebody who has
+/// looked first.
+fn cause(message: &str) -> Option<String> {
+    let mut parts = message.split("; ");
+    let first = parts.next();
+    let kept: Vec<_> =
+        first.into_iter().chain(parts.filter(|one| !one.contains("kubectl "))).collect();
+    text::one_line(&kept.join("; "), CAUSE_CHARS)
+}
+
+fn reason_for(rollback: &Rollback) -> String {
+    let (principal, reason) = (&rollback.spec.initiated_by.principal, &rollback.spec.reason);
+    if is_system(rollback) { reason.clone() } else { format!("{principal}: {reason}") }
+}
+
+/// A stall that began, changed its reason or ended, with its condition.
+fn stall<'a>(
     type_: &str,
-    before: &[Condition],
+    before: &'a [Condition],
     after: &'a [Condition],
-) -> Option<&'a Condition> {
-    let now = find(after, type_).filter(|one| one.status == "True")?;
-    let is_old =
-        find(before, type_).is_some_and(|old| old.status == "True" && old.reason == now.reason);
-    (!is_old).then_some(now)
+) -> Option<(Kind, &'a Condition)> {
+    match [before, after].map(|all| find(all, type_).filter(|one| one.status == "True")) {
+        [Some(old), Some(new)] if old.reason == new.reason => None,
+        [_, Some(new)] => Some((Kind::Stalled, new)),
+        [old, None] => Some((Kind::Resumed, old?)),
+    }
 }

@@ -27,6 +27,7 @@ use crate::{
     driver::{Answer, Drivers, Request},
     judge::PodFacts,
     migration::MigrationFacts,
+    plan::Intent,
     selection::Versions,
 };
 
@@ -79,7 +80,7 @@ pub struct Observed {
     pub automation: Automation,
 }
 
-/// What runs around a target's rollouts: policies, analysis and the migration.
+/// What runs around a target's rollouts: policies, analysis, the migration and dry runs.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub struct Automation {
     /// The policies for this target.
@@ -88,6 +89,17 @@ pub struct Automation {
     pub analysis: Option<AnalysisFacts>,
     #[serde(default)]
     pub migration: MigrationFacts,
+    /// The last accepted dry runs of this target and of the other members, by target name. They are
+    /// lost with the process.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub dry_runs: BTreeMap<String, DryRun>,
+}
+
+/// An apply that the API server has accepted as a dry run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DryRun {
+    pub intent: Intent,
+    pub at: Timestamp,
 }
 
 /// All facts about a target that a pipeline deploys.

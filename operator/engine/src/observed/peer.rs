@@ -1,13 +1,15 @@
 //! Another member of a target's group.
 
 use belay_api::{
-    AnnotationPrefix, Release, Rollback, annotations::OwnAnnotation, target::TargetStatus,
+    AnnotationPrefix, Release, Rollback,
+    annotations::{MigrationAnnotation, OwnAnnotation},
+    reasons::ActiveReason,
+    target::TargetStatus,
 };
 use serde::{Deserialize, Serialize};
 
 use super::WorkloadFacts;
-use crate::history::{created, has_ended, open_activation};
-use crate::migration::{Outcome, Record};
+use crate::history::{created, has_ended, open_activation, reason};
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -25,15 +27,15 @@ impl Peer {
     /// Each member reads all others, so the size of a group is limited.
     pub const MAX_MEMBERS: usize = 50;
 
-    /// Whether other members must see this Release: it is active, blocked or being migrated.
+    /// Whether other members must see this Release: it is active or blocked, or it has a migration and
+    /// no later Release has superseded it.
     pub fn needs(release: &Release, prefix: &AnnotationPrefix) -> bool {
         let annotations = release.metadata.annotations.as_ref();
+        let has = |key: String| annotations.is_some_and(|all| all.contains_key(&key));
         open_activation(release).is_some()
-            || annotations.is_some_and(|all| all.contains_key(&prefix.key(OwnAnnotation::Blocked)))
-            || matches!(
-                Record::of(release, prefix),
-                Some(Ok(Record { outcome: Outcome::Running, .. }))
-            )
+            || has(prefix.key(OwnAnnotation::Blocked))
+            || (has(prefix.key(MigrationAnnotation::Migration))
+                && reason(release, "Active") != Some(ActiveReason::Superseded))
     }
 
     /// A Rollback that has not ended, or else the newest.

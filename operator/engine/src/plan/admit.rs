@@ -73,10 +73,11 @@ fn awaits_opt_in(target: &Target<'_>) -> Option<String> {
     let was_refused =
         Stall::InvalidConfig.is_reason(&stall.reason) && stall.message.contains(ONE_REPOSITORY);
     (was_refused && !target.has_one_image() && target.config.hold.is_none()).then(|| {
-        let args = format!("{} -n {}", target.config.target, target.observed.namespace);
         format!(
             "before Belay's upgrade this was refused ({ONE_REPOSITORY}); to update all of them now: \
-             kubectl release hold {args}, then kubectl release resume {args}"
+             {}, then {}",
+            target.command("hold"),
+            target.command("resume")
         )
     })
 }

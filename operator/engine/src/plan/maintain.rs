@@ -28,10 +28,13 @@ pub(super) fn maintain(
     wanted: Option<&str>,
     findings: &mut Findings,
 ) -> Outcome {
-    policy_steps(target)
-        .status
-        .or_else(|| migration::follow(target, findings))
-        .or_else(|| start_analysis(target, rollout, findings))
+    if let Some(step) = policy_steps(target).status {
+        return Outcome::Write(step);
+    }
+    if let busy @ (Outcome::Write(_) | Outcome::Undecided) = migration::follow(target, findings) {
+        return busy;
+    }
+    start_analysis(target, rollout, findings)
         .or_else(|| cull(target, wanted, findings))
         .map_or(Outcome::Idle, Outcome::Write)
 }

@@ -7,7 +7,7 @@ use belay_api::{
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::Step;
+use super::{Intent, Step};
 use crate::{analysis::TemplateQuery, driver::Request, migration::Query};
 
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -76,6 +76,8 @@ pub enum Lookup {
     Deployment(Box<Request>),
     /// Read the Job of a migration, or its template.
     Migration(Query),
+    /// Send this apply as a dry run, to the workload of this target or of another member of its group.
+    DryRun { target: String, intent: Box<Intent> },
 }
 
 /// An event on the workload. The constructors allow only the reasons that the reference lists.

@@ -38,7 +38,7 @@ pub(super) fn check(
     let active = target.active?;
     let terms = target.terms(open_activation(active)?.start_time.0);
     let facts = target.rollout_facts();
-    let stuck = stuck_pods(&facts, &terms);
+    let stuck = stuck_pods(&facts, &terms, target.now);
     let first = stuck.first()?;
     let is_own_move = !is_written_by_other(active)
         && target.annotated_release().is_some_and(|annotated| is_same(annotated, active));

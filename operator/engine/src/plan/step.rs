@@ -11,7 +11,9 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use serde::{Deserialize, Serialize};
 
-use crate::{annotations::ContainerName, migration::JobWrite, pause::Claim};
+use crate::{
+    annotations::ContainerName, migration::JobWrite, observed::WorkloadFacts, pause::Claim,
+};
 
 /// One write. A status is written whole, and creating an object that exists is no error.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -145,6 +147,13 @@ pub struct Intent {
     /// The number of a Rollback's attempt; `None` for other moves.
     #[serde(default)]
     pub attempt: Option<i32>,
+}
+
+impl Intent {
+    /// Whether it was decided from the spec that the workload has now.
+    pub(super) fn is_for(&self, workload: &WorkloadFacts) -> bool {
+        self.from.uid == workload.uid && self.generation == workload.rollout.generation
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

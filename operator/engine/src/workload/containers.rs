@@ -21,7 +21,7 @@ pub fn followed_containers(
             return Err(format!("more than {} containers", limits::CONTAINERS));
         }
         if !live.iter().any(|one| one.name == name) {
-            return Err(format!("the workload has no container {name}; it has {}", list(live)));
+            return Err(format!("there is no container {name}; it has {}", list(live)));
         }
         containers.push(name);
     }

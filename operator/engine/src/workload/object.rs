@@ -41,6 +41,7 @@ pub struct Spec {
     pub(super) progress_deadline_seconds: Option<i32>,
     pub(super) strategy: DeploymentStrategy,
     // StatefulSet
+    pub(super) min_ready_seconds: i32,
     pub(super) pod_management_policy: Option<String>,
     pub(super) update_strategy: StatefulSetUpdateStrategy,
     // CronJob
@@ -66,6 +67,7 @@ pub struct PodSpec {
     init_containers: Option<Vec<Container>>,
     pub image_pull_secrets: Option<Vec<LocalObjectReference>>,
     pub service_account_name: Option<String>,
+    pub(super) termination_grace_period_seconds: Option<i64>,
     node_name: Option<String>,
     node_selector: Option<BTreeMap<String, String>>,
     os: Option<PodOS>,

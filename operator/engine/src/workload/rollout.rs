@@ -76,8 +76,9 @@ impl WorkloadObject {
     fn stateful_set(&self, counts: Facts) -> Facts {
         let strategy = &self.spec.update_strategy;
         let partition = strategy.rolling_update.as_ref().and_then(|update| update.partition);
+        let is_recreated = strategy.type_.as_deref() == Some("Recreate");
         let unsupported = match (strategy.type_.as_deref(), partition) {
-            (Some(other), _) if other != "RollingUpdate" => {
+            (Some(other), _) if other != "RollingUpdate" && !is_recreated => {
                 Some(format!("spec.updateStrategy.type is {other}"))
             }
             (_, Some(partition @ 1..)) => {
@@ -85,18 +86,25 @@ impl WorkloadObject {
             }
             _ => None,
         };
-        // It replaces one pod at a time. Pods that a scale-out has not created yet are not missing.
-        let needed = counts.wanted.min(counts.replicas).saturating_sub(1).max(1);
+        // The API server drops the field unless the controller honours it.
+        let at_once = strategy.rolling_update.as_ref().and_then(|one| one.max_unavailable.as_ref());
+        let at_once = self.hundredths(at_once).map_or(1, |hundredths| (hundredths / 100).max(1));
+        // Pods that a scale-out has not created yet are not missing.
+        let needed = counts.wanted.min(counts.replicas).saturating_sub(at_once).max(1);
         let available = counts.wanted == 0 || counts.available >= needed;
+        let grace = self.spec.pod().and_then(|pod| pod.termination_grace_period_seconds);
         Facts {
             // Such a strategy holds a rollout as `spec.paused` does, so no deadline may run.
             paused: unsupported.is_some(),
-            max_unavailable: 1,
+            max_unavailable: if is_recreated { 0 } else { at_once },
             availability: Some(Availability { available, since: self.status_written() }),
             kind: KindFacts::StatefulSet(StatefulSetFacts {
                 update_revision: self.status.update_revision.clone(),
                 is_complete: self.status.current_revision == self.status.update_revision,
-                is_ordered: self.spec.pod_management_policy.as_deref() != Some("Parallel"),
+                is_ordered: !is_recreated
+                    && self.spec.pod_management_policy.as_deref() != Some("Parallel"),
+                min_ready_seconds: self.spec.min_ready_seconds.max(0).into(),
+                grace_seconds: grace.unwrap_or_default().max(0),
                 unsupported,
             }),
             ..counts
@@ -110,14 +118,18 @@ impl WorkloadObject {
     /// As the Deployment controller computes it: rounded down, but 1 if no surge is allowed either.
     fn max_unavailable(&self) -> Option<i32> {
         let update = self.spec.strategy.rolling_update.as_ref()?;
-        let hundredths = |value: Option<&IntOrString>| match value? {
+        let least = i32::from(self.hundredths(update.max_surge.as_ref()) == Some(0));
+        Some((self.hundredths(update.max_unavailable.as_ref())? / 100).max(least))
+    }
+
+    /// A number of pods or a percentage of the replicas, in hundredths of a pod.
+    fn hundredths(&self, value: Option<&IntOrString>) -> Option<i32> {
+        match value? {
             IntOrString::Int(pods) => pods.checked_mul(100),
             IntOrString::String(text) => {
                 text.strip_suffix('%')?.parse::<i32>().ok()?.checked_mul(self.spec.replicas?)
             }
-        };
-        let least = i32::from(hundredths(update.max_surge.as_ref()) == Some(0));
-        Some((hundredths(update.max_unavailable.as_ref())? / 100).max(least))
+        }
     }
 
     /// The counts have held at least since this time.

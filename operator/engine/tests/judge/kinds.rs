@@ -7,7 +7,7 @@ use belay_engine::{
 use rstest::rstest;
 use serde_json::{Value, from_value, json};
 
-use crate::samples::{crashing, pod, ready, replay, terms, unobserved, waiting, with_pods};
+use crate::samples::{at, crashing, pod, ready, replay, terms, unobserved, waiting, with_pods};
 
 /// Builds a StatefulSet whose spec asks for three replicas.
 fn stateful_set(spec: &Value, [replicas, updated, available]: [i32; 3]) -> Facts {
@@ -82,16 +82,46 @@ fn an_unready_old_pod_blocks_an_ordered_rollout(
     #[case] expected: &str,
     #[case] also_forward: bool,
 ) {
-    let names = |facts: &Facts, is_rollback| {
-        let stuck = stuck_pods(facts, &Terms { is_rollback, ..terms() });
+    let names = |facts: &Facts, is_rollback, second| {
+        let stuck = stuck_pods(facts, &Terms { is_rollback, ..terms() }, at(second));
         stuck.iter().map(|pod| pod.name.as_str()).collect::<Vec<_>>().join(" ")
     };
     let ordered = with_pods(stateful_set(&json!({}), [3, 2, 2]), &pods);
-    assert_eq!(names(&ordered, true), expected);
-    assert_eq!(names(&ordered, false), if also_forward { expected } else { "" });
-    assert_eq!(names(&unobserved(ordered), true), "");
+    assert_eq!(names(&ordered, true, 5), expected);
+    assert_eq!(names(&ordered, false, 5), if also_forward { expected } else { "" });
+    assert_eq!(names(&unobserved(ordered), true, 5), "");
     let parallel = stateful_set(&json!({ "podManagementPolicy": "Parallel" }), [3, 2, 2]);
-    assert_eq!(names(&with_pods(parallel, &pods), true), "");
+    let parallel = with_pods(parallel, &pods);
+    assert_eq!([names(&parallel, true, 29), names(&parallel, false, 40)], ["", ""]);
+    assert_eq!(names(&parallel, true, 40), expected, "it has outlasted the rollback");
+}
+
+#[rstest]
+#[case::one(json!({}), 1)]
+#[case::number(json!({ "rollingUpdate": { "maxUnavailable": 2 } }), 2)]
+#[case::rounded_down(json!({ "rollingUpdate": { "maxUnavailable": "70%" } }), 2)]
+#[case::at_least_one(json!({ "rollingUpdate": { "maxUnavailable": "10%" } }), 1)]
+#[case::recreate(json!({ "type": "Recreate" }), 0)]
+fn the_strategy_says_how_many_pods_may_be_down(#[case] strategy: Value, #[case] expected: i32) {
+    let facts = stateful_set(&json!({ "updateStrategy": strategy }), [3, 2, 1]);
+    assert_eq!((facts.max_unavailable, facts.paused), (expected, false));
+    assert_eq!(facts.availability.unwrap().available, expected == 2);
+}
+
+#[rstest]
+#[case::min_ready_seconds(900, None, 1_501)]
+#[case::grace_period(0, Some(4_800), 5_400)]
+fn waits_that_the_spec_asks_for_do_not_count_against_the_deadline(
+    #[case] min_ready: i32,
+    #[case] grace_ends: Option<i64>,
+    #[case] deadline: i64,
+) {
+    let set = stateful_set(&json!({ "minReadySeconds": min_ready }), [3, 1, 2]);
+    let (deleting, grace_ends) = (grace_ends.is_some(), grace_ends.map(at));
+    let ending = PodFacts { deleting, grace_ends, ..old(ready(pod("db-1", -90))) };
+    let (before, after) = (with_pods(set.clone(), &[ending]), with_pods(set, &[]));
+    let samples = [(1, before), (deadline - 1, after.clone()), (deadline, after)];
+    assert_eq!(replay(&terms(), &samples).0, ["rolling", "rolling", "failed DeadlineExceeded"]);
 }
 
 #[test]

@@ -6,7 +6,7 @@ use belay_api::conditions::find;
 use belay_engine::{
     history::{has_failed, is_healthy, open_activation, tag},
     observed::Peer,
-    plan::{Plan, Step},
+    plan::{Lookup, Plan, Step},
     workload::WorkloadKind,
 };
 use rstest::rstest;
@@ -22,6 +22,8 @@ const WEB: usize = 0;
 const JOBS: usize = 1;
 const REPORT: usize = 2;
 const SEQUENCES: u64 = 40;
+/// A field manager that Belay does not force.
+const FOREIGN: &str = "terraform";
 
 struct Group {
     members: Vec<World>,
@@ -120,13 +122,28 @@ impl Group {
     }
 
     fn reconcile(&mut self, index: usize, crash: Crash) -> Result<(Effects, Plan), String> {
-        let others = self.members.iter().enumerate().filter(|(other, _)| *other != index);
-        let peers = others.map(|(_, other)| peer(other)).collect();
+        let peers = self.peers(index).map(peer).collect();
+        let own = |one: &World| {
+            Some((one.name().to_owned(), one.seen.automation.dry_runs.get(one.name())?.clone()))
+        };
+        let dry_runs = self.peers(index).chain([&self.members[index]]).filter_map(own).collect();
         value_mut(&mut self.members[index].seen.neighbours).peers = peers;
-        let before = self.members[index].image().to_owned();
+        self.members[index].seen.automation.dry_runs = dry_runs;
+        let (before, started) = (self.members[index].image().to_owned(), self.jobs.started.len());
         std::mem::swap(&mut self.jobs, &mut self.members[index].jobs);
         let (effects, plan) = self.members[index].reconcile(crash)?;
         std::mem::swap(&mut self.jobs, &mut self.members[index].jobs);
+        for lookup in plan.lookups.iter().filter(|_| crash == Crash::Never) {
+            let Lookup::DryRun { target, intent } = lookup else { continue };
+            let other = self.members.iter().position(|one| one.name() == target);
+            other
+                .filter(|other| *other != index)
+                .into_iter()
+                .for_each(|other| self.members[other].dry_run(intent));
+        }
+        if let Some([image, ..]) = self.jobs.started.get(started).map(Vec::as_slice) {
+            self.check_writes(index, image)?;
+        }
         if self.is_crashing && effects.wrote && self.members[index].seen.refused.is_none() {
             self.members[index].forget();
         }
@@ -139,12 +156,53 @@ impl Group {
         Ok((effects, plan))
     }
 
+    /// The other members of a world's group. A world that has left it has none.
+    fn peers(&self, index: usize) -> impl Iterator<Item = &World> {
+        let group = self.members[index].annotation("group");
+        let others = self.members.iter().enumerate().filter(move |(other, _)| *other != index);
+        others
+            .map(|(_, other)| other)
+            .filter(move |one| group.is_some() && one.annotation("group") == group)
+    }
+
+    /// Nothing may begin while a member's write of `image` would be refused.
+    fn check_writes(&self, index: usize, image: &str) -> Result<(), String> {
+        let behind =
+            self.peers(index).chain([&self.members[index]]).filter(|one| one.image() != image);
+        let mut refusing = behind.filter(|one| {
+            one.unsigned.contains(image)
+                || one.deployment.containers[0].owners.contains_key(FOREIGN)
+        });
+        refusing.next().map_or(Ok(()), |one| {
+            Err(format!("{index} began {image}, which {} cannot take", one.name()))
+        })
+    }
+
+    /// Lets a member leave the group, or join it again.
+    fn toggle_membership(&mut self, index: usize) {
+        let joins = self.members[index].annotation("group").is_none();
+        let before = Some("migrate").filter(|_| joins && !self.jobs.template.is_empty());
+        self.members[index].annotate("group", joins.then_some("shop"));
+        self.members[index].annotate("before", before);
+    }
+
+    fn lift_refusals(&mut self) {
+        for member in &mut self.members {
+            member.unsigned.clear();
+            if member.deployment.containers[0].owners.remove(FOREIGN).is_some() {
+                member.touch(true);
+            }
+        }
+    }
+
     fn check_update(&self, index: usize) -> Result<(), String> {
         let moved = &self.members[index];
-        if !self.jobs.template.is_empty() && !self.jobs.has_succeeded(moved.image()) {
+        self.check_writes(index, moved.image())?;
+        let migrates = !self.jobs.template.is_empty() && moved.annotation("group").is_some();
+        if migrates && !self.jobs.has_succeeded(moved.image()) {
             return Err(format!("{index} moved to {} before its migration", version(moved)));
         }
-        for other in self.members.iter().filter(|other| !std::ptr::eq(*other, moved)) {
+        for other in self.peers(index) {
             let wrong = |what| Err(format!("{index} moved to {} although {what}", version(moved)));
             let mut releases = other.releases();
             let active = releases.find(|one| open_activation(one).is_some());
@@ -158,7 +216,9 @@ impl Group {
             if active.is_some_and(has_failed) {
                 return wrong("it has failed on a member");
             }
-            let is_done = active.is_some_and(|one| is_healthy(one) || other.was_scaled_to_zero);
+            let is_done = active.map_or(other.image() == moved.image(), |one| {
+                is_healthy(one) || other.was_scaled_to_zero
+            });
             if moved.deployment.kind == WorkloadKind::CronJob && !is_done {
                 return wrong("a member is not healthy on it");
             }
@@ -189,10 +249,25 @@ impl Group {
 
     fn random_move(&mut self, rng: &mut Rng, next: &mut u32) -> Result<(), String> {
         let index = rng.roll(self.members.len());
-        if rng.roll(2) == 0 {
-            self.jobs.end(rng.roll(4) > 0);
+        match rng.roll(12) {
+            0..=4 => self.jobs.end(rng.roll(4) > 0),
+            5 => self.jobs.delete(),
+            _ => {}
         }
-        match rng.roll(20) {
+        match rng.roll(25) {
+            20 => self.toggle_membership(JOBS),
+            21 => {
+                let member = &mut self.members[index];
+                member.deployment.containers[0].owners.insert(FOREIGN.to_owned(), member.now);
+                member.touch(true);
+            }
+            22 => {
+                let versions = [*next, *next + 1].map(|minor| image(&format!("1.{minor}.0")));
+                self.members[index].unsigned.extend(versions);
+                // A dry run's answer counts for this long.
+                self.set_time(self.members[0].now + 30);
+            }
+            23 | 24 => self.lift_refusals(),
             0..=5 => {
                 (0..=rng.roll(8))
                     .try_for_each(|_| self.reconcile(index, Crash::Never).map(drop))?;
@@ -230,6 +305,10 @@ fn run(seed: u64) -> Result<(), String> {
     let mut group = if seed.is_multiple_of(2) { Group::migrating() } else { Group::new() };
     let (mut rng, mut next) = (Rng::new(seed), 0);
     (0..40).try_for_each(|_| group.random_move(&mut rng, &mut next))?;
+    if group.members[JOBS].annotation("group").is_none() {
+        group.toggle_membership(JOBS);
+    }
+    group.lift_refusals();
     for _ in 0..3 {
         group.migrate(true)?;
     }
@@ -494,14 +573,14 @@ fn a_rejected_release_stays_blocked_when_the_member_that_went_back_is_deleted() 
 #[test]
 fn a_member_that_helm_moved_ahead_shows_and_the_others_follow() {
     let mut group = Group::new();
-    group.members.remove(REPORT);
+    group.members[JOBS].registry.insert(image("1.1.0"));
     group.members[JOBS].write_image("helm", &image("1.1.0"));
     group.work(200).unwrap();
     let status = condition(&group.members[WEB], "Ready");
     assert_eq!(status, "Progressing: jobs of the group shop runs 1.1.0, not v1.0.0");
     group.publish("1.1.0");
     group.work(200).unwrap();
-    assert_eq!((group.versions(), &*ready(&group.members[WEB])), (vec!["1.1.0"; 2], "Ready"));
+    assert_eq!((group.versions(), &*ready(&group.members[WEB])), (vec!["1.1.0"; 3], "Ready"));
 }
 
 #[test]
@@ -579,4 +658,68 @@ fn the_migration_gets_the_images_of_all_members() {
     group.publish("1.1.0");
     group.work(10).unwrap();
     assert_eq!(group.jobs.started, [[image("1.1.0"), worker("1.1.0")]]);
+}
+
+#[rstest]
+#[case::foreign_owner(true, "terraform owns the image")]
+#[case::admission(false, "it is unsigned")]
+fn nothing_begins_while_one_member_s_write_would_be_refused(
+    #[case] is_owned: bool,
+    #[case] cause: &str,
+) {
+    let mut group = Group::migrating();
+    let member = &mut group.members[REPORT];
+    if is_owned {
+        member.deployment.containers[0].owners.insert(FOREIGN.to_owned(), member.now);
+        member.touch(true);
+    } else {
+        member.unsigned.insert(image("1.1.0"));
+    }
+    group.publish("1.1.0");
+    group.work(600).unwrap();
+    assert_eq!((group.versions(), group.jobs.started.len()), (vec!["1.0.0"; 3], 0));
+    assert!(condition(&group.members[REPORT], "Stalled").contains(cause));
+    assert!([WEB, JOBS].iter().all(|one| gate(&group.members[*one]).contains(cause)));
+    group.lift_refusals();
+    group.work(400).unwrap();
+    group.migrate(true).unwrap();
+    assert_eq!(group.versions(), ["1.1.0"; 3]);
+}
+
+#[test]
+fn a_member_that_moved_before_it_joined_proves_no_migration() {
+    let mut group = Group::migrating();
+    group.toggle_membership(JOBS);
+    group.members[WEB].annotate("hold", Some("true"));
+    group.publish("1.1.0");
+    group.work(200).unwrap();
+    group.toggle_membership(JOBS);
+    group.members[WEB].annotate("hold", None);
+    group.work(200).unwrap();
+    assert_eq!((group.versions(), group.jobs.started.len()), (vec!["1.0.0", "1.1.0", "1.0.0"], 1));
+}
+
+#[rstest]
+#[case::running(None, "Progressing", "Migrating: the migration's Job shop-migrate-")]
+#[case::failed(Some(false), "Stalled", "MigrationFailed: v1.0.0 still runs")]
+#[case::rolled_back(
+    Some(true),
+    "NewerSchema",
+    "NewerSchema: v1.0.0 runs on the newer schema of v1.1.0"
+)]
+fn every_member_tells_the_same_about_the_schema(
+    #[case] succeeds: Option<bool>,
+    #[case] kind: &str,
+    #[case] start: &str,
+) {
+    let mut group = Group::migrating();
+    group.members[WEB].crashing.insert(image("1.1.0"));
+    group.publish("1.1.0");
+    match succeeds {
+        Some(succeeds) => group.migrate(succeeds).unwrap(),
+        None => group.work(100).unwrap(),
+    }
+    let told: BTreeSet<_> = group.members.iter().map(|one| condition(one, kind)).collect();
+    assert!(told.len() == 1 && told.iter().all(|one| one.starts_with(start)), "{told:?}");
+    assert!(group.members.iter().all(|one| ready(one) != "Ready") || succeeds == Some(true));
 }

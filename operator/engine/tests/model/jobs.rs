@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 
 use belay_engine::{
     annotations::LiveContainer,
-    migration::{Found, Job, JobState, JobWrite, Query, Template},
+    migration::{EarlierPod, Found, Job, JobState, JobWrite, Query, Template},
 };
+
+use crate::world::{START, at};
 
 #[derive(Default)]
 pub(crate) struct Jobs {
@@ -15,6 +17,11 @@ pub(crate) struct Jobs {
     all: BTreeMap<String, (Job, Vec<String>)>,
     /// The images of each Job that was started.
     pub(crate) started: Vec<Vec<String>>,
+    /// The Jobs whose pods have not ended. A pod can outlive its Job.
+    pods: Vec<String>,
+    /// The images of the Jobs that succeeded.
+    succeeded: Vec<String>,
+    created: u32,
 }
 
 impl Jobs {
@@ -25,41 +32,66 @@ impl Jobs {
         };
         let template = query.template.clone().map(|name| Template {
             name,
-            resource_version: "1".to_owned(),
             is_suspended: true,
             containers: self.template.iter().enumerate().map(container).collect(),
+            ..Template::default()
         });
-        Found { job: self.all.get(&query.job).map(|(job, _)| job.clone()), template }
+        let job = self.all.get(&query.job).map(|(job, _)| job.clone());
+        let earlier =
+            self.pods.first().map(|name| EarlierPod { name: name.clone(), since: at(START) });
+        let is_read = job.as_ref().is_none_or(|job| job.state == JobState::New);
+        Found { job, template, earlier: earlier.filter(|_| is_read) }
     }
 
-    pub(crate) fn write(&mut self, write: &JobWrite) {
+    pub(crate) fn write(&mut self, write: &JobWrite) -> Result<(), String> {
         match write {
             JobWrite::Create { job, images, .. } => {
-                let (uid, state) = (job.clone(), JobState::New);
-                let new = Job { uid, is_owned_by_release: true, state, trouble: None };
+                self.created += 1;
+                let new = Job {
+                    uid: self.created.to_string(),
+                    is_owned_by_release: true,
+                    ..Job::default()
+                };
                 let images = images.iter().map(|one| one.image.clone()).collect();
                 self.all.entry(job.clone()).or_insert((new, images));
             }
-            JobWrite::Start { job, .. } => {
-                let (job, images) = self.all.get_mut(job).unwrap();
+            JobWrite::Start { job: name, .. } => {
+                let (job, images) = self.all.get_mut(name).unwrap();
                 if job.state == JobState::New {
+                    if let Some(other) = self.pods.first() {
+                        return Err(format!("{name} starts beside the pod of {other}"));
+                    }
                     job.state = JobState::Running;
                     self.started.push(images.clone());
+                    self.pods.push(name.clone());
                 }
             }
         }
+        Ok(())
     }
 
-    /// Ends the running Jobs.
+    /// Ends all pods, and so the running Jobs.
     pub(crate) fn end(&mut self, succeeds: bool) {
-        for (job, _) in self.all.values_mut().filter(|(job, _)| job.state == JobState::Running) {
+        self.pods.clear();
+        for (job, images) in self.all.values_mut().filter(|(job, _)| job.state == JobState::Running)
+        {
             let failed = JobState::Failed("BackoffLimitExceeded".to_owned());
             job.state = if succeeds { JobState::Succeeded } else { failed };
+            self.succeeded.extend(images.iter().filter(|_| succeeds).cloned());
+        }
+    }
+
+    /// Deletes the running Jobs. Their pods end only with the next [`Self::end`].
+    pub(crate) fn delete(&mut self) {
+        for (_, (_, images)) in
+            self.all.extract_if(.., |_, (job, _)| job.state == JobState::Running)
+        {
+            // If its member has left too, nothing shows that it ever ran.
+            self.started.retain(|one| *one != images);
         }
     }
 
     pub(crate) fn has_succeeded(&self, image: &str) -> bool {
-        let mut succeeded = self.all.values().filter(|(job, _)| job.state == JobState::Succeeded);
-        succeeded.any(|(_, images)| images.iter().any(|one| one == image))
+        self.succeeded.iter().any(|one| one == image)
     }
 }

@@ -17,6 +17,7 @@ mod jobs;
 mod keda;
 mod operator;
 mod pauses;
+mod restore;
 mod rules;
 mod scenarios;
 mod world;

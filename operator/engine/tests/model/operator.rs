@@ -4,7 +4,7 @@
 use belay_api::{NamedValue as _, Release, Rollback, gates::Gate};
 use belay_engine::{
     Timestamp,
-    observed::{Fact, ImageAnswer, Observed, Refusal, Refused, Shared, TargetRecord},
+    observed::{DryRun, Fact, ImageAnswer, Observed, Refusal, Refused, Shared, TargetRecord},
     plan::{Intent, Lookup, Plan, Step, plan},
     settings::Settings,
 };
@@ -73,6 +73,13 @@ impl World {
                     self.seen.automation.migration.answer = Some((query.clone(), found));
                     true
                 }
+                // The group answers for the other members.
+                Lookup::DryRun { target, intent } => {
+                    if target == self.name() {
+                        self.dry_run(intent);
+                    }
+                    true
+                }
                 _ => self.poll_scaler(),
             };
         }
@@ -125,6 +132,7 @@ impl World {
         self.seen.pause_refused = None;
         self.seen.scaler = None;
         self.seen.automation.migration.answer = None;
+        self.seen.automation.dry_runs.clear();
         self.watches_pods = false;
     }
 
@@ -170,7 +178,7 @@ impl World {
                 release.metadata.resource_version = Some(version);
             }
             Step::WriteJob(write) => {
-                self.jobs.write(write);
+                self.jobs.write(write)?;
                 self.seen.automation.migration.answer = None;
             }
             Step::Apply(intent) => return Ok(self.apply(intent)),
@@ -221,6 +229,38 @@ impl World {
         Ok(true)
     }
 
+    /// Whether the API server accepts an apply or its dry run. A refusal is remembered.
+    fn is_accepted(&mut self, intent: &Intent) -> bool {
+        let name = self.name().to_owned();
+        self.seen.automation.dry_runs.remove(&name);
+        let is_unsigned =
+            intent.images.iter().any(|one| self.unsigned.contains(&origin(&one.image)));
+        let denial =
+            || is_unsigned.then(|| Refusal::Denied { message: "it is unsigned".to_owned() });
+        let Some(cause) = self.trouble.pop().or_else(|| self.conflict(intent)).or_else(denial)
+        else {
+            return true;
+        };
+        let old = self.seen.refused.as_ref();
+        self.seen.refused = Some(Refused {
+            release: intent.release.clone(),
+            attempt: intent.attempt,
+            times: old.map_or(1, |refused| refused.times + 1),
+            generation: self.deployment.generation,
+            at: at(self.now),
+            cause,
+        });
+        false
+    }
+
+    pub(crate) fn dry_run(&mut self, intent: &Intent) {
+        if self.is_accepted(intent) {
+            self.seen.refused.take_if(|one| !matches!(one.cause, Refusal::Conflict { .. }));
+            let dry_run = DryRun { intent: intent.clone(), at: at(self.now) };
+            self.seen.automation.dry_runs.insert(self.name().to_owned(), dry_run);
+        }
+    }
+
     /// Models server-side apply for the images and one annotation.
     fn apply(&mut self, intent: &Intent) -> bool {
         let deployment = &self.deployment;
@@ -229,17 +269,7 @@ impl World {
         {
             return false;
         }
-        let cause = self.trouble.pop().or_else(|| self.conflict(intent));
-        if let Some(cause) = cause {
-            let old = self.seen.refused.as_ref();
-            self.seen.refused = Some(Refused {
-                release: intent.release.clone(),
-                attempt: intent.attempt,
-                times: old.map_or(1, |refused| refused.times + 1),
-                generation: self.deployment.generation,
-                at: at(self.now),
-                cause,
-            });
+        if !self.is_accepted(intent) {
             return true;
         }
         for one in &intent.images {

@@ -78,6 +78,8 @@ pub(crate) struct World {
     pub(crate) registry: BTreeSet<String>,
     /// Images that crash in this workload, whatever their version says.
     pub(crate) crashing: BTreeSet<String>,
+    /// Images that admission refuses in this workload.
+    pub(crate) unsigned: BTreeSet<String>,
     pub(crate) was_scaled_to_zero: bool,
     /// Tags that now point to another image.
     pub(crate) moved: BTreeSet<String>,
@@ -155,6 +157,7 @@ impl World {
             github: Vec::new(),
             registry: BTreeSet::new(),
             crashing: BTreeSet::new(),
+            unsigned: BTreeSet::new(),
             jobs: Jobs::default(),
             was_scaled_to_zero: false,
             moved: BTreeSet::new(),
@@ -297,6 +300,10 @@ impl World {
 
     pub(crate) fn annotation(&self, name: &str) -> Option<&str> {
         self.deployment.annotations.get(&format!("belay.dev/{name}")).map(String::as_str)
+    }
+
+    pub(crate) fn name(&self) -> &str {
+        self.annotation("target").unwrap_or("web")
     }
 
     pub(crate) fn touch(&mut self, is_spec: bool) {

@@ -2,7 +2,7 @@
 
 use belay_api::{Release, Rollback};
 use belay_engine::{
-    observed::{Fact, Refusal, Refused, Shared, TargetRecord},
+    observed::{DryRun, Fact, Refusal, Refused, Shared, TargetRecord},
     plan::{Intent, Lookup, Plan, RecordKind, Step, plan},
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
@@ -19,6 +19,17 @@ impl Case {
         let decided = self.plan();
         let mut moved = false;
         for lookup in &decided.lookups {
+            if let Lookup::DryRun { target, intent } = lookup {
+                if self.is_accepted(intent) {
+                    let dry_run = DryRun { intent: *intent.clone(), at: at(self.now) };
+                    self.observed.automation.dry_runs.insert(target.clone(), dry_run);
+                    self.observed
+                        .refused
+                        .take_if(|one| !matches!(one.cause, Refusal::Conflict { .. }));
+                }
+                moved = true;
+                continue;
+            }
             let (Lookup::Image(image) | Lookup::RunningTag(image)) = lookup else {
                 moved |= self.ask_outside(lookup) || self.poll_scaler();
                 continue;
@@ -199,22 +210,30 @@ impl Case {
         }
     }
 
+    /// Whether the API server accepts an apply or its dry run. A refusal is remembered.
+    fn is_accepted(&mut self, intent: &Intent) -> bool {
+        let workload = self.workload().clone();
+        self.observed.automation.dry_runs.clear();
+        let Some(cause) = self.refusals.pop().or_else(|| conflict(&workload, intent)) else {
+            return true;
+        };
+        let times = self.observed.refused.as_ref().map_or(1, |old| old.times + 1);
+        self.observed.refused = Some(Refused {
+            release: intent.release.clone(),
+            attempt: intent.attempt,
+            times,
+            generation: workload.rollout.generation,
+            at: at(self.now),
+            cause,
+        });
+        false
+    }
+
     /// Models server-side apply for the images and one annotation.
     fn apply(&mut self, intent: &Intent) {
         let now = self.now;
-        let workload = self.workload().clone();
-        assert_eq!(intent.from.resource_version, workload.resource_version);
-        let cause = self.refusals.pop().or_else(|| conflict(&workload, intent));
-        if let Some(cause) = cause {
-            let times = self.observed.refused.as_ref().map_or(1, |old| old.times + 1);
-            self.observed.refused = Some(Refused {
-                release: intent.release.clone(),
-                attempt: intent.attempt,
-                times,
-                generation: workload.rollout.generation,
-                at: at(now),
-                cause,
-            });
+        assert_eq!(intent.from.resource_version, self.workload().resource_version);
+        if !self.is_accepted(intent) {
             return;
         }
         self.observed.refused = None;

@@ -369,7 +369,7 @@ fn after_two_rollbacks_in_a_day_nothing_starts_until_the_older_is_a_day_old() {
     let waiting = case.status().waiting.clone().unwrap();
     assert_eq!(waiting.reason.known(), Some(WaitReason::BreakerOpen));
     assert_eq!(waiting.until.unwrap().0.as_second(), first + DAY);
-    let command = "kubectl release resume web --allow v1.3.0";
+    let command = "kubectl release resume web -n shop --allow v1.3.0";
     assert!(case.message("Stalled").contains(command));
     case.now = first + DAY - 1;
     assert!(!writes_workload(&case.reconcile_until_idle()));

@@ -185,7 +185,7 @@ fn a_hold_that_is_not_met_stops_answers_too(#[case] hold: &str, #[case] answers:
     let reason = if answers { "OnHold" } else { "Mismatch" };
     assert_eq!(case.reason("Held").as_deref(), Some(reason));
     if !answers {
-        assert!(case.message("Held").contains("kubectl release rollback web --to"));
+        assert!(case.message("Held").contains("kubectl release rollback web -n shop --to"));
     }
 }
 

@@ -25,7 +25,7 @@ fn a_held_target_does_not_move_forward(#[case] hold: &str, #[case] reason: &str)
     assert_eq!(case.reason("Ready").as_deref(), Some("Held"));
     assert_eq!(case.status().hold.as_deref(), Some(hold));
     if reason == "Mismatch" {
-        let command = format!("kubectl release rollback web --to {hold}");
+        let command = format!("kubectl release rollback web -n shop --to {hold}");
         assert!(case.message("Held").contains(&command));
     }
     // A release that was published during the hold is applied when the hold is removed.

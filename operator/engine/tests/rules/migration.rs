@@ -5,18 +5,25 @@ use std::collections::BTreeMap;
 use belay_api::{annotations::TargetAnnotation, gates::Gate, rollback::InitiatorType};
 use belay_engine::{
     annotations::LiveContainer,
-    migration::{Found, Job, JobState, JobWrite, MigrationFacts, Query, Template},
-    observed::Fact,
+    migration::{
+        EarlierPod, Found, Job, JobState, JobWrite, MigrationFacts, PodState, Query, Template,
+    },
+    observed::{Fact, ImageAnswer, Refusal},
+    plan::Step,
 };
 use rstest::rstest;
 
-use crate::case::{Case, DAY, at, image};
+use crate::case::{Case, DAY, at, held_by, image};
 
 /// The namespace's Jobs, and the number of starts.
 #[derive(Default)]
 pub(crate) struct Jobs {
     all: BTreeMap<String, Job>,
     starts: usize,
+    /// A pod of a deleted Job that still runs.
+    earlier: Option<EarlierPod>,
+    /// The image of a second container that the template names.
+    own_image: Option<&'static str>,
 }
 
 impl Jobs {
@@ -35,25 +42,27 @@ impl Case {
     }
 
     pub(crate) fn read_migration(&mut self, query: &Query) {
+        let images = [image("0.1")].into_iter().chain(self.jobs.own_image.map(str::to_owned));
+        let containers = ["app", "sql"].into_iter().zip(images);
         let template = query.template.clone().map(|name| Template {
             name,
-            resource_version: "1".to_owned(),
             is_suspended: true,
-            containers: vec![LiveContainer { name: "app".parse().unwrap(), image: image("0.1") }],
+            containers: containers
+                .map(|(name, image)| LiveContainer { name: name.parse().unwrap(), image })
+                .collect(),
+            named: self.jobs.own_image.map(|_| "app,sql".to_owned()),
+            ..Template::default()
         });
-        let found = Found { job: self.jobs.all.get(&query.job).cloned(), template };
+        let job = self.jobs.all.get(&query.job).cloned();
+        let found = Found { job, template, earlier: self.jobs.earlier.clone() };
         self.observed.automation.migration.answer =
             Some((query.clone(), Fact::known(found, at(self.now))));
     }
 
     pub(crate) fn write_job(&mut self, write: &JobWrite) {
         self.observed.automation.migration.answer = None;
-        let new = Job {
-            uid: self.version.to_string(),
-            is_owned_by_release: true,
-            state: JobState::New,
-            trouble: None,
-        };
+        let new =
+            Job { uid: self.version.to_string(), is_owned_by_release: true, ..Job::default() };
         match write {
             JobWrite::Create { job, .. } => drop(self.jobs.all.entry(job.clone()).or_insert(new)),
             JobWrite::Start { job, .. } => {
@@ -75,6 +84,12 @@ impl Case {
         self.end_job(JobState::Failed("BackoffLimitExceeded".to_owned()));
     }
 
+    fn show_pod(&mut self, pod: PodState, trouble: Option<&str>) {
+        let job = self.jobs.all.values_mut().next().unwrap();
+        (job.pod, job.trouble) = (pod, trouble.map(str::to_owned));
+        self.work(20);
+    }
+
     fn gate_word(&mut self) -> String {
         self.status().candidates[0].gate.clone().unwrap().to_string()
     }
@@ -85,12 +100,15 @@ fn a_release_moves_after_its_migration_and_neither_a_rollback_nor_allow_repeats_
     let mut case = Case::with_migration();
     case.work(100);
     assert_eq!((case.live(), &*case.gate_word()), (image("1.0.0"), "WaitingForMigration"));
+    assert!(case.message("Progressing").ends_with("is running"));
+    assert_eq!(case.message("Ready"), case.message("Progressing"));
     case.end_job(JobState::Succeeded);
     assert_eq!(case.live(), image("1.1.0"));
     case.jobs.all.clear();
     case.request_rollback("back", "", InitiatorType::User);
     case.work(200);
     assert_eq!(case.live(), image("1.0.0"));
+    assert!(case.message("NewerSchema").starts_with("v1.0.0 runs on the newer schema of v1.1.0"));
     case.annotate(TargetAnnotation::Allow, "v1.1.0");
     case.work(200);
     assert_eq!((case.live(), case.jobs.starts), (image("1.1.0"), 1));
@@ -106,6 +124,7 @@ fn a_failure_blocks_the_release_and_each_allow_gives_one_more_try() {
         case.work(DAY);
         assert_eq!((case.live(), case.jobs.starts), (image("1.0.0"), starts));
         assert_eq!(case.gate("v1.1.0"), Some(Gate::Blocked));
+        assert_eq!(case.stalled().as_deref(), Some("MigrationFailed"));
         let message = case.status().candidates[0].message.clone().unwrap();
         assert!(message.contains("Job web-migrate-") && message.contains("Backoff"), "{message}");
         case.strip(TargetAnnotation::Allow);
@@ -161,4 +180,95 @@ fn without_the_permission_nothing_moves_and_nothing_is_read() {
         (case.live(), case.observed.automation.migration),
         (image("1.0.0"), MigrationFacts::default())
     );
+}
+
+#[rstest]
+#[case::foreign_owner(|case: &mut Case| case.workload().containers[0].held_by.push(held_by("terraform", true, 0)), "FieldConflict")]
+#[case::admission(|case: &mut Case| case.refusals = vec![Refusal::Denied { message: "unsigned".into() }; 99], "ApplyRefused")]
+#[case::verifier_is_down(|case: &mut Case| case.refusals = vec![Refusal::Failed { message: "timeout".into() }; 99], "ApplyRefused")]
+fn no_job_exists_while_the_update_would_be_refused(
+    #[case] refuse: fn(&mut Case),
+    #[case] reason: &str,
+) {
+    let mut case = Case::with_migration();
+    refuse(&mut case);
+    case.work(600);
+    assert_eq!(case.stalled().as_deref(), Some(reason));
+    assert!(case.jobs.all.is_empty());
+    let is_temporary = !std::mem::take(&mut case.refusals).is_empty();
+    case.work(600);
+    assert_eq!((case.jobs.starts, case.status().blocked.len()), (usize::from(is_temporary), 0));
+}
+
+#[test]
+fn a_job_that_was_created_for_a_release_that_can_no_longer_follow_never_starts() {
+    let mut case = Case::with_migration();
+    assert!((0..20).any(|_| matches!(case.reconcile().0.step, Some(Step::RecordMigration { .. }))));
+    case.annotate(TargetAnnotation::Hold, "true");
+    case.work(DAY);
+    assert_eq!((case.jobs.starts, case.stalled()), (0, None));
+    case.strip(TargetAnnotation::Hold);
+    case.work(10);
+    assert_eq!((case.jobs.starts, case.jobs.all.len()), (1, 1));
+}
+
+#[test]
+fn the_next_migration_waits_for_the_pod_of_a_deleted_job() {
+    let mut case = Case::with_migration();
+    case.work(10);
+    case.publish("v1.2.0");
+    case.jobs.all.clear();
+    case.jobs.earlier =
+        Some(EarlierPod { name: "old-x7k2p".to_owned(), since: at(case.now + 300) });
+    case.work(800);
+    assert_eq!((case.jobs.starts, case.stalled()), (1, None));
+    assert!(case.message("Progressing").contains("old-x7k2p"));
+    case.work(200);
+    assert_eq!((case.jobs.starts, case.stalled().as_deref()), (1, Some("MigrationOverdue")));
+    case.jobs.earlier = None;
+    case.work(20);
+    assert_eq!((case.jobs.starts, case.stalled()), (2, None));
+}
+
+#[test]
+fn an_image_of_the_migration_s_own_must_exist_too() {
+    let mut case = Case::with_migration();
+    case.jobs.own_image = Some("ghcr.io/acme/sql:1.0.0");
+    case.work(100);
+    assert_eq!((case.jobs.all.len(), case.gate("v1.1.0")), (0, Some(Gate::WaitingForImage)));
+    let present = ImageAnswer::Present { digest: None, missing_platforms: Vec::new() };
+    case.registry.insert("ghcr.io/acme/sql:1.1.0".to_owned(), present);
+    case.work(400);
+    assert_eq!(case.jobs.starts, 1);
+}
+
+#[test]
+fn a_job_without_a_pod_says_why_and_the_last_cause_outlives_the_pod() {
+    let mut case = Case::with_migration();
+    case.work(10);
+    case.show_pod(PodState::Refused, Some("its pod is refused: failed quota"));
+    assert_eq!(case.stalled().as_deref(), Some("MigrationCannotStart"));
+    assert!(case.message("Stalled").ends_with("has no pod: its pod is refused: failed quota"));
+    case.show_pod(PodState::Exists, Some("secret db not found"));
+    assert_eq!(case.stalled(), None);
+    case.show_pod(PodState::Missing, None);
+    case.observed.automation.migration = MigrationFacts::default();
+    case.end_job(JobState::Failed("DeadlineExceeded".to_owned()));
+    assert!(case.message("Stalled").ends_with("failed (DeadlineExceeded): secret db not found"));
+}
+
+#[rstest]
+#[case::nothing(|_: &mut Case| {}, true)]
+#[case::hold(|case: &mut Case| case.annotate(TargetAnnotation::Hold, "true"), false)]
+#[case::newer(|case: &mut Case| case.publish("v1.2.0"), false)]
+fn a_failure_stalls_until_a_newer_release_or_a_person_answers_it(
+    #[case] answer: fn(&mut Case),
+    #[case] is_stalled: bool,
+) {
+    let mut case = Case::with_migration();
+    case.work(10);
+    case.fail_job();
+    answer(&mut case);
+    case.work(100);
+    assert_eq!(case.stalled().is_some(), is_stalled);
 }

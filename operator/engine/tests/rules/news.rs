@@ -104,7 +104,8 @@ fn a_failure_is_told_with_its_block_and_its_rollback() {
     assert_eq!(events[0].reason, "DeadlineExceeded");
     assert!(events.iter().all(|event| event.cause.is_some()), "{events:?}");
     assert!(events[2].cause.as_ref().unwrap().starts_with("v1.1.0 failed: "));
-    assert_eq!(events[1].next, "kubectl release resume web -n shop --allow v1.1.0");
+    assert_eq!(events[1].cause, events[0].cause);
+    assert_eq!(events[1].next, "kubectl release history web -n shop");
     case.annotate(TargetAnnotation::Allow, "v1.1.0");
     assert_eq!(brief(&news(&mut case, DAY)), ["Succeeded v1.0.0 v1.1.0"]);
 }
@@ -123,13 +124,13 @@ fn a_failure_that_stays_in_place_stalls() {
 }
 
 #[test]
-fn each_loss_of_availability_is_told() {
+fn each_loss_of_availability_is_told_and_so_is_its_end() {
     let mut case = Case::moved(DAY, Some(DAY));
     for available in [false, true, false] {
         let since = Some(at(case.now));
         case.workload().rollout.availability = Some(Availability { available, since });
-        let expected = if available { vec![] } else { vec!["Unavailable v1.0.0 v1.1.0"] };
-        assert_eq!(brief(&news(&mut case, HOUR)), expected);
+        let kind = if available { "Available" } else { "Unavailable" };
+        assert_eq!(brief(&news(&mut case, HOUR)), [format!("{kind} v1.0.0 v1.1.0")]);
     }
 }
 
@@ -194,15 +195,46 @@ fn a_policy_without_a_way_back_stalls_a_pipelines_target() {
 fn each_failure_of_a_migration_is_told_with_its_error() {
     let mut case = Case::with_migration();
     for error in ["BackoffLimitExceeded", "DeadlineExceeded"] {
-        assert_eq!(news(&mut case, 10), []);
+        assert!(news(&mut case, 10).iter().all(|event| event.kind == Kind::Resumed));
         case.jobs.end(JobState::Failed(error.to_owned()));
         let events = news(&mut case, HOUR);
-        assert_eq!(brief(&events), ["Blocked v1.0.0 v1.1.0"]);
-        assert!(events[0].cause.as_ref().unwrap().contains(error), "{events:?}");
+        assert_eq!(brief(&events), ["Blocked v1.0.0 v1.1.0", "Stalled 1.0.0 1.0.0"]);
+        assert!(events.iter().all(|one| one.cause.as_ref().unwrap().contains(error)), "{events:?}");
         case.strip(TargetAnnotation::Allow);
         assert_eq!(news(&mut case, 10), []);
         case.annotate(TargetAnnotation::Allow, "v1.1.0");
     }
+}
+
+#[rstest]
+#[case::rollback(|case: &mut Case| _ = case.request_rollback("back", "", User), Kind::RolledBack)]
+#[case::undo(|case: &mut Case| case.undo("v1.0.0"), Kind::Blocked)]
+fn a_way_back_from_a_migrated_release_names_the_schema(
+    #[case] go_back: fn(&mut Case),
+    #[case] kind: Kind,
+) {
+    let mut case = Case::with_migration();
+    case.work(10);
+    case.jobs.end(JobState::Succeeded);
+    case.work(200);
+    go_back(&mut case);
+    let events = news(&mut case, HOUR);
+    let cause = events.iter().find(|one| one.kind == kind).and_then(|one| one.cause.as_ref());
+    assert!(cause.unwrap().contains("v1.0.0 runs on the newer schema of v1.1.0"), "{events:?}");
+}
+
+#[test]
+fn a_stall_is_told_without_its_advice_and_so_is_its_end() {
+    let mut case = Case::new();
+    case.write("kubectl-edit", false, &crate::case::image("1.0.1"));
+    let events = news(&mut case, HOUR);
+    assert_eq!(
+        events[0].cause.as_deref(),
+        Some("kubectl-edit changed the image to ghcr.io/acme/web:1.0.1")
+    );
+    case.annotate(TargetAnnotation::Adopt, "kubectl-edit=ghcr.io/acme/web:1.0.1");
+    let [end] = &news(&mut case, HOUR)[..] else { panic!("not one event") };
+    assert_eq!((end.kind, &*end.reason, &end.cause), (Kind::Resumed, "ChangedByPerson", &None));
 }
 
 #[rstest]

@@ -4,8 +4,13 @@ use belay_api::{
     NamedValue,
     extra::{AnyNote, ExtraStalledReason},
     reasons::StalledReason,
+    shell::quote,
+    target::TargetStatus,
     values::parse,
 };
+
+use super::{chain::selected, obstacle::TroubledPod};
+use crate::read::MigrationJob;
 
 /// What a reason means, and what to do about it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,10 +54,79 @@ impl Explanation {
         clause
     }
 
-    /// Returns the next steps for the target `name`. `namespace` is set if commands need `-n`.
+    /// Returns the next steps that need no other name than the target's. `namespace` is set if commands
+    /// need `-n`.
     pub fn commands(self, name: &str, namespace: Option<&str>) -> Vec<String> {
-        let target = namespace.map_or_else(|| name.to_owned(), |ns| format!("{name} -n {ns}"));
-        self.next_steps.iter().map(|step| step.replace("{t}", &target)).collect()
+        self.commands_for(&Names { target: name, namespace, ..Names::default() })
+    }
+
+    /// Returns the next steps, without the commands that could not be pasted.
+    pub fn commands_for(self, names: &Names<'_>) -> Vec<String> {
+        self.next_steps.iter().filter_map(|step| names.fill(step)).collect()
+    }
+}
+
+/// What the placeholders in next steps stand for. `None` if it is unknown or does not exist.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Names<'a> {
+    pub target: &'a str,
+    /// Set if commands need `-n`.
+    pub namespace: Option<&'a str>,
+    pub workload: Option<&'a str>,
+    /// The tag that waits.
+    pub candidate: Option<&'a str>,
+    /// The tag that `hold` names.
+    pub held: Option<&'a str>,
+    pub pod: Option<&'a TroubledPod>,
+    pub job: Option<&'a MigrationJob>,
+}
+
+impl<'a> Names<'a> {
+    pub fn of(target: &'a str, namespace: Option<&'a str>, status: &'a TargetStatus) -> Self {
+        Self {
+            target,
+            namespace,
+            workload: status.workload.as_ref().map(|workload| &*workload.name),
+            candidate: selected(status).map(|one| &*one.tag),
+            held: status.hold.as_deref().filter(|hold| *hold != "true"),
+            ..Self::default()
+        }
+    }
+
+    fn fill(&self, step: &str) -> Option<String> {
+        if !step.starts_with("kubectl ") {
+            return Some(step.to_owned());
+        }
+        let (mut words, mut previous) = (Vec::new(), "");
+        for word in step.split(' ') {
+            let mut namespace = self.namespace;
+            let name = match (previous, word) {
+                (_, "{t}") => self.target.to_owned(),
+                (_, "WORKLOAD") => self.workload?.to_owned(),
+                (_, "POD") => self.pod?.line.name.clone(),
+                (_, "JOB" | "job/JOB") => {
+                    // Only the logs need a pod.
+                    let job = self.job.filter(|job| job.has_pod || word == "JOB")?;
+                    namespace = Some(&job.namespace);
+                    word.replace("JOB", &job.name)
+                }
+                (_, "analysisruns") => word.to_owned(),
+                (option, "TAG") => {
+                    namespace = None;
+                    quote(if option == "--to" { self.held? } else { self.candidate? }).to_string()
+                }
+                _ => {
+                    namespace = None;
+                    word.to_owned()
+                }
+            };
+            words.push(name);
+            words.extend(namespace.map(|namespace| format!("-n {namespace}")));
+            let container = self.pod.and_then(|pod| pod.container.as_ref());
+            words.extend(container.filter(|_| word == "POD").map(|name| format!("-c {name}")));
+            previous = word;
+        }
+        Some(words.join(" "))
     }
 }
 
@@ -60,18 +134,55 @@ impl Explanation {
 mod tests {
     use belay_api::reasons::{HeldReason, Rejection};
     use clap::Parser as _;
+    use serde_json::json;
 
     use super::*;
+    use crate::facts::pods::PodLine;
+
+    /// Every command of the reference, as the reasons hold it.
+    fn steps() -> Vec<String> {
+        let page = belay_api::reference::conditions_page();
+        assert!(!page.contains("what the message names"));
+        let commands = page.split('`').filter(|code| code.starts_with("kubectl "));
+        commands.map(|command| command.replace(" NAME", " {t}")).collect()
+    }
 
     #[test]
-    fn every_command_of_a_reason_can_be_typed() {
-        let page = belay_api::reference::conditions_page();
-        let commands: Vec<_> =
-            page.split('`').filter(|code| code.starts_with("kubectl release ")).collect();
-        assert!(commands.len() > 50);
-        for command in commands {
-            crate::cli::Cli::try_parse_from(command.split(' ').skip(1)).unwrap();
+    fn every_command_of_a_reason_can_be_pasted_or_is_left_out() {
+        let pod = TroubledPod {
+            line: PodLine::of(
+                &serde_json::from_value(json!({"metadata": {"name": "api-7"}})).unwrap(),
+            ),
+            container: Some("main".to_owned()),
+        };
+        let job =
+            MigrationJob { namespace: "pay".into(), name: "api-migrate-1".into(), has_pod: true };
+        let few = Names { target: "api", namespace: Some("pay"), ..Names::default() };
+        let all = Names {
+            workload: Some("api-v2"),
+            candidate: Some("v2"),
+            held: Some("v1"),
+            pod: Some(&pod),
+            job: Some(&job),
+            ..few
+        };
+        assert!(steps().len() > 50);
+        for step in steps() {
+            for command in [all.fill(&step).unwrap()].into_iter().chain(few.fill(&step)) {
+                assert!(
+                    !command.contains(|c: char| c.is_ascii_uppercase() || c == '{'),
+                    "{command}"
+                );
+                assert!(command.contains(" -n pay"), "{command}");
+                if command.starts_with("kubectl release ") {
+                    crate::cli::Cli::try_parse_from(command.split(' ').skip(1)).unwrap();
+                }
+            }
         }
+        let without_pod = MigrationJob { has_pod: false, ..job.clone() };
+        let failed = Explanation::of(ExtraStalledReason::MigrationFailed);
+        let commands = failed.commands_for(&Names { job: Some(&without_pod), ..few });
+        assert_eq!(commands[0], "kubectl describe job api-migrate-1 -n pay");
         assert!(StalledReason::ALL.iter().all(|reason| !reason.next_steps().is_empty()));
         assert!(Rejection::ALL.iter().all(|reason| !reason.next_steps().is_empty()));
     }

@@ -4,15 +4,23 @@
 use belay_api::{
     Release, Rollback,
     conditions::{CONTAINERS_STARTED, ConditionStatus, ReleaseCondition, find, status},
+    extra::ExtraNote,
     gates::Verdict,
     reasons::{ContainersStartedReason, HealthyReason, ReleaseReadyReason, RollbackRequiredReason},
     release::Activation,
+    target::TargetStatus,
     values::{NamedValue as _, parse},
 };
-use belay_engine::history::{self, activations, analysis_failure, last_activation, revision};
+use belay_engine::{
+    history::{self, activations, analysis_failure, last_activation, revision},
+    migration::job_in,
+};
 use jiff::{SignedDuration, Timestamp};
 
-use super::live::{short, tag};
+use super::{
+    live::{short, tag},
+    summary::Summary,
+};
 use crate::print::Paint;
 
 /// One row of `history`.
@@ -67,7 +75,7 @@ impl Entry {
         match self.word.as_str() {
             "active" => Paint::Good,
             "failed" | "blocked" | "rolled-back" => Paint::Bad,
-            "pausing" | "rolling" | "baking" => Paint::Warn,
+            "migrating" | "pausing" | "rolling" | "baking" => Paint::Warn,
             _ => Paint::Plain,
         }
     }
@@ -79,6 +87,30 @@ pub fn entries(releases: &[&Release], rollbacks: &[&Rollback]) -> Vec<Entry> {
         releases.iter().map(|release| Entry::of(release, rollbacks.iter().copied())).collect();
     all.sort_by(|one, other| other.when.cmp(&one.when).then_with(|| one.name.cmp(&other.name)));
     all
+}
+
+/// Says that the running version is on the schema of a higher one.
+pub fn newer_schema(status: &TargetStatus) -> Option<&str> {
+    Some(&find(&status.conditions, ExtraNote::NewerSchema.as_str())?.message)
+}
+
+/// Adds what the target's status says about migrations. Only the member of a group that runs one has
+/// it in its Release.
+pub fn add_migrations(entries: &mut [Entry], releases: &[&Release], status: &TargetStatus) {
+    let summary = Summary::of(Some(status));
+    for entry in entries.iter_mut().filter(|entry| entry.note.is_none() && !entry.is_active) {
+        let mut all = releases.iter();
+        let Some(release) = all.find(|one| history::name(one) == entry.name) else { continue };
+        let candidate = status.candidates.iter().find(|one| one.tag == history::tag(release));
+        let message = candidate.and_then(|one| one.message.as_ref());
+        let is_wanted =
+            status.wanted.as_ref().is_some_and(|one| one.release.as_ref() == Some(&entry.name));
+        if let Some(cause) = summary.migrating().filter(|_| is_wanted) {
+            (entry.word, entry.note) = ("migrating".to_owned(), Some(cause.message.clone()));
+        } else {
+            entry.note = message.filter(|text| job_in(text).is_some()).cloned();
+        }
+    }
 }
 
 /// Returns the Release that ran before the last activation of `release`, judging by end times.

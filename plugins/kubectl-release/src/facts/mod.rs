@@ -8,6 +8,7 @@ pub mod doctor;
 pub mod explanation;
 pub mod helm;
 pub mod history;
+pub mod left_behind;
 pub mod live;
 pub mod obstacle;
 pub mod pause;

@@ -6,7 +6,6 @@ use belay_api::{
     extra::ExtraGate,
     gates::{Gate, SelectionNote},
     reasons::{BlockedReason, HealthyReason, ProgressingReason},
-    shell::quote,
     target::TargetStatus,
 };
 use belay_engine::{judge::PodFacts, reverted::reverted};
@@ -14,7 +13,7 @@ use k8s_openapi::api::{apps::v1::ReplicaSet, core::v1::Pod};
 use kube::ResourceExt as _;
 
 use super::{
-    explanation::Explanation,
+    explanation::{Explanation, Names},
     pods::PodLine,
     summary::{Cause, Summary},
 };
@@ -77,8 +76,8 @@ impl Stuck {
     /// Returns a suggested command, unless the line already says what to do.
     pub fn command(&self, name: &str, namespace: Option<&str>) -> Option<String> {
         let (gate, tag) = self.gated.as_ref()?;
-        let commands = Explanation::of(*gate).commands(name, namespace);
-        Some(commands.first()?.replace(" TAG", &format!(" {}", quote(tag))))
+        let names = Names { target: name, namespace, candidate: Some(tag), ..Names::default() };
+        Explanation::of(*gate).commands_for(&names).into_iter().next()
     }
 }
 
@@ -156,14 +155,6 @@ impl TroubledPod {
             }
             word => super::explanation::explain::<HealthyReason>(word),
         }
-    }
-
-    /// Replaces `POD` in a command with this pod and its container.
-    pub fn fill(&self, command: &str, namespace: Option<&str>) -> String {
-        let container = self.container.as_ref().map(|name| format!(" -c {name}"));
-        let namespace = namespace.map(|name| format!(" -n {name}"));
-        let options = namespace.into_iter().chain(container).collect::<String>();
-        command.replace(" POD ", &format!(" {}{options} ", self.line.name))
     }
 }
 

@@ -3,6 +3,7 @@
 use belay_api::{
     NamedValue as _,
     conditions::{TargetCondition, find},
+    extra::ExtraProgressingReason,
     reasons::{ProgressingReason, StalledReason, TargetReadyReason},
     target::TargetStatus,
     values::parse,
@@ -102,6 +103,12 @@ impl Summary {
     pub fn is_final(&self) -> bool {
         let is_held = self.reason == Some(TargetReadyReason::Held);
         self.is_ready() || self.is_bad() || (is_held && self.progressing.is_none())
+    }
+
+    /// The condition `Progressing`, while a migration is under way.
+    pub fn migrating(&self) -> Option<&Cause<ProgressingReason>> {
+        let is_migrating = |word: &str| word.parse() == Ok(ExtraProgressingReason::Migrating);
+        self.progressing.as_ref().filter(|cause| is_migrating(&cause.word))
     }
 
     /// Whether every replica runs the desired image. The bake may still be in progress.

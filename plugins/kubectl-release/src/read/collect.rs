@@ -33,6 +33,8 @@ use crate::{
 
 /// Selects the operator's Deployment.
 const OPERATOR: &str = "app.kubernetes.io/name=belay";
+/// `status` without a name lists all of them.
+const MAX_LEFT_BEHIND: usize = 5;
 
 impl Cluster {
     /// Reads the requested `parts` of a target. A part that cannot be read is unknown in the
@@ -41,6 +43,15 @@ impl Cluster {
         let mut snapshot = Box::pin(self.read(namespace, name, parts)).await;
         if parts.group {
             snapshot.group = Box::pin(self.group_of(&snapshot)).await;
+        }
+        if parts.surroundings && snapshot.target().is_some() {
+            let prefix = snapshot.prefix(None);
+            let reads =
+                async { join!(self.job_of(&snapshot), self.left_behind(namespace, &prefix)) };
+            let (job, mut pairs) = Box::pin(reads).await;
+            pairs.retain(|pair| pair.concerns(name));
+            pairs.truncate(MAX_LEFT_BEHIND);
+            (snapshot.job, snapshot.left_behind) = (job, pairs);
         }
         snapshot
     }

@@ -8,9 +8,11 @@ pub mod fleet;
 pub mod group;
 pub mod helm_release;
 pub mod snapshot;
+mod surroundings;
 pub mod unsupported;
 
 pub use self::{
     fact::{Fact, Why},
     snapshot::{Object, Parts, Snapshot},
+    surroundings::MigrationJob,
 };

@@ -15,8 +15,12 @@ use serde_json::Value;
 use super::{
     fact::{Fact, Why},
     group::Group,
+    surroundings::MigrationJob,
 };
-use crate::error::{Class, Error};
+use crate::{
+    error::{Class, Error},
+    facts::left_behind::LeftBehind,
+};
 
 /// An object in both typed and raw form.
 #[derive(Debug, Clone, PartialEq)]
@@ -47,6 +51,8 @@ pub struct Parts {
     pub operator: bool,
     /// The members of its group.
     pub group: bool,
+    /// The migration's Job, and the workloads that it has left behind.
+    pub surroundings: bool,
 }
 
 /// The objects of one target.
@@ -75,6 +81,10 @@ pub struct Snapshot {
     pub operator: Fact<Vec<Deployment>>,
     /// Its group, if it has one and that was asked for.
     pub group: Option<Group>,
+    /// The migration's Job that the status names, if that exists.
+    pub job: Option<MigrationJob>,
+    /// The pairs of workloads that its own is one of.
+    pub left_behind: Vec<LeftBehind>,
     /// An error for each listed object that this version cannot parse.
     pub unread: Vec<String>,
 }

@@ -148,6 +148,13 @@ impl Cluster {
                 };
                 return Err(Error::new(Class::NotFound, message).reason("NotFound").hint(hint));
             }
+            let mut behind = self.left_behind(namespace, &prefix).await.into_iter();
+            if let Some(one) = behind.find(|one| one.name == *name) {
+                let message = format!("Belay does not follow {name}");
+                return Err(Error::new(Class::NotFound, message)
+                    .reason("NotFound")
+                    .cause(one.to_string()));
+            }
         }
         snapshot.required_target().map(drop)
     }

@@ -42,6 +42,7 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
         pods: true,
         policies: true,
         helm: true,
+        surroundings: true,
         ..Parts::default()
     };
     let snapshot = cluster.snapshot(&cluster.namespace, &args.name, parts).await;
@@ -59,10 +60,14 @@ pub async fn run(args: &WhyArgs, session: &mut Session<'_>) -> Result<Exit, Erro
     chain.cause = chain
         .cause
         .or_else(|| rows.iter().find(|row| row.icon == Icon::Bad).map(|row| row.text.clone()));
+    let warning = |label, text| Row { label, icon: Icon::Warn, text, explanation: None };
     if let Some(hook) = skipped_hook(&snapshot, session) {
-        rows.push(Row { label: "Hook", icon: Icon::Warn, text: hook.message, explanation: None });
+        rows.push(warning("Hook", hook.message));
         chain.next.push(hook.fix);
     }
+    let schema = snapshot.status().and_then(history::newer_schema);
+    rows.extend(schema.map(|text| warning("Schema", text.to_owned())));
+    rows.extend(snapshot.left_behind.iter().map(|one| warning("Behind", one.to_string())));
     // The name `policy` is taken by the selection step.
     let name = |row: &Row| {
         if row.label == "Policy" { "trigger".to_owned() } else { row.label.to_lowercase() }
@@ -111,6 +116,7 @@ fn of(snapshot: &Snapshot, session: &Session<'_>) -> Chain {
         active: active.map(|one| &one.value),
         source: &source,
         trouble: troubled.first(),
+        job: snapshot.job.as_ref(),
         previous_failure: previous_failure.as_deref(),
         tried: &tried,
         end_observing: end_observing.as_deref(),

@@ -60,7 +60,6 @@ mod exhaustive {
         for workload in [
             followed(set("broken", "1_crash-loop")),
             followed(set("healthy", "1")),
-            set("unfollowed", "1_crash-loop"),
             cron("report").annotation("belay.dev/group", "shop"),
             cron("alone"),
         ] {
@@ -75,7 +74,6 @@ mod exhaustive {
         // the policies.
         for (who, words, refusal) in [
             (&*operator, "delete pod healthy-0", Some("no pod that is Ready")),
-            (&operator, "delete pod unfollowed-0", Some("StatefulSets that have belay.dev/repo")),
             (&operator, "delete pod loose", Some("only pods of StatefulSets")),
             (&operator, r#"patch sts/healthy -p {"spec":{"replicas":2}}"#, Some("denied request")),
             (
@@ -93,7 +91,7 @@ mod exhaustive {
             (&operator, "delete pod broken-0", None),
             (&operator, "set image sts/healthy app=db:2", None),
             (&operator, "set image cj/report app=db:2", None),
-            ("--dry-run=server", "delete pod healthy-0 unfollowed-0 loose", None),
+            ("--dry-run=server", "delete pod healthy-0 loose", None),
             (helm, "set image sts/healthy app=db:0", Some(MESSAGE)),
             (helm, "set image cj/report app=db:0", Some(MESSAGE)),
             (helm, "set image cj/alone app=db:0", None),

@@ -13,11 +13,13 @@ use belay_testkit::{
 };
 use k8s_openapi::api::{batch::v1::Job, core::v1::Pod};
 use kube::{Api, api::ListParams};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::{app, images::Images};
 
 pub(crate) const REPOSITORY: &str = "acme/shop";
+/// The migration's own image. The application's would fail in that role.
+const MIGRATIONS: &str = "acme/shop-migrations";
 const MEMBERS: [&str; 4] =
     ["deployment/web", "deployment/worker", "statefulset/queue", "cronjob/report"];
 const TIMEOUT: Duration = Duration::from_mins(4);
@@ -30,7 +32,8 @@ struct Application<'n> {
 pub(crate) async fn play(node: &RealNode, images: &Images<'_>) -> Result<()> {
     let shop = Application { node, namespace: node.cluster.namespace("shop").await? };
     let release = async |version: &str, failing: &str| {
-        images.with_roles(REPOSITORY, version, failing).await?;
+        images.with_roles(REPOSITORY, version, &format!("{failing}|migrate")).await?;
+        images.with_roles(MIGRATIONS, version, failing).await?;
         node.github.publish(REPOSITORY, NewRelease::new(format!("v{version}")))?;
         anyhow::Ok(())
     };
@@ -38,9 +41,31 @@ pub(crate) async fn play(node: &RealNode, images: &Images<'_>) -> Result<()> {
     shop.helm(Major::Four, "info").await?;
     shop.settles_on("1.0.0", None).await?;
 
+    shop.kubectl(&["create", "--filename=-"], &refusal("worker", "1.1.0").to_string()).await?;
+    wait::until("the policy to be in force", TIMEOUT, || async {
+        let image = format!("app={REGISTRY}/{REPOSITORY}:1.1.0");
+        let probe = ["set", "image", "deployment/worker", &image, "--dry-run=server"];
+        ensure!(shop.kubectl(&probe, "").await.is_err(), "not yet");
+        Ok(())
+    })
+    .await?;
     release("1.1.0", "none").await?;
+    wait::until("why to quote the refusal", TIMEOUT, || async {
+        let (_, shown) = app::plugin(node, &shop.namespace, "why").await?;
+        ensure!(
+            shown.contains("worker cannot take v1.1.0") && shown.contains("unsigned"),
+            "{shown}"
+        );
+        Ok(())
+    })
+    .await?;
+    shop.images_are("1.0.0").await?;
+    ensure!(shop.jobs().await?.is_empty(), "a migration began although a member is refused");
+    shop.kubectl(&["delete", "validatingadmissionpolicybinding", "unsigned"], "").await?;
     shop.settles_on("1.1.0", None).await?;
     let [migration] = &shop.jobs().await?[..] else { anyhow::bail!("not exactly one Job") };
+    let ran = serde_json::to_value(migration)?["spec"]["template"]["spec"]["containers"][0].take();
+    ensure!(ran["image"] == format!("{REGISTRY}/{MIGRATIONS}:1.1.0"), "{ran}");
     let migrated = migration.status.clone().and_then(|status| status.completion_time);
     let migrated = migrated.context("the migration has not completed")?;
     for pod in shop.pods().await? {
@@ -66,18 +91,49 @@ pub(crate) async fn play(node: &RealNode, images: &Images<'_>) -> Result<()> {
         Ok(())
     })
     .await?;
-    shop.settles_on("1.1.0", None).await?;
+    let (code, shown) = app::plugin(node, &shop.namespace, "status").await?;
+    ensure!(code == Some(3) && shown.contains("runs on the newer schema of v1.2.0"), "{shown}");
+    shop.images_are("1.1.0").await?;
     ensure!(shop.jobs().await?.len() == 3, "one Job for each release, and none for the rollback");
     Ok(())
 }
 
+/// A policy and its binding that refuse one version in one Deployment, as a verifier would.
+fn refusal(name: &str, version: &str) -> Value {
+    let object = |kind, spec| {
+        let api = "admissionregistration.k8s.io/v1";
+        json!({ "apiVersion": api, "kind": kind, "metadata": { "name": "unsigned" }, "spec": spec })
+    };
+    let image = "object.spec.template.spec.containers[0].image";
+    let policy = json!({
+        "matchConstraints": { "resourceRules": [{
+            "apiGroups": ["apps"], "apiVersions": ["v1"], "operations": ["UPDATE"],
+            "resources": ["deployments"], "resourceNames": [name],
+        }] },
+        "validations": [{ "expression": format!("!{image}.endsWith(':{version}')"), "message": "unsigned" }],
+    });
+    let binding = json!({ "policyName": "unsigned", "validationActions": ["Deny"] });
+    let items = [
+        object("ValidatingAdmissionPolicy", policy),
+        object("ValidatingAdmissionPolicyBinding", binding),
+    ];
+    json!({ "apiVersion": "v1", "kind": "List", "items": items })
+}
+
 impl Application<'_> {
+    async fn kubectl(&self, words: &[&str], input: &str) -> Result<String> {
+        let kubectl =
+            self.node.cluster.tool(Binary::Kubectl)?.args(["--namespace", &self.namespace]);
+        Ok(kubectl.args(words).input(input.to_owned()).ok().await?)
+    }
+
     async fn helm(&self, major: Major, log_level: &str) -> Result<()> {
         let cluster = &self.node.cluster;
         let helm = helms::helm(cluster, major, cluster.run().folder()).await?;
         let helm = helm.args(["upgrade", "--install", "shop", "--namespace", &self.namespace]);
         let values = format!(
-            "repo={REPOSITORY},image={REGISTRY}/{REPOSITORY}:1.0.0,bake=20s,logLevel={log_level}"
+            "repo={REPOSITORY},image={REGISTRY}/{REPOSITORY}:1.0.0,bake=20s,logLevel={log_level},\
+             migrationImage={REGISTRY}/{MIGRATIONS}:1.0.0"
         );
         let helm = helm.arg(helms::suite("../../docs/examples/application"));
         helm.args(["--post-renderer", "belay", "--set", &values]).ok().await?;

@@ -29,14 +29,14 @@ const BINDING: &str = "ValidatingAdmissionPolicyBinding";
 
 /// A policy for the Deployments of a bed's namespace. It outlives the bed, but affects no other
 /// namespace.
-struct Policy<'b> {
+pub(crate) struct Policy<'b> {
     bed: &'b Bed,
     name: String,
 }
 
 impl<'b> Policy<'b> {
     /// Creates it, and waits until it refuses the image `probe`.
-    async fn create(bed: &'b Bed, mut spec: Value, probe: &str) -> Result<Self> {
+    pub(crate) async fn create(bed: &'b Bed, mut spec: Value, probe: &str) -> Result<Self> {
         let policy = Self { bed, name: format!("test-{}", bed.namespace) };
         spec["failurePolicy"] = json!("Fail");
         spec["matchConstraints"] = json!({ "resourceRules": [{
@@ -85,7 +85,7 @@ impl<'b> Policy<'b> {
         Ok(())
     }
 
-    async fn remove(self) -> Result<()> {
+    pub(crate) async fn remove(self) -> Result<()> {
         for kind in [BINDING, POLICY] {
             self.api(kind).delete(&self.name, &DeleteParams::default()).await?;
         }

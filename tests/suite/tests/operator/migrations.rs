@@ -74,10 +74,14 @@ async fn a_failed_migration_blocks_the_release_until_it_is_allowed() -> Result<(
 
 mod exhaustive {
     use belay_api::conditions::find;
+    use belay_testkit::webhook::Webhook;
     use kube::api::DeleteParams;
 
     use super::*;
-    use crate::support::{kubectl, wait_for_target};
+    use crate::{
+        admission::Policy,
+        support::{kubectl, wait_for_target},
+    };
 
     async fn stalled(bed: &Bed, reason: &str, words: &str) -> Result<()> {
         wait_for_target(bed, "web", &format!("{reason}: {words}"), |status| {
@@ -126,6 +130,137 @@ mod exhaustive {
         gated(&bed, "web", "v1.1.0", Gate::Blocked).await?;
         assert_eq!(jobs(&bed).await?, []);
         assert_eq!(bed.live("web").await?, bed.image("1.0.0"));
+        operator.stop().await
+    }
+
+    async fn migrating(bed: &Bed, target: &str, words: &str) -> Result<()> {
+        wait_for_target(bed, target, words, |status| {
+            let progress = find(&status.conditions, "Progressing")?;
+            (progress.reason == "Migrating" && progress.message.contains(words)).then_some(())
+        })
+        .await
+    }
+
+    /// `web` and `api`, which sorts first and so runs the migration. `manager` creates `web`.
+    async fn group(bed: &Bed, manager: &str) -> Result<Running> {
+        bed.release("v1.0.0").await?;
+        for (name, manager) in [("api", "helm"), ("web", manager)] {
+            let member = bed.workload(name, "1.0.0").annotation("belay.dev/group", "pay");
+            bed.create(&member.annotation("belay.dev/before", "migrate"), manager).await?;
+        }
+        let operator = Running::start(bed, wired(|settings| settings.migrations = true))?;
+        for name in ["api", "web"] {
+            bed.wait_for_healthy(name, "v1.0.0").await?;
+        }
+        Ok(operator)
+    }
+
+    async fn api_waits_for(bed: &Bed, words: &str) -> Result<()> {
+        wait_for_target(bed, "api", words, |status| {
+            status.candidates.first()?.message.as_ref()?.contains(words).then_some(())
+        })
+        .await?;
+        ensure!(jobs(bed).await?.is_empty() && bed.live("api").await? == bed.image("1.0.0"));
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn nothing_begins_until_the_owner_and_the_verifier_accept_every_member() -> Result<()> {
+        let bed = Bed::new("ask-first").await?;
+        template(&bed, "tool:1", |job| job).await?;
+        let operator = group(&bed, "kubectl-create").await?;
+        let rule = "object.metadata.name != 'web' || \
+                    !object.spec.template.spec.containers[0].image.endsWith(':1.1.0')";
+        let spec = json!({ "validations": [{ "expression": rule, "message": "it is unsigned" }] });
+        let policy = Policy::create(&bed, spec, &bed.image("1.1.0")).await?;
+        bed.release("v1.1.0").await?;
+        api_waits_for(&bed, "kubectl-create owns the image").await?;
+        bed.annotate("web", "adopt", json!(format!("kubectl-create={}", bed.image("1.0.0"))))
+            .await?;
+        api_waits_for(&bed, "it is unsigned").await?;
+
+        // Like Kyverno, this records its verdict on the workload.
+        let _verifier = Webhook::start(bed.world.cluster, &bed.namespace, |object| {
+            let image = object["spec"]["template"]["spec"]["containers"][0]["image"].clone();
+            let mut annotations = object["metadata"]["annotations"].clone();
+            annotations["kyverno.io/verify-images"] = image;
+            json!([{ "op": "add", "path": "/metadata/annotations", "value": annotations }])
+        })
+        .await?;
+        policy.remove().await?;
+        // A new generation ends the wait for the next attempt.
+        bed.annotate("web", "deadline", json!("21s")).await?;
+        for name in ["api", "web"] {
+            bed.wait_for_healthy(name, "v1.1.0").await?;
+        }
+        assert_eq!(jobs(&bed).await?.len(), 1);
+        operator.stop().await
+    }
+
+    #[rstest::rstest]
+    #[case::quota("create quota budget --hard=requests.cpu=8", "must specify requests.cpu")]
+    #[case::pod_security(
+        "label namespace NS pod-security.kubernetes.io/enforce=restricted",
+        "violates PodSecurity"
+    )]
+    #[tokio::test]
+    async fn every_member_says_why_the_job_has_no_pod(
+        #[case] command: &str,
+        #[case] words: &str,
+    ) -> Result<()> {
+        let bed = Bed::new("no-pod").await?;
+        template(&bed, "tool:1", |job| job).await?;
+        let operator = group(&bed, "helm").await?;
+        kubectl(&bed, &command.replace("NS", &bed.namespace).split(' ').collect::<Vec<_>>())
+            .await?;
+        bed.wait("the namespace to refuse pods", || async {
+            let probe =
+                kubectl(&bed, &["run", "probe", "--image=tool:1", "--dry-run=server"]).await;
+            ensure!(probe.is_err_and(|error| format!("{error:#}").contains(words)), "not yet");
+            Ok(())
+        })
+        .await?;
+        bed.release("v1.1.0").await?;
+        stalled(&bed, "MigrationCannotStart", words).await?;
+        operator.stop().await
+    }
+
+    #[tokio::test]
+    async fn the_next_migration_starts_once_a_deleted_job_s_pod_is_gone() -> Result<()> {
+        let bed = Bed::new("overlap").await?;
+        let slow = |job: Workload| {
+            job.pod_annotation("testbed/start", "1h").pod_annotation("testbed/stop", "1h")
+        };
+        template(&bed, "tool:1", slow).await?;
+        let operator = following(&bed).await?;
+        bed.release("v1.1.0").await?;
+        migrating(&bed, "web", "is running").await?;
+        template(&bed, "tool:1", |job| job).await?;
+        bed.release("v1.2.0").await?;
+        let name = jobs(&bed).await?[0].name_any();
+        job_api(&bed).delete(&name, &DeleteParams::orphan()).await?;
+        migrating(&bed, "web", "a pod of an earlier migration").await?;
+        assert_eq!(jobs(&bed).await?, []);
+        let own = format!("job-name={name}");
+        kubectl(&bed, &["delete", "pod", "-l", &own, "--force", "--grace-period=0"]).await?;
+        bed.wait_for_healthy("web", "v1.2.0").await?;
+        operator.stop().await
+    }
+
+    #[tokio::test]
+    async fn belay_leaves_the_start_to_kueue() -> Result<()> {
+        let bed = Bed::new("kueue").await?;
+        template(&bed, "tool:1", |job| job).await?;
+        let label = r#"--patch={"spec":{"jobTemplate":{"metadata":{"labels":{"kueue.x-k8s.io/queue-name":"batch"}}}}}"#;
+        kubectl(&bed, &["patch", "cronjob/migrate", label]).await?;
+        let operator = following(&bed).await?;
+        bed.release("v1.1.0").await?;
+        migrating(&bed, "web", "Kueue admits it to the queue batch").await?;
+        let [job] = &jobs(&bed).await?[..] else { anyhow::bail!("not one Job") };
+        assert_eq!(job.metadata.generation, Some(1));
+        kubectl(&bed, &["patch", "job", &job.name_any(), r#"--patch={"spec":{"suspend":false}}"#])
+            .await?;
+        bed.wait_for_healthy("web", "v1.1.0").await?;
         operator.stop().await
     }
 

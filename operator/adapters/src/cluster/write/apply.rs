@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use belay_api::{annotations::OwnAnnotation, limits};
+use belay_connect::error_chain;
 use belay_engine::{
     observed::{Refusal, WorkloadFacts},
     plan::{IntendedImage, Intent},
@@ -25,23 +26,38 @@ use crate::cluster::{Class, WriteError, send::causes};
 const MAX_MESSAGE: usize = 1000;
 
 impl Writer {
+    /// Sends an apply through admission without storing it.
+    ///
+    /// # Errors
+    /// Why it was refused. A request that got no answer is [`Refusal::Failed`].
+    pub async fn dry_run(&self, place: Place<'_>, intent: &Intent) -> Result<(), Refusal> {
+        match self.apply(place, intent, true).await {
+            Ok(Done::Refused(cause)) => Err(cause),
+            Ok(_) => Ok(()),
+            Err(error) => {
+                Err(Refusal::Failed { message: limits::clip(&error_chain(&error), MAX_MESSAGE) })
+            }
+        }
+    }
+
     pub(super) async fn apply(
         &self,
         place: Place<'_>,
         intent: &Intent,
+        dry_run: bool,
     ) -> Result<Done, WriteError> {
         let Some(workload) = place.workload else {
             let attempt = format!("apply images in {}", place.namespace);
             return Err(WriteError::unsendable(&attempt, "there is no workload"));
         };
-        let attempt =
-            format!("apply images to {} {}/{}", workload.kind, place.namespace, workload.name);
+        let what = if dry_run { "send a dry run of the images" } else { "apply images" };
+        let attempt = format!("{what} to {} {}/{}", workload.kind, place.namespace, workload.name);
         let kind: WorkloadKind =
             workload.kind.parse().map_err(|error| WriteError::unsendable(&attempt, error))?;
         let key = self.settings.prefix.key(OwnAnnotation::Release);
         let body = body_of(place.namespace, kind, workload, intent, &key);
         let params = PatchParams::apply(&self.settings.field_manager).validation_strict();
-        let params = if intent.force { params.force() } else { params };
+        let params = PatchParams { force: intent.force, dry_run, ..params };
         let path = Request::new(format!(
             "/apis/{}/namespaces/{}/{}",
             kind.api_version(),

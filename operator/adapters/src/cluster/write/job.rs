@@ -1,6 +1,9 @@
 //! Creates and starts the Job of a migration.
 
-use belay_api::{AnnotationPrefix, Release, annotations::MigrationAnnotation};
+use belay_api::{
+    AnnotationPrefix, Release,
+    annotations::{MigrationAnnotation, TargetAnnotation},
+};
 use belay_engine::{annotations::LiveContainer, migration::JobWrite};
 use k8s_openapi::api::batch::v1::{CronJob, Job};
 use kube::{Resource as _, api::GetParams};
@@ -57,6 +60,9 @@ fn job_from(
     let map = |value: &Value| value.as_object().cloned().unwrap_or_default();
     let mut labels = map(&template["metadata"]["labels"]);
     labels.insert(prefix.key(MigrationAnnotation::Migration), "true".into());
+    let mut annotations = map(&template["metadata"]["annotations"]);
+    let names: Vec<_> = images.iter().map(|one| one.name.to_string()).collect();
+    annotations.insert(prefix.key(TargetAnnotation::Container), names.join(",").into());
     let mut spec = map(&template["spec"]);
     // A Job that deletes itself before Belay has seen its result would count as failed.
     spec.remove("ttlSecondsAfterFinished");
@@ -65,7 +71,7 @@ fn job_from(
         "apiVersion": "batch/v1", "kind": "Job",
         "metadata": {
             "name": name, "labels": labels, "ownerReferences": [owner],
-            "annotations": map(&template["metadata"]["annotations"]),
+            "annotations": annotations,
         },
         "spec": spec,
     });

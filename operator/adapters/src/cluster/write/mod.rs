@@ -157,7 +157,7 @@ impl Writer {
                 .annotate(place, name, from, MigrationAnnotation::Migration, Some(value))
                 .await
                 .map(Done::Release),
-            Step::Apply(intent) => self.apply(place, intent).await,
+            Step::Apply(intent) => self.apply(place, intent, false).await,
             Step::ClaimPause(intent) => self.claim_pause(place, intent).await,
             Step::DropPause { scaled_object, from } => {
                 self.drop_pause(place, scaled_object, from).await

@@ -91,9 +91,10 @@ impl<'a> History<'a> {
                         let is_way_back = self.rollback_to(active).map(|_| "a Rollback went to it");
                         if let Some(why) = is_way_back.or_else(|| obstacle(active)) {
                             let message = format!(
-                                "{} meets the trigger, but {why}; kubectl release history {}",
+                                "{} meets the trigger, but {why}; kubectl release history {} -n {}",
                                 tag(active),
-                                self.target
+                                self.target,
+                                self.namespace
                             );
                             blocked =
                                 of(RollbackBlockedReason::NoReleaseToGoTo.into(), True, &message);

@@ -82,10 +82,10 @@ fn gate_of(
     if let Some(until) = breaker::open_until(target).filter(|_| !is_allowed) {
         findings.wait_until(WaitReason::BreakerOpen, until);
         let message = "two updates were rolled back within 24 hours".to_owned();
-        let (name, tag) = (&target.config.target, &candidate.tag);
+        let (resume, tag) = (target.command("resume"), &candidate.tag);
         let key = target.settings.prefix.key(TargetAnnotation::Allow);
         let advice = format!(
-            "{message}; to try {tag} anyway: kubectl release resume {name} --allow {} (it writes \
+            "{message}; to try {tag} anyway: {resume} --allow {} (it writes \
              {key}: {tag})",
             quote(tag)
         );

@@ -68,6 +68,7 @@ fn await_first_rollout(target: &Target<'_>, findings: &mut Findings) -> bool {
         return false;
     }
     let deadline = time::after(first_seen(target), target.config.deadline);
+    let deadline = time::plus(deadline, target.workload.rollout.planned_waits());
     if target.now >= deadline {
         let message = "its rollout makes no progress; a newer release may start";
         // The condition stays, because the deadline counts from its transition time.

@@ -175,9 +175,9 @@ fn by_person<'a>(
     let changed = containers.find(|name| target.owners(name).iter().any(|o| o.manager == manager));
     let image = changed.map_or_else(|| target.live_image(), |name| target.live(name));
     let message = format!(
-        "{manager} changed the image to {image}; to follow again: kubectl release resume {} (it \
+        "{manager} changed the image to {image}; to follow again: {} (it \
          writes {}: {manager}={image})",
-        target.config.target,
+        target.command("resume"),
         target.settings.prefix.key(TargetAnnotation::Adopt),
     );
     findings.stall(Stall::ChangedByPerson, message);

@@ -33,6 +33,7 @@ pub(super) fn check(
     // The condition stays after the deadline, which counts from its transition time.
     findings.foreign_rollout();
     let deadline = time::after(last_progress(target), target.config.deadline);
+    let deadline = time::plus(deadline, facts.planned_waits());
     if target.now < deadline {
         findings.wake(deadline);
         return Some(FOREIGN_ROLLOUT);

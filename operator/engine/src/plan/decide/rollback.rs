@@ -6,7 +6,7 @@ use belay_api::{
     Release, Rollback,
     gates::{Verdict, WaitReason},
     reasons::{BlockedReason, InProgressReason, ProgressingReason, Rejection},
-    rollback::Driver,
+    rollback::{DEFAULT_TIMEOUT, Driver},
 };
 use jiff::Timestamp;
 
@@ -100,7 +100,11 @@ fn follow<'a>(
     if is_applied && let Some(end) = outcome(rollout, to) {
         return Err(end);
     }
-    let timeout = time::after(started, rollback.spec.timeout);
+    let mut timeout = time::after(started, rollback.spec.timeout);
+    // Nobody has chosen the default, so it must not fail a StatefulSet that is slow on purpose.
+    if rollback.spec.timeout == DEFAULT_TIMEOUT {
+        timeout = time::plus(timeout, target.workload.rollout.planned_waits());
+    }
     if target.now >= timeout {
         return Err(End::timed_out(rollback));
     }

@@ -1,16 +1,14 @@
 //! When a member may move forward.
 
-use belay_api::{annotations::Mode, reasons::ReleaseReadyReason};
+use belay_api::annotations::Mode;
 
-use super::{Member, mismatch};
+use super::{Member, migration, mismatch};
 use crate::{
-    annotations::TargetSettings,
     block::Block,
-    history::{self, is_healthy, is_update, must_roll_back, open_activation, reason},
+    history::{self, must_roll_back},
     migration::Outcome,
     plan::target::Target,
     selection::Candidate,
-    workload::WorkloadKind,
 };
 
 /// The other members' blocks, except those that their `allow` overrides.
@@ -38,6 +36,8 @@ pub(crate) fn obstacle(target: &Target<'_>, candidate: &Candidate) -> Option<Str
         if is_blocked || (peer.runs(tag) && peer.active.is_some_and(must_roll_back)) {
             let cause = peer.cause(tag).map(|cause| format!(": {cause}"));
             Some(format!("refuses {tag}{}", cause.unwrap_or_default()))
+        } else if let Some(other) = peer.other_operator(&target.settings.instance) {
+            Some(format!("is followed by the operator {other}"))
         } else if peer.is_rolling_back() {
             Some("is rolling back".to_owned())
         } else if config.hold.is_some() {
@@ -60,10 +60,9 @@ pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
     if let Some(peer) = behind.clone().find(|peer| !peer.is_ready_for(tag)) {
         return Some(describe(peer, &format!("cannot take {tag} yet")));
     }
-    // The member that runs the migration moves as soon as that has succeeded.
-    let migrating = migration(target, tag).map(|(member, _)| member);
+    let migrating = migration::runner(target, tag).map(|(member, _)| member);
     if let Some(peer) = behind.find(|peer| migrating == Some(&peer.name)) {
-        return Some(describe(peer, "migrates and moves first"));
+        return Some(describe(peer, "runs the migration first"));
     }
     // A Job outlasts a change of `before` or of the members.
     let is_migrating = |peer: &&Member<'_>| {
@@ -73,73 +72,22 @@ pub(crate) fn unready_member(target: &Target<'_>, tag: &str) -> Option<String> {
     if let Some(peer) = target.peers.iter().find(is_migrating) {
         return Some(describe(peer, "runs a migration"));
     }
-    let is_done = |peer: &Member<'_>| {
-        peer.runs(tag)
-            && peer.active.is_some_and(|active| {
-                is_healthy(active)
-                    || reason(active, "Ready") == Some(ReleaseReadyReason::ScaledToZero)
-            })
-    };
-    let mut judged = target.peers.iter().filter(|peer| is_cron_job(target) && !peer.is_cron_job());
-    let peer = judged.find(|peer| !is_done(peer))?;
+    // If the others were moved ahead without the migration, they may need it to become healthy.
+    let is_last = target.is_cron_job() && migrating.is_none();
+    let mut judged = target.peers.iter().filter(|peer| is_last && !peer.is_cron_job());
+    let peer = judged.find(|peer| !peer.is_done(tag))?;
     Some(format!("a CronJob moves last, and {} is not healthy on {tag} yet", peer.name))
 }
 
-fn is_cron_job(target: &Target<'_>) -> bool {
-    target.workload.kind == WorkloadKind::CronJob.as_str()
-}
-
-/// The annotations of these peers and of the target, and whether each is a CronJob.
-fn members<'t>(
-    target: &'t Target<'_>,
-    peers: impl Iterator<Item = &'t Member<'t>>,
-) -> impl Iterator<Item = (&'t TargetSettings, bool)> {
-    let peers = peers.filter_map(|peer| Some((peer.config.as_deref()?, peer.is_cron_job())));
-    peers.chain([(&*target.config, is_cron_job(target))])
-}
-
-/// A member's annotation `before`.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Migration<'t> {
-    pub(super) is_cron_job: bool,
-    pub(super) member: &'t str,
-    pub(super) template: &'t str,
-}
-
-/// Every member sees the same order.
-pub(super) fn migrations<'t>(target: &'t Target<'_>) -> Vec<Migration<'t>> {
-    let mut all: Vec<_> = members(target, target.peers.iter())
-        .filter_map(|(config, is_cron_job)| {
-            let (member, template) = (config.target.as_str(), config.before.as_deref()?);
-            Some(Migration { is_cron_job, member, template })
-        })
-        .collect();
-    all.sort();
-    all
-}
-
-/// The template of the migration, if this target must run it for `tag`.
-pub(crate) fn migration_template<'t>(target: &'t Target<'_>, tag: &str) -> Option<&'t str> {
-    let (member, template) = migration(target, tag)?;
-    (member == target.config.target.as_str()).then_some(template)
-}
-
-/// The member that runs the migration for `tag`, and its template. It is one that has yet to move, and
-/// has `before` if possible.
-fn migration<'t>(target: &'t Target<'_>, tag: &str) -> Option<(&'t str, &'t str)> {
-    // Belay has moved a member already, so this one has joined after the group's migration.
-    let has_run = target.peers.iter().filter(|peer| peer.runs(tag)).any(|peer| {
-        peer.active.is_some_and(|one| open_activation(one).is_some_and(|open| is_update(one, open)))
-    });
-    let template = migrations(target).first().filter(|_| !has_run)?.template;
-    let behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
-    let (first, _) = members(target, behind).min_by_key(|(config, is_cron_job)| {
-        (*is_cron_job, config.before.is_none(), config.target.as_str())
-    })?;
-    Some((first.target.as_str(), template))
+/// Whether any member is on hold.
+pub(crate) fn is_held(target: &Target<'_>) -> bool {
+    let mut others = target.peers.iter().filter_map(|peer| peer.config.as_ref());
+    target.config.hold.is_some() || others.any(|config| config.hold.is_some())
 }
 
 /// The versions that the other members run.
 pub(crate) fn running_versions<'t>(target: &'t Target<'_>) -> impl Iterator<Item = &'t str> {
-    target.peers.iter().filter_map(|peer| peer.active.map(history::tag))
+    let version =
+        |peer: &'t Member<'_>| peer.active.map(history::tag).or(peer.unrecorded.as_deref());
+    target.peers.iter().filter_map(version)
 }

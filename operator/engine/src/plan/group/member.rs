@@ -4,8 +4,9 @@ use belay_api::{
     Release, Signature,
     conditions::find,
     extra::{AnyGate, ExtraGate},
-    gates::Gate,
+    gates::{Gate, WaitReason},
     names::release_name,
+    reasons::ReleaseReadyReason,
     target::CandidateStatus,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -13,22 +14,24 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use crate::{
     annotations::{ParsedAnnotations, TargetSettings},
     block::Block,
-    history::{APPLICATION, has_ended, is_same, open_activation, tag},
-    observed::Peer,
-    plan::target::Target,
+    history::{APPLICATION, has_ended, is_healthy, is_same, name, open_activation, reason, tag},
+    observed::{DryRun, Peer},
+    plan::{report::Stall, target::Target},
     workload::WorkloadKind,
 };
 
 pub(crate) struct Member<'a> {
     /// Its target name, or its workload's if its annotations are invalid.
-    pub(super) name: String,
+    pub(crate) name: String,
     /// `None` if its annotations are invalid.
     pub(super) config: Option<Box<TargetSettings>>,
-    pub(super) active: Option<&'a Release>,
+    pub(crate) active: Option<&'a Release>,
     /// Without an active Release: the version of its live image.
     pub(super) unrecorded: Option<String>,
     /// The blocks in force. One that `allow` has since overridden on the active Release is left out.
     pub(super) blocks: Vec<(&'a Release, Block)>,
+    /// Its last accepted dry run, unless its workload has changed since.
+    dry_run: Option<&'a DryRun>,
     pub(super) peer: &'a Peer,
 }
 
@@ -51,7 +54,10 @@ impl<'a> Member<'a> {
         };
         let container = config.as_ref().and_then(|config| config.containers.first());
         let live = container.and_then(|name| peer.workload.image(name));
+        let dry_runs = &target.observed.automation.dry_runs;
+        let dry_run = config.as_ref().and_then(|config| dry_runs.get(config.target.as_str()));
         Self {
+            dry_run: dry_run.filter(|one| one.intent.is_for(&peer.workload)),
             unrecorded: live
                 .filter(|_| active.is_none())
                 .map(|live| target.version_of_image(live).0),
@@ -66,6 +72,11 @@ impl<'a> Member<'a> {
         }
     }
 
+    /// The other operator that follows it, whose dry runs this one cannot know.
+    pub(super) fn other_operator(&self, own: &str) -> Option<&'a str> {
+        self.peer.status.as_ref()?.instance.as_deref().filter(|instance| *instance != own)
+    }
+
     pub(super) fn is_cron_job(&self) -> bool {
         self.peer.workload.kind == WorkloadKind::CronJob.as_str()
     }
@@ -76,13 +87,50 @@ impl<'a> Member<'a> {
 
     /// Whether it still has to move to `tag`, or to record that it has. A version that Helm or a person
     /// has set gets no Release.
-    pub(super) fn is_behind(&self, tag: &str) -> bool {
+    pub(crate) fn is_behind(&self, tag: &str) -> bool {
         !self.runs(tag) && (self.unrecorded.as_deref() != Some(tag) || self.wants(tag))
     }
 
-    /// Its Release of this tag, if that is active, blocked or wanted.
-    pub(crate) fn release(&self, wanted: &str) -> Option<&'a Release> {
-        self.peer.releases.iter().find(|release| tag(release) == wanted)
+    /// Whether it runs `tag` and is healthy. A version that Helm or a person has set gets no verdict, so
+    /// its finished rollout counts.
+    pub(super) fn is_done(&self, tag: &str) -> bool {
+        let Some(active) = self.active else {
+            let rollout = &self.peer.workload.rollout;
+            return !self.is_behind(tag)
+                && rollout.observed_generation >= rollout.generation
+                && !rollout.is_unfinished()
+                && rollout.available >= rollout.wanted;
+        };
+        self.runs(tag)
+            && (is_healthy(active)
+                || reason(active, "Ready") == Some(ReleaseReadyReason::ScaledToZero))
+    }
+
+    /// Those for which [`Peer::needs`] holds, and the one that it wants.
+    pub(crate) fn releases(&self) -> impl Iterator<Item = &'a Release> + use<'a> {
+        self.peer.releases.iter()
+    }
+
+    pub(super) fn release(&self, wanted: &str) -> Option<&'a Release> {
+        self.releases().find(|release| tag(release) == wanted)
+    }
+
+    /// The accepted dry run of its move to `tag`.
+    pub(crate) fn dry_run(&self, tag: &str) -> Option<&'a DryRun> {
+        let release = self.release(tag)?;
+        self.dry_run.filter(|one| one.intent.release == name(release))
+    }
+
+    /// Whether its `allow` lets it try `tag` once more.
+    pub(crate) fn allows(&self, tag: &str) -> bool {
+        self.blocks.iter().any(|(_, block)| block.from.tag == tag && self.overrides(block, tag))
+    }
+
+    pub(crate) fn waits_for_migration(&self) -> bool {
+        let mut candidates = self.peer.status.iter().flat_map(|status| &status.candidates);
+        candidates.any(|one| {
+            one.gate.as_ref().and_then(AnyGate::of) == Some(ExtraGate::WaitingForMigration.into())
+        })
     }
 
     pub(super) fn is_rolling_back(&self) -> bool {
@@ -110,11 +158,16 @@ impl<'a> Member<'a> {
         wanted == Some(&release_name(&config.target, &signature))
     }
 
-    /// Whether its image for `tag` exists, and it waits only for the group, the migration or a slot.
+    /// Whether its status says that its image for `tag` exists, and that it waits only for the group, the
+    /// migration or a slot.
     pub(super) fn is_ready_for(&self, tag: &str) -> bool {
         let Some(candidate) = self.candidate(tag).filter(|_| self.wants(tag)) else { return false };
         match candidate.gate.as_ref().map(AnyGate::of) {
-            None => self.stall().is_none(),
+            // A failed migration of an earlier release does not keep it from this one.
+            None => {
+                self.stall().is_none_or(|one| Stall::MigrationFailed.is_reason(&one.reason))
+                    && self.failed_write().is_none()
+            }
             Some(gate) => gate.is_some_and(|gate| {
                 gate == ExtraGate::WaitingForGroup
                     || gate == ExtraGate::WaitingForMigration
@@ -130,14 +183,24 @@ impl<'a> Member<'a> {
             let gate = candidate.gate.as_ref().and_then(AnyGate::of);
             gate.is_some_and(|gate| gate != ExtraGate::WaitingForGroup && gate != Gate::Lower)
         });
-        own_gate.and_then(|one| one.message.as_deref()).or_else(|| Some(&self.stall()?.message))
+        let condition = || Some(&*self.failed_write().or(self.stall())?.message);
+        own_gate.and_then(|one| one.message.as_deref()).or_else(condition)
+    }
+
+    fn failed_write(&self) -> Option<&'a Condition> {
+        let waiting = self.peer.status.as_ref()?.waiting.as_ref()?;
+        self.progress().filter(|_| waiting.reason.known() == Some(WaitReason::ApiBackoff))
     }
 
     fn candidate(&self, tag: &str) -> Option<&'a CandidateStatus> {
         self.peer.status.as_ref()?.candidates.iter().find(|one| one.tag == tag)
     }
 
-    pub(super) fn stall(&self) -> Option<&'a Condition> {
+    pub(crate) fn progress(&self) -> Option<&'a Condition> {
+        find(&self.peer.status.as_ref()?.conditions, "Progressing")
+    }
+
+    pub(crate) fn stall(&self) -> Option<&'a Condition> {
         find(&self.peer.status.as_ref()?.conditions, "Stalled")
     }
 }

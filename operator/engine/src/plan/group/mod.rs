@@ -5,6 +5,7 @@
 
 mod advance;
 mod member;
+mod migration;
 mod retreat;
 
 use belay_api::{
@@ -14,8 +15,9 @@ use belay_api::{
 };
 
 pub(super) use self::{
-    advance::{blocks, migration_template, obstacle, running_versions, unready_member},
+    advance::{blocks, is_held, obstacle, running_versions, unready_member},
     member::Member,
+    migration::{migrated, migrates, migration_template, releases},
     retreat::{follow_retreat, has_left, take_over_block},
 };
 use super::{
@@ -50,7 +52,7 @@ fn mismatch(target: &Target<'_>) -> Option<String> {
         }
     }
     let before = prefix.key(GroupAnnotation::Before);
-    let migrations = advance::migrations(target);
+    let migrations = migration::annotations(target);
     let first = migrations.first()?;
     if let Some(other) = migrations.iter().find(|other| other.template != first.template) {
         return Some(disagree(first.member, other.member, before));

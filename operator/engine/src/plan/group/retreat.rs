@@ -86,8 +86,9 @@ pub(crate) fn follow_retreat(target: &Target<'_>, findings: &mut Findings) -> Op
     );
     let Some(to) = destination(target, active, &retreat) else {
         let message = format!(
-            "{reason}, but this member has no usable Release of {}; see kubectl release history {}",
-            retreat.to, target.config.target
+            "{reason}, but this member has no usable Release of {}; see {}",
+            retreat.to,
+            target.command("history")
         );
         findings.stall(Stall::RollbackFailed, message);
         return None;

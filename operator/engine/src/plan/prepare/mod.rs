@@ -1,5 +1,6 @@
 //! Stage 3: turns a decision into a write. This is the only code that builds an apply.
 
+mod dry_run;
 mod image;
 mod ownership;
 mod release;

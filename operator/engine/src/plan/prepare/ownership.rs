@@ -3,7 +3,7 @@
 use belay_api::{Duration, gates::WaitReason, reasons::ProgressingReason};
 use jiff::{SignedDuration, Timestamp};
 
-use super::Move;
+use super::{Move, dry_run};
 use crate::{
     annotations::is_gitops,
     observed::{HeldBy, Refusal, Refused},
@@ -19,6 +19,8 @@ use crate::{
 const RETRY_SECONDS: u64 = 15;
 const MAX_RETRY_SECONDS: u64 = 300;
 const RETRY_DENIED: SignedDuration = SignedDuration::from_mins(5);
+/// After this many failed dry runs in a row the target stalls, so that somebody hears of it.
+const MAX_FAILURES: u32 = 3;
 
 pub(super) enum Obstacle {
     /// This GitOps controller owns an image.
@@ -83,6 +85,16 @@ pub(super) fn retry(
 ) -> Result<bool, Obstacle> {
     // A Rollback retries by counting a new attempt.
     let is_due = |retry| refused.attempt.is_none() && target.now >= retry;
+    let delay = RETRY_SECONDS << refused.times.saturating_sub(1).min(5);
+    let backoff = time::after(refused.at, Duration::from_secs(delay.min(MAX_RETRY_SECONDS)));
+    let denied = |message: &String, retry| {
+        if is_due(retry) {
+            Ok(false)
+        } else {
+            Err(Obstacle::Denied { message: message.clone(), retry })
+        }
+    };
+    let asks_first = refused.attempt.is_none() && dry_run::is_needed(target);
     match &refused.cause {
         Refusal::Conflict { managers } => {
             let adopted = target.adopted_managers();
@@ -95,14 +107,14 @@ pub(super) fn retry(
             let is_allowed = !managers.is_empty() && managers.iter().all(|one| may_force(one));
             if is_allowed { Ok(true) } else { Err(Obstacle::Conflict(managers.clone())) }
         }
-        Refusal::Denied { message } => {
-            let (message, retry) = (message.clone(), time::plus(refused.at, RETRY_DENIED));
-            if is_due(retry) { Ok(false) } else { Err(Obstacle::Denied { message, retry }) }
+        // A whole group may wait for this one, and a signature often follows its image within minutes.
+        Refusal::Denied { message } if asks_first => denied(message, backoff),
+        Refusal::Denied { message } => denied(message, time::plus(refused.at, RETRY_DENIED)),
+        Refusal::Failed { message } if asks_first && refused.times >= MAX_FAILURES => {
+            denied(message, backoff)
         }
         Refusal::Failed { message } => {
-            let delay = RETRY_SECONDS << refused.times.saturating_sub(1).min(5);
-            let delay = Duration::from_secs(delay.min(MAX_RETRY_SECONDS));
-            let (message, retry) = (message.clone(), time::after(refused.at, delay));
+            let (message, retry) = (message.clone(), backoff);
             if is_due(retry) { Ok(false) } else { Err(Obstacle::Failed { message, retry }) }
         }
     }
@@ -127,9 +139,8 @@ pub(super) fn report(target: &Target<'_>, obstacle: Obstacle, findings: &mut Fin
         }
         Obstacle::Repository(message) => findings.stall(Stall::RepositoryDiffers, message),
         Obstacle::Conflict(managers) => {
-            let (managers, name) = (managers.join(", "), &target.config.target);
-            let message =
-                format!("{managers} owns the image; to take it over: kubectl release adopt {name}");
+            let (managers, adopt) = (managers.join(", "), target.command("adopt"));
+            let message = format!("{managers} owns the image; to take it over: {adopt}");
             findings.stall(Stall::FieldConflict, message);
         }
         Obstacle::Denied { message, retry } => {

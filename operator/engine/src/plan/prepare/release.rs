@@ -13,7 +13,7 @@ use belay_api::{
 };
 
 use super::{
-    Check, Move,
+    Check, Move, dry_run,
     image::{self, Checked},
     ownership,
 };
@@ -22,8 +22,9 @@ use crate::{
     block::{Allowed, Block},
     history::{images, last_activation},
     image::ImageRef,
+    migration::JobWrite,
     plan::{
-        Notice, Outcome, Step,
+        IntendedImage, Notice, Outcome, Step,
         common::objects::{Origin, create_release, put, write_block, write_release},
         decide::concurrency_gate,
         group, migration, pause,
@@ -88,18 +89,53 @@ pub(super) fn for_candidate<'a>(
     if let Some(step) = store_images(target, release, &checked) {
         return Break(Outcome::Write(step));
     }
+    let event = Some(Notice::of(EventReason::Applying, format!("moving to {}", candidate.tag)));
+    let change = Move { force_against, event, ..Move::to(target, release) };
+    dry_run::check(target, &change, findings)?;
     let unready = group::unready_member(target, &candidate.tag);
     let unready = unready.map(|message| (ExtraGate::WaitingForGroup.into(), message));
     if let Some((gate, message)) = unready.or_else(|| concurrency_gate(target, findings)) {
         findings.gate(gate, message);
         return Break(Outcome::Idle);
     }
-    migration::gate(target, release, group::migration_template(target, &candidate.tag), findings)?;
-    if let Some(step) = use_allow(target, release, candidate) {
-        return Break(Outcome::Write(step));
+    let job = match migration::gate(target, release, findings) {
+        Break(Outcome::Write(Step::WriteJob(write))) => {
+            Some(check_job(target, candidate, *write, findings)?)
+        }
+        Break(outcome) => return Break(outcome),
+        Continue(()) => None,
+    };
+    dry_run::confirm(target, &candidate.tag, findings)?;
+    let step = job.map(|write| Step::WriteJob(Box::new(write)));
+    match step.or_else(|| use_allow(target, release, candidate)) {
+        Some(step) => Break(Outcome::Write(step)),
+        None => Continue(change),
     }
-    let event = Some(Notice::of(EventReason::Applying, format!("moving to {}", candidate.tag)));
-    Continue(Move { force_against, event, ..Move::to(target, release) })
+}
+
+/// Checks the images of a new Job that no member has checked.
+fn check_job(
+    target: &Target<'_>,
+    candidate: &Candidate,
+    mut write: JobWrite,
+    findings: &mut Findings,
+) -> Check<JobWrite> {
+    let (JobWrite::Create { images: containers, .. }, Some(first)) =
+        (&mut write, target.config.containers.first())
+    else {
+        return Continue(write);
+    };
+    let checked = group::releases(target, &candidate.tag).flat_map(images);
+    let checked: Vec<ImageRef> = checked.filter_map(|one| one.asked.parse().ok()).collect();
+    let is_checked = |own: ImageRef| {
+        let is_alike = |one: &ImageRef| one.repository().is_mirror_of(own.repository());
+        checked.iter().any(|one| is_alike(one) && one.tag() == own.tag())
+    };
+    for container in containers.iter_mut().filter(|one| !one.image.parse().is_ok_and(is_checked)) {
+        let image = IntendedImage { container: first.clone(), image: container.image.clone() };
+        container.image = image::check(target, candidate, image, findings)?.image;
+    }
+    Continue(write)
 }
 
 fn stall<T>(stall: Stall, message: String, findings: &mut Findings) -> Check<T> {

@@ -6,6 +6,7 @@ use belay_api::{
         ConditionStatus::{self, False, True, Unknown},
         State as _, TargetState, carry_transition_times,
     },
+    extra::ExtraProgressingReason,
     reasons::{HeldReason, ProgressingReason, TargetReadyReason},
     shell::quote,
     target::TargetStatus,
@@ -52,9 +53,12 @@ pub(super) fn build(
     };
     let mut all = vec![
         condition(reason.into(), status, &message),
-        match &findings.progress {
-            Some((reason, message)) => condition((*reason).into(), True, message),
-            None => condition(ProgressingReason::Idle.into(), False, ""),
+        match (&findings.progress, &findings.migrating) {
+            (Some((reason, message)), _) => condition((*reason).into(), True, message),
+            (None, Some(message)) => {
+                ExtraProgressingReason::Migrating.condition(message, Time(now))
+            }
+            (None, None) => condition(ProgressingReason::Idle.into(), False, ""),
         },
     ];
     all.extend(stall.map(|(stall, message)| stall.reason().condition(message, Time(now))));
@@ -85,6 +89,8 @@ pub(super) fn health(
         } else if let Some((_, message)) = &held {
             (Unknown, TargetReadyReason::Held, message.clone())
         } else if let Some((_, message)) = &findings.progress {
+            (Unknown, TargetReadyReason::Progressing, message.clone())
+        } else if let Some(message) = &findings.migrating {
             (Unknown, TargetReadyReason::Progressing, message.clone())
         } else {
             let settled = (!matches!(outcome, Outcome::Write(_))).then(|| settled(target, rollout));
@@ -133,8 +139,8 @@ fn held(target: &Target<'_>) -> Option<(HeldReason, String)> {
         }
         Hold::Tag(tag) => {
             let message = format!(
-                "held at {tag}, which does not run; to go there: kubectl release rollback {} --to {}",
-                target.config.target,
+                "held at {tag}, which does not run; to go there: {} --to {}",
+                target.command("rollback"),
                 quote(tag)
             );
             (HeldReason::Mismatch, message)

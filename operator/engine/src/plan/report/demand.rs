@@ -51,10 +51,12 @@ fn is_judging(target: &Target<'_>, rollout: &Rollout, writes: bool) -> bool {
 
 fn slot(outcome: &Outcome, findings: &Findings) -> Slot {
     let reads_scaler = findings.lookups.contains(&Lookup::Scaler);
+    let asks_first = findings.lookups.iter().any(|one| matches!(one, Lookup::DryRun { .. }));
     let is_pausing = matches!(findings.progress, Some((ProgressingReason::Pausing, _)));
     match outcome {
         Outcome::Write(Step::CreateRelease(_) | Step::ClaimPause(_) | Step::Apply(_)) => Slot::Hold,
         Outcome::Write(_) => Slot::Keep,
+        Outcome::Undecided if asks_first => Slot::Hold,
         Outcome::Undecided if reads_scaler => Slot::Keep,
         _ if reads_scaler && is_pausing => Slot::Hold,
         // A pause that cannot be confirmed must not keep other targets waiting.

@@ -32,6 +32,8 @@ pub(crate) struct Findings {
     pub(super) stalls: Vec<(Stall, String)>,
     pub(super) progress: Option<(ProgressingReason, String)>,
     has_foreign_rollout: bool,
+    /// What the migration does. The status shows it unless the workload itself is changing.
+    pub(super) migrating: Option<String>,
     pub(super) waiting: Option<(WaitReason, Option<Timestamp>)>,
     pub(super) notes: BTreeMap<&'static str, (AnyNote, String)>,
     pub(super) unknown: Option<String>,
@@ -97,6 +99,18 @@ impl Findings {
         message: impl Into<String>,
     ) {
         self.progress.get_or_insert((reason, message.into()));
+    }
+
+    pub(crate) fn migrating(&mut self, message: String) {
+        self.migrating = Some(message);
+    }
+
+    pub(crate) fn migrating_unless_set(&mut self, message: String) {
+        self.migrating.get_or_insert(message);
+    }
+
+    pub(crate) fn is_migrating(&self) -> bool {
+        self.migrating.is_some()
     }
 
     pub(crate) fn foreign_rollout(&mut self) {

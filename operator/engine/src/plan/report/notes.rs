@@ -14,13 +14,14 @@ use super::Findings;
 use crate::{
     annotations::nearest,
     history::images,
-    plan::{group, pause, target::Target},
+    plan::{group, migration, pause, target::Target},
     version::TagTemplate,
 };
 
 pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
     pause::report_overdue(target, findings);
     group::report(target, findings);
+    migration::report(target, findings);
     if !target.unknown_annotations.is_empty() {
         findings.note(Note::UnknownAnnotation, unknown_annotations(target));
     }

@@ -11,7 +11,8 @@ use jiff::{SignedDuration, Timestamp};
 use super::Target;
 use crate::{
     history::{
-        activations, created, images, is_written_by_other, last_activation, name, open_activation,
+        activations, created, images, is_update, is_written_by_other, last_activation, name,
+        open_activation,
     },
     time,
 };
@@ -119,10 +120,13 @@ impl<'a> Target<'a> {
         let end = Some(time::plus(created, RESTORE_WINDOW)).filter(|end| self.now < *end)?;
         let mut owners = self.workload.annotation_held_by.iter();
         let was_applied_here = owners.any(|one| self.is_belay(one) && one.time >= Some(created));
-        let is_from_elsewhere = self.annotated_release().is_none_or(|named| {
-            named.status.is_none()
-                || self.releases().flat_map(activations).any(|one| !self.is_of_this_workload(one))
+        // After `kubectl rollout undo` the annotation has another owner, and an update here has ended.
+        // The Releases that have arrived so far prove nothing else: Belay itself gives a status and an
+        // activation to one that came without.
+        let was_undone = self.releases().any(|release| {
+            let mut ended = activations(release).iter().filter(|one| one.end_time.is_some());
+            ended.any(|one| self.is_of_this_workload(one) && is_update(release, one))
         });
-        (is_from_elsewhere && !was_applied_here).then_some(end)
+        (!was_applied_here && !was_undone).then_some(end)
     }
 }

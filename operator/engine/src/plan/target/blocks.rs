@@ -85,7 +85,7 @@ impl<'a> Target<'a> {
     }
 
     /// Whether `text` is the Release's release tag or its image tag.
-    fn has_tag(&self, release: &Release, text: &str) -> bool {
+    pub(crate) fn has_tag(&self, release: &Release, text: &str) -> bool {
         let tag = tag(release);
         tag == text || self.image_tag(&self.tag_form(), tag).as_deref() == Some(text)
     }

@@ -26,6 +26,7 @@ use crate::{
     judge::{Facts, Terms},
     observed::{Neighbours, Observed, WorkloadFacts},
     settings::Settings,
+    workload::WorkloadKind,
 };
 
 pub(super) struct Target<'a> {
@@ -142,6 +143,15 @@ impl<'a> Target<'a> {
 
     pub(super) fn stored_note(&self, note: Note) -> Option<&'a Condition> {
         find(&self.stored?.conditions, note.as_str())
+    }
+
+    pub(super) fn is_cron_job(&self) -> bool {
+        self.workload.kind == WorkloadKind::CronJob.as_str()
+    }
+
+    /// A command of the plugin for this target.
+    pub(super) fn command(&self, verb: &str) -> String {
+        format!("kubectl release {verb} {} -n {}", self.config.target, self.observed.namespace)
     }
 
     /// The workload as kubectl's arguments.

@@ -273,15 +273,16 @@ fn a_claim_for_what_is_not_applied_after_all_is_dropped(#[case] change: fn(&mut 
 #[test]
 fn an_apply_that_is_denied_drops_it_and_one_that_failed_keeps_it() {
     for (refusal, expected) in [
-        (
-            Refusal::Denied { message: "no".to_owned() },
-            &["claim scale-in", "apply 1.1.0", "drop"][..],
-        ),
-        (Refusal::Failed { message: "no".to_owned() }, &["claim scale-in", "apply 1.1.0"]),
+        (Refusal::Denied { message: "no".to_owned() }, &["apply 1.1.0", "drop"][..]),
+        (Refusal::Failed { message: "no".to_owned() }, &["apply 1.1.0"]),
     ] {
         let mut case = Case::scaled();
-        case.refusals = vec![refusal];
+        case.refusals = vec![refusal.clone()];
         case.publish("v1.1.0");
+        assert_eq!(brief(&case.reconcile_until_idle()), [] as [&str; 0], "the dry run comes first");
+        case.wait(15);
+        assert!((0..9).any(|_| brief(case.reconcile().0.step.as_slice()) == ["claim scale-in"]));
+        case.refusals = vec![refusal];
         assert_eq!(brief(&case.reconcile_until_idle()), expected);
     }
 }

@@ -13,7 +13,9 @@ pub(super) fn of_stalled(reason: AnyStalledReason) -> Step {
     let reason = match reason {
         AnyStalledReason::Base(reason) => reason,
         AnyStalledReason::Extra(
-            ExtraStalledReason::MigrationCannotStart | ExtraStalledReason::MigrationOverdue,
+            ExtraStalledReason::MigrationCannotStart
+            | ExtraStalledReason::MigrationOverdue
+            | ExtraStalledReason::MigrationFailed,
         ) => return Step::Release,
         AnyStalledReason::Extra(ExtraStalledReason::StuckPod) => return Step::Rollout,
         AnyStalledReason::Extra(_) => return Step::Policy,

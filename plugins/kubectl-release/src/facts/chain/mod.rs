@@ -7,10 +7,9 @@ use belay_api::{
     Open, Release,
     annotations::Mode,
     conditions::{AVAILABLE, find},
-    extra::ExtraGate,
+    extra::{ExtraGate, ExtraProgressingReason},
     gates::{Gate, SelectionNote, WaitReason},
     reasons::{HealthyReason, HeldReason, ProgressingReason, TargetReadyReason},
-    shell::quote,
     target::{CandidateStatus, TargetStatus},
 };
 use belay_engine::history::condition;
@@ -18,12 +17,12 @@ use jiff::Timestamp;
 
 use self::links::{of_gate, of_progressing, of_stalled};
 use super::{
-    explanation::{Explanation, explain, explain_stall},
+    explanation::{Explanation, Names, explain, explain_stall},
     live::{Live, LiveContainer},
     obstacle::{Stuck, TroubledPod, selection_note, trouble},
     summary::Summary,
 };
-use crate::print::Icon;
+use crate::{print::Icon, read::MigrationJob};
 
 /// A step of an update, in order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -94,6 +93,8 @@ pub struct ChainInputs<'a> {
     pub source: &'a str,
     /// The first pod that has a problem.
     pub trouble: Option<&'a TroubledPod>,
+    /// The migration's Job that the status names, if it exists.
+    pub job: Option<&'a MigrationJob>,
     /// The failure that led back to the active Release.
     pub previous_failure: Option<&'a str>,
     /// The tags of the Releases that have been active.
@@ -113,7 +114,7 @@ struct Break {
 }
 
 /// Returns the best candidate that the policy does not exclude.
-fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
+pub(super) fn selected(status: &TargetStatus) -> Option<&CandidateStatus> {
     status.candidates.iter().find(|one| {
         let gate = one.gate.as_ref().and_then(Open::known);
         gate.is_none_or(|gate| of_gate(gate).is_some_and(|step| step > Step::Policy))
@@ -125,7 +126,12 @@ pub fn chain(inputs: &ChainInputs<'_>, namespace: Option<&str>) -> Chain {
     let (status, now) = (inputs.status, inputs.now);
     let summary = Summary::of(Some(status));
     let selected = selected(status).map(|one| one.tag.as_str());
-    let wanted = selected.or_else(|| status.wanted.as_ref()?.tag.as_deref());
+    let intended = status.wanted.as_ref().and_then(|wanted| wanted.tag.as_deref());
+    // A rollout or a rollback goes to its own version, whichever release waits behind it.
+    let is_moving = (summary.progressing.as_ref())
+        .is_some_and(|cause| cause.reason.is_some_and(|one| one != ProgressingReason::FirstSight));
+    let is_next = |tag: &&str| !is_moving || intended.is_none_or(|intended| is_same(tag, intended));
+    let wanted = selected.filter(is_next).or(intended);
     let broken = first_break(inputs, &summary);
     // Prefer the pod's problem: unlike the status, it stays the same throughout a crash loop.
     let is_pods = inputs.trouble.is_some() && yields_to_pod(broken.as_ref(), &summary);
@@ -153,21 +159,13 @@ pub fn chain(inputs: &ChainInputs<'_>, namespace: Option<&str>) -> Chain {
             _ => Link { step, icon: Icon::Good, text: good(step, inputs, selected) },
         })
         .collect();
-    let tag = wanted.unwrap_or("TAG");
-    let commands = broken.as_ref().and_then(|broken| broken.explanation);
-    let commands = commands.map(|explanation| explanation.commands(inputs.name, namespace));
+    let names = Names { pod, job: inputs.job, ..Names::of(inputs.name, namespace, status) };
+    let explanation = broken.as_ref().and_then(|broken| broken.explanation);
     let mut chain = Chain {
         title: title(inputs, &summary, wanted, broken.as_ref()),
         links,
         cause: broken.as_ref().map(|broken| cause(broken, status, now)),
-        next: commands
-            .unwrap_or_default()
-            .into_iter()
-            .map(|command| match command.strip_suffix(" TAG") {
-                Some(rest) => format!("{rest} {}", quote(tag)),
-                None => pod.map_or_else(|| command.clone(), |pod| pod.fill(&command, namespace)),
-            })
-            .collect(),
+        next: explanation.map(|one| one.commands_for(&names)).unwrap_or_default(),
     };
     let unstick = Stuck::of(status).and_then(|stuck| stuck.command(inputs.name, namespace));
     chain.next.extend(unstick.filter(|command| !chain.next.contains(command)));
@@ -238,6 +236,15 @@ fn first_break(inputs: &ChainInputs<'_>, summary: &Summary) -> Option<Break> {
             word: cause.word.clone(),
             message: cause.message.clone(),
             explanation: explain_stall(&cause.word),
+        });
+    }
+    if let Some(cause) = summary.migrating() {
+        return Some(Break {
+            step: Step::Release,
+            icon: Icon::Busy,
+            word: cause.word.clone(),
+            message: cause.message.clone(),
+            explanation: Some(Explanation::of(ExtraProgressingReason::Migrating)),
         });
     }
     if let Some(cause) = &summary.progressing

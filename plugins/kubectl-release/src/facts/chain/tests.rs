@@ -59,6 +59,7 @@ fn with_release(
         active,
         source: "GitHub acme/cart, range ^0.5",
         trouble,
+        job: None,
         previous_failure: None,
         tried: &["v0.4.0", "v0.5.0"],
         end_observing: None,

@@ -10,7 +10,7 @@ use crate::{
     Error, Exit, Session,
     facts::{
         age,
-        history::{Entry, entries, removed},
+        history::{Entry, add_migrations, entries, newer_schema, removed},
     },
     print::{Line, Table, object},
     read::Parts,
@@ -47,9 +47,18 @@ pub async fn run(args: &HistoryArgs, session: &mut Session<'_>) -> Result<Exit, 
     let values: Vec<_> = snapshot.releases.values().collect();
     // Reverse to oldest first, because an entry's note uses the last Rollback that matches.
     let rollbacks: Vec<_> = snapshot.rollbacks.values().rev().collect();
-    let all = entries(&values, &rollbacks);
+    let mut all = entries(&values, &rollbacks);
+    if let Some(status) = snapshot.status() {
+        add_migrations(&mut all, &values, status);
+    }
     if let Some(pair) = &args.diff {
         return diff::run(pair, args, &snapshot, &all, session);
+    }
+    if let Some(schema) = snapshot.status().and_then(newer_schema) {
+        for active in all.iter_mut().filter(|entry| entry.is_active) {
+            let before = active.note.as_ref().map(|note| format!("{note}; ")).unwrap_or_default();
+            active.note = Some(before + schema);
+        }
     }
     let shown = all.len().min(args.limit.unwrap_or(usize::MAX));
     let all = all.get(..shown).unwrap_or_default();

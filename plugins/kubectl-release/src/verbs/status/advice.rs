@@ -1,11 +1,14 @@
 //! The lines of `status` that give a problem's cause, its fix, and notes.
 
-use belay_api::reasons::TargetReadyReason;
+use belay_api::{
+    extra::{ExtraProgressingReason, ExtraStalledReason},
+    reasons::TargetReadyReason,
+};
 
 use super::view::{Options, TargetView, unknown};
 use crate::{
     facts::{
-        explanation::{Explanation, explain_stall},
+        explanation::{Explanation, Names, explain_stall},
         obstacle::{Stuck, TroubledPod, trouble, waiting},
     },
     print::{Line, Paint},
@@ -47,6 +50,10 @@ impl TargetView<'_> {
                 say("Cause", previous_failure.as_ref().unwrap_or(&summary.message));
                 Some(Explanation::of(reason))
             }
+            (None, Some(TargetReadyReason::Progressing)) if summary.migrating().is_some() => {
+                say("Migration", &summary.message);
+                Some(Explanation::of(ExtraProgressingReason::Migrating))
+            }
             (None, Some(TargetReadyReason::Progressing)) => {
                 let trouble = trouble(summary, pods.first());
                 if let Some(cause) = &summary.progressing
@@ -59,22 +66,27 @@ impl TargetView<'_> {
             (None, Some(TargetReadyReason::Ready | TargetReadyReason::Stalled) | None) => None,
         };
         let target = namespace.map_or_else(|| name.clone(), |ns| format!("{name} -n {ns}"));
-        let mut commands = explanation
-            .map(|explanation| explanation.commands(name, namespace))
-            .unwrap_or_default();
+        let names = Names {
+            pod: pods.first(),
+            job: self.snapshot.job.as_ref(),
+            ..Names::of(name, namespace, &self.status)
+        };
+        let mut commands = explanation.map(|one| one.commands_for(&names)).unwrap_or_default();
         // Do not suggest the command that the user has just run.
         let own = format!("kubectl release status {target}");
         commands.retain(|command| *command != own);
-        if let Some(pod) = pods.first() {
-            commands = commands.iter().map(|command| pod.fill(command, namespace)).collect();
-        }
         let is_rolled_back = summary.reason == Some(TargetReadyReason::RolledBack);
         if is_rolled_back {
             let remedy = self.remedy().unwrap_or("publish a release that corrects the cause");
             commands = vec![remedy.to_owned()];
         }
-        if let Some(stuck) = Stuck::of(&self.status).filter(|_| summary.stalled.is_none()) {
-            say("Newer", &stuck.line);
+        let migration_failed = (summary.stalled.as_ref())
+            .is_some_and(|cause| cause.word.parse() == Ok(ExtraStalledReason::MigrationFailed));
+        let is_news = summary.stalled.is_none();
+        if let Some(stuck) = Stuck::of(&self.status).filter(|_| is_news || migration_failed) {
+            if is_news {
+                say("Newer", &stuck.line);
+            }
             match stuck.command(name, namespace) {
                 // A block is deliberate, so lifting it is not presented as a fix.
                 Some(allow) if stuck.is_blocked() => {
@@ -84,16 +96,16 @@ impl TargetView<'_> {
             }
         }
         // A group's table shows this for every member.
-        if summary.stalled.is_none() && self.snapshot.group.is_none() {
+        if is_news && summary.migrating().is_none() && self.snapshot.group.is_none() {
             say("Newer", &waiting(&self.status).unwrap_or_default());
         }
-        let mut label = "Fix";
+        let mut label = if is_news && summary.migrating().is_some() { "Next" } else { "Fix" };
         for command in commands.iter().take(3) {
             say(label, command);
             label = "";
         }
         if summary.is_bad() {
-            let first = if is_rolled_back {
+            let first = if is_rolled_back || migration_failed {
                 format!("kubectl release history {target}")
             } else {
                 format!("kubectl release owners {target} --path image")
@@ -116,6 +128,8 @@ impl TargetView<'_> {
                 if condition.message.is_empty() { &explanation.why() } else { &condition.message };
             notes.push(Line::new().with(Paint::Warn, format!("{}: {message}", condition.type_)));
         }
+        let behind = self.snapshot.left_behind.iter();
+        notes.extend(behind.map(|one| Line::new().with(Paint::Warn, format!("LeftBehind: {one}"))));
         notes.extend(self.stale_note().map(|text| Line::new().with(Paint::Warn, text)));
         for (what, why) in [
             ("Releases", self.snapshot.releases.why()),

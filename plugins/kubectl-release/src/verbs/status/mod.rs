@@ -43,6 +43,7 @@ pub const PARTS: Parts = Parts {
     helm: true,
     operator: false,
     group: true,
+    surroundings: false,
 };
 
 pub async fn run(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error> {
@@ -76,7 +77,7 @@ async fn one(args: &StatusArgs, name: &str, session: &mut Session<'_>) -> Result
     let parts = if args.output.machine_format().is_some() {
         Parts::default()
     } else {
-        Parts { operator: true, policies: true, ..PARTS }
+        Parts { operator: true, policies: true, surroundings: true, ..PARTS }
     };
     let snapshot = cluster.snapshot(&cluster.namespace, name, parts).await;
     if snapshot.is_from_pipeline(session.global.annotation_prefix.as_ref()) {
@@ -133,9 +134,15 @@ async fn all(args: &StatusArgs, session: &mut Session<'_>) -> Result<Exit, Error
     notes(&fleet, session)?;
     if depth == Depth::Workload && labels.is_none() && selector.is_none() {
         // `doctor` reports the kinds that cannot be listed.
-        let (found, _) = cluster.unsupported(scope, None, &prefix.unwrap_or_default()).await;
+        let prefix = prefix.unwrap_or_default();
+        let (found, _) = cluster.unsupported(scope, None, &prefix).await;
         for one in found {
             session.out.note(format!("note: {}/{}: {}", one.namespace, one.name, one.message))?;
+        }
+        if let Some(namespace) = scope {
+            for one in cluster.left_behind(namespace, &prefix).await {
+                session.out.note(format!("note: {one}"))?;
+            }
         }
     }
     let is_bad = |member: &Member| !list::summary(&member.target.value).is_ready();

@@ -82,7 +82,7 @@ const OPERATOR: [Purpose; 25] = [
 ];
 
 /// What the rights of optional features are for.
-const OPTIONAL: [Purpose; 8] = [
+const OPTIONAL: [Purpose; 9] = [
     (
         "clusteranalysistemplates.argoproj.io",
         "list",
@@ -116,6 +116,12 @@ const OPTIONAL: [Purpose; 8] = [
     ),
     ("cronjobs.batch", "get", false, "read a migration's template, with `migrations.enabled`"),
     ("jobs.batch", "get create patch", false, "run a migration, with `migrations.enabled`"),
+    (
+        "events.events.k8s.io",
+        "list",
+        false,
+        "learn why a Job has no pod, with `migrations.enabled`",
+    ),
 ];
 
 /// What the rights of people are for.

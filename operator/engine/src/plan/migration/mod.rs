@@ -1,5 +1,7 @@
 //! Holds a release back until its migration has succeeded, and blocks it if the migration fails.
 
+mod report;
+
 use std::ops::ControlFlow::{self, Break, Continue};
 
 use belay_api::{
@@ -10,76 +12,99 @@ use belay_api::{
     shell::quote,
 };
 
+pub(super) use self::report::report;
 use super::{
-    Lookup, Notice, Outcome, Precondition, Step,
+    Lookup, Notice, Outcome, Precondition, Step, group,
     report::{Findings, Stall},
     target::Target,
 };
 use crate::{
-    history::{images, name, tag},
-    migration::{Decision, JobWrite, Migration, Next, Outcome as JobOutcome, Record},
+    history::{first_image, images, is_same, name, tag},
+    image::ImageRef,
+    migration::{Decision, JobWrite, Migration, Next, Outcome as JobOutcome, Record, Tags},
     selection::Selection,
     text,
 };
 
-/// Continues if `release` may be applied. `template` is the CronJob whose Job this target runs.
+/// Continues if `release` may be applied.
 pub(super) fn gate(
     target: &Target<'_>,
     release: &Release,
-    template: Option<&str>,
     findings: &mut Findings,
 ) -> ControlFlow<Outcome> {
     // Any running migration ends first, even that of another release or of a removed annotation.
     if let Some((of, record)) = running(target) {
-        let decision = migration(target, of).follow(&record);
-        return Break(wait(target, of, decision, findings));
+        let may_start = is_same(of, release);
+        return Break(wait(target, of, observe(target, of, &record, may_start), findings));
     }
-    let Some(template) = template else { return Continue(()) };
-    let attempt = match Record::of(release, &target.settings.prefix) {
-        None => 1,
-        Some(Ok(Record { outcome: JobOutcome::Succeeded, .. })) => return Continue(()),
-        // The block is written before the failure, so only `allow` leads here.
-        Some(Ok(record)) => record.attempt.saturating_add(1),
-        Some(Err(message)) => {
-            findings.gate(ExtraGate::WaitingForMigration, message.clone());
-            findings.stall(Stall::MigrationCannotStart, message);
-            return Break(Outcome::Idle);
-        }
+    let own = Record::of(release, &target.settings.prefix);
+    if let Some(success) = group::migrated(target, tag(release)) {
+        // Each member keeps the proof, so that it outlasts the member that ran the Job.
+        return match own {
+            Some(Ok(Record { outcome: JobOutcome::Succeeded, .. })) => Continue(()),
+            _ => Break(Outcome::Write(write(release, &success))),
+        };
+    }
+    let Some(template) = group::migration_template(target, tag(release)) else {
+        return Continue(());
     };
-    let of_peers = target.peers.iter().filter_map(|peer| peer.release(tag(release)));
-    let all = [release].into_iter().chain(of_peers).flat_map(images);
-    let images: Vec<_> = all.map(|image| image.asked.as_str()).collect();
-    let decision = migration(target, release).begin(template, attempt, &images);
+    if let Some(Err(message)) = own {
+        findings.gate(ExtraGate::WaitingForMigration, message.clone());
+        findings.stall(Stall::MigrationCannotStart, message);
+        return Break(Outcome::Idle);
+    }
+    let of_group = || group::releases(target, tag(release));
+    // The block is written before the failure, so only `allow` leads past a failed attempt.
+    let attempts = of_group().filter_map(|one| target.migration(one)).map(|record| {
+        record.attempt.saturating_add(u32::from(record.outcome != JobOutcome::Postponed))
+    });
+    let images: Vec<_> = of_group().flat_map(images).map(|image| image.asked.as_str()).collect();
+    let earlier = earlier_tags(target, release);
+    let earlier: Vec<_> = earlier.iter().map(|(old, new)| (&**old, &**new)).collect();
+    let tags = Tags { images: &images, earlier: &earlier };
+    let decision = migration(target, release).begin(template, attempts.max().unwrap_or(1), tags);
     Break(wait(target, release, decision, findings))
 }
 
-/// Follows a running migration whose release is no longer the chosen candidate.
-pub(super) fn follow(target: &Target<'_>, findings: &mut Findings) -> Option<Step> {
-    let (release, record) = running(target)?;
-    let decision = migration(target, release).follow(&record);
-    // A Job that has not started yet waits until the target may move again.
-    if matches!(decision.next, Next::Write(_)) {
-        return None;
+/// Pairs the release tag and the image tag of each other version with those of `release`.
+fn earlier_tags(target: &Target<'_>, release: &Release) -> Vec<(String, String)> {
+    let forms = |tag: &str, image: &str| {
+        let image = image.parse::<ImageRef>().ok();
+        let tags = [Some(tag), image.as_ref().and_then(ImageRef::tag)];
+        tags.map(|tag| tag.map(|tag| tag.strip_prefix('v').unwrap_or(tag).to_owned()))
+    };
+    let of = |one: &Release| forms(tag(one), first_image(one).unwrap_or_default());
+    let live = forms(&target.live_version().0, target.live_image());
+    let others = target.releases().filter(|one| !is_same(one, release)).map(of).chain([live]);
+    let new = of(release);
+    let pairs = others.flat_map(|old| old.into_iter().zip(new.clone()));
+    pairs.filter_map(|(old, new)| old.zip(new)).collect()
+}
+
+/// Follows a running migration while its release is not the next move.
+pub(super) fn follow(target: &Target<'_>, findings: &mut Findings) -> Outcome {
+    let Some((release, record)) = running(target) else { return Outcome::Idle };
+    act(target, release, observe(target, release, &record, false), findings)
+}
+
+/// A Job that has not started must not start unless the update can follow.
+fn observe(target: &Target<'_>, release: &Release, record: &Record, may_start: bool) -> Decision {
+    let mut decision = migration(target, release).follow(record);
+    if matches!(decision.next, Next::Write(_)) && !may_start {
+        decision.next = Next::Store(Record { outcome: JobOutcome::Postponed, ..record.clone() });
     }
-    match act(target, release, decision, findings) {
-        Outcome::Write(step) => Some(step),
-        Outcome::Undecided | Outcome::Preparing | Outcome::Idle => None,
-    }
+    decision
 }
 
 /// Names the Job and its error on each candidate that a failed migration blocks.
 pub(super) fn explain_blocks(target: &Target<'_>, selection: &mut Selection) {
     for candidate in selection.candidates.iter_mut().filter(|one| one.gate == Some(Gate::Blocked)) {
         let release = target.history.release(&target.release_name(&candidate.tag));
-        if let Some(Record { job, outcome: JobOutcome::Failed(error), .. }) =
+        if let Some(Record { outcome: JobOutcome::Failed(error), .. }) =
             release.and_then(|release| target.migration(release))
         {
-            let (namespace, name) = (&target.observed.namespace, &target.config.target);
-            let message = format!(
-                "{error}; see kubectl logs -n {namespace} job/{job}; to run it again: kubectl \
-                 release resume {name} -n {namespace} --allow {}",
-                quote(&candidate.tag)
-            );
+            let (resume, tag) = (target.command("resume"), quote(&candidate.tag));
+            let message = format!("{error}; to run it again: {resume} --allow {tag}");
             candidate.message = text::clipped(message, limits::ITEM_MESSAGE);
         }
     }
@@ -144,7 +169,7 @@ fn act(
             }
             return Outcome::Write(Step::WriteJob(Box::new(write)));
         }
-        Next::Wait(_) => {}
+        Next::Wait(message) => findings.migrating(message),
         Next::Overdue(message) => findings.stall(Stall::MigrationOverdue, message),
         Next::CannotStart(message) => findings.stall(Stall::MigrationCannotStart, message),
     }
@@ -154,7 +179,7 @@ fn act(
 fn store(target: &Target<'_>, release: &Release, record: &Record, findings: &mut Findings) -> Step {
     let tag = tag(release);
     match &record.outcome {
-        JobOutcome::Running => {}
+        JobOutcome::Postponed | JobOutcome::Running => {}
         JobOutcome::Succeeded => {
             let message = format!("the Job {} for {tag} succeeded", record.job);
             findings.notice(Notice::of(ExtraEventReason::Migrated, message));
@@ -167,6 +192,10 @@ fn store(target: &Target<'_>, release: &Release, record: &Record, findings: &mut
             findings.notice(Notice::of(ExtraEventReason::MigrationFailed, message));
         }
     }
+    write(release, record)
+}
+
+fn write(release: &Release, record: &Record) -> Step {
     Step::RecordMigration {
         name: name(release).to_owned(),
         from: Precondition::of(&release.metadata),

@@ -1,0 +1,51 @@
+//! Dry runs of applies. They run in the background, so that a slow webhook never delays a Rollback.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use belay_adapters::cluster::Place;
+use belay_engine::{observed::DryRun, plan::Intent};
+
+use crate::{
+    key::{Key, TargetId},
+    operator::Operator,
+};
+
+impl Operator {
+    /// The answer goes to `target`, whichever member of its group has asked.
+    pub(super) fn dry_run(self: &Arc<Self>, target: TargetId, intent: &Intent) {
+        let Some(workload) = self.stores.workload(&target) else { return };
+        let (key, own_intent) = (Key::Target(target.clone()), intent.clone());
+        let own_key = key.clone();
+        let send = move |this: Arc<Self>, ticket| async move {
+            let (namespace, workload) = (&*target.namespace, Some(&workload.facts));
+            let place = Place { namespace, target: &target.name, workload };
+            let answer = match this.forbidden_image(&own_intent) {
+                Some(cause) => Err(cause),
+                None => this.writer.dry_run(place, &own_intent).await,
+            };
+            let now = this.clock.now();
+            this.memory.with(&own_key, |state| match answer {
+                _ if !state.dry_runs.is_pending(ticket) => {}
+                Ok(()) => state.accept(own_intent, now),
+                Err(cause) => state.refuse(&own_intent, cause, now),
+            });
+            for member in this.stores.with_peers(&target).into_iter().skip(1) {
+                this.queue.enqueue(&Key::Target(member));
+            }
+        };
+        let request = Box::new(intent.clone());
+        self.memory.of(&key, |state| state.dry_runs.cancel_others(&request));
+        self.look_up(&key, |state| &mut state.dry_runs, request, send);
+    }
+
+    /// The accepted dry runs of a target and of the other members of its group.
+    pub(super) fn dry_runs(&self, target: &TargetId) -> BTreeMap<String, DryRun> {
+        let accepted = |member: TargetId| {
+            let name = member.name.clone();
+            let dry_run =
+                self.memory.with(&Key::Target(member), |state| state.dry_run.clone())??;
+            Some((name.to_string(), *dry_run))
+        };
+        self.stores.with_peers(target).into_iter().filter_map(accepted).collect()
+    }
+}

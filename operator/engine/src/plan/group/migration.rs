@@ -1,0 +1,78 @@
+//! Whether a group has to run a migration, and which member runs it.
+
+use belay_api::Release;
+
+use super::Member;
+use crate::{
+    annotations::TargetSettings,
+    migration::{Outcome, Record},
+    plan::target::Target,
+};
+
+/// The annotations of these peers and of the target, and whether each is a CronJob.
+fn members<'t>(
+    target: &'t Target<'_>,
+    peers: impl Iterator<Item = &'t Member<'t>>,
+) -> impl Iterator<Item = (&'t TargetSettings, bool)> {
+    let peers = peers.filter_map(|peer| Some((peer.config.as_deref()?, peer.is_cron_job())));
+    peers.chain([(&*target.config, target.is_cron_job())])
+}
+
+/// A member's annotation `before`.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Before<'t> {
+    pub(super) is_cron_job: bool,
+    pub(super) member: &'t str,
+    pub(super) template: &'t str,
+}
+
+/// Every member sees the same order.
+pub(super) fn annotations<'t>(target: &'t Target<'_>) -> Vec<Before<'t>> {
+    let mut all: Vec<_> = members(target, target.peers.iter())
+        .filter_map(|(config, is_cron_job)| {
+            let (member, template) = (config.target.as_str(), config.before.as_deref()?);
+            Some(Before { is_cron_job, member, template })
+        })
+        .collect();
+    all.sort();
+    all
+}
+
+/// Whether any member has `before`.
+pub(crate) fn migrates(target: &Target<'_>) -> bool {
+    !annotations(target).is_empty()
+}
+
+/// The members' Releases of a tag, the target's own first.
+pub(crate) fn releases<'t>(
+    target: &'t Target<'_>,
+    tag: &'t str,
+) -> impl Iterator<Item = &'t Release> {
+    let own = target.history.release(&target.release_name(tag));
+    own.into_iter().chain(target.peers.iter().filter_map(move |peer| peer.release(tag)))
+}
+
+/// The record that the migration for `tag` has succeeded. A member's version proves nothing: it may
+/// have moved before it joined the group.
+pub(crate) fn migrated(target: &Target<'_>, tag: &str) -> Option<Record> {
+    let mut records = releases(target, tag).filter_map(|release| target.migration(release));
+    records.find(|record| record.outcome == Outcome::Succeeded)
+}
+
+/// The template of the migration, if this target must run it for `tag`.
+pub(crate) fn migration_template<'t>(target: &'t Target<'_>, tag: &str) -> Option<&'t str> {
+    let (member, template) = runner(target, tag)?;
+    (member == target.config.target.as_str()).then_some(template)
+}
+
+/// The member that must run the migration for `tag`, and its template. It is one that has yet to move,
+/// and has `before` if possible.
+pub(super) fn runner<'t>(target: &'t Target<'_>, tag: &str) -> Option<(&'t str, &'t str)> {
+    let template =
+        annotations(target).first().filter(|_| migrated(target, tag).is_none())?.template;
+    let behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
+    let (first, _) = members(target, behind).min_by_key(|(config, is_cron_job)| {
+        (*is_cron_job, config.before.is_none(), config.target.as_str())
+    })?;
+    Some((first.target.as_str(), template))
+}

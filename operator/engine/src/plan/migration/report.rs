@@ -1,0 +1,101 @@
+//! Shows what has happened to the schema, in the same way on every member of a group.
+
+use belay_api::{
+    Release,
+    extra::{ExtraNote, ExtraProgressingReason},
+};
+
+use crate::{
+    history::{open_activation, tag},
+    migration::{Outcome, Record, newer_schema},
+    plan::{
+        group::{self, Member},
+        report::{Findings, Stall},
+        target::Target,
+    },
+};
+
+/// A stored record of a migration.
+struct Run<'t> {
+    release: &'t Release,
+    record: Record,
+    /// The member that has it, unless that is the target itself.
+    member: Option<&'t Member<'t>>,
+}
+
+pub(crate) fn report(target: &Target<'_>, findings: &mut Findings) {
+    let own = target.releases().map(|release| (release, None));
+    let peers = target.peers.iter();
+    let others = peers.flat_map(|peer| peer.releases().map(move |release| (release, Some(peer))));
+    let runs: Vec<_> = (own.chain(others))
+        .filter_map(|(release, member)| {
+            Some(Run { release, record: target.migration(release)?, member })
+        })
+        .filter(|run| run.record.outcome != Outcome::Postponed)
+        .collect();
+    let running = runs.iter().find(|run| run.record.outcome == Outcome::Running);
+    if let Some(Run { record, .. }) = running {
+        findings.migrating_unless_set(format!("the migration's Job {} has not ended", record.job));
+    }
+    let waiting = || target.peers.iter().find(|peer| peer.waits_for_migration());
+    if let Some(peer) = running.map_or_else(waiting, |run| run.member) {
+        repeat(peer, findings);
+    }
+    if runs.is_empty() {
+        return;
+    }
+    let (version, rank) = target.live_version();
+    let by_version = |one: &Run<'_>, other: &Run<'_>| {
+        target.rank(one.release).order(&target.rank(other.release))
+    };
+    let succeeded = runs.iter().filter(|run| run.record.outcome == Outcome::Succeeded);
+    let highest = succeeded.max_by(|one, other| by_version(one, other));
+    if let Some(run) = highest.filter(|run| target.rank(run.release).is_above(&rank)) {
+        findings.note(ExtraNote::NewerSchema, newer_schema(&version, tag(run.release)));
+    }
+    let latest = runs.iter().max_by(|one, other| {
+        let by_time = one.record.since.cmp(&other.record.since);
+        by_time
+            .then_with(|| by_version(one, other))
+            .then(one.record.attempt.cmp(&other.record.attempt))
+    });
+    if let Some(run) =
+        latest.filter(|run| running.is_none() && !findings.is_migrating() && is_open(target, run))
+        && let Outcome::Failed(error) = &run.record.outcome
+    {
+        let tag = tag(run.release);
+        let message =
+            format!("{version} still runs, and the schema may be half way to {tag}: {error}");
+        findings.stall(Stall::MigrationFailed, message);
+    }
+}
+
+/// Only the member that runs the migration reads its Job.
+fn repeat(peer: &Member<'_>, findings: &mut Findings) {
+    if let Some(stalled) = peer.stall() {
+        let stalls = [Stall::MigrationCannotStart, Stall::MigrationOverdue];
+        if let Some(stall) = stalls.into_iter().find(|one| one.is_reason(&stalled.reason)) {
+            findings.stall(stall, &stalled.message);
+        }
+    }
+    let progress = peer.progress();
+    if let Some(progress) =
+        progress.filter(|one| one.reason.parse() == Ok(ExtraProgressingReason::Migrating))
+    {
+        findings.migrating(progress.message.clone());
+    }
+}
+
+/// Whether nobody has answered a failure yet: by a move, a hold, `allow`, or the removal of `before`.
+fn is_open(target: &Target<'_>, run: &Run<'_>) -> bool {
+    let (active, is_allowed) = match run.member {
+        Some(peer) => (peer.active, peer.allows(tag(run.release))),
+        None => {
+            (target.active, target.allowed().is_some_and(|one| target.has_tag(run.release, one)))
+        }
+    };
+    let has_moved = (active.and_then(open_activation))
+        .is_some_and(|open| open.start_time.0 > run.record.since)
+        || !target.rank(run.release).is_above(&target.live_version().1);
+    !has_moved && !is_allowed && group::migrates(target) && !group::is_held(target)
+}

@@ -1,0 +1,69 @@
+//! Asks the API server whether it would accept an update, before anything that cannot be undone.
+
+use std::ops::ControlFlow::{Break, Continue};
+
+use jiff::SignedDuration;
+
+use super::{Check, Move, ownership};
+use crate::{
+    observed::DryRun,
+    plan::{Intent, Lookup, Outcome, pause, report::Findings, target::Target},
+    time,
+};
+
+/// How long an answer counts for the next step. A policy can change at any time.
+const MAX_AGE: SignedDuration = SignedDuration::from_secs(30);
+
+/// Any other update has no step before its apply, which is its own test.
+pub(super) fn is_needed(target: &Target<'_>) -> bool {
+    !target.peers.is_empty() || target.config.before.is_some() || pause::will_pause(target)
+}
+
+fn own<'a>(target: &Target<'a>) -> Option<&'a DryRun> {
+    target.observed.automation.dry_runs.get(target.config.target.as_str())
+}
+
+/// Continues once the target's own write has been accepted, however long ago.
+pub(super) fn check(target: &Target<'_>, change: &Move<'_>, findings: &mut Findings) -> Check {
+    if !is_needed(target) {
+        return Continue(());
+    }
+    let intent = match ownership::check(target, change) {
+        Ok(intent) => intent,
+        Err(obstacle) => return Break(ownership::report(target, obstacle, findings)),
+    };
+    let is_accepted = own(target).is_some_and(|DryRun { intent: sent, .. }| {
+        sent.is_for(target.workload)
+            && sent.release == intent.release
+            && sent.images == intent.images
+    });
+    if is_accepted {
+        return Continue(());
+    }
+    findings.look_up(lookup(target.config.target.as_str(), intent));
+    Break(Outcome::Undecided)
+}
+
+/// Continues once the write of every member that has yet to move to `tag` has just been accepted.
+pub(super) fn confirm(target: &Target<'_>, tag: &str, findings: &mut Findings) -> Check {
+    let behind = target.peers.iter().filter(|peer| peer.is_behind(tag));
+    let others = behind.map(|peer| (peer.name.as_str(), peer.dry_run(tag)));
+    let own = is_needed(target).then(|| (target.config.target.as_str(), own(target)));
+    let mut outcome = Continue(());
+    for (name, dry_run) in own.into_iter().chain(others) {
+        match dry_run {
+            Some(fresh) if target.now < time::plus(fresh.at, MAX_AGE) => continue,
+            Some(old) => findings.look_up(lookup(name, old.intent.clone())),
+            // That member is about to send one, or to report its refusal. Either wakes this one.
+            None => {}
+        }
+        outcome = Break(Outcome::Undecided);
+    }
+    outcome
+}
+
+fn lookup(target: &str, mut intent: Intent) -> Lookup {
+    // Nothing is stored, so a change of the workload's status need not void the answer.
+    intent.from.resource_version.clear();
+    Lookup::DryRun { target: target.to_owned(), intent: Box::new(intent) }
+}

@@ -1,0 +1,63 @@
+//! A backup that is restored slowly and in any order, while the operator runs.
+
+use belay_api::Release;
+
+use crate::{
+    operator::Crash,
+    scenarios::{image, work, world},
+    world::{Rng, World, value_mut},
+};
+
+/// Runs 1.1.0, after 1.2.0 has crashed and was rolled back.
+fn backed_up() -> World {
+    let mut world = world(&[("fail-fast", "true")]);
+    world.crashing.insert(image("1.2.0"));
+    work(&mut world, 200);
+    for version in ["1.1.0", "1.2.0"] {
+        world.publish(version, true);
+        work(&mut world, 2_000);
+    }
+    assert_eq!(world.image(), image("1.1.0"));
+    world
+}
+
+/// A restore creates an object without its status, and may add that in a second request.
+fn restore(world: &mut World, saved: &Release, keeps_status: bool) {
+    let all = value_mut(&mut world.seen.releases);
+    match all.iter_mut().find(|one| one.metadata.name == saved.metadata.name) {
+        Some(created) if keeps_status => created.status.clone_from(&saved.status),
+        Some(_) => {}
+        None => all.push(Release { status: None, ..saved.clone() }.into()),
+    }
+}
+
+#[test]
+fn a_slow_restore_in_any_order_never_deploys_the_blocked_release() {
+    for seed in 0..16 {
+        let (mut world, mut rng) = (backed_up(), Rng::new(seed));
+        let saved: Vec<Release> = world.releases().cloned().collect();
+        let workload = world.deployment.clone();
+        value_mut(&mut world.seen.releases).clear();
+        value_mut(&mut world.seen.rollbacks).clear();
+        world.forget();
+        world.recreate_workload();
+        let restored = &mut world.deployment;
+        (restored.containers, restored.release) = (workload.containers, workload.release);
+        restored.release_by = workload.release_by;
+        let mut requests: Vec<_> = saved.iter().chain(&saved).collect();
+        while !requests.is_empty() {
+            restore(&mut world, requests.swap_remove(rng.roll(requests.len())), seed % 2 == 0);
+            for _ in 0..rng.roll(20) {
+                world.settle();
+                world.now += i64::try_from(rng.roll(5)).unwrap();
+                let plan = world.reconcile(Crash::Never).unwrap().1;
+                assert_eq!(world.image(), image("1.1.0"), "seed {seed}: {plan:?}");
+            }
+        }
+        world.now += 3_600;
+        for _ in 0..40 {
+            let plan = world.reconcile(Crash::Never).unwrap().1;
+            assert_eq!(world.image(), image("1.1.0"), "seed {seed}: {plan:?}");
+        }
+    }
+}
