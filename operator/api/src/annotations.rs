@@ -120,7 +120,8 @@ named_values! {
         /// The KEDA ScaledObject to pause around a rollout.
         ScaledObject = "scaledobject",
         /// Which release tags are considered, and where the version is in them. Use
-        /// `web/v{version}` in a repository with several products.
+        /// `web/v{version}` in a repository with several products. `{commit}` stands for any commit,
+        /// and `{build}` at the end for a number that counts builds.
         TagPattern = "tag-pattern",
         /// The image tag of a release: `{version}`, or `{tag}` for the release's tag
         /// as it is. A `+` becomes `_`. `{dashed}` is the version with `-` for `+`, and `{release}` is

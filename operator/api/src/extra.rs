@@ -58,6 +58,8 @@ named_values! {
     /// More notes on a ReleaseTarget.
     #[non_exhaustive]
     pub enum ExtraNote {
+        /// A higher tag names a Helm chart or another artifact, so Belay passes it over.
+        TagIsNoImage = "TagIsNoImage",
         /// Another target of the namespace follows the same repository and was rolled back from the
         /// version that runs here.
         NeighbourRolledBack = "NeighbourRolledBack"

@@ -15,8 +15,8 @@ named_values! {
         /// The release is a prerelease.
         Prerelease = "Prerelease"
             => ["set `prereleases: \"true\"` with `range` to follow those too"],
-        /// The release's tag does not match `tag-pattern`, or is of another product or variant than
-        /// the running one.
+        /// The release's tag does not match `tag-pattern`, or is of another product, variant or
+        /// numbering than the running one. Or its image is none, or far older than the running one.
         Pattern = "Pattern" => ["correct the `tag-pattern` annotation if it should count"],
         /// `tag-template` does not produce a valid image tag for it, or is needed and not set.
         InvalidTag = "InvalidTag" => ["correct the `tag-template` annotation"],

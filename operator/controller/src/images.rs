@@ -7,7 +7,9 @@ use std::{
 
 use belay_adapters::{
     cluster::{ServerClock, keyring},
-    registry::{Access, Credentials, Head, Image, Platform, Refusal, Registry, RegistryError},
+    registry::{
+        Access, Content, Credentials, Head, Image, Platform, Refusal, Registry, RegistryError,
+    },
 };
 use belay_connect::error_chain;
 use belay_engine::observed::{Fact, ImageAnswer};
@@ -36,6 +38,8 @@ pub(crate) struct ImageCheck {
     pub(crate) asked_before: Vec<String>,
     /// The platforms of the nodes that the workload's pods can run on.
     pub(crate) platforms: BTreeSet<(String, String)>,
+    /// Whether the image's date is needed.
+    pub(crate) with_date: bool,
 }
 
 /// The inputs that determine a workload's credentials.
@@ -128,11 +132,7 @@ impl Images {
         let checked = self.registry.check_with(&asked, credentials).await?;
         let answer = match checked.head {
             Ok(Head::Found { digest, access, .. }) => {
-                let missing = self.missing(check, &asked, &digest, &access).await;
-                missing.map(|missing_platforms| ImageAnswer::Present {
-                    digest: Some(digest),
-                    missing_platforms,
-                })
+                self.describe(check, &asked, digest, &access).await
             }
             Ok(Head::Missing) => Ok(ImageAnswer::Missing),
             Err(RegistryError::Denied { .. }) => Ok(ImageAnswer::Denied { secret: checked.secret }),
@@ -149,26 +149,38 @@ impl Images {
         }
     }
 
-    /// Returns the nodes' platforms that the image does not support.
-    async fn missing(
+    /// Reads as much of an image that exists as the check needs.
+    async fn describe(
         &self,
         check: &ImageCheck,
         image: &Image,
-        digest: &str,
+        digest: String,
         access: &Access,
-    ) -> Result<Vec<String>, RegistryError> {
-        if !self.config.check_platforms || check.platforms.is_empty() {
-            return Ok(Vec::new());
+    ) -> Result<ImageAnswer, RegistryError> {
+        let with_platforms = self.config.check_platforms && !check.platforms.is_empty();
+        let mut content = Content::Image { platforms: Vec::new(), built: None };
+        if with_platforms || check.with_date {
+            match self.registry.content(image, &digest, access, check.with_date).await {
+                Ok(read) => content = read,
+                Err(error) if !with_platforms && error.hides_for_good() => {}
+                Err(error) => return Err(error),
+            }
         }
-        let found = self.registry.platforms(image, digest, access).await?;
+        let (found, built) = match content {
+            Content::Image { platforms, built } => (platforms, built),
+            Content::Other { is_chart } => return Ok(ImageAnswer::NoImage { is_chart }),
+        };
         let lacks = |(os, architecture): &&(String, String)| {
-            !found.is_empty()
+            with_platforms
+                && !found.is_empty()
                 && !found
                     .iter()
                     .any(|one: &Platform| one.os == *os && one.architecture == *architecture)
         };
         let missing = check.platforms.iter().filter(lacks);
-        Ok(missing.map(|(os, architecture)| format!("{os}/{architecture}")).collect())
+        let missing_platforms =
+            missing.map(|(os, architecture)| format!("{os}/{architecture}")).collect();
+        Ok(ImageAnswer::Present { digest: Some(digest), missing_platforms, built })
     }
 }
 
@@ -176,7 +188,7 @@ impl Images {
 pub(crate) fn category(answer: &Fact<ImageAnswer>) -> &'static str {
     match answer.value() {
         Some(ImageAnswer::Present { .. }) => "present",
-        Some(ImageAnswer::Missing) => "missing",
+        Some(ImageAnswer::Missing | ImageAnswer::NoImage { .. }) => "missing",
         Some(ImageAnswer::Denied { .. }) => "denied",
         Some(ImageAnswer::NotAllowed) => "not-allowed",
         Some(ImageAnswer::Throttled { .. }) => "throttled",

@@ -75,6 +75,10 @@ impl TagLists {
         self.state().subscription(request)?.answer.clone()
     }
 
+    pub(crate) fn is_followed_by(&self, target: &TargetId) -> bool {
+        self.state().followed.contains_key(target)
+    }
+
     /// Returns a repository that now needs a task.
     fn subscribe(&self, target: &TargetId, request: Option<TagRequest>) -> Option<Repository> {
         let mut state = self.state();

@@ -102,6 +102,7 @@ impl<'a> Case<'a> {
                 blocks: &self.blocks,
                 allowed: self.allowed,
                 missing: &self.missing,
+                flaws: &BTreeMap::new(),
                 now: at(NOW),
             },
         )
@@ -191,6 +192,25 @@ const ANY: &[(&str, &str)] = &[("range", "*"), ("prereleases", "true")];
 #[case::written_without_it(
     &[("tag-template", "v{version}")], "web@1.7.0 web@1.6.0", "v1.6.0", Some("v1.7.0")
 )]
+#[case::upstream_rises(
+    ANY,
+    "v5.0.0+up1.0.2@20 v5.0.0+up1.0.10@10",
+    "5.0.0_up1.0.2",
+    Some("5.0.0_up1.0.10")
+)]
+#[case::upstream_of_the_next(
+    ANY,
+    "v5.0.0+up1.0.2@20 v5.0.0+up1.0.10@10",
+    "4.0.0",
+    Some("5.0.0_up1.0.10")
+)]
+#[case::upstream_does_not_fall(&[], "v5.0.0+up1.0.2@20 v5.0.0+up1.0.10@10", "5.0.0_up1.0.10", None)]
+#[case::not_to_an_unknown_runtime(&[], "1.7.0-zulu21 1.6.0-zulu17", "1.6.0-zulu17", None)]
+#[case::declared_build(
+    &[("tag-pattern", "v{version}-corp.{build}")], "v1.7.0-corp.2 v1.6.0-corp.1", "1.6.0-corp.1",
+    Some("1.7.0-corp.2")
+)]
+#[case::not_to_an_old_date(ANY, "v1.5.0 v1.4.8 v1.20231001.0", "1.4.8", Some("1.5.0"))]
 #[case::builds_rise(&[], "1.6.0-r10 1.6.0-r9", "1.6.0-r9", Some("1.6.0-r10"))]
 #[case::its_build_is_gone(&[], "1.6.0-r10", "1.6.0-r9", Some("1.6.0-r10"))]
 #[case::builds_do_not_fall(ANY, "1.6.0-r10 1.6.0-r9", "1.6.0-r10", None)]
@@ -221,6 +241,8 @@ fn the_next_image_is_a_higher_one_of_the_same_kind(
 #[rstest]
 #[case::sorts_above(ANY, "1.6.0-r9@20 1.6.0-r10@10", "1.6.0-r9", "published earlier")]
 #[case::sorts_below(&[], "1.6.0-0a1b2c3@20 1.6.0-f1e2d3c@10", "1.6.0-f1e2d3c", "published later")]
+#[case::commit_sorts_above(&[], "1.6.0-f1e2d3c@20 1.6.0-0a1b2c3@10", "1.6.0-0a1b2c3", "its commit")]
+#[case::dates_begin(&[], "2026.01.1 5.8.1", "5.8.1", "--allow")]
 #[case::commits_of_digits(&[], "9876543@10 1234567@20", "1234567", "published earlier")]
 #[case::unknown_suffix(&[], "v1.7.0-acme.1 v1.6.0", "1.6.0", "belay.dev/tag-pattern")]
 #[case::backport_of_another_major_runs(&[], "v1.5.4 v2.0.0 v1.5.3", "1.5.4", "belay.dev/range")]

@@ -6,6 +6,8 @@ use jiff::Timestamp;
 
 use super::Refusal;
 
+pub(super) const TOO_LARGE: &str = "the answer is too large";
+
 /// What a request asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Stage {
@@ -88,6 +90,17 @@ pub enum RegistryError {
 }
 
 impl RegistryError {
+    /// Whether Belay will never get this content, as when a proxy does not permit the host that stores
+    /// it. An image whose date is hidden has none; otherwise such a registry would allow no update.
+    pub fn hides_for_good(&self) -> bool {
+        match self {
+            Self::Denied { .. } | Self::RealmRefused { .. } | Self::NotAllowed { .. } => true,
+            Self::Upstream { status, .. } => *status == 404,
+            Self::Unreadable { problem, .. } => *problem != TOO_LARGE,
+            Self::Throttled { .. } | Self::Transport { .. } | Self::Deadline { .. } => false,
+        }
+    }
+
     /// A low-cardinality label for metrics.
     pub fn category(&self) -> &'static str {
         match self {

@@ -2,7 +2,6 @@
 //! limit, and uses only the credential that the caller passes.
 
 use std::{
-    collections::HashMap,
     fmt,
     path::PathBuf,
     sync::{Arc, Mutex, PoisonError},
@@ -14,11 +13,11 @@ use http::{HeaderMap, Method, StatusCode, header};
 use jiff::Timestamp;
 use oci_client::secrets::RegistryAuth;
 use reqwest::Url;
-use tokio::sync::OnceCell;
 
 use super::{
-    HostPolicy, Identity, Lookup, Platform, PullCredential, Refusal, RegistryError, Stage,
-    hosts::host_and_port, identity::Tokens, resolver::CheckedResolver, throttles::Throttles,
+    HostPolicy, Identity, Lookup, PullCredential, Refusal, RegistryError, Stage, content::Contents,
+    error::TOO_LARGE, hosts::host_and_port, identity::Tokens, resolver::CheckedResolver,
+    throttles::Throttles,
 };
 use crate::{
     body::{self, BodyError},
@@ -31,10 +30,6 @@ use crate::{
 const MAX_REDIRECTS: u32 = 3;
 /// The delay after a 429 that names none.
 const DEFAULT_RETRY_AFTER: Duration = Duration::from_mins(1);
-
-/// Platforms by `REGISTRY/REPOSITORY@DIGEST`. They are cached because Docker Hub counts each GET of
-/// a manifest as a pull.
-type PlatformCache = Mutex<HashMap<String, Arc<OnceCell<Vec<Platform>>>>>;
 
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -80,7 +75,7 @@ pub struct Registry {
     pub(super) tokens: Option<Tokens>,
     pub(super) hosts: Arc<HostPolicy>,
     throttles: Mutex<Throttles>,
-    pub(super) platforms: PlatformCache,
+    pub(super) contents: Contents,
     timeout: Duration,
     limit: usize,
     clock: Clock,
@@ -161,7 +156,7 @@ impl Registry {
             tokens,
             hosts,
             throttles: Mutex::default(),
-            platforms: Mutex::default(),
+            contents: Contents::default(),
             timeout,
             limit,
             clock,
@@ -245,8 +240,7 @@ impl Registry {
         let body = match body::read(body, self.limit).await {
             Ok(body) => body,
             Err(BodyError::TooLarge) if head.status.is_success() => {
-                let problem = "the answer is too large";
-                return Err(RegistryError::Unreadable { host, stage, problem });
+                return Err(RegistryError::Unreadable { host, stage, problem: TOO_LARGE });
             }
             // The status of an error response is enough.
             Err(BodyError::TooLarge) => Bytes::new(),

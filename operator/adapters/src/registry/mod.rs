@@ -1,4 +1,4 @@
-//! Checks whether an image exists in a registry, reads its digest and platforms, and lists tags.
+//! Checks whether an image exists in a registry, reads its digest, platforms and date, and lists tags.
 //!
 //! - [`Keyring`] finds the credentials that a kubelet would use for an image.
 //! - [`HostPolicy`] decides which hosts may be contacted. A name is resolved once, and the
@@ -11,6 +11,7 @@
 //! and follows redirects without checks, and reads responses without a size limit.
 
 mod challenge;
+mod content;
 mod credential;
 mod error;
 mod exchange;
@@ -20,7 +21,6 @@ mod identity;
 mod image;
 mod keyring;
 mod own;
-mod platforms;
 mod pull_secret;
 mod realm;
 mod resolver;
@@ -30,6 +30,7 @@ mod token;
 
 pub(crate) use self::resolver::CheckedResolver;
 pub use self::{
+    content::Content,
     credential::PullCredential,
     error::{RegistryError, Stage},
     exchange::{Access, Registry, Settings},

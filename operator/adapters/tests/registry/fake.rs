@@ -8,7 +8,8 @@ use std::{
 };
 
 use belay_adapters::registry::{
-    Access, Head, HostPolicy, Image, Lookup, PullCredential, Registry, RegistryError, Settings,
+    Access, Content, Head, HostPolicy, Image, Lookup, PullCredential, Registry, RegistryError,
+    Settings,
 };
 use bytes::Bytes;
 use http::{Request, Response};
@@ -222,6 +223,11 @@ pub(crate) fn access(head: Result<Head, RegistryError>) -> (String, Access) {
         Ok(Head::Found { digest, access, .. }) => (digest, access),
         other => panic!("{other:?}"),
     }
+}
+
+pub(crate) fn platforms_of(content: &Content) -> Vec<String> {
+    let Content::Image { platforms, .. } = content else { panic!("{content:?}") };
+    platforms.iter().map(ToString::to_string).collect()
 }
 
 /// Formats an error and all its causes, in both forms.

@@ -1,11 +1,13 @@
-//! Image platforms. Content is trusted only if it matches its digest.
+//! The platforms and dates of images, and artifacts that are none. Content is trusted only if it matches its digest.
 
-use belay_adapters::registry::{Access, Platform, RegistryError};
+use belay_adapters::registry::{Access, Content, RegistryError};
 use data_encoding::HEXLOWER;
 use rstest::rstest;
 use sha2::{Digest as _, Sha256};
 
-use crate::fake::{Fake, Seen, Trap, access, answer, bob, demands, settings, trouble_word};
+use crate::fake::{
+    Fake, Seen, Trap, access, answer, bob, demands, platforms_of, settings, trouble_word,
+};
 
 const INDEX: &str = r#"{"schemaVersion":2,"manifests":[
   {"mediaType":"a","size":1,"digest":"sha256:1","platform":{"os":"linux","architecture":"arm","variant":"v7"}},
@@ -21,7 +23,7 @@ fn sha256(text: &str) -> String {
 
 fn manifest(config: &str) -> String {
     format!(
-        r#"{{"schemaVersion":2,"config":{{"mediaType":"c","size":1,"digest":"{config}"}},"layers":[]}}"#
+        r#"{{"schemaVersion":2,"config":{{"mediaType":"application/vnd.oci.image.config.v1+json","size":1,"digest":"{config}"}},"layers":[]}}"#
     )
 }
 
@@ -46,8 +48,7 @@ fn with(
 async fn platforms(fake: &Fake) -> Result<Vec<String>, RegistryError> {
     let client = fake.client();
     let (digest, access): (String, Access) = access(client.head(&fake.image(), Some(&bob())).await);
-    let found = client.platforms(&fake.image(), &digest, &access).await?;
-    Ok(found.iter().map(Platform::to_string).collect())
+    Ok(platforms_of(&client.content(&fake.image(), &digest, &access, false).await?))
 }
 
 #[tokio::test]
@@ -118,9 +119,9 @@ async fn a_blob_elsewhere_is_fetched_without_the_token_and_only_where_that_may_b
     let settings = settings(&named.each_ref().map(String::as_str));
     let client = belay_adapters::registry::Registry::new(settings).unwrap();
     let (digest, access) = access(client.head(&fake.image(), Some(&bob())).await);
-    let found = client.platforms(&fake.image(), &digest, &access).await;
+    let found = client.content(&fake.image(), &digest, &access, false).await;
     if allowed {
-        assert_eq!(found.unwrap()[0].to_string(), "linux/arm64");
+        assert_eq!(platforms_of(&found.unwrap()), ["linux/arm64"]);
         assert_eq!(store.lines(), ["GET /signed"]);
     } else {
         assert_eq!(trouble_word(&found.unwrap_err()), "not-allowed Blob");
@@ -139,8 +140,70 @@ async fn thirty_workloads_cost_one_pull() {
     let fake = Fake::start(with(INDEX.to_owned(), "")).await;
     let (client, image) = (fake.client(), fake.image());
     let (digest, access) = access(client.head(&image, None).await);
-    futures::future::try_join_all((0..30).map(|_| client.platforms(&image, &digest, &access)))
+    futures::future::try_join_all((0..30).map(|_| client.content(&image, &digest, &access, false)))
         .await
         .unwrap();
     assert_eq!(fake.lines().iter().filter(|line| line.starts_with("GET /v2")).count(), 1);
+}
+
+const IMAGE: &str = "application/vnd.oci.image.config.v1+json";
+const DATED: &str =
+    r#"{"os":"linux","architecture":"arm64","created":"2021-05-06T09:08:09.123456789+02:00"}"#;
+
+#[rstest]
+#[case::dated(IMAGE, DATED.to_owned(), 200, "2021-05-06")]
+#[case::undated(IMAGE, CONFIG.to_owned(), 200, "no date")]
+#[case::no_date(IMAGE, DATED.replace("2021-05", "May"), 200, "no date")]
+#[case::huge(IMAGE, DATED.to_owned() + &" ".repeat(5 << 20), 200, "too large")]
+#[case::failing(IMAGE, DATED.to_owned(), 502, "502")]
+#[case::chart("application/vnd.cncf.helm.config.v1+json", "{}".to_owned(), 200, "is_chart: true")]
+#[case::flux("application/vnd.cncf.flux.config.v1+json", "{}".to_owned(), 200, "is_chart: false")]
+#[case::empty("application/vnd.oci.empty.v1+json", "{}".to_owned(), 200, "is_chart: false")]
+#[tokio::test]
+async fn the_configuration_says_what_it_is_and_when_it_was_built(
+    #[case] kind: &str,
+    #[case] config: String,
+    #[case] status: u16,
+    #[case] expected: &str,
+    #[values(false, true)] is_in_index: bool,
+) {
+    let single = manifest(&sha256(&config)).replace(IMAGE, kind);
+    let member = sha256(&single);
+    let entry = format!(r#"{{"mediaType":"a","size":1,"digest":"{member}"}}"#);
+    let index = format!(r#"{{"schemaVersion":2,"manifests":[{entry}]}}"#);
+    let fake = Fake::start(move |seen| {
+        let body = if is_in_index && !seen.path.ends_with(&member) { &index } else { &single };
+        if seen.path.contains("/blobs/") {
+            return answer(status, &[], &config);
+        }
+        answer(200, &[("docker-content-digest", &sha256(body))], body)
+    })
+    .await;
+    let (client, image) = (fake.client(), fake.image());
+    let (digest, access) = access(client.head(&image, None).await);
+    let content = client.content(&image, &digest, &access, true).await;
+    let found = match &content {
+        Ok(Content::Image { built, .. }) => built.map_or("no date".to_owned(), |it| it.to_string()),
+        Ok(other) => format!("{other:?}"),
+        Err(error) => error.to_string(),
+    };
+    assert!(found.contains(expected), "{found}");
+    let asked = fake.seen().len();
+    assert_eq!(client.content(&image, &digest, &access, true).await.is_ok(), content.is_ok());
+    assert_eq!(fake.seen().len() == asked, content.is_ok(), "only a failure is asked for again");
+}
+
+#[tokio::test]
+async fn an_index_whose_member_is_not_served_has_no_date() {
+    let index = INDEX.replace("sha256:2", &sha256("gone"));
+    let fake = Fake::start(move |seen| {
+        let status = if seen.path.ends_with(&sha256("gone")) { 404 } else { 200 };
+        answer(status, &[("docker-content-digest", &sha256(&index))], &index)
+    })
+    .await;
+    let (client, image) = (fake.client(), fake.image());
+    let (digest, access) = access(client.head(&image, None).await);
+    let content = client.content(&image, &digest, &access, true).await.unwrap();
+    assert!(matches!(content, Content::Image { built: None, .. }), "{content:?}");
+    assert_eq!(fake.seen().len(), 3);
 }

@@ -5,7 +5,7 @@ use belay_components::{Binary, Component, Components};
 use belay_testkit::{process::Run, registry};
 
 use crate::{
-    fake::{access, bob, eve, settings},
+    fake::{access, bob, eve, platforms_of, settings},
     tags::highest,
 };
 
@@ -39,8 +39,8 @@ async fn what_was_pushed_is_found_under_its_digest_and_for_its_platform() {
     let image = world.image("acme/web:v1");
     let (digest, access) = access(world.client.head(&image, None).await);
     assert_eq!(digest, pushed);
-    let platforms = world.client.platforms(&image, &digest, &access).await.unwrap();
-    assert_eq!(platforms.iter().map(ToString::to_string).collect::<Vec<_>>(), ["linux/amd64"]);
+    let content = world.client.content(&image, &digest, &access, true).await.unwrap();
+    assert_eq!(platforms_of(&content), ["linux/amd64"]);
 
     let by_digest = world.image(&format!("acme/web@{pushed}"));
     let (digest, _) = crate::fake::access(world.client.head(&by_digest, None).await);
@@ -73,8 +73,8 @@ async fn an_index_is_found_as_an_index() {
     let image = world.image("acme/web:multi");
     let head = world.client.head(&image, None).await.unwrap();
     let Head::Found { digest, access } = head else { panic!("{head:?}") };
-    let platforms = world.client.platforms(&image, &digest, &access).await.unwrap();
-    let platforms: Vec<_> = platforms.iter().map(ToString::to_string).collect();
+    let content = world.client.content(&image, &digest, &access, true).await.unwrap();
+    let platforms: Vec<_> = platforms_of(&content);
     assert_eq!(platforms, ["linux/amd64", "linux/arm64"]);
 }
 

@@ -82,6 +82,7 @@ fn judge(
         blocks: &[],
         allowed: None,
         missing: &BTreeMap::new(),
+        flaws: &BTreeMap::new(),
         now,
     };
     let Selection { mut candidates, choice, free, unclear, .. } = select(&settings, &context);

@@ -100,6 +100,7 @@ impl Operator {
     fn look_up_image(self: &Arc<Self>, key: &Key, snapshot: &Snapshot, image: &str) {
         let Some(mut check) = image_check(snapshot, image) else { return };
         check.platforms = self.stores.platforms(&check.workload.placement);
+        check.with_date = key.target().is_some_and(|target| self.tags.is_followed_by(target));
         let now = self.clock.now();
         self.memory.of(key, |state| {
             state.images.retain_answers(|of, answer| {
@@ -142,5 +143,11 @@ pub(super) fn image_check(snapshot: &Snapshot, image: &str) -> Option<ImageCheck
         .filter(|image| image.stored.as_ref().is_some_and(is_live))
         .map(|image| image.asked.clone())
         .collect();
-    Some(ImageCheck { workload, image: image.to_owned(), asked_before, platforms: BTreeSet::new() })
+    Some(ImageCheck {
+        workload,
+        image: image.to_owned(),
+        asked_before,
+        platforms: BTreeSet::new(),
+        with_date: false,
+    })
 }

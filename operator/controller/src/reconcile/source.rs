@@ -41,10 +41,14 @@ impl Operator {
                     (access.public || access.private)
                         .then_some(SourceRequest::Releases(query, access))
                 }
-                Some(Query::Tags(query)) => image_check(snapshot, query.repository.spelled())
-                    .filter(|check| self.images.permits(check))
-                    .map(|_| TagRequest { query, identity: PullIdentity::of(workload) })
-                    .map(|request| SourceRequest::Tags(Box::new(request))),
+                Some(Query::Tags(mut query)) => {
+                    let checked = self.memory.with(key, |state| state.images.answers().len());
+                    query.filter = query.filter.after_checks(checked.unwrap_or_default());
+                    image_check(snapshot, query.repository.spelled())
+                        .filter(|check| self.images.permits(check))
+                        .map(|_| TagRequest { query, identity: PullIdentity::of(workload) })
+                        .map(|request| SourceRequest::Tags(Box::new(request)))
+                }
             };
         request.unwrap_or(SourceRequest::NotAllowed)
     }

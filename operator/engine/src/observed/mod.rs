@@ -157,6 +157,13 @@ pub enum ImageAnswer {
         /// The platforms that the image lacks, among the nodes that the pods can run on.
         #[serde(default)]
         missing_platforms: Vec<String>,
+        /// The date in its configuration. It is read only for a target that follows a registry.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        built: Option<Timestamp>,
+    },
+    /// The tag names something that cannot run.
+    NoImage {
+        is_chart: bool,
     },
     Missing,
     /// The registry denied access.

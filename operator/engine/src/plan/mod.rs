@@ -13,6 +13,7 @@ mod group;
 mod maintain;
 mod migration;
 mod output;
+mod passed_over;
 mod pause;
 mod pipeline;
 mod prepare;

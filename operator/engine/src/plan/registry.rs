@@ -12,6 +12,8 @@ use crate::{
 };
 
 const MAX_POLL_INTERVAL: SignedDuration = SignedDuration::from_mins(5);
+/// An image may be pushed over a chart of the same version.
+const NO_IMAGE_INTERVAL: SignedDuration = SignedDuration::from_hours(1);
 
 /// The registry's answer about an image. Starts a lookup if the answer is missing or stale.
 ///
@@ -31,6 +33,7 @@ pub(super) fn lookup<'a>(
     let stale_at = match answer.value() {
         Some(ImageAnswer::Present { .. }) => time::after(answer.read(), windows.image_answer),
         Some(ImageAnswer::Throttled { until }) => *until,
+        Some(ImageAnswer::NoImage { .. }) => time::plus(answer.read(), NO_IMAGE_INTERVAL),
         _ => {
             let first = time::signed(windows.image);
             let waited =
@@ -73,7 +76,7 @@ pub(super) fn recheck(target: &Target<'_>, rollback: &Rollback, release: &Releas
         let Some(image) = target.image_in(release, target.leader(&one.container)) else { continue };
         let Some(answer) = fresh(&image.asked) else { return Recheck::Ask(image.asked.clone()) };
         let healthy = match (answer.value(), &image.digest) {
-            (Some(ImageAnswer::Missing), _) => return Recheck::Gone,
+            (Some(ImageAnswer::Missing | ImageAnswer::NoImage { .. }), _) => return Recheck::Gone,
             (Some(ImageAnswer::Present { digest: Some(now), .. }), Some(then)) if now != then => {
                 then
             }

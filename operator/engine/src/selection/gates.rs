@@ -11,14 +11,14 @@ use belay_api::{
 use jiff::{SignedDuration, Timestamp};
 
 use super::{
-    Context, ListedVersion, RunningVersion, Selection, form::Ambiguity, running::Mismatch,
-    scope::Scope,
+    Context, Flaw, ListedVersion, RunningVersion, Selection, form::Ambiguity, running::Mismatch,
+    scope::Scope, shape::Difference,
 };
 use crate::{
     annotations::{Hold, TargetSettings},
     block::Block,
     time,
-    version::{Rank, Version, suffix},
+    version::{Rank, TagPattern, Version, suffix},
 };
 
 /// With a range, the next lower candidate is taken once an image has been missing for this long.
@@ -36,11 +36,24 @@ impl<'a> Ranked<'a> {
         release: &'a ListedVersion,
         running: &RunningVersion,
         settings: &TargetSettings,
+        allowed: Option<&str>,
     ) -> Self {
         let (pattern, mismatch) = (&settings.tag_pattern, running.mismatch(release, settings));
+        // This is how a person follows a project that has changed its numbering.
+        let is_allowed = allowed == Some(release.tag.as_str());
+        let mismatch =
+            mismatch.filter(|one| !is_allowed || *one != Mismatch::Shape(Difference::Scheme));
         let image_tag = running.form.image_tag(&release.tag, release.commit.as_deref(), pattern);
         let rank = Rank::of(&release.tag, pattern, release.published);
         Self { release, mismatch, rank, image_tag: image_tag.filter(|_| mismatch.is_none()) }
+    }
+
+    /// Whether only a commit could say which is higher: this one, or `tag` with its `rank`.
+    pub(super) fn differs_by_commit(&self, tag: &str, rank: &Rank, pattern: &TagPattern) -> bool {
+        self.rank.versions(rank).is_some_and(|(own, other)| {
+            own == other && pattern.are_other_commits(&self.release.tag, tag)
+                || self.rank.published.is_none() && own.differs_by_commit(other, pattern)
+        })
     }
 
     fn is_prerelease(&self) -> bool {
@@ -61,6 +74,10 @@ pub(super) enum Concern {
     Order,
     Form,
     MayBeNewer,
+    /// It is certainly nothing to deploy, but looks as if it were.
+    NoImage,
+    /// It is probably no update, and only deserves a place among the candidates.
+    Similar,
 }
 
 impl Refusal {
@@ -68,7 +85,7 @@ impl Refusal {
         Self { gate, message: message.into(), concern: None }
     }
 
-    fn with(self, concern: Option<Concern>) -> Self {
+    pub(super) fn with(self, concern: Option<Concern>) -> Self {
         Self { concern, ..self }
     }
 }
@@ -92,60 +109,24 @@ impl Gates<'_> {
             .or_else(|| self.lower(one))
             .or_else(|| self.older_line(one))
             .or_else(|| self.without_image_tag(one))
+            .or_else(|| self.flawed(one))
             .or_else(|| gated(Gate::Blocked, self.blocked(one, out)))
             .or_else(|| gated(Gate::Age, self.too_young(one, out)))
             .or_else(|| gated(Gate::Hold, self.held()))
             .or_else(|| gated(Gate::WaitingForImage, self.image_overdue(one)))
     }
 
-    fn key(&self, annotation: TargetAnnotation) -> String {
+    pub(super) fn key(&self, annotation: TargetAnnotation) -> String {
         self.context.prefix.key(annotation)
     }
 
     /// The running release's tag, or else the image's.
-    fn running_tag(&self) -> String {
+    pub(super) fn running_tag(&self) -> String {
         let tag = self.running.tag.as_deref().or(self.context.running.image_tag);
         limits::clip(tag.unwrap_or_default(), 128)
     }
 
-    fn mismatch(&self, one: &Ranked<'_>) -> Option<Refusal> {
-        let mismatch = one.mismatch?;
-        let (running, key) = (self.running_tag(), self.key(TargetAnnotation::TagPattern));
-        let message = match mismatch {
-            Mismatch::Pattern => format!("the tag does not match {}", self.settings.tag_pattern),
-            Mismatch::Product => format!(
-                "the tag has another prefix than {running}, which runs; set {key} to say which tags count"
-            ),
-            Mismatch::NoVersion => format!("the tag has no version, unlike {running}, which runs"),
-            Mismatch::Shape => format!(
-                "it has another form than {running}, which runs; to follow such tags, set the \
-                 image yourself once"
-            ),
-            Mismatch::Variant => format!(
-                "its suffix may name another variant than {running}, which runs; to follow such \
-                 tags, set {key}"
-            ),
-        };
-        let is_latest = self.context.releases.latest.as_ref() == Some(&one.release.tag);
-        let is_higher =
-            |(own, running): (&Version, &Version)| own > running && !own.is_sibling_of(running);
-        let has_prefix =
-            |rank: &Rank| rank.version.as_ref().is_some_and(|one| !one.product().is_empty());
-        let may_be_newer = match mismatch {
-            Mismatch::Pattern | Mismatch::NoVersion => false,
-            // The project may have started or stopped prefixing its tags.
-            Mismatch::Product => {
-                is_latest && !(has_prefix(&one.rank) && has_prefix(&self.running.rank))
-            }
-            Mismatch::Variant | Mismatch::Shape => {
-                self.prerelease(one).or_else(|| self.out_of_range(one)).is_none()
-                    && one.rank.versions(&self.running.rank).is_none_or(is_higher)
-            }
-        };
-        Some(Refusal::new(Gate::Pattern, message).with(may_be_newer.then_some(Concern::MayBeNewer)))
-    }
-
-    fn prerelease(&self, one: &Ranked<'_>) -> Option<String> {
+    pub(super) fn prerelease(&self, one: &Ranked<'_>) -> Option<String> {
         if !one.is_prerelease() || (self.settings.prereleases && self.settings.range.is_some()) {
             None
         } else if one.release.prerelease {
@@ -155,7 +136,7 @@ impl Gates<'_> {
         }
     }
 
-    fn out_of_range(&self, one: &Ranked<'_>) -> Option<String> {
+    pub(super) fn out_of_range(&self, one: &Ranked<'_>) -> Option<String> {
         let range = self.settings.range.as_ref()?;
         match &one.rank.version {
             None => Some("its tag has no version, and range is set".to_owned()),
@@ -180,17 +161,21 @@ impl Gates<'_> {
         if one.rank.contradicts(running) {
             return self.contradiction(one);
         }
-        let by_commit = |(own, running): (&Version, &Version)| own.differs_by_commit(running);
-        if one.rank.published.is_none() && one.rank.versions(running).is_some_and(by_commit) {
+        let tag = self.running_tag();
+        let times = one.rank.published.zip(running.published);
+        if one.differs_by_commit(&tag, running, &self.settings.tag_pattern)
+            && times.is_none_or(|(own, running)| own >= running)
+        {
+            let later = if times.is_some() { ", though it was published later" } else { "" };
             let message = format!(
-                "only its commit differs from {}, which runs; to run it, set the image yourself",
-                self.running_tag()
+                "only its commit differs from {tag}, which runs{later}; to run it, set the image \
+                 yourself"
             );
             return lower(message).map(|refusal| refusal.with(Some(Concern::MayBeNewer)));
         }
         match one.rank.compare(running) {
             Some(Ordering::Greater) => None,
-            Some(_) => lower(format!("it is not above {}, which runs", self.running_tag())),
+            Some(_) => lower(format!("it is not above {tag}, which runs")),
             None if self.runs_commit() && self.settings.tag_template.is_none() => {
                 let refusal = Refusal::new(Gate::InvalidTag, self.ambiguity(&Ambiguity::Commit));
                 Some(refusal.with(Some(Concern::Form)))
@@ -278,6 +263,14 @@ impl Gates<'_> {
                 self.key(TargetAnnotation::TagPattern)
             ),
         }
+    }
+
+    fn flawed(&self, one: &Ranked<'_>) -> Option<Refusal> {
+        let (message, concern) = match self.context.flaws.get(one.image_tag.as_ref()?)? {
+            Flaw::NoImage(message) => (message, Concern::NoImage),
+            Flaw::Older(message) => (message, Concern::MayBeNewer),
+        };
+        Some(Refusal::new(Gate::Pattern, message).with(Some(concern)))
     }
 
     fn blocked(&self, one: &Ranked<'_>, out: &mut Selection) -> Option<String> {

@@ -2,6 +2,7 @@
 
 mod form;
 mod gates;
+mod mismatch;
 mod query;
 mod running;
 mod scope;
@@ -18,7 +19,7 @@ pub use self::{
     query::{Query, ReleaseQuery, TagQuery, Wants},
     running::{Running, RunningVersion},
     scope::is_backport,
-    select::{Context, Missing, select},
+    select::{Context, Flaw, Missing, select},
     shortlist::{Shortlist, TagFilter},
 };
 use crate::version::Rank;
@@ -88,6 +89,8 @@ pub struct Selection {
     pub obstacle: Option<Obstacle>,
     /// Why nothing is chosen although a release may be newer.
     pub unclear: Option<String>,
+    /// Names the higher tags that are no images.
+    pub no_images: Option<String>,
     /// The earliest time at which a temporary gate opens, and the reason for the wait.
     pub free: Option<(WaitReason, Timestamp)>,
 }

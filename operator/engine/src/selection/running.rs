@@ -3,7 +3,7 @@
 use super::{
     ListedVersion, Versions,
     form::{Ambiguity, Located, TagForm, own_version},
-    shape::Shape,
+    shape::{Difference, Shape},
 };
 use crate::{
     annotations::TargetSettings,
@@ -41,9 +41,7 @@ pub(super) enum Mismatch {
     /// For example `stable` while `v1.0.0` runs.
     NoVersion,
     /// For example `v1.1.0-gpu` while `v1.0.0` runs.
-    Variant,
-    /// The image tag `1.7` or `1.7.0-slim` beside `1.6.0`.
-    Shape,
+    Shape(Difference),
 }
 
 impl RunningVersion {
@@ -95,7 +93,9 @@ impl RunningVersion {
         };
         if let Some(shape) = &self.shape {
             let own = Shape::of(&release.tag, &settings.tag_pattern);
-            return own.is_none_or(|(own, _)| !shape.admits(&own)).then_some(Mismatch::Shape);
+            let difference =
+                own.map_or(Some(Difference::Unrelated), |(own, _)| shape.difference(&own));
+            return difference.map(Mismatch::Shape);
         }
         let running = self.rank.version.as_ref();
         let has_range = settings.range.is_some();
@@ -112,12 +112,20 @@ impl RunningVersion {
         // An unknown suffix names a prerelease, not a variant, if the source marks the release as a
         // prerelease.
         let variant = |version: &Version, is_marked: bool| {
-            if is_marked && !version.is_prerelease() { String::new() } else { version.variant() }
+            let is_unnamed_prerelease = is_marked && !version.is_prerelease();
+            let variant = version.without_build(&settings.tag_pattern).variant();
+            if is_unnamed_prerelease { String::new() } else { variant }
         };
-        let is_same = running.map(Version::variant).unwrap_or_default() == own.variant()
-            || running.map(|one| variant(one, self.is_marked)).unwrap_or_default()
-                == variant(&own, release.prerelease);
-        (!is_same).then_some(Mismatch::Variant)
+        let is_same = |running_is_marked, own_is_marked| {
+            running.map(|one| variant(one, running_is_marked)).unwrap_or_default()
+                == variant(&own, own_is_marked)
+        };
+        let difference = if is_same(false, false) || is_same(self.is_marked, release.prerelease) {
+            running?.differs_by_date(&own).then_some(Difference::Scheme)?
+        } else {
+            Difference::Variant
+        };
+        Some(Mismatch::Shape(difference))
     }
 }
 

@@ -69,7 +69,8 @@ pub fn is_backport(latest: &ListedVersion, releases: &[ListedVersion]) -> bool {
     let began = same_major.map(|(_, published)| *published).min();
     others.iter().any(|(version, published)| {
         *version > own
-            && !version.is_sibling_of(&own)
+            && !version.is_order_a_guess(&own)
+            && !version.differs_by_date(&own)
             && Some(*published) <= latest.published
             && Some(*published) >= began
     })

@@ -13,6 +13,9 @@ use super::{
 };
 use crate::{annotations::TargetSettings, block::Block, text, version::Version};
 
+/// How many tags one note names.
+const NAMED: usize = 4;
+
 /// The inputs of selection, apart from the settings.
 #[derive(Debug, Clone, Copy)]
 pub struct Context<'a> {
@@ -26,7 +29,17 @@ pub struct Context<'a> {
     pub allowed: Option<&'a str>,
     /// Release tags whose image the registry does not have.
     pub missing: &'a BTreeMap<String, Missing>,
+    /// What the registry has revealed about images, by image tag.
+    pub flaws: &'a BTreeMap<String, Flaw>,
     pub now: Timestamp,
+}
+
+/// Why a tag is passed over although its name fits. Each has a message.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Flaw {
+    NoImage(String),
+    /// It was built long before the running image.
+    Older(String),
 }
 
 /// An image that the registry does not have.
@@ -43,7 +56,7 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
     let running = RunningVersion::of(context.running, releases, settings);
     let latest = releases.latest.as_deref().and_then(|tag| releases.get(tag));
     let scope = Scope::of(settings, &running, releases, context.now);
-    let ranked = |release| Ranked::of(release, &running, settings);
+    let ranked = |release| Ranked::of(release, &running, settings, context.allowed);
     let mut all =
         considered(releases.items.iter().map(ranked), latest.map(ranked).as_ref(), scope, &running);
     all.sort_by(|one, other| {
@@ -54,7 +67,9 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
     let gates = Gates { settings, context, running: &running, scope };
     let mut selection = Selection::default();
     let mut refusals: Vec<_> = all.iter().map(|one| gates.judge(one, &mut selection)).collect();
+    refuse_ties(&all, &mut refusals, &gates);
     selection.choice = choose(&all, &mut refusals);
+    let (mut unclear, mut no_images, mut is_notable) = (Vec::new(), Vec::new(), Vec::new());
     // Without any release of the running product, "up to date" would be a guess.
     let fits_no_release = running.tag.is_none()
         && releases.items.iter().all(|one| running.mismatch(one, settings).is_some());
@@ -69,6 +84,9 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
             format!("{} {gate}: {}", candidate.tag, candidate.message)
         };
         match concern {
+            Some(Concern::NoImage) => {
+                no_images.push(format!("{}: {}", candidate.tag, candidate.message));
+            }
             _ if selection.choice.is_some() => {}
             _ if fits_no_release && one.mismatch == Some(Mismatch::Product) => {
                 selection.obstacle.get_or_insert_with(|| Obstacle::Form(sentence()));
@@ -79,13 +97,13 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
             Some(Concern::Form) => {
                 selection.obstacle.get_or_insert_with(|| Obstacle::Form(sentence()));
             }
-            Some(Concern::MayBeNewer) => {
-                selection.unclear.get_or_insert_with(sentence);
-            }
-            None => {}
+            Some(Concern::MayBeNewer) => unclear.push(sentence()),
+            Some(Concern::Similar) | None => {}
         }
+        is_notable.push(concern.is_some());
         selection.candidates.push(candidate);
     }
+    (selection.unclear, selection.no_images) = (some_of(&unclear), some_of(&no_images));
     if running.shape.is_some() && all.iter().all(|one| one.mismatch.is_some()) {
         let tag = limits::clip(context.running.image_tag.unwrap_or_default(), 128);
         let key = context.prefix.key(TargetAnnotation::TagPattern);
@@ -93,7 +111,7 @@ pub fn select(settings: &TargetSettings, context: &Context<'_>) -> Selection {
             format!("the repository has no tag that can follow {tag}; check its name and {key}")
         });
     }
-    shorten(&mut selection.candidates, &mut selection.choice);
+    shorten(&mut selection, &is_notable);
     selection
 }
 
@@ -119,6 +137,34 @@ fn considered<'a>(
         Scope::Recent => is_next(one),
     })
     .collect()
+}
+
+/// Refuses the builds of one version that have no dates and differ only in their commits, but for
+/// one that a person has allowed.
+fn refuse_ties(all: &[Ranked<'_>], refusals: &mut [Option<Refusal>], gates: &Gates<'_>) {
+    let free = all.iter().enumerate().filter(|(at, _)| refusals[*at].is_none());
+    let free: Vec<_> = free.filter(|(_, one)| one.rank.published.is_none()).collect();
+    for (index, one) in &free {
+        let is_rival = |other: &&Ranked<'_>| {
+            one.differs_by_commit(&other.release.tag, &other.rank, &gates.settings.tag_pattern)
+        };
+        let rival = free.iter().map(|(_, other)| *other).find(is_rival);
+        if let Some(rival) = rival.filter(|_| gates.context.allowed != Some(&one.release.tag)) {
+            let message = format!(
+                "only its commit differs from {}, so either may be the later one; to run it, \
+                 --allow it with kubectl release resume",
+                rival.release.tag
+            );
+            refusals[*index] =
+                Some(Refusal::new(Gate::Pattern, message).with(Some(Concern::MayBeNewer)));
+        }
+    }
+}
+
+fn some_of(sentences: &[String]) -> Option<String> {
+    let (named, more) = sentences.split_at(sentences.len().min(NAMED));
+    let more = if more.is_empty() { String::new() } else { format!(" | {} more", more.len()) };
+    (!named.is_empty()).then(|| named.join(" | ") + &more)
 }
 
 /// Takes the first candidate that passes all gates, unless another that passes has the same version
@@ -154,13 +200,22 @@ fn candidate(one: &Ranked<'_>, refusal: Option<Refusal>) -> Candidate {
     }
 }
 
-/// Truncates the list to the length that a status allows, keeping the chosen candidate.
-fn shorten(all: &mut Vec<Candidate>, choice: &mut Option<usize>) {
-    if let Some(index) = choice.filter(|index| *index >= limits::CANDIDATES) {
-        let chosen = all.swap_remove(index);
-        all.truncate(limits::CANDIDATES - 1);
-        all.push(chosen);
-        *choice = Some(all.len() - 1);
-    }
-    all.truncate(limits::CANDIDATES);
+/// Truncates the list to the length that a status allows. The chosen candidate stays, and those that
+/// may be updates take the place of those that are below the running version.
+fn shorten(selection: &mut Selection, is_notable: &[bool]) {
+    let all = std::mem::take(&mut selection.candidates);
+    let mut kept: Vec<_> = all.into_iter().zip(is_notable).enumerate().collect();
+    kept.sort_by_key(|(index, (one, is_notable))| match one.gate {
+        _ if selection.choice == Some(*index) => 0,
+        _ if *index < NAMED => 1,
+        // The notes name these too, and a target may pass over more than a status lists.
+        Some(Gate::Pattern) if **is_notable => 2,
+        Some(Gate::Lower | Gate::Pattern) if !**is_notable => 4,
+        Some(Gate::Outranked | Gate::Draft | Gate::Prerelease | Gate::Range) => 3,
+        _ => 1,
+    });
+    kept.truncate(limits::CANDIDATES);
+    kept.sort_by_key(|(index, _)| *index);
+    selection.choice = kept.iter().position(|(index, _)| selection.choice == Some(*index));
+    selection.candidates = kept.into_iter().map(|(_, (one, _))| one).collect();
 }

@@ -1,43 +1,8 @@
 //! The shape of an image tag. A repository holds far more than releases: variants, floating tags such
 //! as `1.6`, and builds of branches. Only a tag of the running tag's shape can follow it.
 
-use std::ops::RangeInclusive;
-
 use super::{Versions, form::own_version};
-use crate::version::{TagParts, TagPattern, TagTemplate, Version};
-
-/// A number of this length is a date or a commit, not a build number or a major version.
-const LONG_NUMBER: usize = 7;
-
-/// The kind of a version's first number. A date is higher than any major version, and a commit that
-/// has only digits is higher than most dates.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum FirstNumber {
-    Short,
-    Year,
-    Date { digits: usize },
-    Long { digits: usize },
-}
-
-impl FirstNumber {
-    /// `count` is how many numbers the version has.
-    fn of(number: &str, count: usize) -> Self {
-        let has = |at, range: RangeInclusive<u32>| {
-            number
-                .get(at)
-                .and_then(|part: &str| part.parse().ok())
-                .is_some_and(|n| range.contains(&n))
-        };
-        let has_year = has(0..4, 2000..=2099);
-        match number.len() {
-            4 if has_year && count > 1 => Self::Year,
-            digits if digits < LONG_NUMBER => Self::Short,
-            // Unix time has ten digits, and would change its kind in 2033.
-            digits @ (8 | 12..) if has_year && has(4..6, 1..=12) => Self::Date { digits },
-            digits => Self::Long { digits },
-        }
-    }
-}
+use crate::version::{Kind, TagParts, TagPattern, TagTemplate, Version};
 
 /// What stays the same from one version to the next: all of `v1.6.0-debian-12-r4` but `1.6.0` and `4`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -45,31 +10,48 @@ pub(super) struct Shape {
     /// Whether the tag has the `v` that the pattern leaves optional; `None` for either.
     has_v: Option<bool>,
     product: String,
-    /// How many numbers the version has, and the kind of the first; `None` for any two or more.
-    numbers: Option<(usize, FirstNumber)>,
-    /// The suffix without a prerelease, with `#` for each build number and commit.
+    /// How many numbers the version has; `None` for any two or more.
+    count: Option<usize>,
+    /// The kinds of those numbers, and then of the build numbers.
+    kinds: Vec<Kind>,
+    /// The suffix without a prerelease, with `#` for each build number and `@` for a commit.
     suffix: String,
+}
+
+/// Why a tag cannot follow the running one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Difference {
+    /// `1.6.0-jdk21` beside `1.6.0-jdk17`.
+    VariantNumber,
+    /// `1.7.0-slim` or `v1.7.0` beside `1.6.0`.
+    Variant,
+    /// `1.20260101.0` beside `1.6.0`.
+    Scheme,
+    /// `1.7` beside `1.6.0`.
+    Length,
+    /// `1.7.0-4f1c9a2` beside `1.6.0`.
+    Commit,
+    /// It does not even resemble it.
+    Unrelated,
 }
 
 impl Shape {
     /// The shape and the version of a tag that matches the pattern.
     pub(super) fn of(tag: &str, pattern: &TagPattern) -> Option<(Self, Version)> {
-        let (shape, version) = Self::of_version(pattern.version_of(tag)?)?;
+        let (shape, version) = Self::of_version(pattern.version_of(tag)?, pattern)?;
         Some((Self { has_v: Some(tag.starts_with('v')), ..shape }, version))
     }
 
-    fn of_version(text: &str) -> Option<(Self, Version)> {
+    fn of_version(text: &str, pattern: &TagPattern) -> Option<(Self, Version)> {
         let parts = TagParts::of(text)?;
         let version = parts.version()?;
+        if version.is_only_a_commit(pattern) {
+            return None;
+        }
         let count = parts.numbers.split(['.', '-']).count();
-        let first = FirstNumber::of(parts.numbers.split(['.', '-']).next()?, count);
-        let shape = Self {
-            has_v: None,
-            product: version.product().to_owned(),
-            numbers: Some((count, first)),
-            suffix: version.suffix_shape(),
-        };
-        Some((shape, version))
+        let (suffix, kinds) = version.without_build(pattern).shape(count);
+        let product = version.product().to_owned();
+        Some((Self { has_v: None, product, count: Some(count), kinds, suffix }, version))
     }
 
     /// The shape that follows the running tag, and that tag's version if it has one. After a tag such
@@ -89,27 +71,44 @@ impl Shape {
         // Otherwise the annotations ask for another variant than the one that runs.
         let without_variant = || own_version(image_tag, &Versions::default(), pattern, false);
         let text = text.or_else(|| Some(without_variant()?.text));
-        let Some((shape, version)) = text.as_deref().and_then(Self::of_version) else {
+        let Some((shape, version)) = text.and_then(|text| Self::of_version(&text, pattern)) else {
             return (Self::default(), None);
         };
         (Self { has_v: direct.map(|_| image_tag.starts_with('v')), ..shape }, Some(version))
     }
 
-    pub(super) fn admits(&self, tag: &Self) -> bool {
-        self.has_v.is_none_or(|has_v| tag.has_v == Some(has_v))
-            && self.suffix == tag.suffix
-            && self.is_same_series(tag)
+    /// How many numbers the version has.
+    pub(super) fn count(&self) -> usize {
+        self.count.unwrap_or_default()
     }
 
-    /// Whether `tag` differs only in its variant or its `v`, as it does after a project renamed them.
-    pub(super) fn resembles(&self, tag: &Self) -> bool {
-        let builds = |shape: &Self| shape.suffix.matches('#').count();
-        self.is_same_series(tag) && builds(tag) <= builds(self)
-    }
-
-    fn is_same_series(&self, tag: &Self) -> bool {
-        let is_dotted = tag.numbers.is_some_and(|(count, _)| count > 1);
-        self.product == tag.product
-            && if self.numbers.is_some() { self.numbers == tag.numbers } else { is_dotted }
+    /// `None` if `tag` can follow a tag of this shape.
+    pub(super) fn difference(&self, tag: &Self) -> Option<Difference> {
+        let is_dotted = |shape: &Self| shape.count.is_none_or(|count| count > 1);
+        if self.product != tag.product || is_dotted(self) != is_dotted(tag) {
+            return Some(Difference::Unrelated);
+        }
+        let has_length = self.count.is_none() || self.count == tag.count;
+        let has_suffix = self.suffix == tag.suffix;
+        let shared =
+            if has_length && has_suffix { usize::MAX } else { self.count().min(tag.count()) };
+        let mut pairs = self.kinds.iter().zip(&tag.kinds).take(shared).enumerate();
+        let has_scheme =
+            pairs.all(|(place, (own, other))| own.goes_with(*other, place == 0 && is_dotted(self)));
+        let has_variant = has_suffix && self.has_v.is_none_or(|has_v| tag.has_v == Some(has_v));
+        let words = |shape: &Self| shape.suffix.replace(|c: char| !c.is_ascii_alphabetic(), "");
+        Some(match (has_variant, has_scheme, has_length) {
+            (true, true, true) => return None,
+            (true, false, _) => Difference::Scheme,
+            (true, true, false) => Difference::Length,
+            (false, true, true) if tag.suffix.contains('@') && !self.suffix.contains('@') => {
+                Difference::Commit
+            }
+            (false, true, true) if !has_suffix && words(self) == words(tag) => {
+                Difference::VariantNumber
+            }
+            (false, true, true) => Difference::Variant,
+            (false, ..) => Difference::Unrelated,
+        })
     }
 }

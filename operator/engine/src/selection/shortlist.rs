@@ -1,8 +1,11 @@
 //! Reduces a repository's tags, page by page, to the few that selection needs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use super::{ListedVersion, Versions, shape::Shape};
+use super::{
+    ListedVersion, Versions,
+    shape::{Difference, Shape},
+};
 use crate::{
     annotations::TargetSettings,
     image::is_tag,
@@ -13,6 +16,10 @@ use crate::{
 const ELIGIBLE: usize = 32;
 /// Tags that the range excludes, and prereleases, so that the status can say why they are not taken.
 const EXCLUDED: usize = 3;
+/// Tags that differ from the running one in one way, so that the status can name them.
+const SIMILAR: usize = 2;
+/// The most tags that can be passed over in favour of a lower one.
+const MAX_SPARE: usize = 512;
 
 /// Which tags matter to a target. It does not change when the target moves to one of them.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -21,6 +28,8 @@ pub struct TagFilter {
     shape: Shape,
     range: Option<Range>,
     prereleases: bool,
+    /// Room for tags whose image rules them out.
+    spare: usize,
 }
 
 impl TagFilter {
@@ -29,7 +38,15 @@ impl TagFilter {
         let pattern = settings.tag_pattern.clone();
         let (shape, _) = Shape::after(image_tag, &pattern, settings.tag_template.as_ref());
         let range = settings.range.clone();
-        Self { pattern, shape, prereleases: settings.prereleases && range.is_some(), range }
+        let prereleases = settings.prereleases && range.is_some();
+        Self { pattern, shape, range, prereleases, spare: 0 }
+    }
+
+    /// Keeps more tags for a target that has checked this many images, so that a long run of charts
+    /// hides no image below it. It grows in steps, because each change costs a list.
+    #[must_use]
+    pub fn after_checks(self, checked: usize) -> Self {
+        Self { spare: (checked / (ELIGIBLE / 2) * ELIGIBLE).min(MAX_SPARE), ..self }
     }
 }
 
@@ -39,14 +56,14 @@ pub struct Shortlist<'f> {
     filter: &'f TagFilter,
     eligible: BTreeSet<(Version, String)>,
     excluded: BTreeSet<(Version, String)>,
-    /// The highest tag that would be eligible but for its variant.
-    similar: BTreeSet<(Version, String)>,
+    /// The highest tags that would be eligible but for their shape.
+    similar: BTreeMap<Difference, BTreeSet<(Version, String)>>,
 }
 
 impl<'f> Shortlist<'f> {
     pub fn new(filter: &'f TagFilter) -> Self {
         let empty = BTreeSet::new;
-        Self { filter, eligible: empty(), excluded: empty(), similar: empty() }
+        Self { filter, eligible: empty(), excluded: empty(), similar: BTreeMap::new() }
     }
 
     /// Considers one tag. The order of the calls does not matter.
@@ -59,11 +76,11 @@ impl<'f> Shortlist<'f> {
         let Some((shape, version)) = Shape::of(tag, &filter.pattern) else { return };
         let is_wanted = (filter.prereleases || !version.is_prerelease())
             && filter.range.as_ref().is_none_or(|range| range.contains(&version));
-        let (kept, limit) = match (filter.shape.admits(&shape), is_wanted) {
-            (true, true) => (&mut self.eligible, ELIGIBLE),
-            (true, false) => (&mut self.excluded, EXCLUDED),
-            (false, true) if filter.shape.resembles(&shape) => (&mut self.similar, 1),
-            (false, _) => return,
+        let (kept, limit) = match (filter.shape.difference(&shape), is_wanted) {
+            (None, true) => (&mut self.eligible, ELIGIBLE + filter.spare),
+            (None, false) => (&mut self.excluded, EXCLUDED),
+            (Some(Difference::Unrelated), _) | (Some(_), false) => return,
+            (Some(difference), true) => (self.similar.entry(difference).or_default(), SIMILAR),
         };
         kept.insert((version, tag.to_owned()));
         if kept.len() > limit {
@@ -72,13 +89,12 @@ impl<'f> Shortlist<'f> {
     }
 
     /// The result, once every tag of the repository was added.
-    pub fn finish(mut self) -> Versions {
-        // A similar tag is news only while the running variant lacks its version.
+    pub fn finish(self) -> Versions {
+        // A similar tag is no news if the running variant has a higher version.
         let highest = self.eligible.last().map(|(version, _)| version);
-        self.similar.retain(|(version, _)| {
-            highest.is_none_or(|highest| version > highest && !version.is_sibling_of(highest))
-        });
-        let tags = self.eligible.into_iter().chain(self.excluded).chain(self.similar);
+        let is_news = |(version, _): &(Version, String)| highest.is_none_or(|own| version > own);
+        let similar: Vec<_> = self.similar.into_values().flatten().filter(is_news).collect();
+        let tags = self.eligible.into_iter().chain(self.excluded).chain(similar);
         let items = tags.map(|(_, tag)| ListedVersion { tag, ..ListedVersion::default() });
         Versions { items: items.collect(), ..Versions::default() }
     }

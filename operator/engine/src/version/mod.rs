@@ -1,5 +1,6 @@
 //! Versions: matching release tags, parsing and ordering their versions, and deriving image tags.
 
+mod number;
 mod order;
 mod parse;
 mod pattern;
@@ -7,6 +8,7 @@ mod range;
 pub(crate) mod suffix;
 mod template;
 
+pub(crate) use self::{number::Kind, parse::TagParts, template::Placeholder};
 pub use self::{
     order::Rank,
     parse::Version,
@@ -14,7 +16,6 @@ pub use self::{
     range::Range,
     template::{TagTemplate, possible_tags},
 };
-pub(crate) use self::{parse::TagParts, template::Placeholder};
 
 /// An invalid pattern, template or range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

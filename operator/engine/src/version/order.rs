@@ -39,7 +39,9 @@ impl Rank {
     pub(crate) fn contradicts(&self, other: &Self) -> bool {
         let times = self.published.zip(other.published);
         self.versions(other).zip(times).is_some_and(|((own, other), (own_time, other_time))| {
-            own != other && own.is_sibling_of(other) && own.cmp(other) == other_time.cmp(&own_time)
+            own != other
+                && own.is_order_a_guess(other)
+                && own.cmp(other) == other_time.cmp(&own_time)
         })
     }
 

@@ -1,10 +1,14 @@
 //! Parses the version in a tag.
 
-use std::fmt;
+use std::{borrow::Cow, fmt};
 
 use belay_api::limits;
 
-use super::suffix::{self, SEPARATORS, Stage, Token};
+use super::{
+    Kind, TagPattern,
+    pattern::COMMIT,
+    suffix::{self, SEPARATORS, Stage, Token},
+};
 
 /// Separators between a product's name and its version.
 const AFTER_PRODUCT: [char; 5] = ['-', '_', '/', '@', '.'];
@@ -38,6 +42,19 @@ impl<'t> TagParts<'t> {
         if tag.len() > limits::TAG {
             return None;
         }
+        Self::after_commit(tag).or_else(|| Self::search(tag))
+    }
+
+    /// Finds the version in a tag from CI, such as `main-4f1c9a2-58`.
+    fn after_commit(tag: &'t str) -> Option<Self> {
+        let commit = tag.split(SEPARATORS).find(|word| suffix::may_be_commit(word))?;
+        let (before, after) = tag.split_once(commit)?;
+        let rest = Self::search(after.get(1..)?).filter(|_| Self::search(before).is_none())?;
+        let length = tag.len() - rest.numbers.len() - rest.suffix.len();
+        Some(Self { prefix: &tag[..length], ..rest })
+    }
+
+    fn search(tag: &'t str) -> Option<Self> {
         let starts = tag.match_indices(|one: char| one.is_ascii_digit()).map(|(at, _)| at);
         let mut found = starts
             .map(|at| Self::at(tag, at))
@@ -55,6 +72,10 @@ impl<'t> TagParts<'t> {
         }) && !rest[10..].starts_with(|one: char| one.is_ascii_digit());
         let end = rest.find(|one: char| !one.is_ascii_digit() && one != '.').unwrap_or(rest.len());
         let end = if is_date { 10 } else { rest[..end].trim_end_matches('.').len() };
+        // The commit in `1.6.4f1c9a2` starts with a digit by chance.
+        let is_before_commit =
+            |dot: &usize| rest[dot + 1..].split(SEPARATORS).next().is_some_and(suffix::is_commit);
+        let end = rest[..end].rfind('.').filter(is_before_commit).unwrap_or(end);
         let (numbers, suffix) = rest.split_at(end);
         Self { prefix, numbers, suffix }
     }
@@ -116,9 +137,15 @@ impl<'t> TagParts<'t> {
             }
             // A lettered patch, as in `3.3a`.
             [Token::Word(word)] if is_attached && word.len() == 1 => build.append(&mut suffix),
+            // An image tag has `_` for the `+` of `21.0.4+7`.
+            [Token::Number(_), ..] if self.suffix.starts_with('_') => {
+                suffix.insert(0, Token::Word("build".to_owned()));
+            }
             _ => {}
         }
-        let (stage, product) = (suffix::stage(&suffix), self.product().to_owned());
+        let (stage, name) = (suffix::stage(&suffix), self.product());
+        let commit = name.split(SEPARATORS).find(|word| suffix::may_be_commit(word));
+        let product = commit.map_or_else(|| name.to_owned(), |one| name.replacen(one, COMMIT, 1));
         Some(Version { numbers, stage, suffix, build, product })
     }
 }
@@ -134,7 +161,7 @@ impl Version {
         TagParts::of(tag)?.version()
     }
 
-    /// The name before the version, or empty.
+    /// The name before the version, or empty. It has `{commit}` in place of a commit.
     pub fn product(&self) -> &str {
         &self.product
     }
@@ -158,22 +185,59 @@ impl Version {
         join(suffix::variant(&self.suffix))
     }
 
-    /// Its suffix without a prerelease, and with `#` for each build number and commit.
-    pub(crate) fn suffix_shape(&self) -> String {
-        suffix::shape(&self.suffix)
+    /// Without the number that the pattern calls `{build}`, which is no part of the variant.
+    pub(crate) fn without_build(&self, pattern: &TagPattern) -> Cow<'_, Self> {
+        let mut version = Cow::Borrowed(self);
+        if pattern.has_build() && self.build.is_empty() {
+            version.to_mut().suffix.pop();
+        }
+        version
     }
 
-    /// Whether only a commit hash would decide which of the two is higher.
-    pub(crate) fn differs_by_commit(&self, other: &Self) -> bool {
-        let mut pairs = self.suffix.iter().zip(&other.suffix);
-        let first = pairs.find(|(own, other)| own != other);
-        (&self.numbers, self.stage) == (&other.numbers, other.stage)
-            && first.is_some_and(|(own, other)| own.may_be_commit() || other.may_be_commit())
+    /// Returns the shape of its suffix, and the kinds of its first `count` numbers and its builds.
+    pub(crate) fn shape(&self, count: usize) -> (String, Vec<Kind>) {
+        let (shape, builds) = suffix::shape(&self.suffix);
+        let numbers: Vec<_> = (0..count).map(|index| self.number(index).into()).collect();
+        (shape, Kind::of_all(&numbers, &builds))
+    }
+
+    /// Whether one has a date among its numbers where the other has none.
+    pub(crate) fn differs_by_date(&self, other: &Self) -> bool {
+        let count = self.numbers.len().max(other.numbers.len());
+        let pairs = self.shape(count).1.into_iter().zip(other.shape(count).1).take(count);
+        pairs.enumerate().any(|(at, (own, other))| own.differs_by_date(other, at == 0 && count > 1))
+    }
+
+    /// Whether its suffix first differs in a number whose word Belay does not know.
+    pub(crate) fn may_be_build_of(&self, other: &Self) -> bool {
+        suffix::may_count_builds(&self.suffix, &other.suffix)
+    }
+
+    /// Whether the first number that differs may be a commit, as in `1.6.8123456`.
+    pub(crate) fn differs_by_commit(&self, other: &Self, pattern: &TagPattern) -> bool {
+        let first = self.numbers.iter().zip(&other.numbers).find(|(own, other)| own != other);
+        first.is_some_and(|(own, _)| self.takes_for_commit(*own, pattern))
+    }
+
+    /// Whether what looks like its version is a commit without letters, as in `main-8123456`.
+    pub(crate) fn is_only_a_commit(&self, pattern: &TagPattern) -> bool {
+        matches!(self.numbers[..], [number] if self.takes_for_commit(number, pattern))
+    }
+
+    fn takes_for_commit(&self, number: u64, pattern: &TagPattern) -> bool {
+        let is_explained =
+            pattern.has_commit() || pattern.has_build() || self.product.contains(COMMIT);
+        !is_explained && Kind::of(number.into()).is_commit()
     }
 
     /// Whether the first two numbers are the same.
     pub(crate) fn is_in_line_of(&self, other: &Self) -> bool {
         (self.major(), self.number(1)) == (other.major(), other.number(1))
+    }
+
+    /// Whether the first `count` numbers are higher.
+    pub(crate) fn leads(&self, other: &Self, count: usize) -> bool {
+        (0..count).map(|index| self.number(index)).gt((0..count).map(|index| other.number(index)))
     }
 
     pub(crate) fn major(&self) -> u64 {
@@ -193,6 +257,15 @@ impl Version {
     /// a guess that the publication times must confirm.
     pub(crate) fn is_sibling_of(&self, other: &Self) -> bool {
         self.numbers == other.numbers || (self.may_be_commit() && other.may_be_commit())
+    }
+
+    /// Whether the two are siblings that their numbers after `+` do not order.
+    pub(crate) fn is_order_a_guess(&self, other: &Self) -> bool {
+        let are_builds = (&self.numbers, &self.suffix) == (&other.numbers, &other.suffix)
+            && !self.build.is_empty()
+            && !other.build.is_empty()
+            && suffix::is_alike(&join(&self.build), &join(&other.build));
+        self.is_sibling_of(other) && !are_builds
     }
 
     /// The first three numbers, which are all that a range compares.
@@ -271,6 +344,11 @@ mod tests {
     #[case("sdk/v3", Some(("sdk", "3.0.0")))]
     #[case("b4600", Some(("b", "4600.0.0")))]
     #[case("b460012", None)]
+    #[case("dev-0a1b2c3-41", Some(("dev-{commit}", "41.0.0")))]
+    #[case("dev.0a1b2c3.41", Some(("dev.{commit}", "41.0.0")))]
+    #[case("8123456-v1.2", Some(("{commit}", "1.2.0")))]
+    #[case("dev-41-0123456", Some(("dev", "41.0.0-commit")))]
+    #[case("1.6.4abcdef1", Some(("", "1.6.0-commit")))]
     #[case("sha-12ab34c", None)]
     #[case("pg16", None)]
     fn a_product_stands_before_the_version(

@@ -1,6 +1,10 @@
 //! The suffix of a version: a prerelease (`-rc.1`), a build (`-r10`) or a variant (`-alpine`).
+//!
+//! What no list here knows belongs to the variant, which Belay never changes.
 
 use std::fmt;
+
+use super::number::{Kind, has_commit_length};
 
 pub(crate) const SEPARATORS: [char; 4] = ['-', '.', '_', '+'];
 
@@ -10,16 +14,20 @@ const PRERELEASES: &[&str] =
 /// with a shell.
 const CHANNELS: &[&str] =
     &["dev", "nightly", "canary", "next", "edge", "test", "unstable", "experimental", "ea"];
-/// Words that mark a build rather than a variant. `t` and `z` occur in timestamps.
+/// Words that name no variant, and whose numbers count builds.
 const BUILDS: &[&str] = &[
-    "r", "rev", "p", "patch", "post", "fix", "hotfix", "security", "build", "ls", "sp", "update",
-    "stable", "lts", "final", "ga", "release", "t", "z",
+    "r", "rev", "p", "patch", "post", "fix", "hotfix", "security", "build", "ls", "sp", "up",
+    "update",
 ];
-/// Words whose number is part of the variant. `-pg16` is not a later build of `-pg15`.
+/// Words that name a variant, and whose numbers count its builds.
+const EDITIONS: &[&str] = &["b", "ce", "ee", "ci", "run", "eksbuild", "gke"];
+/// Words that name no variant, and say nothing about a number. `t` and `z` occur in timestamps.
+const FILLERS: &[&str] = &["stable", "lts", "final", "ga", "release", "t", "z"];
+/// Words whose number is certainly no build, so that a higher one is not worth a note.
 const PLATFORMS: &[&str] = &[
     "alpine", "debian", "ubuntu", "ubi", "el", "rhel", "ltsc", "arm", "armv", "amd", "x", "cpuv",
-    "cu", "cuda", "rocm", "java", "jdk", "jre", "node", "php", "py", "python", "ruby", "scala",
-    "pg", "postgres", "mysql", "mariadb",
+    "cu", "cuda", "rocm", "java", "jdk", "jre", "openjdk", "temurin", "corretto", "node", "php",
+    "py", "python", "ruby", "scala", "pg", "postgres", "mysql", "mariadb",
 ];
 
 /// A run of digits or letters. Splitting them makes `r10` sort above `r9`.
@@ -27,24 +35,28 @@ const PLATFORMS: &[&str] = &[
 pub(super) enum Token {
     Number(u128),
     Word(String),
-    Commit(String),
+    /// Without its hash, which must not decide an order.
+    Commit,
 }
 
 /// The kind of suffix, in ascending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
     Prerelease,
-    /// The suffix has a word that is not known as a prerelease or a build.
+    /// The suffix has something that is not known as a prerelease or a build.
     Variant,
     Final,
 }
 
-impl Token {
-    /// One short hash in 27 has no letter.
-    pub(super) fn may_be_commit(&self) -> bool {
-        matches!(self, Self::Commit(_) | Self::Number(1_000_000..10_000_000))
-    }
+/// What a token belongs to.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Prerelease,
+    Variant,
+    Build,
+}
 
+impl Token {
     fn is_in(&self, words: &[&str]) -> bool {
         matches!(self, Self::Word(word) if words.contains(&word.as_str()))
     }
@@ -54,7 +66,8 @@ impl fmt::Display for Token {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Number(number) => number.fmt(f),
-            Self::Word(text) | Self::Commit(text) => text.fmt(f),
+            Self::Word(text) => text.fmt(f),
+            Self::Commit => f.write_str("commit"),
         }
     }
 }
@@ -64,7 +77,15 @@ pub(crate) fn is_commit(word: &str) -> bool {
     let hash = word.strip_prefix('g').unwrap_or(word);
     hash.len() >= 7
         && hash.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
-        && hash.bytes().any(|byte| !byte.is_ascii_digit())
+        && word.bytes().any(|byte| !byte.is_ascii_digit())
+}
+
+/// Also true for a hash without a letter, as one short hash in 27 is.
+pub(crate) fn may_be_commit(word: &str) -> bool {
+    let is_hash =
+        || word.starts_with('0') || word.parse().map_or(true, |n| Kind::of(n).is_commit());
+    is_commit(word)
+        || has_commit_length(word.len()) && word.bytes().all(|b| b.is_ascii_digit()) && is_hash()
 }
 
 /// Splits a suffix such as `rc.1` or `ls255`. Returns `None` if it has an empty part or an invalid
@@ -75,8 +96,8 @@ pub(super) fn tokens(text: &str) -> Option<Vec<Token>> {
         if part.is_empty() || !part.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
             return None;
         }
-        if is_commit(part) {
-            tokens.push(Token::Commit(part.to_owned()));
+        if may_be_commit(part) {
+            tokens.push(Token::Commit);
             continue;
         }
         let runs =
@@ -90,55 +111,101 @@ pub(super) fn tokens(text: &str) -> Option<Vec<Token>> {
 }
 
 fn is_prerelease_at(tokens: &[Token], index: usize) -> bool {
-    let is_numbered = matches!(tokens.get(index + 1), Some(Token::Number(_) | Token::Commit(_)));
+    let is_numbered = matches!(tokens.get(index + 1), Some(Token::Number(_) | Token::Commit));
     tokens
         .get(index)
         .is_some_and(|token| token.is_in(PRERELEASES) || (is_numbered && token.is_in(CHANNELS)))
 }
 
-pub(super) fn stage(tokens: &[Token]) -> Stage {
-    if (0..tokens.len()).any(|index| is_prerelease_at(tokens, index)) {
-        Stage::Prerelease
-    } else if variant(tokens).is_empty() {
-        Stage::Final
-    } else {
-        Stage::Variant
+fn roles(tokens: &[Token]) -> impl Iterator<Item = (&Token, Role)> {
+    // The role that the last word gives to the numbers after it.
+    let mut numbers = None;
+    tokens.iter().enumerate().map(move |(index, token)| {
+        let (before, rest) = tokens.split_at(index);
+        let role;
+        (role, numbers) = match token {
+            Token::Word(_) if is_prerelease_at(tokens, index) => {
+                (Role::Prerelease, Some(Role::Prerelease))
+            }
+            Token::Word(_) if token.is_in(BUILDS) => (Role::Build, Some(Role::Build)),
+            Token::Word(_) if token.is_in(FILLERS) => (Role::Build, None),
+            Token::Word(_) if token.is_in(EDITIONS) || ends_k3s(before, token) => {
+                (Role::Variant, Some(Role::Build))
+            }
+            Token::Word(_) => (Role::Variant, Some(Role::Variant)),
+            _ if numbers == Some(Role::Prerelease) => (Role::Prerelease, numbers),
+            _ if is_stamp(rest) || (numbers.is_none() && is_revision(before, rest)) => {
+                (Role::Build, Some(Role::Build))
+            }
+            _ => (numbers.unwrap_or(Role::Variant), numbers.or(Some(Role::Variant))),
+        };
+        (token, role)
+    })
+}
+
+/// Distributions of Kubernetes count their builds as in `k3s1`.
+fn ends_k3s(before: &[Token], token: &Token) -> bool {
+    token.is_in(&["s"]) && matches!(before, [.., k, Token::Number(_)] if k.is_in(&["k"]))
+}
+
+/// Whether the tokens start with a commit or a date, which name no variant after any word.
+fn is_stamp(tokens: &[Token]) -> bool {
+    match tokens {
+        [Token::Commit, ..]
+        | [Token::Number(2000..=2099), Token::Number(1..=12), Token::Number(1..=31), ..] => true,
+        [Token::Number(number), ..] => Kind::of(*number).is_long(),
+        _ => false,
     }
+}
+
+/// Whether a number without a word is a package's revision or a build number, as in `1.6.0-2` and
+/// `8.7-1031`. `1.6.0-17`, `1.6.0-3.12` and `1.6.0-8-jre` may name a runtime.
+fn is_revision(before: &[Token], tokens: &[Token]) -> bool {
+    match tokens {
+        _ if before.last().is_some_and(|word| word.is_in(&["t"])) => true,
+        [Token::Number(..=10 | 100..)] => true,
+        [_, rest @ ..] => is_stamp(rest),
+        [] => false,
+    }
+}
+
+pub(super) fn stage(tokens: &[Token]) -> Stage {
+    let stage = |(_, role)| match role {
+        Role::Prerelease => Stage::Prerelease,
+        Role::Variant => Stage::Variant,
+        Role::Build => Stage::Final,
+    };
+    roles(tokens).map(stage).min().unwrap_or(Stage::Final)
 }
 
 /// Returns the tokens that name a variant, such as `debian` and `12` in `debian-12-r4`.
-pub(super) fn variant(tokens: &[Token]) -> Vec<&Token> {
-    let mut is_platform = false;
-    let mut variant = Vec::new();
-    for (index, token) in tokens.iter().enumerate() {
-        let counts = match token {
-            Token::Word(_) => {
-                is_platform = token.is_in(PLATFORMS);
-                !token.is_in(BUILDS) && !is_prerelease_at(tokens, index)
-            }
-            Token::Number(_) => is_platform,
-            Token::Commit(_) => false,
-        };
-        variant.extend(counts.then_some(token));
-    }
-    variant
+pub(super) fn variant(tokens: &[Token]) -> impl Iterator<Item = &Token> {
+    roles(tokens).filter(|(_, role)| *role == Role::Variant).map(|(token, _)| token)
 }
 
-/// `debian-12-r-#` for `rc.1-debian-12-r4`.
-pub(super) fn shape(tokens: &[Token]) -> String {
-    let (mut is_platform, mut is_prerelease) = (false, false);
-    let mut parts = Vec::new();
-    for (index, token) in tokens.iter().enumerate() {
-        if matches!(token, Token::Word(_)) {
-            (is_platform, is_prerelease) =
-                (token.is_in(PLATFORMS), is_prerelease_at(tokens, index));
-        }
-        let is_kept = matches!(token, Token::Word(_)) || is_platform && !token.may_be_commit();
-        if !is_prerelease {
-            parts.push(if is_kept { token.to_string() } else { "#".to_owned() });
-        }
+/// Returns `debian-12-r-#` and the build number 4 for `rc.1-debian-12-r4`. A commit becomes `@`.
+pub(super) fn shape(tokens: &[Token]) -> (String, Vec<u128>) {
+    let (mut parts, mut builds) = (Vec::new(), Vec::new());
+    for (token, role) in roles(tokens).filter(|(_, role)| *role != Role::Prerelease) {
+        parts.push(match (token, role) {
+            (Token::Commit, _) => "@".to_owned(),
+            (Token::Number(number), Role::Build) => {
+                builds.push(*number);
+                "#".to_owned()
+            }
+            _ => token.to_string(),
+        });
     }
-    parts.join("-")
+    (parts.join("-"), builds)
+}
+
+/// Whether two suffixes first differ in a number that may count builds, although Belay takes it for a
+/// part of the variant.
+pub(super) fn may_count_builds(one: &[Token], other: &[Token]) -> bool {
+    let same = one.iter().zip(other).take_while(|(one, other)| one == other).count();
+    let word = one.iter().take(same).rfind(|token| matches!(token, Token::Word(_)));
+    matches!((one.get(same), other.get(same)), (Some(Token::Number(_)), Some(Token::Number(_))))
+        && !word.is_some_and(|word| word.is_in(PLATFORMS))
 }
 
 /// Whether two suffixes differ only in their numbers and commits.

@@ -114,7 +114,11 @@ impl World {
         }
         let is_moved = self.moved.contains(image);
         let digest = format!("sha256:{}", if is_moved { "b" } else { "a" }.repeat(64));
-        let answer = ImageAnswer::Present { digest: Some(digest), missing_platforms: Vec::new() };
+        let answer = ImageAnswer::Present {
+            digest: Some(digest),
+            missing_platforms: Vec::new(),
+            built: None,
+        };
         Fact::known(answer, read)
     }
 

@@ -260,8 +260,11 @@ impl Case {
 
     /// Adds a version's image to the registry, with a digest made from `letter`.
     pub(crate) fn serve(&mut self, version: &str, letter: char) {
-        let answer =
-            ImageAnswer::Present { digest: Some(digest(letter)), missing_platforms: Vec::new() };
+        let answer = ImageAnswer::Present {
+            digest: Some(digest(letter)),
+            missing_platforms: Vec::new(),
+            built: None,
+        };
         self.registry.insert(image(version), answer);
     }
 

@@ -271,7 +271,7 @@ fn about_to_go_back(registry: impl FnOnce(&mut Case)) -> Case {
 #[case::moved_and_there_by_digest(
     |case: &mut Case| {
         case.serve("1.1.0", 'b');
-        let there = ImageAnswer::Present { digest: Some(digest('a')), missing_platforms: Vec::new() };
+        let there = ImageAnswer::Present { digest: Some(digest('a')), missing_platforms: Vec::new(), built: None };
         case.registry.insert(format!("ghcr.io/acme/web@{}", digest('a')), there);
     },
     format!("ghcr.io/acme/web@{}", digest('a'))
@@ -311,7 +311,11 @@ fn what_the_registry_said_before_the_failure_is_not_good_enough(#[case] read: i6
 fn a_digest_that_was_there_before_the_failure_is_looked_for_again() {
     let mut case = about_to_go_back(|case| case.serve("1.1.0", 'b'));
     let pinned = format!("ghcr.io/acme/web@{}", digest('a'));
-    let there = ImageAnswer::Present { digest: Some(digest('a')), missing_platforms: Vec::new() };
+    let there = ImageAnswer::Present {
+        digest: Some(digest('a')),
+        missing_platforms: Vec::new(),
+        built: None,
+    };
     case.observed.images.insert(pinned, Fact::known(there, at(case.now)));
     case.wait(1);
     assert_eq!(applies(&case.work(100)), [(image("1.0.0"), false)]);
@@ -335,8 +339,11 @@ fn what_is_asked_now_is_never_too_old() {
 fn an_answer_lost_by_a_crash_is_asked_for_again_before_the_attempt() {
     let mut case = about_to_go_back(|case| {
         case.serve("1.1.0", 'b');
-        let there =
-            ImageAnswer::Present { digest: Some(digest('a')), missing_platforms: Vec::new() };
+        let there = ImageAnswer::Present {
+            digest: Some(digest('a')),
+            missing_platforms: Vec::new(),
+            built: None,
+        };
         case.registry.insert(format!("ghcr.io/acme/web@{}", digest('a')), there);
     });
     case.wait(1);

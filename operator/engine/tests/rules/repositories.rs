@@ -39,8 +39,11 @@ impl Case {
     }
 
     fn serve_image(&mut self, image: &str, letter: char) {
-        let answer =
-            ImageAnswer::Present { digest: Some(digest(letter)), missing_platforms: Vec::new() };
+        let answer = ImageAnswer::Present {
+            digest: Some(digest(letter)),
+            missing_platforms: Vec::new(),
+            built: None,
+        };
         self.registry.insert(image.to_owned(), answer);
     }
 

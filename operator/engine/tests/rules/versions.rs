@@ -1,5 +1,6 @@
 //! Which release is newer, which target it belongs to, and what counts as a downgrade.
 
+mod generated;
 mod schemes;
 mod tags;
 

@@ -35,7 +35,7 @@ use crate::{
 pub struct ResumeArgs {
     /// Name of the target
     pub name: String,
-    /// Retry this blocked tag once
+    /// Retry this blocked tag once, or take one that Belay has passed over
     #[arg(long, value_name = "TAG")]
     pub allow: Option<String>,
     /// Skip the confirmation
@@ -113,6 +113,10 @@ fn next(target: &Target, allow: Option<&str>) -> String {
     let free = candidates.iter().find(|one| match one.gate.as_ref().map(belay_api::Open::known) {
         None | Some(Some(Gate::Hold)) => true,
         Some(Some(Gate::Blocked | Gate::FailedElsewhere)) => is_allowed(&one.tag),
+        // The operator offers `--allow` for the tags that only it doubts.
+        Some(Some(Gate::Pattern)) => {
+            is_allowed(&one.tag) && one.message.as_ref().is_some_and(|it| it.contains("--allow"))
+        }
         Some(_) => false,
     });
     let is_passed = |one: &&CandidateStatus| {

@@ -12,7 +12,7 @@ use crate::{
     history::last_activation,
     observed::{Fact, ImageAnswer, SourceAnswer},
     plan::{
-        IntendedImage, group, migration, registry,
+        IntendedImage, group, migration, passed_over, registry,
         report::{Findings, Stall},
         target::Target,
     },
@@ -60,6 +60,7 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
                 blocks: &blocks,
                 allowed: target.allowed(),
                 missing: &missing_images(target),
+                flaws: &passed_over::flaws(target),
                 now: target.now,
             };
             let mut selection = select_for_group(target, &context)
@@ -177,12 +178,21 @@ pub(super) fn report(
     findings.selection(selection.clone());
 }
 
-/// Keeps asking for the images that selection has stopped waiting for.
+/// Keeps asking for the images that selection has stopped waiting for, or found to be none.
 pub(super) fn poll_overdue_images(
     target: &Target<'_>,
     selection: &Selection,
     findings: &mut Findings,
 ) {
+    for (image, answer) in &target.observed.images {
+        let is_listed = || {
+            let tag = image.rsplit(':').next().unwrap_or_default();
+            target.version(tag).is_some() || selection.candidates.iter().any(|c| c.image_tag == tag)
+        };
+        if matches!(answer.value(), Some(ImageAnswer::NoImage { .. })) && is_listed() {
+            registry::lookup(target, image, None, findings);
+        }
+    }
     for image_tag in &selection.overdue {
         let candidate = selection.candidates.iter().find(|one| one.image_tag == *image_tag);
         let tag = candidate.map_or(image_tag, |one| &one.tag);

@@ -15,14 +15,16 @@ use crate::{
     image::ImageRef,
     observed::ImageAnswer,
     plan::{
-        IntendedImage, Outcome, registry,
+        IntendedImage, Outcome, passed_over, registry,
         report::{Findings, Stall},
         target::Target,
     },
-    selection::Candidate,
+    selection::{Candidate, Flaw},
     time,
     version::{TagTemplate, Version},
 };
+
+const THROTTLED: &str = "the registry is rate-limiting requests";
 
 /// An image that may be deployed.
 pub(super) struct Checked {
@@ -72,8 +74,11 @@ fn ask_registry(
     let Some(answer) = registry::lookup(target, image, Some(since), findings) else {
         return Break(Outcome::Undecided);
     };
+    if let Some(answer) = answer.value() {
+        check_age(target, candidate, container, answer, findings)?;
+    }
     let (gate, message) = match answer.get() {
-        Ok(ImageAnswer::Present { digest, missing_platforms }) => {
+        Ok(ImageAnswer::Present { digest, missing_platforms, .. }) => {
             let lost = lost_platforms(target, container, missing_platforms, findings)?;
             if lost.is_empty() {
                 return Continue(digest.clone());
@@ -86,6 +91,7 @@ fn ask_registry(
             let hint = template_hint(target, candidate);
             (Gate::WaitingForImage, format!("the registry does not have {image}{hint}"))
         }
+        Ok(ImageAnswer::NoImage { .. }) => (Gate::WaitingForImage, format!("{image} is no image")),
         Ok(ImageAnswer::Denied { secret: Some(secret) }) => {
             (Gate::RegistryDenied, format!("{image} is denied with the pull secret {secret}"))
         }
@@ -99,9 +105,38 @@ fn ask_registry(
         }
         Ok(ImageAnswer::Throttled { until }) => {
             findings.wait_until(WaitReason::RegistryThrottled, *until);
-            (Gate::RegistryUnavailable, "the registry is rate-limiting requests".to_owned())
+            (Gate::RegistryUnavailable, THROTTLED.to_owned())
         }
         Err(why) => (Gate::RegistryUnavailable, why.to_owned()),
+    };
+    findings.gate(gate, message);
+    Break(Outcome::Idle)
+}
+
+/// Asks for the running image's date if the candidate's is old. Selection then passes the tag over.
+fn check_age(
+    target: &Target<'_>,
+    candidate: &Candidate,
+    container: &ContainerName,
+    answer: &ImageAnswer,
+    findings: &mut Findings,
+) -> Check {
+    if passed_over::old_date(target, answer).is_none() || target.allowed() == Some(&candidate.tag) {
+        return Continue(());
+    }
+    let since = gated_since(target, &candidate.tag).unwrap_or(target.now);
+    let Some(running) = registry::lookup(target, target.asked(container), Some(since), findings)
+    else {
+        return Break(Outcome::Undecided);
+    };
+    let unknown = |why| format!("its image is old, and the running one's date is unknown: {why}");
+    let (gate, message) = match running.get() {
+        Err(why) => (Gate::RegistryUnavailable, unknown(why)),
+        Ok(ImageAnswer::Throttled { .. }) => (Gate::RegistryUnavailable, unknown(THROTTLED)),
+        Ok(_) => match passed_over::flaw(target, container, &candidate.tag, answer) {
+            Some(Flaw::Older(message)) => (Gate::Pattern, message),
+            _ => return Continue(()),
+        },
     };
     findings.gate(gate, message);
     Break(Outcome::Idle)

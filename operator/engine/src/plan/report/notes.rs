@@ -4,6 +4,7 @@ use belay_api::{
     NamedValue as _,
     annotations::ImageCheck,
     conditions::{ConditionStatus, carry_transition_times, find},
+    extra::ExtraNote,
     gates::SelectionNote,
     limits,
     reasons::Note,
@@ -55,22 +56,24 @@ fn unknown_annotations(target: &Target<'_>) -> String {
 /// The notes about selection. They stay as stored while the source has not answered.
 pub(super) fn about_selection(target: &Target<'_>, findings: &Findings) -> Vec<Condition> {
     let stored = target.stored.map(|stored| stored.conditions.as_slice()).unwrap_or_default();
-    let note = |note: SelectionNote, message: Option<String>| {
+    let note = |note: &str, message: Option<String>| {
         if target.versions().is_none() {
-            return find(stored, note.as_str()).cloned();
+            return find(stored, note).cloned();
         }
         Some(Condition {
-            type_: note.to_string(),
+            type_: note.to_owned(),
             status: ConditionStatus::True.to_string(),
-            reason: note.to_string(),
+            reason: note.to_owned(),
             message: limits::clip(&message?, limits::CONDITION_MESSAGE),
             observed_generation: None,
             last_transition_time: Time(target.now),
         })
     };
-    let derived = note(SelectionNote::TagFormDerived, derived_form(target));
-    let unclear = note(SelectionNote::NextReleaseUnclear, findings.selection.unclear.clone());
-    let mut notes: Vec<_> = derived.into_iter().chain(unclear).collect();
+    let derived = note(SelectionNote::TagFormDerived.as_str(), derived_form(target));
+    let unclear =
+        note(SelectionNote::NextReleaseUnclear.as_str(), findings.selection.unclear.clone());
+    let no_images = note(ExtraNote::TagIsNoImage.as_str(), findings.selection.no_images.clone());
+    let mut notes: Vec<_> = derived.into_iter().chain(unclear).chain(no_images).collect();
     carry_transition_times(&mut notes, stored);
     notes
 }

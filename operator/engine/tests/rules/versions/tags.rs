@@ -2,21 +2,21 @@
 
 use belay_api::{annotations::TargetAnnotation, conditions::find, rollback::InitiatorType};
 use belay_engine::{
-    observed::{Fact, SourceAnswer},
+    observed::{Fact, ImageAnswer, SourceAnswer},
     selection::{Query, Shortlist},
 };
 use rstest::rstest;
 
 use crate::{
     ask::query,
-    case::{Case, HOUR, at, image, name_of},
+    case::{Case, DAY, HOUR, at, digest, image, name_of},
 };
 
 /// Tags that most repositories have besides their releases.
 const STRAY: &str = "latest main 9999 20260101 2026-01-01 2026.01.01 2026.1 48151623 20260101.1.0 9 9.9 \
                      pr-123 sha-0a1b2c3 9.9.9-0a1b2c3 9.9.9-rc.1";
 
-fn following(running: &str, annotations: &[(&str, &str)]) -> Case {
+pub(super) fn following(running: &str, annotations: &[(&str, &str)]) -> Case {
     let mut case = Case::bare(running);
     case.annotate(TargetAnnotation::Repo, "oci://ghcr.io/acme/web");
     for (name, value) in annotations {
@@ -29,12 +29,19 @@ fn following(running: &str, annotations: &[(&str, &str)]) -> Case {
 fn list(case: &mut Case, tags: &str) {
     let signature = format!("sha256-{}.sig", "1".repeat(64));
     let all: Vec<_> = tags.split(' ').chain(STRAY.split(' ')).chain([&*signature]).collect();
+    list_only(case, &all);
+}
+
+pub(super) fn list_only(case: &mut Case, all: &[&str]) {
     for _ in 0..2 {
         let Some(Query::Tags(query)) = query(case) else { panic!("no tags are asked for") };
-        let mut shortlist = Shortlist::new(&query.filter);
-        for tag in &all {
+        let filter = query.filter.after_checks(case.observed.images.len());
+        let mut shortlist = Shortlist::new(&filter);
+        for tag in all {
             shortlist.add(tag);
-            case.serve(tag, 'a');
+            if !case.registry.contains_key(&image(tag)) {
+                case.serve(tag, 'a');
+            }
         }
         case.observed.source = Fact::known(SourceAnswer::tags(shortlist.finish()), at(case.now));
         case.work(HOUR);
@@ -67,6 +74,55 @@ const ANY: &[(&str, &str)] = &[("range", ">=1")];
     &[("range", "^1"), ("tag-template", "{version}-slim")], "1.6.0-gpu", "1.7.0-slim", "1.7.0-slim"
 )]
 #[case::to_plain(&[("range", "^1"), ("tag-template", "{version}")], "1.6.0-gpu", "1.7.0 1.7.0-gpu", "1.7.0")]
+#[case::unknown_runtime(
+    ANY,
+    "2.1.0-zulu11",
+    "2.1.0-zulu21 2.2.0-zulu11 2.2.0-zulu21",
+    "2.2.0-zulu11"
+)]
+#[case::runtime_apart(ANY, "3.9.6-semeru-17", "3.9.6-semeru-21 3.9.7-semeru-21", "3.9.6-semeru-17")]
+#[case::bare_runtime(ANY, "2.1.0-17", "2.1.0-21 2.2.0-17 2.3.0-21", "2.2.0-17")]
+#[case::bare_dotted_runtime(ANY, "16.1-3.4", "16.1-3.5 16.2-3.4", "16.2-3.4")]
+#[case::model_size(ANY, "2.1.0-7b", "2.1.0-8b 2.2.0-8b", "2.1.0-7b")]
+#[case::revision(ANY, "2.1.0-3", "2.1.0-4 2.2.0-0 2.2.0-20240101", "2.2.0-0")]
+#[case::plus_as_underscore(ANY, "21.0.4_7-jre", "21.0.4_11-jre 21.0.5_2-jdk", "21.0.4_11-jre")]
+#[case::k3s(ANY, "v1.31.0-k3s1", "v1.31.0-k3s2", "v1.31.0-k3s2")]
+#[case::dated_base(ANY, "2.1-noble-20250101", "2.1-noble-20250301", "2.1-noble-20250301")]
+#[case::declared_build(
+    &[("tag-pattern", "{version}-corp.{build}")], "2.1.0-corp.9",
+    "2.1.0-corp.10 2.2.0-gpu-corp.1", "2.1.0-corp.10"
+)]
+#[case::date_second(
+    ANY,
+    "1.4.8",
+    "1.4.9 1.20231001.0 1.231001.0 1.202310.0 1.2023.1 1.2310.0",
+    "1.4.9"
+)]
+#[case::date_third(ANY, "1.4.8", "1.4.9 1.4.20231001 1.5.2023 1.4.1696118400", "1.4.9")]
+#[case::date_after_date(ANY, "1.20231001.0", "1.20240101.0 2.0.0", "1.20240101.0")]
+#[case::counter_like_a_year(ANY, "1.4.1999", "1.4.2024", "1.4.2024")]
+#[case::late_counter(ANY, "24.8.4.13", "24.10.1.2048", "24.10.1.2048")]
+#[case::allowed_scheme(&[("range", ">=1"), ("allow", "2026.01.01")], "5.8.1", "5.8.1", "2026.01.01")]
+#[case::ci(ANY, "dev-f1e2d3c-99", "dev-0a1b2c3-100 fix-0a1b2c3-200", "dev-0a1b2c3-100")]
+#[case::ci_digits(ANY, "dev-9123456-7", "dev-0123456-9 dev-9999999-8", "dev-0123456-9")]
+#[case::ci_commit_last(
+    ANY,
+    "job-790-db5a000",
+    "job-799-0516080 job-791-fffffff",
+    "job-799-0516080"
+)]
+#[case::ci_pattern(
+    &[("tag-pattern", "main-{commit}-{version}")], "main-f1e2d3c-1767000000",
+    "main-1234567-1767000100 dev-0a1b2c3-1767000200", "main-1234567-1767000100"
+)]
+#[case::commit_then_build(ANY, "1.6.0-f1e2d3c-9", "1.6.0-0a1b2c3-10", "1.6.0-0a1b2c3-10")]
+#[case::only_commits(&[("tag-pattern", "dev-{version}")], "dev-1234567", "dev-7654321", "dev-1234567")]
+#[case::commit_as_patch(ANY, "1.6.12345678", "1.6.87654321", "1.6.12345678")]
+#[case::two_commits(&[("range", "^1")], "1.6.0-f1e2d3c", "1.7.0-0a1b2c3 1.7.0-abcdef0", "1.6.0-f1e2d3c")]
+#[case::one_of_them_allowed(
+    &[("range", "^1"), ("allow", "1.7.0-0a1b2c3")], "1.6.0-f1e2d3c",
+    "1.7.0-0a1b2c3 1.7.0-abcdef0", "1.7.0-0a1b2c3"
+)]
 #[case::held(&[("range", "^1"), ("hold", "true")], "1.6.0", "1.7.0", "1.6.0")]
 fn the_next_tag_is_the_highest_of_the_running_form(
     #[case] annotations: &[(&str, &str)],
@@ -88,6 +144,12 @@ fn the_next_tag_is_the_highest_of_the_running_form(
 )]
 #[case::other_variants("1.6.0-slim", "1.6.0-slim 1.6.0 1.6.0-gpu", None)]
 #[case::another_commit("1.6.0-0a1b2c3", "1.6.0-f1e2d3c", Some("commit"))]
+#[case::commit_of_digits("1.6.0-12345678", "1.6.0-87654321", Some("commit"))]
+#[case::known_runtime("1.6.0-jdk17", "1.6.0-jdk17 1.6.0-jdk21", None)]
+#[case::unknown_number("1.6.0-corp.1", "1.6.0-corp.1 1.6.0-corp.2", Some("{build}"))]
+#[case::other_scheme("1.6.0", "1.6.0 1.20220101.3", Some("1.20220101.3"))]
+#[case::shorter("1.6.0", "1.6.0 1.6 1.7", Some("1.7 "))]
+#[case::floating("1.6", "1.6 1.6.3", None)]
 #[case::nothing_alike("web-1.6.0", "1.7.0", Some("no tag that can follow"))]
 fn a_tag_that_may_be_newer_is_named(
     #[case] running: &str,
@@ -121,6 +183,76 @@ fn a_rollback_blocks_the_tags_that_existed_and_not_a_later_hotfix(
     assert_eq!(case.live(), image("1.5.0"));
     list(&mut case, "1.5.0 1.5.1 1.5.2 1.6.0 1.7.0");
     assert_eq!(case.live(), image("1.5.2"));
+}
+
+fn serve_built(case: &mut Case, tag: &str, built: Option<i64>) {
+    let (digest, built) = (Some(digest('a')), built.map(at));
+    let answer = ImageAnswer::Present { digest, missing_platforms: Vec::new(), built };
+    case.registry.insert(image(tag), answer);
+}
+
+/// The ages are in days.
+#[rstest]
+#[case::far_older(Some(7), Some(400), false)]
+#[case::just_over_half_a_year(Some(7), Some(191), false)]
+#[case::just_under(Some(7), Some(189), true)]
+#[case::both_old(Some(900), Some(800), true)]
+#[case::undated(Some(7), None, true)]
+#[case::running_undated(None, Some(400), true)]
+#[case::reproducible(Some(7), Some(17_180), true)]
+#[case::running_from_the_future(Some(-900), Some(400), true)]
+fn an_image_that_is_far_older_than_the_running_one_is_passed_over(
+    #[case] running: Option<i64>,
+    #[case] higher: Option<i64>,
+    #[case] is_taken: bool,
+) {
+    let mut case = following("1.2.2", &[("range", "^1")]);
+    for (tag, age) in [("1.2.2", running), ("1.2.3", running), ("1.8.1259", higher)] {
+        let built = age.map(|days| case.now - days * DAY);
+        serve_built(&mut case, tag, built);
+    }
+    list(&mut case, "1.2.2 1.2.3 1.8.1259");
+    if !is_taken {
+        assert_eq!(case.live(), image("1.2.3"));
+        let note = case.message("NextReleaseUnclear");
+        assert!(note.ends_with("kubectl release resume web -n shop --allow 1.8.1259"), "{note}");
+        let asked = case.observed.images.clone();
+        assert_eq!((case.work(30 * DAY), &case.observed.images), (Vec::new(), &asked));
+        case.annotate(TargetAnnotation::Allow, "1.8.1259");
+        case.work(HOUR);
+    }
+    assert_eq!(case.live(), image("1.8.1259"));
+}
+
+#[test]
+fn an_old_image_waits_while_the_running_ones_date_cannot_be_read() {
+    let mut case = following("1.2.2", &[("range", "^1")]);
+    let (built, until) = (case.now - 400 * DAY, at(case.now + DAY));
+    serve_built(&mut case, "1.8.0", Some(built));
+    case.registry.insert(image("1.2.2"), ImageAnswer::Throttled { until });
+    list(&mut case, "1.2.2 1.8.0");
+    assert_eq!(case.live(), image("1.2.2"));
+    assert_eq!(case.gate("1.8.0"), Some(belay_api::gates::Gate::RegistryUnavailable));
+}
+
+#[rstest]
+fn charts_hold_nothing_back(#[values(1, 40)] count: usize) {
+    let mut case = following("1.2.2", &[("range", "^1")]);
+    let charts: Vec<_> = (0..count).map(|patch| format!("1.5.{patch}")).collect();
+    for tag in &charts {
+        case.registry.insert(image(tag), ImageAnswer::NoImage { is_chart: true });
+    }
+    let tags = format!("1.2.2 1.2.3 {}", charts.join(" "));
+    list(&mut case, &tags);
+    assert_eq!(case.live(), image("1.2.3"));
+    assert!(case.message("TagIsNoImage").contains("no image but a Helm chart"));
+    assert_eq!(
+        (case.reason("Ready").unwrap(), case.reason("NextReleaseUnclear")),
+        ("Ready".into(), None)
+    );
+    case.serve("1.5.0", 'a');
+    list(&mut case, &tags);
+    assert_eq!(case.live(), image("1.5.0"));
 }
 
 #[test]

@@ -377,7 +377,11 @@ fn good(step: Step, inputs: &ChainInputs<'_>, selected: Option<&str>) -> String 
                 .filter_map(|one| {
                     let gate = one.gate.as_ref()?.known()?;
                     let is_policy = of_gate(gate) == Some(Step::Policy);
-                    is_policy.then(|| format!("{} ignored: {gate}", one.tag))
+                    // This gate has many causes. The advice after the first clause is left out.
+                    let cause = one.message.as_deref().filter(|_| gate == Gate::Pattern);
+                    let cause = cause.and_then(|message| message.split("; ").next());
+                    let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+                    is_policy.then(|| format!("{} ignored: {gate}{cause}", one.tag))
                 })
                 .take(2)
                 .collect();

@@ -1,0 +1,77 @@
+//! Tags that only their image rules out: it is none, or it is far older than the running one.
+
+use std::collections::BTreeMap;
+
+use belay_api::shell::quote;
+use jiff::{SignedDuration, Timestamp};
+
+use super::target::Target;
+use crate::{
+    annotations::ContainerName,
+    image::ImageRef,
+    observed::{Fact, ImageAnswer},
+    selection::Flaw,
+    time,
+};
+
+/// Half a year. A maintained older line is often rebuilt later than the next one.
+const MAX_OLDER: SignedDuration = SignedDuration::from_hours(183 * 24);
+/// The start of 2013, before any image was built. Reproducible builds claim 1970, 1980 or 2000.
+const FIRST_REAL_DATE: i64 = 1_356_998_400;
+
+/// The flaws that the registry's answers show, by image tag. An answer of any age counts, so that a
+/// date is not asked for again.
+pub(super) fn flaws(target: &Target<'_>) -> BTreeMap<String, Flaw> {
+    let flaw = |(image, answer): (&String, &Fact<ImageAnswer>)| {
+        let answer = answer.value()?;
+        if !matches!(answer, ImageAnswer::NoImage { .. }) && old_date(target, answer).is_none() {
+            return None;
+        }
+        let parsed = image.parse::<ImageRef>().ok()?;
+        let mut containers = target.config.containers.iter();
+        let container = containers.find(|one| target.is_of_repository(one, image))?;
+        let tag = parsed.tag()?;
+        Some((tag.to_owned(), self::flaw(target, container, tag, answer)?))
+    };
+    target.observed.images.iter().filter_map(flaw).collect()
+}
+
+/// Why `container` must not get the image that `answer` describes.
+pub(super) fn flaw(
+    target: &Target<'_>,
+    container: &ContainerName,
+    tag: &str,
+    answer: &ImageAnswer,
+) -> Option<Flaw> {
+    if let ImageAnswer::NoImage { is_chart } = answer {
+        let kind = if *is_chart { "a Helm chart" } else { "another kind of artifact" };
+        return Some(Flaw::NoImage(format!("it is no image but {kind}")));
+    }
+    let built = old_date(target, answer).filter(|_| target.allowed() != Some(tag))?;
+    let running = date(target, target.observed.images.get(target.asked(container))?.value()?)?;
+    (time::between(built, running) > MAX_OLDER).then(|| {
+        Flaw::Older(format!(
+            "its image was built on {}, and is far older than the running one of {}; to run it \
+             anyway: kubectl release resume {} -n {} --allow {}",
+            built.strftime("%F"),
+            running.strftime("%F"),
+            target.config.target,
+            target.observed.namespace,
+            quote(tag)
+        ))
+    })
+}
+
+/// An image's date, if it is so old that the running image's must be asked for. GitHub's releases
+/// have dates of their own.
+pub(super) fn old_date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Timestamp> {
+    let built = date(target, answer).filter(|_| target.config.repo.is_registry())?;
+    (time::between(built, target.now) > MAX_OLDER).then_some(built)
+}
+
+/// When an image was built, if its date can be true.
+fn date(target: &Target<'_>, answer: &ImageAnswer) -> Option<Timestamp> {
+    let ImageAnswer::Present { built, .. } = answer else { return None };
+    let tomorrow = time::plus(target.now, SignedDuration::from_hours(24));
+    built.filter(|built| built.as_second() >= FIRST_REAL_DATE && *built <= tomorrow)
+}

@@ -1,0 +1,93 @@
+//! Explains why a tag cannot follow the running one, and whether it may be an update all the same.
+
+use belay_api::{annotations::TargetAnnotation, gates::Gate};
+
+use super::{
+    gates::{Concern, Gates, Ranked, Refusal},
+    running::Mismatch,
+    shape::{Difference, Shape},
+};
+use crate::version::Rank;
+
+impl Gates<'_> {
+    pub(super) fn mismatch(&self, one: &Ranked<'_>) -> Option<Refusal> {
+        let (running, key) = (self.running_tag(), self.key(TargetAnnotation::TagPattern));
+        let (message, concern) = match one.mismatch? {
+            Mismatch::Pattern => {
+                (format!("the tag does not match {}", self.settings.tag_pattern), None)
+            }
+            Mismatch::NoVersion => {
+                (format!("the tag has no version, unlike {running}, which runs"), None)
+            }
+            Mismatch::Product => {
+                // The project may have started or stopped prefixing its tags.
+                let has_prefix =
+                    |rank: &Rank| rank.version.as_ref().is_some_and(|it| !it.product().is_empty());
+                let may_be_newer = self.context.releases.latest.as_ref() == Some(&one.release.tag)
+                    && !(has_prefix(&one.rank) && has_prefix(&self.running.rank));
+                let message = format!(
+                    "the tag has another prefix than {running}, which runs; set {key} to say which \
+                     tags count"
+                );
+                (message, may_be_newer.then_some(Concern::MayBeNewer))
+            }
+            Mismatch::Shape(difference) => {
+                (self.describe(one, difference), self.concern(one, difference))
+            }
+        };
+        Some(Refusal::new(Gate::Pattern, message).with(concern))
+    }
+
+    fn describe(&self, one: &Ranked<'_>, difference: Difference) -> String {
+        let (running, key) = (self.running_tag(), self.key(TargetAnnotation::TagPattern));
+        let versions = one.rank.versions(&self.running.rank);
+        if difference == Difference::Scheme {
+            format!(
+                "it is numbered in another way than {running}, which runs, as a date is; to follow \
+                 it, --allow it once with kubectl release resume, or else exclude it with {}",
+                self.key(TargetAnnotation::Range)
+            )
+        } else if versions.is_some_and(|(own, running)| own.may_be_build_of(running)) {
+            format!(
+                "the number in its suffix may name another variant than {running}, which runs; in \
+                 {key}, end with {{build}} if it counts builds, or else spell the suffix out"
+            )
+        } else if self.running.shape.is_some() {
+            format!(
+                "it has another form than {running}, which runs; to follow such tags, set the \
+                 image yourself once"
+            )
+        } else {
+            format!(
+                "its suffix may name another variant than {running}, which runs; to follow such \
+                 tags, set {key}"
+            )
+        }
+    }
+
+    fn concern(&self, one: &Ranked<'_>, difference: Difference) -> Option<Concern> {
+        let running = &self.running.rank;
+        if self.prerelease(one).or_else(|| self.out_of_range(one)).is_some() {
+            return None;
+        }
+        let Some((own, version)) = one.rank.versions(running) else {
+            let is_release = !matches!(difference, Difference::Commit | Difference::Unrelated);
+            return is_release.then_some(Concern::MayBeNewer);
+        };
+        let may_be_newer = match difference {
+            _ if own <= version => return None,
+            Difference::Commit | Difference::Unrelated => false,
+            Difference::Scheme => {
+                one.rank.published.zip(running.published).is_none_or(|(own, other)| own >= other)
+            }
+            // `1.6` floats over `1.6.3`.
+            Difference::Length => {
+                own.leads(version, self.running.shape.as_ref().map_or(0, Shape::count))
+            }
+            Difference::Variant | Difference::VariantNumber => {
+                !own.is_sibling_of(version) || own.may_be_build_of(version)
+            }
+        };
+        Some(if may_be_newer { Concern::MayBeNewer } else { Concern::Similar })
+    }
+}

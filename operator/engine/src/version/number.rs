@@ -1,0 +1,102 @@
+//! What a number in a tag stands for. A date is higher than any release number, and a commit that has
+//! only digits is higher than most dates, so only numbers of one kind can be compared.
+
+use std::ops::RangeInclusive;
+
+/// A shorter number is no commit, and may only look like a date.
+const LONG: usize = 7;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Kind {
+    meaning: Meaning,
+    /// At least 3, so that a target's kinds rarely change while it counts up.
+    digits: usize,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Meaning {
+    Count,
+    /// It starts with a year of four digits.
+    Date,
+    /// It starts with a year of two digits.
+    ShortDate,
+    UnixTime,
+    Commit,
+}
+
+impl Kind {
+    pub(crate) fn of(number: u128) -> Self {
+        let text = number.to_string();
+        let (digits, starts) = (text.len(), |with: &[RangeInclusive<u8>]| starts_with(&text, with));
+        let meaning = match digits {
+            4 | 6 | 8 | 10 | 12.. if starts(&[20..=20, 0..=99, 1..=12, 1..=31, 0..=23]) => {
+                Meaning::Date
+            }
+            4 | 6 | 8 | 10 | 12 if starts(&[15..=39, 1..=12, 1..=31, 0..=23]) => Meaning::ShortDate,
+            10 | 13 if starts(&[10..=40]) => Meaning::UnixTime,
+            _ if has_commit_length(digits) => Meaning::Commit,
+            _ => Meaning::Count,
+        };
+        Self { meaning, digits: digits.max(3) }
+    }
+
+    /// The kinds of a version's numbers, followed by those of the build numbers in its suffix.
+    pub(super) fn of_all(numbers: &[u128], builds: &[u128]) -> Vec<Self> {
+        let mut has_date = false;
+        let places = numbers.iter().enumerate().chain(builds.iter().map(|build| (2, build)));
+        let kinds = places.map(|(place, number)| {
+            let kind = Self::of(*number);
+            // Build numbers come late, and often look like `2048` or `2310`.
+            let is_count = match (kind.digits, kind.meaning) {
+                (..LONG, _) if has_date => true,
+                (4, Meaning::Date) => place > 2,
+                (4, Meaning::ShortDate) => place > 1,
+                _ => false,
+            };
+            let kind = if is_count { Self { meaning: Meaning::Count, ..kind } } else { kind };
+            has_date |= kind.is_date();
+            kind
+        });
+        kinds.collect()
+    }
+
+    fn is_date(self) -> bool {
+        matches!(self.meaning, Meaning::Date | Meaning::ShortDate | Meaning::UnixTime)
+    }
+
+    pub(crate) fn is_commit(self) -> bool {
+        self.meaning == Meaning::Commit
+    }
+
+    /// Whether it is too long to be anything but a date or a build number.
+    pub(super) fn is_long(self) -> bool {
+        self.digits >= LONG
+    }
+
+    /// Whether one series has both. `leads` says that it is the first of several numbers.
+    pub(crate) fn goes_with(self, other: Self, leads: bool) -> bool {
+        let are_short = !self.is_long() && !other.is_long();
+        if self.is_date() || other.is_date() {
+            // A counter passes through 2026 and 260101.
+            self == other || (self.digits == other.digits && are_short && !leads)
+        } else {
+            are_short || self.digits == other.digits
+        }
+    }
+
+    /// Whether a date stands where the other version has none.
+    pub(super) fn differs_by_date(self, other: Self, leads: bool) -> bool {
+        (self.is_date() || other.is_date()) && !self.goes_with(other, leads)
+    }
+}
+
+/// The lengths that tools give a commit hash.
+pub(super) fn has_commit_length(digits: usize) -> bool {
+    matches!(digits, 7..=10 | 12 | 40)
+}
+
+/// Whether each pair of digits is in its range, as far as the text goes.
+fn starts_with(text: &str, ranges: &[RangeInclusive<u8>]) -> bool {
+    let pair = |index: usize| text.get(2 * index..2 * index + 2)?.parse().ok();
+    ranges.iter().enumerate().all(|(index, range)| pair(index).is_none_or(|n| range.contains(&n)))
+}
