@@ -1,5 +1,7 @@
 //! Reads response bodies up to a size limit.
 
+use std::io::Read as _;
+
 use bytes::{Bytes, BytesMut};
 use http_body::Body;
 use http_body_util::BodyExt as _;
@@ -33,6 +35,15 @@ where
         whole.extend_from_slice(&data);
     }
     Ok(whole.freeze())
+}
+
+/// Decompresses a body to at most `limit` bytes.
+pub(crate) fn gunzip(body: &[u8], limit: usize) -> Result<Bytes, BodyError<std::io::Error>> {
+    let mut whole = Vec::new();
+    let most = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
+    let mut reader = flate2::read::MultiGzDecoder::new(body).take(most);
+    reader.read_to_end(&mut whole).map_err(BodyError::Broken)?;
+    if whole.len() > limit { Err(BodyError::TooLarge) } else { Ok(whole.into()) }
 }
 
 #[cfg(test)]

@@ -35,6 +35,12 @@ named_values! {
     /// More reasons of a ReleaseTarget's `Stalled`.
     #[non_exhaustive]
     pub enum ExtraStalledReason {
+        /// GitHub or the registry has been failing or rate-limiting for five poll intervals, so newer
+        /// versions go unnoticed. Belay keeps asking, and continues once it gets a list.
+        SourceUnavailable = "SourceUnavailable" => [
+            "check that the service is up and that the operator can reach it",
+            "against rate limits, use a credential or a longer `pollInterval`"
+        ],
         /// Members of the group disagree on the repository, the range or the migration.
         GroupMismatch = "GroupMismatch"
             => ["give every member the same value of the annotation that the message names"],
@@ -58,6 +64,8 @@ named_values! {
     /// More notes on a ReleaseTarget.
     #[non_exhaustive]
     pub enum ExtraNote {
+        /// The last poll of GitHub or the registry gave no complete list, so a newer version may exist.
+        SourceUnread = "SourceUnread",
         /// A higher tag names a Helm chart or another artifact, so Belay passes it over.
         TagIsNoImage = "TagIsNoImage",
         /// Another target of the namespace follows the same repository and was rolled back from the

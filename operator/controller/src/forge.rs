@@ -44,11 +44,9 @@ pub(crate) fn fact(
             Fact::known(SourceAnswer::Throttled { until: *until }, read)
         }
         Err(Unknown::Denied { status }) => {
-            let why = format!(
-                "GitHub refuses the credential for {} ({status}); check the operator's token or App",
-                query.repo
-            );
-            Fact::Unknown { why, read }
+            let answer =
+                SourceAnswer::Denied { is_anonymous: access.is_anonymous, status: *status };
+            Fact::known(answer, read)
         }
         Err(Unknown::Failed { why, .. }) => Fact::Unknown { why: why.clone(), read },
     })

@@ -50,6 +50,8 @@ pub(crate) struct State {
     workload: Option<WorkloadId>,
     /// What the poller reads for this target.
     pub(crate) followed: Option<ReleaseQuery>,
+    /// Since when the source's first answer has been awaited.
+    pub(crate) source_pending_since: Option<Instant>,
     /// Registry answers by image.
     pub(crate) images: Lookups<String, Fact<ImageAnswer>>,
     /// The registry's answer about the running image.

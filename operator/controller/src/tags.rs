@@ -10,13 +10,14 @@ use std::{
 use belay_adapters::registry::{Credentials, Image, RegistryError, Tried};
 use belay_connect::error_chain;
 use belay_engine::{
+    Timestamp,
     image::Repository,
     observed::{Fact, SourceAnswer},
     selection::{TagQuery, Versions},
 };
 use tokio::{
     sync::{Notify, Semaphore},
-    time::{Instant, sleep, timeout_at},
+    time::{Instant, sleep, timeout, timeout_at},
 };
 
 use crate::{
@@ -31,6 +32,8 @@ const CONCURRENT_LISTS: usize = 4;
 const DEBOUNCE: Duration = Duration::from_millis(250);
 /// The most polls that a failing request skips, so that a wrong password locks no account.
 const MAX_SKIPPED: u32 = 4;
+/// When a list has waited and run for this long, the one before it is no longer recent.
+const OVERDUE: Duration = Duration::from_mins(5);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct TagRequest {
@@ -61,6 +64,7 @@ struct Subscription {
     request: TagRequest,
     targets: BTreeSet<TargetId>,
     answer: Option<Fact<SourceAnswer>>,
+    last_read: Option<Timestamp>,
     failures: u32,
     polls_to_skip: u32,
 }
@@ -73,6 +77,10 @@ impl TagLists {
     /// `None` until the first list has ended.
     pub(crate) fn answer(&self, request: &TagRequest) -> Option<Fact<SourceAnswer>> {
         self.state().subscription(request)?.answer.clone()
+    }
+
+    pub(crate) fn last_read(&self, request: &TagRequest) -> Option<Timestamp> {
+        self.state().subscription(request)?.last_read
     }
 
     pub(crate) fn is_followed_by(&self, target: &TargetId) -> bool {
@@ -104,8 +112,14 @@ impl TagLists {
         let is_new = !state.repositories.contains_key(&repository);
         let polled = state.repositories.entry(repository.clone()).or_default();
         let targets = [target.clone()].into();
-        let subscription =
-            Subscription { request, targets, answer: None, failures: 0, polls_to_skip: 0 };
+        let subscription = Subscription {
+            request,
+            targets,
+            answer: None,
+            last_read: None,
+            failures: 0,
+            polls_to_skip: 0,
+        };
         polled.subscriptions.push(subscription);
         polled.wake.notify_one();
         is_new.then_some(repository)
@@ -145,6 +159,9 @@ impl TagLists {
         );
         one.polls_to_skip = if is_failure { one.failures.min(MAX_SKIPPED) } else { 0 };
         one.failures = if is_failure { one.failures.saturating_add(1) } else { 0 };
+        if matches!(answer.value(), Some(SourceAnswer::Found { .. })) {
+            one.last_read = Some(answer.read());
+        }
         let is_same = one.answer.as_ref().is_some_and(|before| before.get() == answer.get());
         one.answer = Some(answer);
         if is_same { BTreeSet::new() } else { one.targets.clone() }
@@ -189,15 +206,33 @@ impl Operator {
             let Some((requests, wake)) = self.tags.due(&repository, is_poll) else { return };
             if !requests.is_empty() {
                 let slots = self.tags.slots(repository.host());
-                let _slot = slots.acquire().await;
-                // Boxed, so that the tasks stay small while they wait.
-                Box::pin(self.list_tags(&repository, requests)).await;
+                let started = self.clock.now();
+                let mut list = std::pin::pin!(async {
+                    let _slot = slots.acquire().await;
+                    // Boxed, so that the tasks stay small while they wait.
+                    Box::pin(self.list_tags(&repository, requests.clone())).await;
+                });
+                if timeout(OVERDUE, &mut list).await.is_err() {
+                    self.report_overdue(&requests, started);
+                    list.await;
+                }
             }
             if is_poll {
                 next_poll = Instant::now() + self.tags.interval;
             }
             let _ = timeout_at(next_poll, wake.notified()).await;
         }
+    }
+
+    /// Withdraws the lists from before `started`.
+    fn report_overdue(&self, requests: &[TagRequest], started: Timestamp) {
+        let is_outdated = |request: &&TagRequest| {
+            let answer = self.tags.answer(request).filter(|answer| answer.read() <= started);
+            answer.is_some_and(|it| matches!(it.value(), Some(SourceAnswer::Found { .. })))
+        };
+        let outdated: Vec<_> = requests.iter().filter(is_outdated).cloned().collect();
+        let why = "the registry is so slow that the list has not ended within five minutes";
+        self.answer_all(&outdated, &Err(why.to_owned()));
     }
 
     async fn list_tags(&self, repository: &Repository, requests: Vec<TagRequest>) {
@@ -271,8 +306,8 @@ fn shortlists(
     Err(match found {
         Ok(Some(shortlists)) => return Ok(shortlists),
         Ok(None) => Ok(SourceAnswer::NotFound),
-        Err(RegistryError::Denied { .. }) => {
-            Ok(SourceAnswer::Denied { is_anonymous: secret.is_none() })
+        Err(RegistryError::Denied { status, .. }) => {
+            Ok(SourceAnswer::Denied { is_anonymous: secret.is_none(), status })
         }
         Err(RegistryError::NotAllowed { host, why, .. }) => {
             refused_host(&host, &why);

@@ -77,6 +77,13 @@ pub struct Windows {
     /// How long to wait for proof that a pause took effect, or that autoscaling resumed.
     #[serde(default = "pause_proof")]
     pub pause_proof: Duration,
+    /// How long a source may fail before its targets stall.
+    #[serde(default = "source")]
+    pub source: Duration,
+}
+
+fn source() -> Duration {
+    Duration::from_secs(300)
 }
 
 fn pause_proof() -> Duration {
@@ -94,6 +101,7 @@ impl Default for Windows {
             image_answer: Duration::from_secs(300),
             running_tag: Some(Duration::from_secs(3600)),
             pause_proof: pause_proof(),
+            source: source(),
         }
     }
 }

@@ -18,6 +18,11 @@ pub const WORKLOAD_PAUSED: &str = "the workload is paused (spec.paused)";
 /// Part of the message with which versions that moved only one image per pod stalled a target.
 pub const ONE_REPOSITORY: &str = "the containers must be of one image repository";
 
+/// Part of the message of `SourceUnread`, before the time that ends it.
+pub fn last_read_clause(repo: &str) -> String {
+    format!("; {repo} was last read at ")
+}
+
 /// Initiator of an activation that Belay began for a GitHub release.
 pub fn github_initiator(tag: &str) -> String {
     format!("GitHub {tag}")
@@ -68,6 +73,7 @@ mod tests {
         assert_eq!(FOREIGN_ROLLOUT, "a rollout that Belay did not begin is under way");
         assert_eq!(WORKLOAD_PAUSED, "the workload is paused (spec.paused)");
         assert_eq!(ONE_REPOSITORY, "the containers must be of one image repository");
+        assert_eq!(last_read_clause("acme/api"), "; acme/api was last read at ");
         assert_eq!(github_initiator("v2.0.1"), "GitHub v2.0.1");
         assert_eq!(registry_initiator("2.0.1"), "registry 2.0.1");
         assert_eq!(replaced_by("api-0a1b2c3"), "replaced by api-0a1b2c3");

@@ -149,20 +149,30 @@ impl Registry {
             "architecture": architecture, "os": "linux", "config": config,
             "rootfs": { "type": "layers", "diff_ids": diff_ids },
         });
+        let kind = "application/vnd.oci.image.config.v1+json";
+        self.push_artifact(repository, tag, (kind, &config), layers).await
+    }
+
+    /// Pushes any configuration with its media type, and returns the manifest's digest.
+    pub async fn push_artifact(
+        &self,
+        repository: &str,
+        tag: &str,
+        (config_kind, config): (&str, &Value),
+        layers: &[&Layer],
+    ) -> Result<String, TestbedError> {
         let config = Layer::of(config.to_string().into_bytes());
         for blob in layers.iter().copied().chain([&config]).filter(|blob| !blob.is_missing) {
             let upload = format!("/v2/{repository}/blobs/uploads/?digest={}", blob.digest);
             let octets = "application/octet-stream";
             self.send(reqwest::Method::POST, &upload, octets, blob.bytes.clone()).await?;
         }
-        let describe = |part: &str, blob: &Layer| {
-            let kind = format!("application/vnd.oci.image.{part}");
-            json!({ "mediaType": kind, "digest": blob.digest, "size": blob.bytes.len() })
-        };
-        let layers: Vec<_> = layers.iter().map(|layer| describe("layer.v1.tar", layer)).collect();
+        let describe = |kind: &str, blob: &Layer| json!({ "mediaType": kind, "digest": blob.digest, "size": blob.bytes.len() });
+        let tar = "application/vnd.oci.image.layer.v1.tar";
+        let layers: Vec<_> = layers.iter().map(|layer| describe(tar, layer)).collect();
         let manifest: Value = json!({
             "schemaVersion": 2, "mediaType": MANIFEST,
-            "config": describe("config.v1+json", &config), "layers": layers,
+            "config": describe(config_kind, &config), "layers": layers,
         });
         let manifest = manifest.to_string().into_bytes();
         let own = digest(&manifest);

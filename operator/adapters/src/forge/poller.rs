@@ -20,6 +20,9 @@ use crate::clock::{after, between};
 /// The maximum sleep, so that a forward jump of the clock is noticed.
 const MAX_SLEEP: Duration = Duration::from_mins(1);
 
+/// When a poll has waited this long for its turn, the one before it is no longer recent.
+const OVERDUE: Duration = Duration::from_mins(5);
+
 /// The minimum interval between two polls of a repository that hints trigger.
 const MIN_HINT_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -91,6 +94,8 @@ struct Entry {
     hinted: Option<Timestamp>,
     failures: u32,
     readings: u64,
+    /// When it was last read without an error, and whether it was private.
+    last_read: Option<(Timestamp, bool)>,
     view: Option<Arc<View>>,
 }
 
@@ -161,6 +166,11 @@ impl Poller {
         self.state().repositories.get(repo)?.view.clone()
     }
 
+    /// Returns when a repository was last read without an error, and whether it was private.
+    pub fn last_read(&self, repo: &RepoSlug) -> Option<(Timestamp, bool)> {
+        self.state().repositories.get(repo)?.last_read
+    }
+
     pub fn totals(&self) -> Totals {
         self.state().totals
     }
@@ -172,6 +182,7 @@ impl Poller {
         loop {
             let free = self.settings.concurrency.max(1).saturating_sub(running.len());
             let (due, next) = self.state().take(self.forge.client().now(), free);
+            self.report_overdue();
             for (repo, wants) in due {
                 running.push(async move {
                     let reading = self.forge.read(&repo, &wants).await;
@@ -188,6 +199,28 @@ impl Poller {
                 }
                 () = self.woken(wake_at) => {}
             }
+        }
+    }
+
+    /// Withdraws the results of repositories that wait behind polls that hang.
+    fn report_overdue(&self) {
+        let now = self.forge.client().now();
+        let mut state = self.state();
+        let mut overdue = Vec::new();
+        for (repo, entry) in &mut state.repositories {
+            if entry.due.is_some_and(|due| between(due, now) > OVERDUE)
+                && let Some(view) = entry.view.as_mut().filter(|it| it.reading.problem().is_none())
+            {
+                let why = "GitHub is so slow that the poll is five minutes late".to_owned();
+                let why = Unknown::Failed { why, category: "deadline" };
+                Arc::make_mut(view).reading = PollResult::unknown(now, &entry.wants, &why);
+                overdue.push(repo.clone());
+            }
+        }
+        let overdue: Vec<_> = overdue.into_iter().map(|it| (state.followers_of(&it), it)).collect();
+        drop(state);
+        for (followers, repo) in overdue {
+            (self.on_change)(&repo, &followers);
         }
     }
 
@@ -223,6 +256,9 @@ impl Poller {
             return;
         };
         entry.readings += 1;
+        if let (Ok(identity), None) = (&reading.identity, reading.problem()) {
+            entry.last_read = Some((reading.at, identity.private));
+        }
         let outcome = entry.outcome(&reading);
         let seed = seed(self.settings.seed, repo, entry.readings);
         let next = next_poll(now, outcome, &pace, seed);

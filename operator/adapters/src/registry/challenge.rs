@@ -9,6 +9,7 @@ pub(crate) enum Challenge {
     Bearer {
         realm: String,
         service: Option<String>,
+        scope: Option<String>,
     },
     Basic,
     /// No scheme that Belay supports.
@@ -29,7 +30,8 @@ pub(crate) fn of(headers: &HeaderMap) -> Challenge {
             if challenge.scheme.eq_ignore_ascii_case("bearer")
                 && let Some(realm) = parameter("realm")
             {
-                return Challenge::Bearer { realm, service: parameter("service") };
+                let (service, scope) = (parameter("service"), parameter("scope"));
+                return Challenge::Bearer { realm, service, scope };
             }
             basic |= challenge.scheme.eq_ignore_ascii_case("basic");
         }
@@ -45,11 +47,15 @@ mod tests {
     use super::*;
 
     fn bearer(realm: &str, service: Option<&str>) -> Challenge {
-        Challenge::Bearer { realm: realm.to_owned(), service: service.map(str::to_owned) }
+        Challenge::Bearer {
+            realm: realm.to_owned(),
+            service: service.map(str::to_owned),
+            scope: None,
+        }
     }
 
     #[rstest]
-    #[case::bearer(&[r#"Bearer realm="https://a/t",service="s",scope="x""#], bearer("https://a/t", Some("s")))]
+    #[case::bearer(&[r#"Bearer realm="https://a/t",service="s",error="x""#], bearer("https://a/t", Some("s")))]
     #[case::lower_case(&[r#"bearer REALM="https://a/t""#], bearer("https://a/t", None))]
     #[case::unquoted(&["Bearer realm=a,service=s"], bearer("a", Some("s")))]
     #[case::escaped(&[r#"Bearer realm="a\"b""#], bearer("a\"b", None))]

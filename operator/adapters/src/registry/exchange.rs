@@ -10,14 +10,13 @@ use std::{
 
 use bytes::Bytes;
 use http::{HeaderMap, Method, StatusCode, header};
-use jiff::Timestamp;
 use oci_client::secrets::RegistryAuth;
 use reqwest::Url;
 
 use super::{
     HostPolicy, Identity, Lookup, PullCredential, Refusal, RegistryError, Stage, content::Contents,
-    error::TOO_LARGE, hosts::host_and_port, identity::Tokens, resolver::CheckedResolver,
-    throttles::Throttles,
+    error::TOO_LARGE, hosts::host_and_port, identity::Tokens, pace::FIRST_GAP,
+    resolver::CheckedResolver, sessions::Sessions, throttles::Throttles,
 };
 use crate::{
     body::{self, BodyError},
@@ -30,6 +29,8 @@ use crate::{
 const MAX_REDIRECTS: u32 = 3;
 /// The delay after a 429 that names none.
 const DEFAULT_RETRY_AFTER: Duration = Duration::from_mins(1);
+/// How long one request may wait in all for its repetitions.
+const PATIENCE: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Clone)]
 pub struct Settings {
@@ -38,7 +39,7 @@ pub struct Settings {
     pub ca: Vec<rustls::pki_types::CertificateDer<'static>>,
     /// The timeout for all requests about one image together.
     pub timeout: Duration,
-    /// The size limit of a response, in bytes.
+    /// The size limit of a response, in bytes. A page of tags may have twice as many.
     pub limit: usize,
     /// Resolves host names.
     pub lookup: Lookup,
@@ -76,9 +77,10 @@ pub struct Registry {
     pub(super) hosts: Arc<HostPolicy>,
     throttles: Mutex<Throttles>,
     pub(super) contents: Contents,
+    pub(super) sessions: Sessions,
     timeout: Duration,
     limit: usize,
-    clock: Clock,
+    pub(super) clock: Clock,
 }
 
 /// The authorization that a registry accepted, for further requests about the same image.
@@ -157,6 +159,7 @@ impl Registry {
             hosts,
             throttles: Mutex::default(),
             contents: Contents::default(),
+            sessions: Sessions::default(),
             timeout,
             limit,
             clock,
@@ -184,91 +187,118 @@ impl Registry {
     }
 
     /// Sends a request and reads the response. A 429, or a 503 with `Retry-After`, is an error.
-    pub(crate) async fn ask(&self, ask: Ask<'_>) -> Result<Reply, RegistryError> {
-        let Ask { stage, method, mut url, accept, access, follow } = ask;
-        let credential_id = access.credential_id;
-        for hop in 0..=MAX_REDIRECTS {
-            let host = name(&url);
-            if let Err(why) = self.hosts.check_at(&url, stage) {
-                return Err(RegistryError::NotAllowed { host, stage, why });
+    pub(crate) async fn ask(&self, mut ask: Ask<'_>) -> Result<Reply, RegistryError> {
+        let mut redirects = if ask.follow { MAX_REDIRECTS } else { 0 };
+        loop {
+            let reply = self.send_in_turn(&ask).await?;
+            let next = (reply.headers.get(header::LOCATION))
+                .and_then(|location| ask.url.join(location.to_str().ok()?).ok())
+                .filter(|_| redirects > 0 && is_redirect(reply.status));
+            let Some(next) = next else { return Ok(reply) };
+            (ask.url, redirects) = (next, redirects - 1);
+        }
+    }
+
+    /// Obeys the host's rate limit. A list, and any request to a host that lists have slowed down,
+    /// is repeated after a short delay.
+    async fn send_in_turn(&self, ask: &Ask<'_>) -> Result<Reply, RegistryError> {
+        let (host, stage) = (name(&ask.url), ask.stage);
+        if let Err(why) = self.hosts.check_at(&ask.url, stage) {
+            return Err(RegistryError::NotAllowed { host, stage, why });
+        }
+        let (bucket, is_list) = ((host.clone(), ask.access.credential_id), stage == Stage::Tags);
+        let mut waited = Duration::ZERO;
+        loop {
+            let pace = self.throttles().pace(&bucket);
+            if let Some(pace) = &pace {
+                pace.turn(is_list).await;
             }
-            let now = self.clock.now();
-            if let Some(until) = self.throttles().closed(&host, credential_id, now) {
+            if let Some(until) = self.throttles().closed(&bucket, is_list, self.clock.now()) {
                 return Err(RegistryError::Throttled { host, stage, until, asked: false });
             }
-            let mut request = self.http.request(method.clone(), url.clone());
-            if !accept.is_empty() {
-                request = request.header(header::ACCEPT, accept);
-            }
-            // A redirect must not take the credential to another host, port or scheme.
-            let is_its_host = url.origin() == access.at.origin();
-            request = match &access.auth {
-                RegistryAuth::Bearer(token) if is_its_host => request.bearer_auth(token),
-                RegistryAuth::Basic(user, password) if is_its_host => {
-                    request.basic_auth(user, Some(password))
+            let reply = self.timed(&host, self.send(ask, &host)).await?;
+            let now = self.clock.now();
+            let named = retry_after::of(&reply.headers, now);
+            let named = match reply.status {
+                StatusCode::TOO_MANY_REQUESTS => {
+                    named.or_else(|| retry_after::in_body(&reply.body, now))
                 }
-                _ => request,
+                StatusCode::SERVICE_UNAVAILABLE if named.is_some() => named,
+                _ => {
+                    pace.inspect(|pace| pace.answered());
+                    return Ok(reply);
+                }
             };
-            let answer = request.send().await.map_err(|error| transport(&host, stage, error))?;
-            let status = answer.status();
-            let next = answer
-                .headers()
-                .get(header::LOCATION)
-                .and_then(|location| url.join(location.to_str().ok()?).ok())
-                .filter(|_| follow && hop < MAX_REDIRECTS && is_redirect(status));
-            if let Some(next) = next {
-                url = next;
-                continue;
+            if is_list || pace.is_some() {
+                let pace = self.throttles().start_pace(&bucket);
+                if waited.is_zero() {
+                    pace.slow_down();
+                }
+                let delay = named.unwrap_or(waited + FIRST_GAP);
+                waited += delay;
+                if waited <= PATIENCE {
+                    pace.close_for(delay);
+                    continue;
+                }
             }
-            return self.read(host, stage, credential_id, answer).await;
+            // Lists often have a lower limit of their own. Only a delay that the host named is for all.
+            let until = after(now, named.unwrap_or(DEFAULT_RETRY_AFTER));
+            self.throttles().note(bucket, is_list && named.is_none(), until, now);
+            return Err(RegistryError::Throttled { host, stage, until, asked: true });
         }
-        // Unreachable: the last iteration always returns.
-        let (host, status) = (name(&url), StatusCode::LOOP_DETECTED.as_u16());
-        Err(RegistryError::Upstream { host, stage, status })
     }
 
-    async fn read(
-        &self,
-        host: String,
-        stage: Stage,
-        credential_id: Option<[u8; 32]>,
-        answer: reqwest::Response,
-    ) -> Result<Reply, RegistryError> {
-        let url = answer.url().clone();
-        let answer: http::Response<reqwest::Body> = answer.into();
-        let (head, body) = answer.into_parts();
-        let body = match body::read(body, self.limit).await {
-            Ok(body) => body,
-            Err(BodyError::TooLarge) if head.status.is_success() => {
-                return Err(RegistryError::Unreadable { host, stage, problem: TOO_LARGE });
+    async fn send(&self, ask: &Ask<'_>, host: &str) -> Result<Reply, RegistryError> {
+        let Ask { stage, method, url, accept, access, .. } = ask;
+        let (stage, is_list) = (*stage, *stage == Stage::Tags);
+        let mut request = self.http.request(method.clone(), url.clone());
+        if !accept.is_empty() {
+            request = request.header(header::ACCEPT, *accept);
+        }
+        if is_list {
+            request = request.header(header::ACCEPT_ENCODING, "gzip");
+        }
+        // A redirect must not take the credential to another host, port or scheme.
+        let is_its_host = url.origin() == access.at.origin();
+        request = match &access.auth {
+            RegistryAuth::Bearer(token) if is_its_host => request.bearer_auth(token),
+            RegistryAuth::Basic(user, password) if is_its_host => {
+                request.basic_auth(user, Some(password))
+            }
+            _ => request,
+        };
+        let answer = request.send().await.map_err(|error| transport(host, stage, error))?;
+        let (head, body) = http::Response::<reqwest::Body>::from(answer).into_parts();
+        // Google describes each of up to 10,000 images in one page.
+        let limit = if is_list { self.limit.saturating_mul(2) } else { self.limit };
+        let encoding = head.headers.get(header::CONTENT_ENCODING).filter(|_| is_list);
+        let body = match body::read(body, limit).await {
+            Ok(body) if encoding.is_some_and(|it| it.as_bytes().eq_ignore_ascii_case(b"gzip")) => {
+                body::gunzip(&body, limit).map_err(|error| match error {
+                    BodyError::TooLarge => TOO_LARGE,
+                    BodyError::Broken(_) => "the answer cannot be decompressed",
+                })
+            }
+            Ok(body) => Ok(body),
+            Err(BodyError::TooLarge) => Err(TOO_LARGE),
+            Err(BodyError::Broken(error)) => return Err(transport(host, stage, error)),
+        };
+        let host = host.to_owned();
+        let body = match body {
+            Err(problem) if head.status.is_success() => {
+                return Err(RegistryError::Unreadable { host, stage, problem });
             }
             // The status of an error response is enough.
-            Err(BodyError::TooLarge) => Bytes::new(),
-            Err(BodyError::Broken(error)) => return Err(transport(&host, stage, error)),
+            body => body.unwrap_or_default(),
         };
-        let reply = Reply { url, host, stage, status: head.status, headers: head.headers, body };
-        match self.wait(&reply) {
-            Some(until) => {
-                let now = self.clock.now();
-                self.throttles().note(&reply.host, credential_id, until, now);
-                Err(RegistryError::Throttled { host: reply.host, stage, until, asked: true })
-            }
-            None => Ok(reply),
-        }
-    }
-
-    /// Returns the time before which the response forbids further requests.
-    fn wait(&self, reply: &Reply) -> Option<Timestamp> {
-        let now = self.clock.now();
-        let named = retry_after::of(&reply.headers, now);
-        let wait = match reply.status {
-            StatusCode::TOO_MANY_REQUESTS => named
-                .or_else(|| retry_after::in_body(&reply.body, now))
-                .unwrap_or(DEFAULT_RETRY_AFTER),
-            StatusCode::SERVICE_UNAVAILABLE => named?,
-            _ => return None,
-        };
-        Some(after(now, wait))
+        Ok(Reply {
+            url: url.clone(),
+            host,
+            stage,
+            status: head.status,
+            headers: head.headers,
+            body,
+        })
     }
 
     fn throttles(&self) -> std::sync::MutexGuard<'_, Throttles> {

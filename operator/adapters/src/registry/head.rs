@@ -130,8 +130,8 @@ impl Registry {
         // After a redirect to another owner's host, fetch only an anonymous token.
         let credential = credential.filter(|_| has_same_owner(base, &reply.url));
         let auth = match (challenge::of(&reply.headers), credential) {
-            (Challenge::Bearer { realm, service }, _) => {
-                let challenge = (realm.as_str(), service.as_deref());
+            (Challenge::Bearer { realm, service, scope }, _) => {
+                let challenge = (realm.as_str(), service.as_deref(), scope.as_deref());
                 self.token(&reply.url, challenge, image, credential).await?
             }
             (Challenge::Basic, Some(it)) => {

@@ -1,38 +1,43 @@
 //! Remembers which hosts have throttled Belay, and until when.
 
-use std::collections::HashMap;
+use std::{collections::HashMap, sync::Arc};
 
 use jiff::Timestamp;
 
+use super::pace::Pace;
+
 /// A host and a credential's fingerprint. Rate limits apply per account, or per IP address for
 /// anonymous requests.
-type Bucket = (String, Option<[u8; 32]>);
+pub(super) type Bucket = (String, Option<[u8; 32]>);
 
-/// The maximum number of entries. Each expires within a day.
+/// The maximum number of entries.
 const MAX_ENTRIES: usize = 10_000;
 
-/// When each throttled host may be called again.
+/// When each throttled host may be called again, and how fast.
 #[derive(Debug, Default)]
-pub(crate) struct Throttles {
-    until: HashMap<Bucket, Timestamp>,
+pub(super) struct Throttles {
+    /// With whether the delay is only for lists. Each entry expires within a day.
+    until: HashMap<(Bucket, bool), Timestamp>,
+    paces: HashMap<Bucket, Arc<Pace>>,
 }
 
 impl Throttles {
     /// Returns the end of the delay, if the host must not be called now.
-    pub(crate) fn closed(
+    pub(super) fn closed(
         &self,
-        host: &str,
-        credential_id: Option<[u8; 32]>,
+        bucket: &Bucket,
+        is_list: bool,
         now: Timestamp,
     ) -> Option<Timestamp> {
-        self.until.get(&(host.to_owned(), credential_id)).copied().filter(|until| now < *until)
+        let until = |only_lists| self.until.get(&(bucket.clone(), only_lists)).copied();
+        until(false).max(until(is_list)).filter(|until| now < *until)
     }
 
-    /// Records a delay that a host asked for.
-    pub(crate) fn note(
+    /// Records a delay.
+    pub(super) fn note(
         &mut self,
-        host: &str,
-        credential_id: Option<[u8; 32]>,
+        bucket: Bucket,
+        only_lists: bool,
         until: Timestamp,
         now: Timestamp,
     ) {
@@ -40,8 +45,20 @@ impl Throttles {
             self.until.retain(|_, until| now < *until);
         }
         if self.until.len() < MAX_ENTRIES {
-            let entry = self.until.entry((host.to_owned(), credential_id)).or_insert(until);
+            let entry = self.until.entry((bucket, only_lists)).or_insert(until);
             *entry = until.max(*entry);
         }
+    }
+
+    /// The pace of a host that has refused a page lately.
+    pub(super) fn pace(&self, bucket: &Bucket) -> Option<Arc<Pace>> {
+        self.paces.get(bucket).filter(|pace| !pace.is_over()).cloned()
+    }
+
+    pub(super) fn start_pace(&mut self, bucket: &Bucket) -> Arc<Pace> {
+        if self.paces.len() >= MAX_ENTRIES {
+            self.paces.clear();
+        }
+        self.paces.entry(bucket.clone()).or_insert_with(|| Arc::new(Pace::new())).clone()
     }
 }

@@ -21,12 +21,12 @@ impl Registry {
     pub(crate) async fn token(
         &self,
         registry: &Url,
-        challenge: (&str, Option<&str>),
+        challenge: (&str, Option<&str>, Option<&str>),
         image: &Image,
         credential: Option<&PullCredential>,
     ) -> Result<RegistryAuth, RegistryError> {
         let (stage, host) = (Stage::Token, name(registry));
-        let (realm, service) = challenge;
+        let (realm, service, scope) = challenge;
         let Ok(mut url) = realm.parse::<Url>() else {
             let problem = "its challenge has no valid token realm";
             return Err(RegistryError::Unreadable { host, stage, problem });
@@ -47,8 +47,15 @@ impl Registry {
                 path.rsplit_once("/manifests/").or_else(|| path.rsplit_once("/tags/list"))
             });
             let repository = path.map_or(image.repository(), |(repository, _)| repository);
-            // Ignore the challenge's scope, so that the token never grants more than this pull.
-            query.append_pair("scope", &format!("repository:{repository}:pull"));
+            // The token must never grant more than reading this repository. So of the challenge's
+            // scope, only the action that Azure requires for a list counts.
+            let resource = format!("repository:{repository}:");
+            let scopes = scope.unwrap_or_default().split(' ');
+            let mut actions =
+                scopes.filter_map(|one| one.strip_prefix(&resource)).flat_map(|all| all.split(','));
+            let more =
+                if actions.any(|one| one == "metadata_read") { ",metadata_read" } else { "" };
+            query.append_pair("scope", &format!("{resource}pull{more}"));
         }
         let auth = match credential {
             Some(it) => RegistryAuth::Basic(it.username().to_owned(), it.password().to_owned()),

@@ -10,6 +10,7 @@ mod answers;
 mod fake;
 mod handshake;
 mod hosts;
+mod lists;
 mod own;
 mod platforms;
 mod quirks;

@@ -10,7 +10,7 @@ mod registry;
 use std::{net::SocketAddr, path::PathBuf};
 
 use belay_adapters::{argocd::ArgoCd, notify, registry::HostPolicy};
-use belay_engine::settings::Settings;
+use belay_engine::settings::{Settings, Windows};
 
 pub use self::{
     allow::{Allow, CredentialRule, RegistryRule, RepoRule},
@@ -69,6 +69,11 @@ impl Scope {
     }
 }
 
+/// Five polls, but long enough for the first lists after a start.
+fn lasting_failure(poll_interval: belay_api::Duration) -> belay_api::Duration {
+    belay_api::Duration::from_secs(poll_interval.as_secs().saturating_mul(5).max(30))
+}
+
 impl Config {
     /// Builds the configuration, and checks that the options are consistent.
     pub fn of(run: &Run) -> Result<Self, ConfigError> {
@@ -108,6 +113,7 @@ impl Config {
             migrate_from: run.migrate_from_field_manager.clone(),
             scaled_objects: true,
             pause_marks: run.migrate_pause_mark.clone(),
+            windows: Windows { source: lasting_failure(run.poll_interval), ..Windows::default() },
             image_check_skip: run.allow_image_check_skip,
             migrations: run.migrations,
             kinds: run.kinds.iter().copied().collect(),

@@ -56,6 +56,9 @@ pub(super) async fn releases(
         (Some(Fact::Known { value: SourceAnswer::Throttled { until }, .. }), _) => {
             bail!("read {repo}: GitHub asks not to be called before {until}")
         }
+        (Some(Fact::Known { value: SourceAnswer::Denied { status, .. }, .. }), _) => bail!(
+            "read {repo}: GitHub refuses the credential for {repo} ({status}); check the token or App"
+        ),
         (Some(Fact::Unknown { why, .. }), _) => bail!("read {repo}: {why}"),
         _ => {
             let whom = if is_anonymous {

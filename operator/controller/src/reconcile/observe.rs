@@ -90,7 +90,10 @@ impl Operator {
         if let Some(workload) = &snapshot.workload {
             let source = self.source_answer(request);
             let is_source_pending = source.is_none();
-            let observed = self.observe_workload(key, snapshot, workload, prefetched, source);
+            let observed = Observed {
+                source_read: self.source_read(request),
+                ..self.observe_workload(key, snapshot, workload, prefetched, source)
+            };
             return Observation::Workload { observed: Box::new(observed), is_source_pending };
         }
         // A ReleaseTarget means that the target has a workload: it is deleted only after that
@@ -114,7 +117,7 @@ impl Operator {
     ) -> Observed {
         let now = self.clock.now();
         let source = source.unwrap_or_else(|| Fact::Unknown {
-            why: "the repository has not been read yet".to_owned(),
+            why: "the repository has not answered yet".to_owned(),
             read: now,
         });
         let scaler = self.scaler(key, workload);
@@ -134,6 +137,7 @@ impl Operator {
                 releases: Fact::known(releases, now),
                 rollbacks: Fact::known(rollbacks, now),
                 source,
+                source_read: None,
                 images: state.images.answers().iter().cloned().collect(),
                 running_tag: state.running_tag.answers().last().cloned(),
                 pods: match watch {

@@ -1,5 +1,7 @@
 //! Report: the ReleaseTarget's status, then events for what changed.
 
+use std::time::Duration;
+
 use belay_adapters::cluster::Place;
 use belay_api::{
     NamedValue as _, ReleaseTarget, conditions::find, events::EventReason, extra::AnyStalledReason,
@@ -11,12 +13,16 @@ use belay_engine::{
 };
 use k8s_openapi::api::core::v1::ObjectReference;
 use kube::Resource;
+use tokio::time::Instant;
 
 use super::{
     act::{Outcome, Retry, place},
     observe::Observation,
 };
 use crate::{key::Key, operator::Operator, stores::Snapshot};
+
+/// After each start the source is unknown for a moment, which is not worth two writes to each target.
+const PENDING_GRACE: Duration = Duration::from_secs(10);
 
 impl Operator {
     /// `acted` is the outcome of the plan's step. Only a plan without a step writes the status.
@@ -44,7 +50,8 @@ impl Operator {
         let place = place(key, snapshot);
         self.record_limitation(key, place.workload).await;
         let record = snapshot.record.as_deref();
-        let instance = record.and_then(|record| record.status.as_ref()?.instance.as_ref());
+        let stored = record.and_then(|record| record.status.as_ref());
+        let is_in_grace = self.is_in_grace(key, observation);
         match (&plan.step, &plan.status) {
             (Some(step), _) if acted == Outcome::Written => {
                 if matches!(step, Step::Apply(_)) {
@@ -52,13 +59,8 @@ impl Operator {
                 }
                 self.record_events(key, place.workload, plan.notices).await;
             }
-            // After each start the source is unknown for a moment, which is not worth two writes to each target.
-            (None, Some(_))
-                if instance == Some(&self.settings.instance)
-                    && matches!(
-                        observation,
-                        Observation::Workload { is_source_pending: true, .. }
-                    ) => {}
+            (None, Some(new))
+                if is_in_grace && stored.is_some_and(|old| !cannot_wait(old, new)) => {}
             (None, Some(status)) => {
                 return self.write_status(key, place, record, status, plan.notices).await;
             }
@@ -69,6 +71,19 @@ impl Operator {
             _ => {}
         }
         acted
+    }
+
+    /// Whether the source's first answer may still come soon. Queues the key for when it no longer may.
+    fn is_in_grace(&self, key: &Key, observation: &Observation) -> bool {
+        let is_pending =
+            matches!(observation, Observation::Workload { is_source_pending: true, .. });
+        let since = self.memory.of(key, |state| {
+            let since = &mut state.source_pending_since;
+            *since = is_pending.then(|| since.unwrap_or_else(Instant::now));
+            *since
+        });
+        let left = since.and_then(|since| PENDING_GRACE.checked_sub(since.elapsed()));
+        left.inspect(|left| self.queue.enqueue_after(key, *left)).is_some()
     }
 
     /// Reports once that the pods are polled because they cannot be watched.
@@ -161,6 +176,13 @@ fn log(notices: &[Notice]) {
 
 fn reference<K: Resource<DynamicType = ()>>(all: &[K], name: &str) -> Option<ObjectReference> {
     all.iter().find(|one| one.meta().name.as_deref() == Some(name)).map(|one| one.object_ref(&()))
+}
+
+/// Whether a status has news that does not come from the source.
+fn cannot_wait(old: &TargetStatus, new: &TargetStatus) -> bool {
+    let stall = |status: &TargetStatus| Some(find(&status.conditions, "Stalled")?.reason.clone());
+    let is_newly_stalled = stall(new).is_some_and(|reason| Some(reason) != stall(old));
+    is_newly_stalled || (&old.instance, &old.current) != (&new.instance, &new.current)
 }
 
 /// The events for a target that stalls or resumes.

@@ -1,6 +1,7 @@
 //! What a target needs from its source, and what the pollers have for it.
 
 use belay_engine::{
+    Timestamp,
     observed::{Fact, SourceAnswer},
     selection::{Query, ReleaseQuery},
 };
@@ -51,6 +52,19 @@ impl Operator {
                 }
             };
         request.unwrap_or(SourceRequest::NotAllowed)
+    }
+
+    /// When the source last gave a complete list.
+    pub(crate) fn source_read(&self, request: &SourceRequest) -> Option<Timestamp> {
+        match request {
+            SourceRequest::None | SourceRequest::NotAllowed => None,
+            // The time would tell a tenant that a private repository exists.
+            SourceRequest::Releases(query, access) => {
+                let (read, is_private) = self.poller.last_read(&query.repo)?;
+                (access.private || !is_private).then_some(read)
+            }
+            SourceRequest::Tags(request) => self.tags.last_read(request),
+        }
     }
 
     /// `None` while the answer is pending. Its poller queues the target when it arrives.

@@ -48,9 +48,10 @@ impl Operator {
         let api: Api<WatchedRelease> = Api::namespaced(self.client.clone(), &target.namespace);
         // Without a page size the API server answers from its cache, and still consistently.
         let own = ListParams::default().fields(&format!("config.targetName={}", target.name));
+        let known = self.stores.releases_of(target);
         let list = tokio::time::timeout(TIMEOUT, api.list(&own)).await;
         let list = list.map_err(|error| error.to_string())?.map_err(|error| error_chain(&error))?;
-        self.stores.replace_releases(target, list.items);
+        self.stores.replace_releases(&known, list.items);
         Ok(())
     }
 }

@@ -49,6 +49,7 @@ fn file() -> DebugFile {
         releases: Fact::known(Vec::new(), now),
         rollbacks: Fact::known(Vec::new(), now),
         source: Fact::known(forge, now),
+        source_read: None,
         images: BTreeMap::new(),
         scaler: None,
         claims: Vec::new(),

@@ -133,6 +133,18 @@ fn only_followed_workloads_are_kept() {
 }
 
 #[test]
+fn a_list_of_releases_removes_only_what_was_known_before_it() {
+    let (bench, target) = (bench(), id("web"));
+    bench.stores.put(release("web", "v1", 1, &json!({})));
+    let known = bench.stores.releases_of(&target);
+    let newer = release("web", "v2", 2, &json!({}));
+    bench.stores.put(newer.clone());
+    bench.stores.replace_releases(&known, Vec::new());
+    let left = bench.stores.releases_of(&target);
+    assert_eq!(Vec::from_iter(left.iter().map(|one| &one.metadata.name)), [&newer.metadata.name]);
+}
+
+#[test]
 fn an_older_version_never_replaces_a_newer_one() {
     let bench = bench();
     deployment("web", 7, "01", FOLLOWED).put(&bench.stores);

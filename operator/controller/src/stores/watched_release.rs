@@ -1,5 +1,7 @@
 //! A Release as the watch reads it. Its managedFields are skipped: parsing them costs more than all the rest.
 
+use std::sync::Arc;
+
 use belay_api::{
     Release,
     release::{ReleaseConfig, ReleaseFields, ReleaseStatus},
@@ -62,9 +64,13 @@ impl From<WatchedRelease> for Release {
 }
 
 impl Stores {
-    /// Stores a complete list of one target's Releases.
-    pub(crate) fn replace_releases(&self, target: &TargetId, listed: Vec<WatchedRelease>) {
-        let known = self.inner().releases.of(target);
+    pub(crate) fn releases_of(&self, target: &TargetId) -> Vec<Arc<Release>> {
+        self.inner().releases.of(target)
+    }
+
+    /// Stores a complete list of one target's Releases. `known` are those from before the request:
+    /// any other may be newer than the list.
+    pub(crate) fn replace_releases(&self, known: &[Arc<Release>], listed: Vec<WatchedRelease>) {
         for release in known.iter().map(|one| &one.metadata) {
             if listed.iter().all(|one| one.metadata.name != release.name) {
                 Release::remove(self, &NamespacedName::of(release));

@@ -24,6 +24,7 @@ fn file() -> Value {
         releases: Fact::known(Vec::new(), now),
         rollbacks: Fact::known(Vec::new(), now),
         source: Fact::Unknown { why: unknown(), read: now },
+        source_read: None,
         images: BTreeMap::new(),
         scaler: None,
         claims: Vec::new(),

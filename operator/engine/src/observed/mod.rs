@@ -46,6 +46,9 @@ pub struct Observed {
     /// The versions of the source that is followed.
     #[serde(rename = "forge")]
     pub source: Fact<SourceAnswer>,
+    /// When this process last got a complete list from the source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_read: Option<Timestamp>,
     /// The registry's responses, by image reference.
     #[serde(default)]
     pub images: BTreeMap<String, Fact<ImageAnswer>>,
@@ -133,8 +136,13 @@ pub enum SourceAnswer {
     NotFound,
     /// The operator's allow-list forbids the repository.
     NotAllowed,
-    /// A registry refuses to list its tags.
-    Denied { is_anonymous: bool },
+    /// The source refuses the credential, or demands one.
+    Denied {
+        is_anonymous: bool,
+        /// The HTTP status.
+        #[serde(default)]
+        status: u16,
+    },
     /// A rate limit forbids requests until this time.
     Throttled { until: Timestamp },
 }

@@ -20,6 +20,7 @@ mod prepare;
 mod record;
 mod registry;
 mod report;
+mod source;
 mod stateful_set;
 mod step;
 mod target;

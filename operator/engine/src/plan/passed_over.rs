@@ -22,7 +22,7 @@ const FIRST_REAL_DATE: i64 = 1_356_998_400;
 /// The flaws that the registry's answers show, by image tag. An answer of any age counts, so that a
 /// date is not asked for again.
 pub(super) fn flaws(target: &Target<'_>) -> BTreeMap<String, Flaw> {
-    let flaw = |(image, answer): (&String, &Fact<ImageAnswer>)| {
+    let entry = |(image, answer): (&String, &Fact<ImageAnswer>)| {
         let answer = answer.value()?;
         if !matches!(answer, ImageAnswer::NoImage { .. }) && old_date(target, answer).is_none() {
             return None;
@@ -31,9 +31,9 @@ pub(super) fn flaws(target: &Target<'_>) -> BTreeMap<String, Flaw> {
         let mut containers = target.config.containers.iter();
         let container = containers.find(|one| target.is_of_repository(one, image))?;
         let tag = parsed.tag()?;
-        Some((tag.to_owned(), self::flaw(target, container, tag, answer)?))
+        Some((tag.to_owned(), flaw(target, container, tag, answer)?))
     };
-    target.observed.images.iter().filter_map(flaw).collect()
+    target.observed.images.iter().filter_map(entry).collect()
 }
 
 /// Why `container` must not get the image that `answer` describes.

@@ -49,7 +49,8 @@ impl<'t> TagParts<'t> {
     fn after_commit(tag: &'t str) -> Option<Self> {
         let commit = tag.split(SEPARATORS).find(|word| suffix::may_be_commit(word))?;
         let (before, after) = tag.split_once(commit)?;
-        let rest = Self::search(after.get(1..)?).filter(|_| Self::search(before).is_none())?;
+        let is_first = || Self::search(before.trim_end_matches(SEPARATORS)).is_none();
+        let rest = Self::search(after.get(1..)?).filter(|_| is_first())?;
         let length = tag.len() - rest.numbers.len() - rest.suffix.len();
         Some(Self { prefix: &tag[..length], ..rest })
     }
@@ -62,7 +63,20 @@ impl<'t> TagParts<'t> {
         let first = found.next()?;
         // In `log-2-v1.0.0` the `2` is part of the name.
         let is_clear = |parts: &Self| parts.is_dotted() || parts.product().is_empty();
-        Some(if is_clear(&first) { first } else { found.find(is_clear).unwrap_or(first) })
+        Some(if is_clear(&first) {
+            found.next().filter(|next| first.is_runtime_of(next)).unwrap_or(first)
+        } else {
+            found.find(is_clear).unwrap_or(first)
+        })
+    }
+
+    /// Whether these numbers name a runtime, as the first ones in `py3.12-2.6.0` and `2.13-3.8.1` do.
+    fn is_runtime_of(&self, next: &Self) -> bool {
+        let dots = |parts: &Self| parts.numbers.matches('.').count();
+        dots(self) == 1
+            && dots(next) > 1
+            && next.numbers.find('.') < Some(4)
+            && self.suffix.trim_start_matches(['-', '_', 'v']).starts_with(next.numbers)
     }
 
     fn at(tag: &'t str, start: usize) -> Self {
@@ -344,6 +358,9 @@ mod tests {
     #[case("sdk/v3", Some(("sdk", "3.0.0")))]
     #[case("b4600", Some(("b", "4600.0.0")))]
     #[case("b460012", None)]
+    #[case("cuda12.4-2.6.0", Some(("cuda12.4", "2.6.0")))]
+    #[case("1.6-2026.01.02", Some(("", "1.6.0-2026.1.2")))]
+    #[case("1.6-alpine-3.20.1", Some(("", "1.6.0-alpine.3.20.1")))]
     #[case("dev-0a1b2c3-41", Some(("dev-{commit}", "41.0.0")))]
     #[case("dev.0a1b2c3.41", Some(("dev.{commit}", "41.0.0")))]
     #[case("8123456-v1.2", Some(("{commit}", "1.2.0")))]

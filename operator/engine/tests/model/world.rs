@@ -128,6 +128,7 @@ impl World {
             releases: known(Vec::new()),
             rollbacks: known(Vec::new()),
             source: known(forge),
+            source_read: None,
             images: BTreeMap::new(),
             pods: known(Vec::new()),
             neighbours: known(Neighbours::default()),

@@ -160,6 +160,7 @@ impl Case {
             releases: Fact::known(Vec::new(), read),
             rollbacks: Fact::known(Vec::new(), read),
             source: Fact::known(forge, read),
+            source_read: None,
             images: BTreeMap::new(),
             pods: Fact::known(Vec::new(), read),
             neighbours: Fact::known(Neighbours::default(), read),

@@ -206,7 +206,7 @@ fn another_repository_under_the_old_name_stops(#[case] id: i64, #[case] expected
 #[rstest]
 #[case::not_found(SourceAnswer::NotFound, Some("RepositoryNotFound"), "Stalled")]
 #[case::not_allowed(SourceAnswer::NotAllowed, Some("NotAllowed"), "Stalled")]
-#[case::throttled(SourceAnswer::Throttled { until: at(1_800_010_000) }, None, "Ready")]
+#[case::throttled(SourceAnswer::Throttled { until: at(1_800_010_000) }, None, "Unknown")]
 fn what_github_says_is_shown_and_moves_nothing(
     #[case] forge: SourceAnswer,
     #[case] stalled: Option<&str>,

@@ -36,6 +36,7 @@ mod repositories;
 mod restart;
 mod rollback;
 mod rollback_end;
+mod source;
 mod unfollowed;
 mod versions;
 mod who;

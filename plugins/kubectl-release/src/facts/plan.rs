@@ -237,6 +237,7 @@ fn observe(
         ),
         rollbacks: EngineFact::known(Vec::new(), now),
         source: EngineFact::Unknown { why: unasked(), read: now },
+        source_read: None,
         images: BTreeMap::new(),
         pods: EngineFact::Unknown { why: unasked(), read: now },
         scaler: None,

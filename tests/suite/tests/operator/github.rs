@@ -99,11 +99,7 @@ async fn a_revoked_token_is_said_and_a_new_one_is_used() -> Result<()> {
     let bed = Bed::new("revoked").await?;
     let operator = bed.following(Wiring::default()).await?;
     bed.github.revoke("test")?;
-    unknown(&bed, "credential").await?;
-    let message = {
-        let status = target(&bed, "web").await?;
-        condition(&status.conditions, "Ready").map(|one| one.message.clone()).unwrap_or_default()
-    };
+    let message = stalled(&bed, "web", StalledReason::RepositoryNotFound).await?;
     assert!(message.contains(REPO) && message.contains("401"), "{message}");
     let token = bed.github.create_token("second", &Rights::read([REPO]))?;
     std::fs::write(bed.token.path(), &token)?;

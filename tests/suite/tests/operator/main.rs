@@ -20,6 +20,7 @@ mod lifetime;
 mod limitations;
 mod migrations;
 mod notifications;
+mod outages;
 mod ownership;
 mod persons;
 mod pipelines;

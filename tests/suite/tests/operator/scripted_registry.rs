@@ -31,6 +31,8 @@ pub(crate) struct Asked {
 pub(crate) enum Reply {
     /// The image, for this platform.
     Image(&'static str, &'static str),
+    /// A list with this one tag.
+    Tag(&'static str),
     /// A status, with further headers, each `Name: value`.
     Status(&'static str, Vec<String>),
 }
@@ -130,6 +132,7 @@ async fn serve(mut stream: TcpStream, script: &Script, log: &Mutex<Vec<Asked>>) 
     log.lock().unwrap_or_else(PoisonError::into_inner).push(asked.clone());
     let (status, headers, body) = match script(&asked) {
         Reply::Status(status, headers) => (status, headers, String::new()),
+        Reply::Tag(tag) => ("200 OK", Vec::new(), json!({ "tags": [tag] }).to_string()),
         Reply::Image(os, architecture) => {
             let body = index(os, architecture);
             let digest = HEXLOWER.encode(&Sha256::digest(&body));

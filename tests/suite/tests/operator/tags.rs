@@ -10,7 +10,7 @@ use crate::{
     support::{gated, wait_for_activation},
 };
 
-fn following(name: &str, repository: &str, tag: &str) -> Workload {
+pub(crate) fn following(name: &str, repository: &str, tag: &str) -> Workload {
     Workload::deployment(name)
         .replicas(1)
         .image("app", &format!("{repository}:{tag}"))
@@ -48,6 +48,7 @@ async fn a_deployment_follows_tags_without_github_and_a_rollback_is_announced() 
 mod exhaustive {
     use belay_api::reasons::StalledReason;
     use belay_operator::config::Allow;
+    use belay_suite::operator::condition;
     use k8s_openapi::api::core::v1::Secret;
     use kube::{Api, api::PostParams};
     use serde_json::json;
@@ -92,6 +93,38 @@ mod exhaustive {
         let message = stalled(&bed, "stranger", StalledReason::RepositoryNotFound).await?;
         assert!(message.contains("without a pull secret"), "{message}");
         assert_eq!(target(&bed, "stranger").await?.candidates, []);
+        operator.stop().await
+    }
+
+    #[tokio::test]
+    async fn charts_and_old_images_are_named_and_hold_nothing_back() -> Result<()> {
+        let bed = Bed::new("tagsold").await?;
+        let (registry, path) = (&bed.world.registry, format!("{}/web", bed.namespace));
+        let (now, old) = (jiff::Timestamp::now().to_string(), "2021-04-05T06:07:08Z");
+        for (tag, created) in
+            [("1.2.0", &*now), ("1.2.1", &now), ("1.8.9", old), ("1.20210405.1", old)]
+        {
+            let config = json!({ "os": "linux", "architecture": "amd64", "created": created, "author": tag });
+            let kind = "application/vnd.oci.image.config.v1+json";
+            registry.push_artifact(&path, tag, (kind, &config), &[]).await?;
+        }
+        let chart = ("application/vnd.cncf.helm.config.v1+json", &json!({ "name": "web" }));
+        registry.push_artifact(&path, "1.9.0", chart, &[]).await?;
+        bed.create(&following("web", &repository(&bed), "1.2.0"), "helm").await?;
+        let operator = bed.operator()?;
+        bed.wait_for_healthy("web", "1.2.1").await?;
+        wait_for_target(&bed, "web", "names what it passes over", |status| {
+            let says = |note, words| {
+                condition(&status.conditions, note).is_some_and(|one| one.message.contains(words))
+            };
+            let is_named = says("TagIsNoImage", "1.9.0: it is no image but a Helm chart")
+                && says("NextReleaseUnclear", "built on 2021-04-05")
+                && says("NextReleaseUnclear", "1.20210405.1");
+            is_named.then_some(())
+        })
+        .await?;
+        bed.annotate("web", "allow", json!("1.8.9")).await?;
+        bed.wait_for_healthy("web", "1.8.9").await?;
         operator.stop().await
     }
 

@@ -3,9 +3,10 @@
 use std::{
     io,
     sync::{
-        Arc,
+        Arc, Mutex, PoisonError,
         atomic::{AtomicUsize, Ordering},
     },
+    time::{Duration, Instant},
 };
 
 use bytes::Bytes;
@@ -30,6 +31,8 @@ struct State {
     authorization: Option<String>,
     http: reqwest::Client,
     pages: AtomicUsize,
+    /// If it is throttled, when it serves the next page.
+    next_page: Mutex<Option<Instant>>,
 }
 
 impl Front {
@@ -43,7 +46,8 @@ impl Front {
             format!("Basic {}", BASE64.encode(format!("{user}:{password}").as_bytes()))
         });
         let (http, pages) = (reqwest::Client::new(), AtomicUsize::new(0));
-        let state = Arc::new(State { repository_url, authorization, http, pages });
+        let next_page = Mutex::default();
+        let state = Arc::new(State { repository_url, authorization, http, pages, next_page });
         let (shared, mut task) = (state.clone(), JoinSet::new());
         task.spawn(async move {
             let mut connections = JoinSet::new();
@@ -62,6 +66,11 @@ impl Front {
         &self.host
     }
 
+    /// From now on it serves tags as Quay does: 100 to a page, and five pages a second.
+    pub fn throttle(&self) {
+        *self.state.next_page.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+    }
+
     /// How many pages of tags it has served.
     pub fn pages(&self) -> usize {
         self.state.pages.load(Ordering::Relaxed)
@@ -69,6 +78,16 @@ impl Front {
 }
 
 impl State {
+    /// Whether a page may be served now; `None` without a limit.
+    fn take_turn(&self) -> Option<bool> {
+        let mut next_page = self.next_page.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_due = (*next_page)? <= Instant::now();
+        if is_due {
+            *next_page = Some(Instant::now() + Duration::from_millis(200));
+        }
+        Some(is_due)
+    }
+
     async fn forward(
         self: Arc<Self>,
         request: Request<Incoming>,
@@ -84,13 +103,33 @@ impl State {
         let path = request.uri().to_string();
         let start = ["/tags/", "/manifests/", "/blobs/"].iter().find_map(|part| path.rfind(part));
         let rest = &path[start.unwrap_or_default()..];
-        let url = format!("{}{rest}", self.repository_url);
+        let mut url = format!("{}{rest}", self.repository_url);
+        let turn = rest.starts_with("/tags/").then(|| self.take_turn()).flatten();
+        match turn {
+            Some(true) => url = url.replace("n=1000", "n=100"),
+            Some(false) => {
+                *response.status_mut() = StatusCode::TOO_MANY_REQUESTS;
+                return Ok(response);
+            }
+            None => {}
+        }
         let answer = self.http.request(request.method().clone(), url).send().await?;
         self.pages.fetch_add(usize::from(rest.starts_with("/tags/")), Ordering::Relaxed);
         *response.status_mut() = answer.status();
         response.headers_mut().clone_from(answer.headers());
         response.headers_mut().remove(header::TRANSFER_ENCODING);
-        *response.body_mut() = Full::new(answer.bytes().await?);
+        let body = answer.bytes().await?;
+        if let Some(link) = turn.and_then(|_| link_after(&body)) {
+            response.headers_mut().insert(header::LINK, link);
+        }
+        *response.body_mut() = Full::new(body);
         Ok(response)
     }
+}
+
+/// The pages overlap by one tag, because the registry starts again after its very last one.
+fn link_after(page: &[u8]) -> Option<HeaderValue> {
+    let page: serde_json::Value = serde_json::from_slice(page).ok()?;
+    let tags = page.get("tags")?.as_array().filter(|tags| tags.len() == 100)?;
+    format!("<?n=100&last={}>; rel=\"next\"", tags.get(98)?.as_str()?).parse().ok()
 }

@@ -135,6 +135,12 @@ pub const FIGURES: [Figure; 41] = [
         at_most: 15.0,
         measure: Measure::Mebibytes(operator::tags_memory),
     },
+    // 3,000 tags in pages of 100, from a registry that refuses more than five pages a second.
+    Figure {
+        name: "operator/throttled-list",
+        at_most: 15.0,
+        measure: Measure::Seconds(operator::throttled_list),
+    },
     // 1,000 targets in groups of five at rest, against the same targets without groups.
     Figure {
         name: "operator/groups-memory",

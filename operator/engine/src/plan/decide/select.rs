@@ -2,11 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{
-    Open,
-    gates::{Gate, WaitReason},
-    reasons::Note,
-};
+use belay_api::{Open, gates::Gate, reasons::Note};
 
 use crate::{
     history::last_activation,
@@ -14,6 +10,7 @@ use crate::{
     plan::{
         IntendedImage, group, migration, passed_over, registry,
         report::{Findings, Stall},
+        source,
         target::Target,
     },
     selection::{Context, Missing, Selection, Versions, select},
@@ -68,47 +65,13 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
             migration::explain_blocks(target, &mut selection);
             return Some(selection);
         }
-        Ok(SourceAnswer::NotFound) => {
-            let host = if repo.is_registry() { "the registry" } else { "GitHub" };
-            findings.stall(Stall::RepositoryNotFound, format!("{host} shows no repository {repo}"));
-        }
-        Ok(SourceAnswer::Denied { is_anonymous }) => {
-            let message = if *is_anonymous {
-                format!("the registry does not list {repo} without a pull secret")
-            } else {
-                format!("the registry refuses the credentials for listing {repo}")
-            };
-            findings.stall(Stall::RepositoryNotFound, message);
-        }
         Ok(SourceAnswer::NotAllowed) => {
             let message = format!("{repo} is not permitted, or does not exist");
             findings.stall(Stall::NotAllowed, message);
         }
-        Ok(SourceAnswer::Throttled { until }) => {
-            let reason = if repo.is_registry() {
-                WaitReason::RegistryThrottled
-            } else {
-                WaitReason::GitHubThrottled
-            };
-            findings.wait_until(reason, *until);
-            keep_stall(target, findings);
-        }
-        Err(why) => {
-            findings.unknown(why);
-            keep_stall(target, findings);
-        }
+        _ => source::explain_wait(target, findings),
     }
     None
-}
-
-/// Only the source's answer can end a stall of the next update. Otherwise each failed poll would
-/// end it, and the next one would announce it again.
-fn keep_stall(target: &Target<'_>, findings: &mut Findings) {
-    let Some(stored) = target.stored_stall() else { return };
-    let stall = Stall::OF_NEXT_UPDATE.into_iter().find(|one| one.is_reason(&stored.reason));
-    if let Some(stall) = stall {
-        findings.stall(stall, &stored.message);
-    }
 }
 
 /// Chooses among the versions that no member has blocked, so that all members choose the same one.

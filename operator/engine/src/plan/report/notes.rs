@@ -15,11 +15,12 @@ use super::Findings;
 use crate::{
     annotations::nearest,
     history::images,
-    plan::{group, pause, target::Target},
+    plan::{group, pause, source, target::Target},
     version::TagTemplate,
 };
 
 pub(super) fn add(target: &Target<'_>, findings: &mut Findings) {
+    source::report(target, findings);
     pause::report_overdue(target, findings);
     group::report(target, findings);
     if !target.unknown_annotations.is_empty() {

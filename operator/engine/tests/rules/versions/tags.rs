@@ -83,6 +83,7 @@ const ANY: &[(&str, &str)] = &[("range", ">=1")];
 #[case::runtime_apart(ANY, "3.9.6-semeru-17", "3.9.6-semeru-21 3.9.7-semeru-21", "3.9.6-semeru-17")]
 #[case::bare_runtime(ANY, "2.1.0-17", "2.1.0-21 2.2.0-17 2.3.0-21", "2.2.0-17")]
 #[case::bare_dotted_runtime(ANY, "16.1-3.4", "16.1-3.5 16.2-3.4", "16.2-3.4")]
+#[case::runtime_first(ANY, "2.12-3.7.0", "2.13-3.7.0 2.12-3.8.1 2.13-3.9.0", "2.12-3.8.1")]
 #[case::model_size(ANY, "2.1.0-7b", "2.1.0-8b 2.2.0-8b", "2.1.0-7b")]
 #[case::revision(ANY, "2.1.0-3", "2.1.0-4 2.2.0-0 2.2.0-20240101", "2.2.0-0")]
 #[case::plus_as_underscore(ANY, "21.0.4_7-jre", "21.0.4_11-jre 21.0.5_2-jdk", "21.0.4_11-jre")]

@@ -4,10 +4,10 @@
 mod links;
 
 use belay_api::{
-    Open, Release,
+    NamedValue as _, Open, Release,
     annotations::Mode,
     conditions::{AVAILABLE, find},
-    extra::ExtraGate,
+    extra::{ExtraGate, ExtraNote},
     gates::{Gate, SelectionNote, WaitReason},
     reasons::{HealthyReason, HeldReason, ProgressingReason, TargetReadyReason},
     shell::quote,
@@ -134,6 +134,8 @@ pub fn chain(inputs: &ChainInputs<'_>, namespace: Option<&str>) -> Chain {
     let inputs = &ChainInputs { trouble: pod.filter(|_| !is_pods), ..*inputs };
     let end_observing = inputs.end_observing.filter(|_| broken.is_none());
     let broken = broken.or_else(|| end_observing.map(|_| observing()));
+    let unread = find(&status.conditions, ExtraNote::SourceUnread.as_str())
+        .map(|note| format!("{}: {}", note.type_, note.message));
     let links = Step::ALL
         .into_iter()
         .map(|step| match &broken {
@@ -149,6 +151,10 @@ pub fn chain(inputs: &ChainInputs<'_>, namespace: Option<&str>) -> Chain {
             },
             Some(broken) if step > broken.step => {
                 Link { step, icon: Icon::None, text: not_reached(step, inputs) }
+            }
+            // Whatever else goes on, "no newer release" needs a list.
+            _ if step == Step::Policy && unread.is_some() => {
+                Link { step, icon: Icon::Warn, text: unread.clone().unwrap_or_default() }
             }
             _ => Link { step, icon: Icon::Good, text: good(step, inputs, selected) },
         })

@@ -122,6 +122,23 @@ fn what_is_under_way_is_at_its_link(
     assert_eq!(broken(&of(&status(conditions, &[("v0.5.1", None)]))), Some((step, icon)));
 }
 
+#[rstest]
+#[case(TargetReadyReason::Unknown, None)]
+#[case(TargetReadyReason::Progressing, Some(ProgressingReason::Baking))]
+fn without_a_list_nothing_is_up_to_date(
+    #[case] ready: TargetReadyReason,
+    #[case] progress: Option<ProgressingReason>,
+) {
+    let message = "timeout; acme/cart was last read at 2026-02-03T04:05:06Z";
+    let note = belay_api::extra::AnyNote::from(ExtraNote::SourceUnread);
+    let mut conditions = vec![condition(ready, message), note.condition(message, Time(at(0)))];
+    conditions.extend(progress.map(|reason| condition(reason, "")));
+    let chain = of(&status(conditions, &[("v0.4.0", Some(Gate::Lower))]));
+    assert_eq!(broken(&chain), Some((Step::Policy, Icon::Warn)));
+    assert!(chain.links[0].text.ends_with(message), "{chain:?}");
+    assert!(!chain.title.contains("up to date"), "{chain:?}");
+}
+
 #[test]
 fn a_hold_is_no_error() {
     let held = vec![condition(TargetReadyReason::Held, ""), condition(HeldReason::OnHold, "")];

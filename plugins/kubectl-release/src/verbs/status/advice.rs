@@ -112,6 +112,10 @@ impl TargetView<'_> {
             let Ok(explanation) = condition.type_.parse().map(Explanation::of_note) else {
                 continue;
             };
+            // The cause has said it.
+            if !condition.message.is_empty() && condition.message == self.summary.message {
+                continue;
+            }
             let message =
                 if condition.message.is_empty() { &explanation.why() } else { &condition.message };
             notes.push(Line::new().with(Paint::Warn, format!("{}: {message}", condition.type_)));

@@ -25,7 +25,7 @@ pub use self::{
         adoption_memory, can_roll_back, groups_memory, groups_writes, other_polls, ready, rest_cpu,
         rest_memory, rest_writes, restart_cpu, restart_growth,
     },
-    tags::tags_memory,
+    tags::{tags_memory, throttled_list},
 };
 
 /// Runs a measurement that several figures share, the first time that one of them needs it.

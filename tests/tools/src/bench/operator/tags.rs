@@ -1,4 +1,6 @@
-//! What it costs to follow 100 image repositories of 20,000 tags each, behind a password.
+//! What it costs to follow large image repositories.
+
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use belay_testkit::wait;
@@ -12,7 +14,7 @@ use super::{
 const REPOSITORIES: usize = 100;
 const TAGS: usize = 20_000;
 
-/// Peak resident memory over two polls, less that of a restarted operator whose targets follow GitHub.
+/// Peak resident memory over two polls behind a password, less that of a restarted operator whose targets follow GitHub.
 pub fn tags_memory() -> Result<Vec<f64>> {
     Ok(vec![wait::block_on(measure())??])
 }
@@ -56,4 +58,40 @@ async fn measure() -> Result<f64> {
     .await?;
     scene.settled_at("1.0.0").await?;
     Ok(peak_resident(operator.id())? - without)
+}
+
+/// The time from the first page of 3,000 throttled tags to the last.
+pub fn throttled_list() -> Result<Vec<Duration>> {
+    Ok(vec![wait::block_on(measure_throttled())??])
+}
+
+async fn measure_throttled() -> Result<Duration> {
+    let size = Size { targets: 1, repositories: 1, options: Vec::new(), bake: 1 };
+    let mut scene = Scene::start(size).await?;
+    let lower = (1..3_000).map(|number| format!("0.1.{number}"));
+    scene.registry.push_tags("large", lower.chain(["1.0.0".to_owned()])).await?;
+    let front = scene.registry.front("large", None).await?;
+    front.throttle();
+    scene.size.options = vec![
+        format!("--allow-host=http://{}", front.host()),
+        format!("--registry-mirror={}={}", scene.registry.host(), front.host()),
+        "--poll-interval=1h".to_owned(),
+    ];
+    let repo = format!("oci://{}/acme/web-0", scene.registry.host());
+    scene
+        .annotate_target(0, &json!({ "belay.dev/repo": repo, "belay.dev/range": ">=0.1" }))
+        .await?;
+    let _operator = scene.spawn_operator()?;
+    let served = async |pages: usize| {
+        wait::until(&format!("{pages} pages"), TIMEOUT, || async {
+            let served = front.pages();
+            if served >= pages { Ok(Instant::now()) } else { Err(served.to_string()) }
+        })
+        .await
+    };
+    let first = served(1).await?;
+    // The pages overlap by one tag.
+    let last = served(31).await?;
+    scene.settled_at("1.0.0").await?;
+    Ok(last - first)
 }

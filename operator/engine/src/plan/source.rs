@@ -1,0 +1,101 @@
+//! Reports a source that cannot be read, so that no target looks up to date without a recent list.
+
+use belay_api::{NamedValue as _, conditions::find, extra::ExtraNote, gates::WaitReason};
+use jiff::Timestamp;
+
+use super::{
+    report::{Findings, Stall},
+    target::Target,
+};
+use crate::{observed::SourceAnswer, stored::last_read_clause, time};
+
+/// The source's last answer, which was no list.
+struct Failure {
+    message: String,
+    /// `None` while it may still pass by itself.
+    stall: Option<Stall>,
+    lasting_at: Timestamp,
+}
+
+/// Adds the note and the stall. They do not depend on whether selection ran, because a Rollback in
+/// between would otherwise end an outage and announce it again.
+pub(super) fn report(target: &Target<'_>, findings: &mut Findings) {
+    let Some(Failure { message, stall, lasting_at }) = failure(target) else { return };
+    findings.note(ExtraNote::SourceUnread, &message);
+    match stall {
+        Some(stall) => findings.stall(stall, message),
+        None => findings.wake(lasting_at),
+    }
+}
+
+/// Says why selection cannot run.
+pub(super) fn explain_wait(target: &Target<'_>, findings: &mut Findings) {
+    if let Some(SourceAnswer::Throttled { until }) = target.observed.source.value() {
+        let reason = if target.config.repo.is_registry() {
+            WaitReason::RegistryThrottled
+        } else {
+            WaitReason::GitHubThrottled
+        };
+        findings.wait_until(reason, *until);
+    }
+    let Some(failure) = failure(target).filter(|failure| failure.stall.is_none()) else { return };
+    findings.unknown(&failure.message);
+    // Only the source's answer can end a stall of the next update. Otherwise each failed poll would
+    // end it, and the next one would announce it again.
+    let Some(stored) = target.stored_stall() else { return };
+    if let Some(stall) = Stall::OF_NEXT_UPDATE.into_iter().find(|it| it.is_reason(&stored.reason)) {
+        findings.stall(stall, &stored.message);
+    }
+}
+
+fn failure(target: &Target<'_>) -> Option<Failure> {
+    let repo = &target.config.repo;
+    let host = if repo.is_registry() { "the registry" } else { "GitHub" };
+    let (answer, is_refusal) = match target.observed.source.get() {
+        Ok(SourceAnswer::Found { .. } | SourceAnswer::NotAllowed) => return None,
+        Ok(SourceAnswer::NotFound) => (format!("{host} shows no repository {repo}"), true),
+        Ok(SourceAnswer::Denied { is_anonymous, status }) => {
+            (denial(target, *is_anonymous, *status), true)
+        }
+        Ok(SourceAnswer::Throttled { .. }) => {
+            (format!("{host} is rate-limiting the requests for {repo}"), false)
+        }
+        Err(why) => (why.to_owned(), false),
+    };
+    let note = target.stored.and_then(|it| find(&it.conditions, ExtraNote::SourceUnread.as_str()));
+    let since = note.map_or(target.now, |note| note.last_transition_time.0);
+    let lasting_at = time::after(since, target.settings.windows.source);
+    // After a restart, only the status knows when the source was last read.
+    let clause = last_read_clause(&repo.to_string());
+    let read = target.observed.source_read.map(|read| read.strftime("%FT%TZ").to_string());
+    let read = read.or_else(|| Some(note?.message.rsplit_once(&clause)?.1.to_owned()));
+    let message = match read {
+        Some(read) => format!("{answer}{clause}{read}"),
+        None if is_refusal => answer,
+        None => format!("{answer}; no list has been read since the operator started"),
+    };
+    let was = |stall: Stall| target.stored_stall().is_some_and(|it| stall.is_reason(&it.reason));
+    let is_lasting = target.now >= lasting_at || was(Stall::SourceUnavailable);
+    let stall = if is_refusal || (is_lasting && was(Stall::RepositoryNotFound)) {
+        Some(Stall::RepositoryNotFound)
+    } else {
+        is_lasting.then_some(Stall::SourceUnavailable)
+    };
+    Some(Failure { message, stall, lasting_at })
+}
+
+fn denial(target: &Target<'_>, is_anonymous: bool, status: u16) -> String {
+    let repo = &target.config.repo;
+    match (repo.is_registry(), is_anonymous) {
+        (true, true) => {
+            format!("the registry does not list {repo} without a pull secret ({status})")
+        }
+        (true, false) => {
+            format!("the registry refuses the credentials for listing {repo} ({status})")
+        }
+        (false, true) => format!("GitHub refuses to show {repo} without a token ({status})"),
+        (false, false) => format!(
+            "GitHub refuses the credential for {repo} ({status}); check the operator's token or App"
+        ),
+    }
+}
