@@ -7,6 +7,7 @@ use belay_api::{
     gates::{Gate, WaitReason},
     limits,
     reasons::BlockedReason,
+    shell::quote,
 };
 use jiff::{SignedDuration, Timestamp};
 
@@ -118,6 +119,12 @@ impl Gates<'_> {
 
     pub(super) fn key(&self, annotation: TargetAnnotation) -> String {
         self.context.prefix.key(annotation)
+    }
+
+    /// The command with which a person takes a tag that Belay doubts.
+    pub(super) fn allow_command(&self, one: &Ranked<'_>) -> String {
+        let (target, tag) = (&self.settings.target, quote(&one.release.tag));
+        format!("kubectl release resume {target} --allow {tag}")
     }
 
     /// The running release's tag, or else the image's.

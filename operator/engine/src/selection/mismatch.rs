@@ -43,9 +43,10 @@ impl Gates<'_> {
         let versions = one.rank.versions(&self.running.rank);
         if difference == Difference::Scheme {
             format!(
-                "it is numbered in another way than {running}, which runs, as a date is; to follow \
-                 it, --allow it once with kubectl release resume, or else exclude it with {}",
-                self.key(TargetAnnotation::Range)
+                "it is numbered in another way than {running}, which runs: a date follows only a \
+                 date; exclude it with {}, or to follow it: {}",
+                self.key(TargetAnnotation::Range),
+                self.allow_command(one)
             )
         } else if versions.is_some_and(|(own, running)| own.may_be_build_of(running)) {
             format!(

@@ -151,9 +151,9 @@ fn refuse_ties(all: &[Ranked<'_>], refusals: &mut [Option<Refusal>], gates: &Gat
         let rival = free.iter().map(|(_, other)| *other).find(is_rival);
         if let Some(rival) = rival.filter(|_| gates.context.allowed != Some(&one.release.tag)) {
             let message = format!(
-                "only its commit differs from {}, so either may be the later one; to run it, \
-                 --allow it with kubectl release resume",
-                rival.release.tag
+                "only its commit differs from {}, so either may be the later one; to run it: {}",
+                rival.release.tag,
+                gates.allow_command(one)
             );
             refusals[*index] =
                 Some(Refusal::new(Gate::Pattern, message).with(Some(Concern::MayBeNewer)));

@@ -26,6 +26,9 @@ enum Meaning {
 
 impl Kind {
     pub(crate) fn of(number: u128) -> Self {
+        if number < 1_000 {
+            return Self { meaning: Meaning::Count, digits: 3 };
+        }
         let text = number.to_string();
         let (digits, starts) = (text.len(), |with: &[RangeInclusive<u8>]| starts_with(&text, with));
         let meaning = match digits {
@@ -37,7 +40,7 @@ impl Kind {
             _ if has_commit_length(digits) => Meaning::Commit,
             _ => Meaning::Count,
         };
-        Self { meaning, digits: digits.max(3) }
+        Self { meaning, digits }
     }
 
     /// The kinds of a version's numbers, followed by those of the build numbers in its suffix.
