@@ -43,10 +43,15 @@ pub(crate) fn fact(
         Err(Unknown::Throttled { until }) => {
             Fact::known(SourceAnswer::Throttled { until: *until }, read)
         }
-        Err(Unknown::Denied { status }) => {
+        Err(Unknown::Denied { status: status @ (401 | 403 | 404) }) => {
             let answer =
                 SourceAnswer::Denied { is_anonymous: access.is_anonymous, status: *status };
             Fact::known(answer, read)
+        }
+        // Any other status comes from something in between, and may pass.
+        Err(Unknown::Denied { status }) => {
+            let why = format!("GitHub refuses the request for {} ({status})", query.repo);
+            Fact::Unknown { why, read }
         }
         Err(Unknown::Failed { why, .. }) => Fact::Unknown { why: why.clone(), read },
     })

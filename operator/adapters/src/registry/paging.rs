@@ -21,6 +21,7 @@ const MAX_BYTES: usize = 32 << 20;
 const MAX_LINK: usize = 4_096;
 
 #[derive(Deserialize)]
+#[expect(clippy::zero_sized_map_values, reason = "the JSON has an object, not a list")]
 pub(super) struct Page<'a> {
     /// Null in a repository without tags. A response without this field is malformed.
     #[serde(borrow, deserialize_with = "nullable")]

@@ -97,3 +97,20 @@ async fn twenty_thousand_tags_are_listed_with_a_password() {
     assert!(list(&[]).await.contains("401"));
     assert_eq!(highest(&world.client, &world.image("acme/nothing"), &[]).await, "missing");
 }
+
+mod exhaustive {
+    use super::*;
+
+    #[tokio::test]
+    async fn three_thousand_throttled_tags_are_listed_without_a_second_start() {
+        let world = World::new().await;
+        let tags = (0..3_000).map(|number| format!("1.0.{number}"));
+        world.server.push_tags("acme/web", tags).await.unwrap();
+        let front = world.server.front("acme/web", None).await.unwrap();
+        front.throttle();
+        let client = Registry::new(settings(&[&format!("http://{}", front.host())])).unwrap();
+        let image = Image::parse(&format!("{}/acme/web", front.host())).unwrap();
+        assert_eq!(highest(&client, &image, &[]).await, "1.0.2999");
+        assert_eq!(front.pages(), 31);
+    }
+}

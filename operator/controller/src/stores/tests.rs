@@ -141,7 +141,10 @@ fn a_list_of_releases_removes_only_what_was_known_before_it() {
     bench.stores.put(newer.clone());
     bench.stores.replace_releases(&known, Vec::new());
     let left = bench.stores.releases_of(&target);
-    assert_eq!(Vec::from_iter(left.iter().map(|one| &one.metadata.name)), [&newer.metadata.name]);
+    assert_eq!(
+        left.iter().map(|one| &one.metadata.name).collect::<Vec<_>>(),
+        [&newer.metadata.name]
+    );
 }
 
 #[test]

@@ -158,7 +158,7 @@ impl<'t> TagParts<'t> {
             _ => {}
         }
         let (stage, name) = (suffix::stage(&suffix), self.product());
-        let commit = name.split(SEPARATORS).find(|word| suffix::may_be_commit(word));
+        let commit = name.split(SEPARATORS).find(|word| suffix::is_commit_in_name(word));
         let product = commit.map_or_else(|| name.to_owned(), |one| name.replacen(one, COMMIT, 1));
         Some(Version { numbers, stage, suffix, build, product })
     }

@@ -75,9 +75,7 @@ impl fmt::Display for Token {
 /// Whether a word looks like a commit hash, with or without the `g` of `git describe`.
 pub(crate) fn is_commit(word: &str) -> bool {
     let hash = word.strip_prefix('g').unwrap_or(word);
-    hash.len() >= 7
-        && hash.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'))
-        && word.bytes().any(|byte| !byte.is_ascii_digit())
+    hash.len() >= 7 && hash.bytes().all(is_hex) && word.bytes().any(|byte| !byte.is_ascii_digit())
 }
 
 /// Also true for a hash without a letter, as one short hash in 27 is.
@@ -86,6 +84,20 @@ pub(crate) fn may_be_commit(word: &str) -> bool {
         || word.starts_with('0') || word.parse().map_or(true, |n| Kind::of(n).is_commit());
     is_commit(word)
         || has_commit_length(word.len()) && word.bytes().all(|b| b.is_ascii_digit()) && is_hash()
+}
+
+/// Before a version, where no build number stands, six characters are enough for a commit.
+pub(super) fn is_commit_in_name(word: &str) -> bool {
+    let has_digit = word.contains(|one: char| one.is_ascii_digit());
+    may_be_commit(word)
+        || word.len() == 6
+            && has_digit
+            && word.contains(char::is_alphabetic)
+            && word.bytes().all(is_hex)
+}
+
+fn is_hex(byte: u8) -> bool {
+    matches!(byte, b'0'..=b'9' | b'a'..=b'f')
 }
 
 /// Splits a suffix such as `rc.1` or `ls255`. Returns `None` if it has an empty part or an invalid

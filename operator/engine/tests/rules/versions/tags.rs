@@ -105,6 +105,10 @@ const ANY: &[(&str, &str)] = &[("range", ">=1")];
 #[case::late_counter(ANY, "24.8.4.13", "24.10.1.2048", "24.10.1.2048")]
 #[case::allowed_scheme(&[("range", ">=1"), ("allow", "2026.01.01")], "5.8.1", "5.8.1", "2026.01.01")]
 #[case::ci(ANY, "dev-f1e2d3c-99", "dev-0a1b2c3-100 fix-0a1b2c3-200", "dev-0a1b2c3-100")]
+#[case::ci_short(ANY, "dev-f1e2d3-9", "dev-0a1b2c-10", "dev-0a1b2c-10")]
+#[case::short_commit_of_digits(ANY, "1.2.3", "1.2.4 917005", "1.2.4")]
+#[case::padded_month(&[("range", "<2026")], "2021.12.1", "2022.04.3 2022.02.1", "2022.04.3")]
+#[case::with_a_shell(ANY, "1.0.0-dev", "1.5.0-dev 1.6.0", "1.5.0-dev")]
 #[case::ci_digits(ANY, "dev-9123456-7", "dev-0123456-9 dev-9999999-8", "dev-0123456-9")]
 #[case::ci_commit_last(
     ANY,
