@@ -5,7 +5,7 @@ use belay_components::{Binary, Component, Components};
 use belay_testkit::{process::Run, registry};
 
 use crate::{
-    fake::{access, bob, eve, settings},
+    fake::{access, bob, eve, platforms_of, settings},
     tags::highest,
 };
 
@@ -39,8 +39,8 @@ async fn what_was_pushed_is_found_under_its_digest_and_for_its_platform() {
     let image = world.image("acme/web:v1");
     let (digest, access) = access(world.client.head(&image, None).await);
     assert_eq!(digest, pushed);
-    let platforms = world.client.platforms(&image, &digest, &access).await.unwrap();
-    assert_eq!(platforms.iter().map(ToString::to_string).collect::<Vec<_>>(), ["linux/amd64"]);
+    let content = world.client.content(&image, &digest, &access, true).await.unwrap();
+    assert_eq!(platforms_of(&content), ["linux/amd64"]);
 
     let by_digest = world.image(&format!("acme/web@{pushed}"));
     let (digest, _) = crate::fake::access(world.client.head(&by_digest, None).await);
@@ -73,8 +73,8 @@ async fn an_index_is_found_as_an_index() {
     let image = world.image("acme/web:multi");
     let head = world.client.head(&image, None).await.unwrap();
     let Head::Found { digest, access } = head else { panic!("{head:?}") };
-    let platforms = world.client.platforms(&image, &digest, &access).await.unwrap();
-    let platforms: Vec<_> = platforms.iter().map(ToString::to_string).collect();
+    let content = world.client.content(&image, &digest, &access, true).await.unwrap();
+    let platforms: Vec<_> = platforms_of(&content);
     assert_eq!(platforms, ["linux/amd64", "linux/arm64"]);
 }
 
@@ -96,4 +96,21 @@ async fn twenty_thousand_tags_are_listed_with_a_password() {
     assert!(list(&[eve()]).await.contains("401"));
     assert!(list(&[]).await.contains("401"));
     assert_eq!(highest(&world.client, &world.image("acme/nothing"), &[]).await, "missing");
+}
+
+mod exhaustive {
+    use super::*;
+
+    #[tokio::test]
+    async fn three_thousand_throttled_tags_are_listed_without_a_second_start() {
+        let world = World::new().await;
+        let tags = (0..3_000).map(|number| format!("1.0.{number}"));
+        world.server.push_tags("acme/web", tags).await.unwrap();
+        let front = world.server.front("acme/web", None).await.unwrap();
+        front.throttle();
+        let client = Registry::new(settings(&[&format!("http://{}", front.host())])).unwrap();
+        let image = Image::parse(&format!("{}/acme/web", front.host())).unwrap();
+        assert_eq!(highest(&client, &image, &[]).await, "1.0.2999");
+        assert_eq!(front.pages(), 31);
+    }
 }

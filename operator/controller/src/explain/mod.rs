@@ -79,9 +79,11 @@ fn judge(
         releases: &releases,
         running,
         prefix: &belay_api::AnnotationPrefix::default(),
+        namespace: None,
         blocks: &[],
         allowed: None,
         missing: &BTreeMap::new(),
+        flaws: &BTreeMap::new(),
         now,
     };
     let Selection { mut candidates, choice, free, unclear, .. } = select(&settings, &context);

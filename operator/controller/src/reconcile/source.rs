@@ -1,6 +1,7 @@
 //! What a target needs from its source, and what the pollers have for it.
 
 use belay_engine::{
+    Timestamp,
     observed::{Fact, SourceAnswer},
     selection::{Query, ReleaseQuery},
 };
@@ -41,12 +42,29 @@ impl Operator {
                     (access.public || access.private)
                         .then_some(SourceRequest::Releases(query, access))
                 }
-                Some(Query::Tags(query)) => image_check(snapshot, query.repository.spelled())
-                    .filter(|check| self.images.permits(check))
-                    .map(|_| TagRequest { query, identity: PullIdentity::of(workload) })
-                    .map(|request| SourceRequest::Tags(Box::new(request))),
+                Some(Query::Tags(mut query)) => {
+                    let checked = self.memory.with(key, |state| state.images.answers().len());
+                    query.filter = query.filter.after_checks(checked.unwrap_or_default());
+                    image_check(snapshot, query.repository.spelled())
+                        .filter(|check| self.images.permits(check))
+                        .map(|_| TagRequest { query, identity: PullIdentity::of(workload) })
+                        .map(|request| SourceRequest::Tags(Box::new(request)))
+                }
             };
         request.unwrap_or(SourceRequest::NotAllowed)
+    }
+
+    /// When the source last gave a complete list.
+    pub(crate) fn source_read(&self, request: &SourceRequest) -> Option<Timestamp> {
+        match request {
+            SourceRequest::None | SourceRequest::NotAllowed => None,
+            // The time would tell a tenant that a private repository exists.
+            SourceRequest::Releases(query, access) => {
+                let (read, is_private) = self.poller.last_read(&query.repo)?;
+                (access.private || !is_private).then_some(read)
+            }
+            SourceRequest::Tags(request) => self.tags.last_read(request),
+        }
     }
 
     /// `None` while the answer is pending. Its poller queues the target when it arrives.

@@ -133,6 +133,21 @@ fn only_followed_workloads_are_kept() {
 }
 
 #[test]
+fn a_list_of_releases_removes_only_what_was_known_before_it() {
+    let (bench, target) = (bench(), id("web"));
+    bench.stores.put(release("web", "v1", 1, &json!({})));
+    let known = bench.stores.releases_of(&target);
+    let newer = release("web", "v2", 2, &json!({}));
+    bench.stores.put(newer.clone());
+    bench.stores.replace_releases(&known, Vec::new());
+    let left = bench.stores.releases_of(&target);
+    assert_eq!(
+        left.iter().map(|one| &one.metadata.name).collect::<Vec<_>>(),
+        [&newer.metadata.name]
+    );
+}
+
+#[test]
 fn an_older_version_never_replaces_a_newer_one() {
     let bench = bench();
     deployment("web", 7, "01", FOLLOWED).put(&bench.stores);

@@ -34,7 +34,8 @@ pub(super) fn of_release(
         mirrors.min_by_key(|new| (new.is_other_variant(own), new.repository() != own.repository()))
     };
     // A chart gives all images of a template one version, however old that is.
-    let of_template = containers.iter().filter_map(|(_, own)| own.tag().zip(followed(own)?.tag()));
+    let alike = |own: &ImageRef| followed(own).filter(|new| !new.is_other_variant(own));
+    let of_template = containers.iter().filter_map(|(_, own)| own.tag().zip(alike(own)?.tag()));
     let of_template = of_template.filter(|(old, _)| Version::find(old).is_some());
     let earlier: Vec<_> = tags.earlier.iter().copied().chain(of_template).collect();
     let named = template.named.as_deref();

@@ -47,6 +47,9 @@ pub struct Observed {
     /// The versions of the source that is followed.
     #[serde(rename = "forge")]
     pub source: Fact<SourceAnswer>,
+    /// When this process last got a complete list from the source.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source_read: Option<Timestamp>,
     /// The registry's responses, by image reference.
     #[serde(default)]
     pub images: BTreeMap<String, Fact<ImageAnswer>>,
@@ -145,8 +148,13 @@ pub enum SourceAnswer {
     NotFound,
     /// The operator's allow-list forbids the repository.
     NotAllowed,
-    /// A registry refuses to list its tags.
-    Denied { is_anonymous: bool },
+    /// The source refuses the credential, or demands one.
+    Denied {
+        is_anonymous: bool,
+        /// The HTTP status.
+        #[serde(default)]
+        status: u16,
+    },
     /// A rate limit forbids requests until this time.
     Throttled { until: Timestamp },
 }
@@ -169,6 +177,13 @@ pub enum ImageAnswer {
         /// The platforms that the image lacks, among the nodes that the pods can run on.
         #[serde(default)]
         missing_platforms: Vec<String>,
+        /// The date in its configuration. It is read only for a target that follows a registry.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        built: Option<Timestamp>,
+    },
+    /// The tag names something that cannot run.
+    NoImage {
+        is_chart: bool,
     },
     Missing,
     /// The registry denied access.

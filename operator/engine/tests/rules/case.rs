@@ -160,6 +160,7 @@ impl Case {
             releases: Fact::known(Vec::new(), read),
             rollbacks: Fact::known(Vec::new(), read),
             source: Fact::known(forge, read),
+            source_read: None,
             images: BTreeMap::new(),
             pods: Fact::known(Vec::new(), read),
             neighbours: Fact::known(Neighbours::default(), read),
@@ -260,8 +261,11 @@ impl Case {
 
     /// Adds a version's image to the registry, with a digest made from `letter`.
     pub(crate) fn serve(&mut self, version: &str, letter: char) {
-        let answer =
-            ImageAnswer::Present { digest: Some(digest(letter)), missing_platforms: Vec::new() };
+        let answer = ImageAnswer::Present {
+            digest: Some(digest(letter)),
+            missing_platforms: Vec::new(),
+            built: None,
+        };
         self.registry.insert(image(version), answer);
     }
 

@@ -144,6 +144,8 @@ mod tests {
         let page = belay_api::reference::conditions_page();
         assert!(!page.contains("what the message names"));
         let commands = page.split('`').filter(|code| code.starts_with("kubectl "));
+        // A description mentions this one's column.
+        let commands = commands.filter(|code| *code != "kubectl get releases");
         commands.map(|command| command.replace(" NAME", " {t}")).collect()
     }
 

@@ -19,7 +19,7 @@ use super::{
 };
 
 /// Every figure.
-pub const FIGURES: [Figure; 41] = [
+pub const FIGURES: [Figure; 42] = [
     // 1,000 look-ups on a Deployment with 20 managers of 300 fields.
     Figure {
         name: "ownership/lookup",
@@ -134,6 +134,12 @@ pub const FIGURES: [Figure; 41] = [
         name: "operator/tags-memory",
         at_most: 15.0,
         measure: Measure::Mebibytes(operator::tags_memory),
+    },
+    // 3,000 tags in pages of 100, from a registry that refuses more than five pages a second.
+    Figure {
+        name: "operator/throttled-list",
+        at_most: 15.0,
+        measure: Measure::Seconds(operator::throttled_list),
     },
     // 1,000 targets in groups of five at rest, against the same targets without groups.
     Figure {

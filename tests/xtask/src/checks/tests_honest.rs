@@ -13,7 +13,9 @@ const CHECK: &str = "tests";
 const SLEEPS: [&str; 5] = ["park_timeout", "sleep", "sleep_for", "sleep_ms", "sleep_until"];
 
 /// Files that may sleep, with the reason.
-const MAY_SLEEP: [(&str, &str); 12] = [
+const MAY_SLEEP: [(&str, &str); 14] = [
+    ("operator/adapters/src/registry/pace.rs", "the pace of requests to a registry that throttles"),
+    ("operator/adapters/src/registry/tags.rs", "the wait that a throttled page asks for"),
     ("operator/adapters/src/notify/mod.rs", "the pace of notifications and their retries"),
     ("operator/adapters/src/cluster/lists.rs", "the wait that a refused list asks for"),
     ("operator/adapters/src/cluster/watch.rs", "the back-off after a failed list"),

@@ -2,18 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use belay_api::{
-    Open,
-    gates::{Gate, WaitReason},
-    reasons::Note,
-};
+use belay_api::{Open, gates::Gate, reasons::Note};
 
 use crate::{
     history::last_activation,
     observed::{Fact, ImageAnswer, SourceAnswer},
     plan::{
-        IntendedImage, group, migration, registry,
+        IntendedImage, group, migration, passed_over, registry,
         report::{Findings, Stall},
+        source,
         target::Target,
     },
     selection::{Context, Missing, Selection, Versions, select},
@@ -56,10 +53,12 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
             let context = Context {
                 releases,
                 prefix: &target.settings.prefix,
+                namespace: Some(&target.observed.namespace),
                 running: target.running(image.as_ref()),
                 blocks: &blocks,
                 allowed: target.allowed(),
                 missing: &missing_images(target),
+                flaws: &passed_over::flaws(target),
                 now: target.now,
             };
             let mut selection = select_for_group(target, &context)
@@ -67,47 +66,13 @@ pub(super) fn candidates(target: &Target<'_>, findings: &mut Findings) -> Option
             migration::explain_blocks(target, &mut selection);
             return Some(selection);
         }
-        Ok(SourceAnswer::NotFound) => {
-            let host = if repo.is_registry() { "the registry" } else { "GitHub" };
-            findings.stall(Stall::RepositoryNotFound, format!("{host} shows no repository {repo}"));
-        }
-        Ok(SourceAnswer::Denied { is_anonymous }) => {
-            let message = if *is_anonymous {
-                format!("the registry does not list {repo} without a pull secret")
-            } else {
-                format!("the registry refuses the credentials for listing {repo}")
-            };
-            findings.stall(Stall::RepositoryNotFound, message);
-        }
         Ok(SourceAnswer::NotAllowed) => {
             let message = format!("{repo} is not permitted, or does not exist");
             findings.stall(Stall::NotAllowed, message);
         }
-        Ok(SourceAnswer::Throttled { until }) => {
-            let reason = if repo.is_registry() {
-                WaitReason::RegistryThrottled
-            } else {
-                WaitReason::GitHubThrottled
-            };
-            findings.wait_until(reason, *until);
-            keep_stall(target, findings);
-        }
-        Err(why) => {
-            findings.unknown(why);
-            keep_stall(target, findings);
-        }
+        _ => source::explain_wait(target, findings),
     }
     None
-}
-
-/// Only the source's answer can end a stall of the next update. Otherwise each failed poll would
-/// end it, and the next one would announce it again.
-fn keep_stall(target: &Target<'_>, findings: &mut Findings) {
-    let Some(stored) = target.stored_stall() else { return };
-    let stall = Stall::OF_NEXT_UPDATE.into_iter().find(|one| one.is_reason(&stored.reason));
-    if let Some(stall) = stall {
-        findings.stall(stall, &stored.message);
-    }
 }
 
 /// Chooses among the versions that no member has blocked, so that all members choose the same one.
@@ -177,12 +142,21 @@ pub(super) fn report(
     findings.selection(selection.clone());
 }
 
-/// Keeps asking for the images that selection has stopped waiting for.
+/// Keeps asking for the images that selection has stopped waiting for, or found to be none.
 pub(super) fn poll_overdue_images(
     target: &Target<'_>,
     selection: &Selection,
     findings: &mut Findings,
 ) {
+    for (image, answer) in &target.observed.images {
+        let is_listed = || {
+            let tag = image.rsplit(':').next().unwrap_or_default();
+            target.version(tag).is_some() || selection.candidates.iter().any(|c| c.image_tag == tag)
+        };
+        if matches!(answer.value(), Some(ImageAnswer::NoImage { .. })) && is_listed() {
+            registry::lookup(target, image, None, findings);
+        }
+    }
     for image_tag in &selection.overdue {
         let candidate = selection.candidates.iter().find(|one| one.image_tag == *image_tag);
         let tag = candidate.map_or(image_tag, |one| &one.tag);

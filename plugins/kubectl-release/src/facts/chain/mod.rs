@@ -4,10 +4,10 @@
 mod links;
 
 use belay_api::{
-    Open, Release,
+    NamedValue as _, Open, Release,
     annotations::Mode,
     conditions::{AVAILABLE, find},
-    extra::{ExtraGate, ExtraProgressingReason},
+    extra::{ExtraGate, ExtraNote, ExtraProgressingReason},
     gates::{Gate, SelectionNote, WaitReason},
     reasons::{HealthyReason, HeldReason, ProgressingReason, TargetReadyReason},
     target::{CandidateStatus, TargetStatus},
@@ -140,6 +140,8 @@ pub fn chain(inputs: &ChainInputs<'_>, namespace: Option<&str>) -> Chain {
     let inputs = &ChainInputs { trouble: pod.filter(|_| !is_pods), ..*inputs };
     let end_observing = inputs.end_observing.filter(|_| broken.is_none());
     let broken = broken.or_else(|| end_observing.map(|_| observing()));
+    let unread = find(&status.conditions, ExtraNote::SourceUnread.as_str())
+        .map(|note| format!("{}: {}", note.type_, note.message));
     let links = Step::ALL
         .into_iter()
         .map(|step| match &broken {
@@ -155,6 +157,10 @@ pub fn chain(inputs: &ChainInputs<'_>, namespace: Option<&str>) -> Chain {
             },
             Some(broken) if step > broken.step => {
                 Link { step, icon: Icon::None, text: not_reached(step, inputs) }
+            }
+            // Whatever else goes on, "no newer release" needs a list.
+            _ if step == Step::Policy && unread.is_some() => {
+                Link { step, icon: Icon::Warn, text: unread.clone().unwrap_or_default() }
             }
             _ => Link { step, icon: Icon::Good, text: good(step, inputs, selected) },
         })
@@ -384,7 +390,11 @@ fn good(step: Step, inputs: &ChainInputs<'_>, selected: Option<&str>) -> String 
                 .filter_map(|one| {
                     let gate = one.gate.as_ref()?.known()?;
                     let is_policy = of_gate(gate) == Some(Step::Policy);
-                    is_policy.then(|| format!("{} ignored: {gate}", one.tag))
+                    // This gate has many causes. The advice after the first clause is left out.
+                    let cause = one.message.as_deref().filter(|_| gate == Gate::Pattern);
+                    let cause = cause.and_then(|message| message.split("; ").next());
+                    let cause = cause.map(|cause| format!(": {cause}")).unwrap_or_default();
+                    is_policy.then(|| format!("{} ignored: {gate}{cause}", one.tag))
                 })
                 .take(2)
                 .collect();
