@@ -9,12 +9,12 @@ use belay_api::{
 use belay_engine::{
     annotations::{self, ContainerName},
     post_render::{
-        FetchError, Followed, Live, LiveContainer, LiveObject, Owner,
+        FetchError, Followed, Live, LiveContainer, LiveObject, Owner, is_helm,
         replicas::{self, Replicas},
     },
     workload::{Spec, may_be_followed},
 };
-use belay_ownership::Ownership;
+use belay_ownership::{Operation, Ownership};
 use bytes::Bytes;
 use http::StatusCode;
 use serde::Deserialize;
@@ -53,6 +53,7 @@ pub struct Found {
     annotations: BTreeMap<String, String>,
     ownership: Ownership,
     replicas: Option<i64>,
+    pub(crate) is_being_deleted: bool,
     containers: Vec<annotations::LiveContainer>,
     prefix: AnnotationPrefix,
     /// The response body and request path, so that `--fields all` needs no second GET.
@@ -75,6 +76,7 @@ struct Metadata {
     namespace: String,
     #[serde(default)]
     annotations: Option<BTreeMap<String, String>>,
+    deletion_timestamp: Option<String>,
     #[serde(default)]
     managed_fields: Ownership,
 }
@@ -108,7 +110,8 @@ pub(super) fn parse(
     prefix: &AnnotationPrefix,
 ) -> Result<Found, String> {
     let object: Object = serde_json::from_slice(body).map_err(|error| error.to_string())?;
-    let Metadata { name, namespace, annotations, managed_fields: ownership } = object.metadata;
+    let Metadata { name, namespace, annotations, deletion_timestamp, managed_fields: ownership } =
+        object.metadata;
     if WorkloadKind::of(&object.api_version, &object.kind) != Some(key.kind)
         || (&name, &namespace) != (&key.name, &key.namespace)
     {
@@ -125,6 +128,7 @@ pub(super) fn parse(
         annotations: annotations.unwrap_or_default(),
         ownership,
         replicas: object.spec.replicas.map(i64::from),
+        is_being_deleted: deletion_timestamp.is_some(),
         containers: pod.containers(),
         prefix: prefix.clone(),
         answer: None,
@@ -146,6 +150,13 @@ impl Found {
 
     pub fn release_name(&self) -> Option<&str> {
         self.annotations.get("meta.helm.sh/release-name").map(String::as_str)
+    }
+
+    /// Whether Helm has written it with server-side apply.
+    pub(crate) fn is_applied_by_helm(&self) -> bool {
+        self.ownership
+            .entries()
+            .any(|it| it.operation() == Operation::Apply && is_helm(it.manager()))
     }
 
     pub(crate) fn is_in_group(&self) -> bool {

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use belay_engine::post_render::{FetchError, is_secret};
 use belay_ownership::conflict::ReportedConflict;
+use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use http::{Request, StatusCode, header};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
@@ -174,6 +175,29 @@ impl Cluster {
         }
     }
 
+    async fn try_apply(
+        &self,
+        (path, object, manager): (&str, &Value, &str),
+        force: bool,
+    ) -> Result<(StatusCode, Bytes), FetchError> {
+        let manager = utf8_percent_encode(manager, NON_ALPHANUMERIC);
+        let force = if force { "&force=true" } else { "" };
+        let request = Request::patch(format!("{path}?dryRun=All&fieldManager={manager}{force}"))
+            .header(header::ACCEPT, JSON)
+            .header(header::CONTENT_TYPE, "application/apply-patch+yaml");
+        self.send(request, object.to_string().into_bytes().into()).await
+    }
+
+    /// Whether validation and admission accept `object` in a forced dry run. `None` if the answer
+    /// does not tell.
+    pub(crate) async fn accepts(&self, path: &str, object: &Value, manager: &str) -> Option<bool> {
+        match self.try_apply((path, object, manager), true).await.ok()?.0.as_u16() {
+            200 | 201 => Some(true),
+            400 | 403 | 422 => Some(false),
+            _ => None,
+        }
+    }
+
     /// Dry-runs a server-side apply of `object` as `manager`, and returns the conflicts.
     pub(crate) async fn dry_run(
         &self,
@@ -181,11 +205,7 @@ impl Cluster {
         object: &Value,
         manager: &str,
     ) -> Result<Vec<ReportedConflict>, FetchError> {
-        let manager = utf8_percent_encode(manager, NON_ALPHANUMERIC);
-        let request = Request::patch(format!("{path}?dryRun=All&fieldManager={manager}"))
-            .header(header::ACCEPT, JSON)
-            .header(header::CONTENT_TYPE, "application/apply-patch+yaml");
-        let (status, body) = self.send(request, object.to_string().into_bytes().into()).await?;
+        let (status, body) = self.try_apply((path, object, manager), false).await?;
         let answer: Value = serde_json::from_slice(&body).unwrap_or_default();
         let conflicts = ReportedConflict::of_status(&answer);
         if status.is_success() && answer["kind"] == object["kind"] || !conflicts.is_empty() {

@@ -3,7 +3,7 @@
 //! One table covers both versions. Accepting the other version's flags is harmless: Helm rejects
 //! them before it starts the post-renderer.
 
-use std::sync::LazyLock;
+use std::{collections::BTreeMap, sync::LazyLock};
 
 /// The command that declares a flag.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -53,6 +53,7 @@ pub enum Meaning {
     TakeOwnership,
     /// Helm rolls back a failed upgrade.
     RollbackOnFailure,
+    NoHooks,
     GenerateName,
     NameTemplate,
 }
@@ -94,7 +95,7 @@ impl Flag {
     }
 
     /// Whether the flag is valid in this scope.
-    fn known_to(&self, scope: Scope) -> bool {
+    pub(super) fn known_to(&self, scope: Scope) -> bool {
         self.on.contains(&Scope::Root) || self.on.contains(&scope)
     }
 }
@@ -183,8 +184,9 @@ pub const FLAGS: &[Flag] = &[
     value("key-file", ALL),
     value("keyring", ALL),
     value("labels", ALL).short('l'),
-    switch("no-hooks", ALL),
+    switch("no-hooks", ALL).means(Meaning::NoHooks),
     switch("pass-credentials", ALL),
+    switch("pass-credentials-all", ALL),
     value("password", ALL),
     switch("plain-http", ALL),
     value("post-renderer", ALL).means(Meaning::PostRenderer),
@@ -246,6 +248,13 @@ pub const FLAGS: &[Flag] = &[
         .hidden("deprecated: --dry-run=server says it in Helm 4")
         .means(Meaning::Validate),
 ];
+
+/// Each thing that a flag can be, if [`FLAGS`] lacks it.
+pub(super) static NEW: [Flag; 4] =
+    [switch("new", ALL), value("new", ALL), switch("new", ROOT), value("new", ROOT)];
+
+/// Flags beyond [`FLAGS`], by their names with dashes.
+pub(super) type Learned = BTreeMap<String, &'static Flag>;
 
 /// Looks up a flag by its long name.
 pub fn long(name: &str, scope: Scope) -> Option<&'static Flag> {

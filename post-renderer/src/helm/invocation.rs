@@ -1,6 +1,6 @@
 //! A parsed Helm command line.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use crate::helm::KubeFlags;
 
@@ -70,6 +70,14 @@ pub enum ParseProblem {
 }
 
 impl ParseProblem {
+    pub fn explained(self) -> String {
+        let advice = match self {
+            Self::UnknownFlag { .. } => " (write it as --FLAG=VALUE, or a switch as --FLAG=true)",
+            _ => "",
+        };
+        format!("Helm's command line could not be understood in full: {self}{advice}")
+    }
+
     /// Whether the positional arguments can no longer be identified.
     pub(super) fn hides_names(self) -> bool {
         !matches!(self, Self::Value { .. } | Self::Encoding)
@@ -110,10 +118,13 @@ pub struct Invocation {
     pub take_ownership: bool,
     /// `--rollback-on-failure`, or `--atomic` in Helm 3.
     pub rollback_on_failure: bool,
+    pub no_hooks: bool,
     /// Whether `--post-renderer` names a program.
     pub post_renderer: bool,
     /// Whether Helm started this process indirectly, for example through a shell script.
     pub behind_script: bool,
+    pub process_id: Option<u32>,
+    pub executable: Option<PathBuf>,
 }
 
 impl Invocation {
@@ -125,6 +136,12 @@ impl Invocation {
             *path = folder.join(&*path);
         }
         self
+    }
+
+    /// Whether Helm prints the manifests only to show what it would apply.
+    pub fn is_dry_run(&self) -> bool {
+        self.command != Command::Template
+            && matches!(self.dry_run, Some(DryRun::Client | DryRun::Server))
     }
 
     /// Records a doubt. Only the first one is reported.

@@ -5,8 +5,10 @@
 //! derived from Helm's command line and environment variables.
 //!
 //! [`parent`] finds Helm among this process's ancestors. [`command_line`] parses its arguments,
-//! using the table in [`flags`], and [`environment`] reads its variables.
+//! using the table in [`flags`], and [`environment`] reads its variables. [`unknown`] settles
+//! flags that the table lacks.
 
+pub mod ask;
 pub mod command_line;
 pub mod environment;
 #[doc(hidden)]
@@ -16,6 +18,8 @@ mod kube_flags;
 pub mod parent;
 mod pflag;
 mod secret;
+pub mod stderr;
+pub mod unknown;
 
 pub use self::{
     environment::Environment,

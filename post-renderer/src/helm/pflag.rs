@@ -5,7 +5,7 @@
 //! letter; and `-test.…` is skipped.
 
 use super::{
-    flags::{self, Arity, Flag, Scope},
+    flags::{self, Arity, Flag, Learned, Scope},
     invocation::ParseProblem,
 };
 
@@ -21,6 +21,8 @@ pub(super) struct Parsed<'a> {
     /// The positional arguments.
     pub(super) names: Vec<&'a str>,
     pub(super) problem: Option<ParseProblem>,
+    /// The first flag that is not known and might take the next argument, with its dashes.
+    pub(super) unknown: Option<String>,
 }
 
 /// Parses all arguments but the one at index `skip`, as the command of this scope does.
@@ -31,9 +33,11 @@ pub(super) fn read<'a>(
     args: &'a [String],
     skip: Option<usize>,
     scope: Scope,
+    learned: &Learned,
     take: &mut Take<'_, 'a>,
 ) -> Parsed<'a> {
-    let mut reader = Reader { args, skip, next: 0, at: 0, scope, take, parsed: Parsed::default() };
+    let mut reader =
+        Reader { args, skip, next: 0, at: 0, scope, learned, take, parsed: Parsed::default() };
     while let Some(word) = reader.word() {
         reader.at = reader.next;
         let step = match word.strip_prefix('-') {
@@ -71,6 +75,7 @@ struct Reader<'r, 'a> {
     /// The position of the current argument, counted from 1.
     at: usize,
     scope: Scope,
+    learned: &'r Learned,
     take: &'r mut Take<'r, 'a>,
     parsed: Parsed<'a>,
 }
@@ -99,8 +104,15 @@ impl<'a> Reader<'_, 'a> {
         self.give(flag, Some(value))
     }
 
+    fn learned(&self, name: &str) -> Option<&'static Flag> {
+        self.learned.get(name).copied().filter(|flag| flag.known_to(self.scope))
+    }
+
     /// Handles an unknown flag, whose value may be the next argument.
-    fn unknown(&mut self) -> Result<(), ParseProblem> {
+    fn unknown(&mut self, name: String) -> Result<(), ParseProblem> {
+        if !self.learned.contains_key(&name) {
+            self.parsed.unknown.get_or_insert(name);
+        }
         if self.scope != Scope::Root {
             return Err(ParseProblem::UnknownFlag { argument: self.at });
         }
@@ -119,14 +131,16 @@ impl<'a> Reader<'_, 'a> {
             Some((name, value)) => (name, Some(value)),
             None => (text, None),
         };
-        let Some(flag) = flags::long(name, self.scope) else {
+        let dashed = format!("--{name}");
+        let learned = || self.learned(&dashed).filter(|_| value.is_none());
+        let Some(flag) = flags::long(name, self.scope).or_else(learned) else {
             return match value {
                 _ if self.scope == Scope::Root && name == "help" => {
                     Err(ParseProblem::UnknownFlag { argument: self.at })
                 }
                 // With `=`, the value cannot be mistaken for a positional argument.
                 Some(_) => Ok(()),
-                None => self.unknown(),
+                None => self.unknown(dashed),
             };
         };
         match value {
@@ -146,14 +160,16 @@ impl<'a> Reader<'_, 'a> {
                 return Ok(());
             }
             let with_value = rest.len() > 2 && rest[1] == b'=';
-            let Some(flag) = flags::short(letter, self.scope) else {
+            let dashed = format!("-{}", char::from(letter));
+            let learned = || self.learned(&dashed).filter(|_| letter.is_ascii() && !with_value);
+            let Some(flag) = flags::short(letter, self.scope).or_else(learned) else {
                 if self.scope == Scope::Root && letter == b'h' {
                     return Err(ParseProblem::UnknownFlag { argument: self.at });
                 }
                 if with_value {
                     return Ok(());
                 }
-                self.unknown()?;
+                self.unknown(dashed)?;
                 continue;
             };
             // Known letters are ASCII, so this is a character boundary.

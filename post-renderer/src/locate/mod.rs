@@ -171,9 +171,7 @@ pub(crate) fn release(
 /// Returns the reason why Helm's defaults cannot be assumed, if there is one.
 fn why_defaults_are_unknown(parent: &Parent) -> Option<String> {
     Some(match parent {
-        Parent::Helm(helm) => {
-            format!("Helm's command line could not be understood in full: {}", helm.problem?)
-        }
+        Parent::Helm(helm) => helm.problem?.explained(),
         Parent::Other { program } => {
             format!("the parent process is {program}, not Helm, so its command line tells nothing")
         }

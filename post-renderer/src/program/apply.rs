@@ -10,19 +10,22 @@ use crate::{
     scan::{FILENAME_ANNOTATION, Manifest},
 };
 
+/// Helm 4 annotates each document with its template's name, so input without that annotation is from
+/// Helm 3, which has no server-side apply.
+pub(super) fn is_marked(manifest: &Manifest<'_>) -> bool {
+    match &manifest.targets[..] {
+        [] => memchr::memmem::find(manifest.input, FILENAME_ANNOTATION.as_bytes()).is_some(),
+        targets => targets.iter().any(|target| target.filename.is_some()),
+    }
+}
+
 /// Returns the apply method and its source, if they are known without contacting the cluster.
 pub(super) fn known_method(
     context: &Context,
     manifest: &Manifest<'_>,
 ) -> Result<Option<(Apply, String)>, String> {
-    // Helm 4 annotates each document with its template's name, so input without that annotation is
-    // from Helm 3, which has no server-side apply. But `helm template` output never has it, so
-    // `--explain` needs the release record.
-    let is_marked = match &manifest.targets[..] {
-        [] => memchr::memmem::find(manifest.input, FILENAME_ANNOTATION.as_bytes()).is_some(),
-        targets => targets.iter().any(|target| target.filename.is_some()),
-    };
-    let helm_3 = !context.cli.explain && !is_marked;
+    // `helm template` output is never marked, so `--explain` needs the release record.
+    let helm_3 = !context.cli.explain && !is_marked(manifest);
     let helm = context.parent.helm();
     let method_of = |server_side| match server_side {
         ServerSide::Auto => None,
@@ -54,7 +57,7 @@ pub(super) fn known_method(
 /// Returns the apply method in the release's newest record, and a description of that source.
 pub(super) fn recorded_method(context: &Context, observed: &Observed) -> (Apply, String) {
     match observed.newest_record(context) {
-        Ok((name, apply)) => (apply, format!("the record {name}")),
+        Ok((name, record)) => (record.apply, format!("the record {name}")),
         Err(why) => (Apply::Unknown, why),
     }
 }

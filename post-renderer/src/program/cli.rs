@@ -124,7 +124,7 @@ pub struct Cli {
     #[arg(long, env = "BELAY_EXPLAIN", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub explain: bool,
 
-    /// Do not repeat failures and warnings on the terminal when standard error is redirected
+    /// Do not repeat failures and warnings on Helm's standard error, or on the terminal
     #[arg(long, env = "BELAY_QUIET", help_heading = RUN, value_parser = BoolishValueParser::new())]
     pub quiet: bool,
 

@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use belay_engine::post_render::{
-    Comparison, FetchError, FieldDecision, FieldVerdict, Settings, SharedFields, is_secret,
+    Comparison, FetchError, FieldDecision, FieldVerdict, Settings, SharedFields,
+    hooks::is_hook,
+    is_secret,
     jobs::{self, KeptImage},
     replicas::{self, AUTOSCALERS, Replicas, Search},
 };
@@ -55,15 +57,21 @@ impl Decided {
         Self::new(reference, (object.document, object.in_document(&verdict.path)), verdict)
     }
 
-    /// Warns that a change in the chart may not be applied.
-    pub(super) fn warning(&self) -> Option<String> {
-        let (FieldLine { path, kind, name, .. }, why) =
-            (&self.line, self.verdict.unknown_previous.as_ref()?);
-        Some(format!(
-            "{path} of {kind} {name} keeps its live value, because the chart's earlier one is \
-             unknown: {why}. belay remembers it from now on; if you have just changed it in the chart, \
-             set it once with kubectl too"
-        ))
+    pub(super) fn change(&mut self, change: fn(FieldVerdict) -> FieldVerdict) {
+        let FieldLine { kind, namespace, name, .. } = &self.line;
+        let object = Reference { api_version: "", kind, namespace, name };
+        *self = Self::new(object, self.at.clone(), change(self.verdict.clone()));
+    }
+
+    /// Whether this keeps a value of a Secret that the chart does not have.
+    pub(super) fn keeps_a_secret(&self) -> bool {
+        let FieldVerdict { decision, chart, live, .. } = &self.verdict;
+        is_secret(&self.line.kind) && decision.keeps() && chart != live
+    }
+
+    pub(super) fn warnings(&self) -> Vec<String> {
+        let FieldLine { kind, namespace, name, .. } = &self.line;
+        self.verdict.warnings(kind, namespace, name)
     }
 
     pub(super) fn edit(&self, manifest: &Manifest<'_>) -> Option<Edit> {
@@ -105,6 +113,7 @@ pub(super) struct Facts<'m> {
     scaled: Vec<Scaled<'m>>,
     shared: Vec<Shared<'m>>,
     pub(super) notes: Vec<String>,
+    pub(super) warnings: Vec<String>,
 }
 
 impl<'m> Facts<'m> {
@@ -131,9 +140,9 @@ impl<'m> Facts<'m> {
         if cli.keeps(Fields::All) {
             facts.read_shared(observed, settings)?;
         } else if settings.keep_owners != Settings::default().keep_owners {
-            facts.notes.push("--keep-owner has no effect without --fields all".to_owned());
+            facts.warnings.push("--keep-owner has no effect without --fields all".to_owned());
         } else if !settings.keep_fields.is_empty() {
-            facts.notes.push("--keep-field has no effect without --fields all".to_owned());
+            facts.warnings.push("--keep-field has no effect without --fields all".to_owned());
         }
         Ok(facts)
     }
@@ -145,7 +154,7 @@ impl<'m> Facts<'m> {
             words.iter().any(|word| word.find(body).is_some())
                 && images.iter().any(|image| image.find(body).is_some())
         });
-        self.notes
+        self.warnings
             .extend(unreadable.iter().map(|why| format!("{why}; its images are the chart's")));
         objects.retain(|object| jobs::follows(&object.value));
         let reference = |object| observed.reference(object);
@@ -185,12 +194,25 @@ impl<'m> Facts<'m> {
             }
             let rendered: &Vec<_> = rendered.get_or_insert_with(|| {
                 let word = Finder::new("scaleTargetRef");
-                let (objects, unreadable) = manifest.objects(|body| word.find(body).is_some());
-                self.notes.extend(unreadable.iter().map(|why| format!("{why}; it scales nothing")));
+                let (mut objects, unreadable) = manifest.objects(|body| word.find(body).is_some());
+                // Helm deletes an autoscaler that has become a hook.
+                objects.retain(|object| !is_hook(&object.value));
+                self.warnings
+                    .extend(unreadable.iter().map(|why| format!("{why}; it scales nothing")));
                 objects
             });
             let beside = rendered.iter().filter(|it| observed.reference(it).namespace == namespace);
-            let mut autoscaler = Ok(replicas::autoscaler(beside.map(|it| &it.value), kind, name));
+            let beside: Vec<_> = beside.map(|it| &it.value).collect();
+            let mut autoscaler = Ok(replicas::autoscaler(beside.iter().copied(), kind, name));
+            let stays = |live: &&Value| {
+                replicas::autoscaler([*live], kind, name).is_some()
+                    && !replicas::is_outgoing(
+                        live,
+                        &beside,
+                        || observed.history(context).ok(),
+                        settings,
+                    )
+            };
             for resource in AUTOSCALERS {
                 if matches!(autoscaler, Ok(Some(_))) {
                     break;
@@ -198,7 +220,9 @@ impl<'m> Facts<'m> {
                 let list = lists
                     .entry((resource, namespace))
                     .or_insert_with(|| observed.list(resource, namespace));
-                let listed = list.as_ref().map(|list| replicas::autoscaler(list, kind, name));
+                let listed = list
+                    .as_ref()
+                    .map(|list| replicas::autoscaler(list.iter().filter(stays), kind, name));
                 autoscaler = replicas::either(autoscaler, listed.map_err(FetchError::clone));
             }
             self.scaled.push(Scaled { target, reference, replicas, autoscaler });
@@ -230,7 +254,7 @@ impl<'m> Facts<'m> {
             match answer {
                 None => {}
                 Some(Ok(conflicts)) => shared.conflicts = Some(conflicts),
-                Some(Err(why)) => self.notes.push(format!(
+                Some(Err(why)) => self.warnings.push(format!(
                     "the dry run of {kind} {name} failed, so its managedFields alone decide: {why}"
                 )),
             }
@@ -250,29 +274,99 @@ impl<'m> Facts<'m> {
         observed: &Observed,
         settings: &Settings,
     ) -> Vec<Decided> {
-        let (mut all, mut left_over) = (self.jobs.clone(), Vec::new());
+        let (mut all, mut settled) = (self.jobs.clone(), Vec::new());
         for Scaled { target, reference, replicas, autoscaler } in &self.scaled {
             let at = (target.document, target.in_document(&replicas::path()));
-            left_over
-                .extend(replicas::is_left_over(&replicas.owners, autoscaler).then(|| at.clone()));
-            let previous = || observed.previous(context, &named(*reference));
-            let workload = (reference.kind, reference.name);
+            if matches!(autoscaler, Ok(Some(_)))
+                || replicas::is_left_over(&replicas.owners, autoscaler)
+            {
+                settled.push(at.clone());
+            }
+            let previous = || {
+                let (history, object) = (observed.history(context), named(*reference));
+                observed.previous(context, &object)?;
+                Ok(history.iter().flat_map(|history| history.each(&object)).collect())
+            };
+            let workload = (reference.kind, reference.namespace, reference.name);
             let verdict = replicas::decide(workload, replicas, autoscaler, previous, settings);
             all.extend(verdict.map(|verdict| Decided::new(*reference, at, verdict)));
         }
         for Shared { object, comparison, fields, conflicts, .. } in &self.shared {
             let previous = || observed.previous(context, &object.value);
-            for verdict in comparison.decide(fields, conflicts.as_deref(), previous, settings) {
+            let mut verdicts = comparison.decide(fields, conflicts.as_deref(), previous, settings);
+            verdicts.retain(|verdict| {
+                let at = (object.document, object.in_document(&verdict.path));
+                let is_kept = |known: &Decided| known.at == at && known.verdict.decision.keeps();
+                !settled.contains(&at) && !all.iter().any(is_kept)
+            });
+            for verdict in verdicts {
                 let new = Decided::within(object, Reference::of(&comparison.live, ""), verdict);
                 match all.iter_mut().find(|known| known.at == new.at) {
-                    Some(known)
-                        if known.verdict.decision.keeps() || left_over.contains(&new.at) => {}
                     Some(known) => *known = new,
                     None => all.push(new),
                 }
             }
         }
         all
+    }
+
+    /// Gives up kept values that would make their object invalid.
+    pub(super) fn validate(
+        &self,
+        context: &Context,
+        observed: &Observed,
+        settings: &Settings,
+        all: &mut [Decided],
+    ) {
+        let Some((cluster, runtime)) = &observed.connection else { return };
+        let runs =
+            self.shared.iter().map(async |Shared { object, path, comparison, fields, .. }| {
+                let is_kept = |it: &&Decided| {
+                    it.at == (object.document, object.in_document(&it.verdict.path))
+                        && it.verdict.decision.keeps()
+                        && it.verdict.chart != it.verdict.live
+                };
+                let kept: Vec<_> = all.iter().filter(is_kept).map(|it| &it.verdict.path).collect();
+                let whole = comparison.keeping(fields, &kept);
+                let previous = || observed.previous(context, &object.value);
+                if kept.is_empty()
+                    || previous().is_ok_and(|it| comparison.stays_as_it_is(&whole, it))
+                {
+                    return None;
+                }
+                let (path, manager) = ((*path)?, comparison.helm_manager(settings));
+                let accepts = async |kept: &[&FieldPath]| {
+                    cluster.accepts(path, &comparison.keeping(fields, kept), manager).await
+                };
+                if accepts(&kept).await? || !accepts(&[]).await? {
+                    return None;
+                }
+                // Two values may be valid only together, so those that fail get a second try.
+                let (mut valid, mut refused) = (Vec::new(), kept);
+                for _ in 0..2 {
+                    for field in std::mem::take(&mut refused) {
+                        valid.push(field);
+                        if accepts(&valid).await != Some(true) {
+                            refused.extend(valid.pop());
+                        }
+                    }
+                }
+                Some(
+                    refused
+                        .iter()
+                        .map(|it| (object.document, object.in_document(it)))
+                        .collect::<Vec<_>>(),
+                )
+            });
+        // Reading the records blocks, so it must not happen among the requests.
+        if !self.shared.is_empty() {
+            let _ = observed.history(context);
+        }
+        let refused: Vec<_> =
+            runtime.block_on(concurrently(runs)).into_iter().flatten().flatten().collect();
+        for one in all.iter_mut().filter(|one| refused.contains(&one.at)) {
+            one.change(FieldVerdict::refused);
+        }
     }
 }
 

@@ -1,15 +1,20 @@
 //! The program `belay`: read → scan → one GET per target → decide → splice → verify → write.
 
+mod alert;
 mod apply;
 pub mod cli;
+mod decide;
 pub mod exit;
 mod fields;
 mod guard;
+mod hooks;
 mod input;
+mod newline;
 mod observe;
 mod output;
 mod render;
 mod reporter;
+mod way_back;
 
 use std::{
     env,
@@ -42,11 +47,12 @@ pub fn main() -> ExitCode {
     let environment = environment::read(&|name| env::var(name).ok());
     let parent = parent::detect();
     let under_helm = parent.helm().is_some() || environment.plugin_name.is_some();
+    let helm_id = parent.helm().and_then(|helm| helm.process_id);
     let cli = match Cli::parse_from(env::args_os()) {
         Ok(cli) => cli,
-        Err(error) => return usage(&error, under_helm).into(),
+        Err(error) => return usage(&error, under_helm, helm_id).into(),
     };
-    let reporter = Reporter::new(cli.reporting(), under_helm);
+    let reporter = Reporter::new(cli.reporting(), under_helm, helm_id);
     reporter.catch_panics();
     let guard = Guard::start(cli.timeout, parent_id, signals, reporter.clone());
     let context = Context { cli, environment, parent, reporter };
@@ -67,14 +73,16 @@ pub fn main() -> ExitCode {
 }
 
 /// Prints the help, the version, or a usage error.
-fn usage(error: &clap::Error, under_helm: bool) -> Exit {
+fn usage(error: &clap::Error, under_helm: bool, helm_id: Option<u32>) -> Exit {
     let mut exit = Exit::Done;
     if error.use_stderr() {
         let text = error.to_string();
         let summary = text.lines().take_while(|line| !line.is_empty()).map(str::trim);
         let why = summary.collect::<Vec<_>>().join(" ").replacen("error: ", "", 1);
-        let reporter = Reporter::new(Reporting::salvage(env::args_os()), under_helm);
-        reporter.fail_without_stderr(&Report::new(), why);
+        let reporter = Reporter::new(Reporting::salvage(env::args_os()), under_helm, helm_id);
+        if reporter.fail_without_stderr(&Report::new(), why).1 {
+            return Exit::Usage;
+        }
         exit = Exit::Usage;
     }
     if error.print().is_ok() { exit } else { Exit::Failed }

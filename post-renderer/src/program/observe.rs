@@ -9,9 +9,10 @@ use std::{
 use belay_api::{NamedValue as _, annotations::GroupAnnotation};
 use belay_connect::{error_chain, file};
 use belay_engine::post_render::{
-    Apply, FetchError, Live,
+    FetchError, Live,
     history::{History, Previous, UnknownPrevious},
-    jobs,
+    hooks,
+    memo::MARK,
     record::Record,
     replicas::Replicas,
 };
@@ -49,7 +50,7 @@ pub(super) struct Observed {
     /// With `--fields all`, every rendered object except hooks, paired with its live object.
     pub(super) all: Vec<(Object, Option<Located>)>,
     records: OnceCell<Result<Vec<(String, Record)>, String>>,
-    history: OnceCell<History>,
+    history: OnceCell<Result<History, String>>,
 }
 
 impl Observed {
@@ -80,7 +81,7 @@ impl Observed {
             targets.iter().copied().partition(|target| is_always_read(target));
         let keys = self.keys(&first);
         self.objects.extend(keys.iter().cloned().zip(read(&keys)));
-        if self.objects.values().flatten().flatten().any(cluster::Found::is_in_group) {
+        if self.workloads().any(cluster::Found::is_in_group) {
             rest.retain(|target| !self.covers(target));
             let keys = self.keys(&rest);
             self.objects.extend(keys.iter().cloned().zip(read(&keys)));
@@ -106,6 +107,17 @@ impl Observed {
         self.objects.iter().find(|(_, fetched)| matches!(fetched, Ok(None))).map(|(key, _)| key)
     }
 
+    pub(super) fn workloads(&self) -> impl Iterator<Item = &cluster::Found> {
+        self.objects.values().flatten().flatten()
+    }
+
+    /// Whether a live object is about to disappear.
+    pub(super) fn is_any_being_deleted(&self) -> bool {
+        let mut others = self.all.iter().filter_map(|(_, live)| live.as_ref());
+        self.workloads().any(|found| found.is_being_deleted)
+            || others.any(|live| !live.value["metadata"]["deletionTimestamp"].is_null())
+    }
+
     /// Returns the newest and the deployed release record, reading them on first use.
     fn records(&self, context: &Context) -> Result<&[(String, Record)], String> {
         let records = self.records.get_or_init(|| {
@@ -113,18 +125,50 @@ impl Observed {
                 self.connection.as_ref().ok_or("--live has no release record")?;
             let release = self.release.as_ref().ok_or("the release is unknown")?;
             let read = cluster.records(context.environment.driver?, &self.namespace, release);
-            match runtime.block_on(read) {
-                Ok(none) if none.is_empty() => Err(format!("the release {release} has no record")),
-                read => read.map_err(|error| format!("its record could not be read: {error}")),
-            }
+            runtime.block_on(read).map_err(|error| format!("its record could not be read: {error}"))
         });
         records.as_deref().map_err(String::clone)
     }
 
-    /// Returns the newest record's name and the apply method stored in it.
-    pub(super) fn newest_record(&self, context: &Context) -> Result<(&str, Apply), String> {
-        let (name, record) = self.records(context)?.first().ok_or_else(String::new)?;
-        Ok((name, record.apply))
+    /// Whether the release is known to have no record, as before its first install.
+    pub(super) fn is_new(&self, context: &Context) -> bool {
+        self.records(context).is_ok_and(<[_]>::is_empty)
+    }
+
+    /// Returns the newest record, and its name.
+    pub(super) fn newest_record(&self, context: &Context) -> Result<&(String, Record), String> {
+        let release = self.release.as_deref().unwrap_or_default();
+        self.records(context)?.first().ok_or_else(|| format!("the release {release} has no record"))
+    }
+
+    /// Parses the documents that `wanted` accepts, in the revision that Helm diffs against and then
+    /// in a failed one after it.
+    pub(super) fn history_of(
+        &self,
+        context: &Context,
+        wanted: impl Fn(&str) -> bool,
+    ) -> Result<History, String> {
+        self.newest_record(context)?;
+        let records = self.records(context)?.iter().rev().map(|(_, record)| record.clone());
+        let read = |document: &str| {
+            let objects = wanted(document).then(|| file::objects(document.as_bytes()).ok());
+            objects.flatten().unwrap_or_default()
+        };
+        Ok(History::new(&self.namespace, records, read))
+    }
+
+    /// The history of the objects that the rules for `--fields` ask about.
+    pub(super) fn history(&self, context: &Context) -> Result<&History, String> {
+        let is_needed = |document: &str| {
+            context.cli.keeps(Fields::All)
+                || ["apps/v1", "CronJob", "scaleTargetRef", MARK]
+                    .iter()
+                    .any(|it| document.contains(it))
+        };
+        self.history
+            .get_or_init(|| self.history_of(context, is_needed))
+            .as_ref()
+            .map_err(String::clone)
     }
 
     /// Looks up a rendered object in the revision that Helm diffs against. An object that only a
@@ -134,16 +178,7 @@ impl Observed {
         context: &Context,
         object: &Value,
     ) -> Result<Previous<'_>, UnknownPrevious> {
-        let records = self.records(context).map_err(UnknownPrevious::NoRecord)?;
-        let history = self.history.get_or_init(|| {
-            let read = |document: &str| {
-                let is_needed = context.cli.keeps(Fields::All) || document.contains("apps/v1");
-                let objects = is_needed.then(|| file::objects(document.as_bytes()).ok());
-                objects.flatten().unwrap_or_default()
-            };
-            History::new(&self.namespace, records.iter().rev().map(|(_, it)| it.clone()), read)
-        });
-        history.of(object)
+        self.history(context).map_err(UnknownPrevious::NoRecord)?.of(object)
     }
 
     /// Reads objects of any kind, reusing those already read.
@@ -183,7 +218,7 @@ impl Observed {
         if let Some(why) = unreadable.first() {
             return Err(format!("{why}; {READS_ALL}"));
         }
-        objects.retain(|object| !jobs::is_hook(&object.value));
+        objects.retain(|object| !hooks::is_hook(&object.value));
         let references: Vec<_> = objects.iter().map(|object| self.reference(object)).collect();
         let live = self.objects(&references).into_iter().zip(references).map(|(live, it)| {
             live.map_err(|why| format!("read the live {} {}: {why}; {READS_ALL}", it.kind, it.name))
@@ -328,8 +363,8 @@ fn release(
     if configured.is_some() {
         return Ok(configured);
     }
-    let found = observed.objects.values().filter_map(|fetched| fetched.as_ref().ok()?.as_ref());
-    let mut names: Vec<&str> = found.filter_map(cluster::Found::release_name).collect();
+    let mut names: Vec<&str> =
+        observed.workloads().filter_map(cluster::Found::release_name).collect();
     if names.is_empty() {
         let others = observed.all.iter().filter_map(|(_, live)| live.as_ref());
         let name = "/metadata/annotations/meta.helm.sh~1release-name";

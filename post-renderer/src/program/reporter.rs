@@ -1,8 +1,8 @@
-//! Reports the outcome in the report file, on standard error, and on the terminal.
+//! Reports the outcome in the report file, on standard error, and as alerts.
 
 use std::{
-    env, fs,
-    io::{self, IsTerminal as _, Write as _},
+    env,
+    io::{self, Write as _},
     panic,
     path::PathBuf,
     sync::{Arc, Mutex, PoisonError},
@@ -12,6 +12,7 @@ use belay_engine::post_render::one_line;
 
 use crate::{
     program::{
+        alert,
         cli::{Format, Reporting},
         output,
     },
@@ -26,11 +27,13 @@ pub(super) struct Reporter {
     /// False only for `--explain` outside Helm, where nothing treats the output as manifests.
     writes_manifests: bool,
     quiet: bool,
+    /// Helm's process ID.
+    helm: Option<u32>,
     progress: Arc<Mutex<Report>>,
 }
 
 impl Reporter {
-    pub(super) fn new(options: Reporting, under_helm: bool) -> Self {
+    pub(super) fn new(options: Reporting, under_helm: bool, helm: Option<u32>) -> Self {
         let given = options.log_file.filter(|path| !path.as_os_str().is_empty());
         Self {
             log_file: given
@@ -38,6 +41,7 @@ impl Reporter {
             format: options.format,
             writes_manifests: under_helm || !options.explain,
             quiet: options.quiet,
+            helm,
             progress: Arc::default(),
         }
     }
@@ -66,15 +70,17 @@ impl Reporter {
     pub(super) fn succeed(&self, report: &Report) -> String {
         let text = self.format(report);
         self.save(&text);
-        report.alerts.iter().for_each(|alert| self.tell_terminal(alert));
+        self.alert(&report.alerts);
         text
     }
 
     /// Reports a failure on all outputs. The error comes last, because Helm 3 shows the end most
     /// visibly.
     pub(super) fn fail(&self, report: Report, why: String) {
-        let error = self.fail_without_stderr(&report, why);
+        let (error, is_shown) = self.fail_without_stderr(&report, why);
         let shown = match self.format {
+            // Helm 3 prints this too, and would repeat the error.
+            Format::Text if is_shown => report.facts(),
             Format::Text => {
                 format!(
                     "{}belay: {}\n",
@@ -87,8 +93,8 @@ impl Reporter {
         let _ = io::stderr().write_all(shown.as_bytes());
     }
 
-    /// Returns the error with the report's path appended.
-    pub(super) fn fail_without_stderr(&self, report: &Report, why: String) -> String {
+    /// Returns the error with the report's path appended, and whether Helm's standard error has it.
+    pub(super) fn fail_without_stderr(&self, report: &Report, why: String) -> (String, bool) {
         if self.writes_manifests {
             output::write_failure();
         }
@@ -97,8 +103,8 @@ impl Reporter {
             Some(path) => why + &format!("; report: {}", path.display()),
             None => why + "; no report could be kept",
         };
-        self.tell_terminal(&error);
-        error
+        let is_shown = self.alert(std::slice::from_ref(&error));
+        (error, is_shown)
     }
 
     fn save(&self, text: &str) -> Option<&PathBuf> {
@@ -112,22 +118,14 @@ impl Reporter {
         }
     }
 
-    /// Writes to the terminal directly. Helm 4 hides a post-renderer's standard error, and Helm 3
-    /// shows it only after a failure.
-    fn tell_terminal(&self, line: &str) {
-        if self.quiet || io::stderr().is_terminal() {
-            return;
-        }
-        let device = if cfg!(windows) { "CONOUT$" } else { "/dev/tty" };
-        if let Ok(mut terminal) = fs::OpenOptions::new().write(true).open(device) {
-            let _ = terminal.write_all(format!("belay: {}\n", one_line(line)).as_bytes());
-        }
+    fn alert(&self, lines: &[String]) -> bool {
+        !self.quiet && alert::show(self.helm, lines)
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::process::Command;
+    use std::{fs, process::Command};
 
     use super::*;
 
@@ -139,7 +137,7 @@ mod tests {
         if let Some(log_file) = env::var_os(LOG_FILE) {
             let log_file = Some(log_file.into());
             let options = Reporting { log_file, format: Format::Text, explain: false, quiet: true };
-            Reporter::new(options, false).catch_panics();
+            Reporter::new(options, false, None).catch_panics();
             output::write(b"kind: Cut").unwrap();
             panic!("on purpose");
         }

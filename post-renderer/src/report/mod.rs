@@ -45,7 +45,7 @@ pub struct Report {
     pub fields: Vec<FieldLine>,
     /// Warnings and other notes.
     pub notes: Vec<String>,
-    /// Terminal warnings that a change in the chart may not be applied, although the run succeeds.
+    /// The notes that are warnings, for Helm's standard error.
     #[serde(skip)]
     pub alerts: Vec<String>,
 }
@@ -166,6 +166,22 @@ impl Report {
             notes: Vec::new(),
             alerts: Vec::new(),
         }
+    }
+
+    /// Adds notes that people must see, each once.
+    pub fn warn(&mut self, warnings: impl IntoIterator<Item = String>) {
+        for warning in warnings {
+            if !self.alerts.contains(&warning) {
+                self.notes.push(warning.clone());
+                self.alerts.push(warning);
+            }
+        }
+    }
+
+    /// Formats only where the run looked, and how Helm applies.
+    pub fn facts(self) -> String {
+        let Self { server, context, namespace, release, apply, .. } = self;
+        Self { server, context, namespace, release, apply, ..Self::new() }.text()
     }
 
     /// Formats the report with one line per fact, decision, note and error.

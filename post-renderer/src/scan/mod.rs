@@ -38,7 +38,7 @@ use crate::{
 pub const FILENAME_ANNOTATION: &str = "postrenderer.helm.sh/postrender-filename";
 
 /// Marks an object as a Helm hook.
-pub const HOOK_ANNOTATION: &str = "helm.sh/hook";
+pub const HOOK_ANNOTATION: &str = belay_engine::post_render::hooks::ANNOTATION;
 
 const MAX_ALIASED_NODES: usize = 400_000;
 const TOO_MANY_ALIASES: &str = "the aliases of its document expand to more than 400,000 nodes";

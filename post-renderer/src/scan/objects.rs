@@ -6,9 +6,9 @@ use belay_connect::{
 };
 use belay_engine::post_render::item_index;
 use belay_ownership::{Element, FieldPath};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use crate::scan::{FILENAME_ANNOTATION, Manifest, field::index, libyaml};
+use crate::scan::{FILENAME_ANNOTATION, HOOK_ANNOTATION, Manifest, field::index, libyaml};
 
 /// An object of any kind.
 #[derive(Debug, Clone)]
@@ -66,11 +66,17 @@ impl Manifest<'_> {
 fn flatten(document: usize, mut value: Value, root: FieldPath, into: &mut Vec<Object>) {
     let Some(kind) = value["kind"].as_str() else { return };
     let lent = kind.strip_suffix("List").map(|kind| (value["apiVersion"].clone(), kind.to_owned()));
+    let hook = value["metadata"]["annotations"].get(HOOK_ANNOTATION).cloned();
     if let (Some((api_version, kind)), Some(Value::Array(items))) = (lent, value.get_mut("items")) {
         for (at, mut item) in items.drain(..).enumerate() {
             if let Some(fields) = item.as_object_mut() {
                 fields.entry("apiVersion").or_insert_with(|| api_version.clone());
                 fields.entry("kind").or_insert_with(|| kind.clone().into());
+            }
+            // Helm reads the annotation from the document, so it covers all items.
+            if let (Some(phases), Some(Value::Object(metadata))) = (&hook, item.get_mut("metadata"))
+            {
+                metadata.insert("annotations".to_owned(), json!({ HOOK_ANNOTATION: phases }));
             }
             flatten(
                 document,

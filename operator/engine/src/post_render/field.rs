@@ -3,10 +3,13 @@
 use belay_ownership::{Element, FieldPath, Identity};
 use serde_json::Value;
 
-use super::{Apply, Mode, Settings, history::UnknownPrevious, is_helm, memo::Memo, one_line};
+use super::{Apply, Mode, Settings, is_helm, memo::Memo, one_line, replicas};
 
 /// Values are truncated to this many characters in the report.
 const MAX_SHOWN_CHARS: usize = 120;
+
+/// How many characters are shown before the first difference of two long values.
+const LEAD_CHARS: usize = 30;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldDecision {
@@ -52,8 +55,8 @@ pub struct FieldVerdict {
     pub reason: String,
     /// Records the chart's value for the next upgrade.
     pub memo: Option<Memo>,
-    /// Set if the live value is kept although the chart may have changed the field.
-    pub unknown_previous: Option<UnknownPrevious>,
+    /// What people must know. It continues a sentence whose subject is the field.
+    pub warning: Option<String>,
 }
 
 impl FieldVerdict {
@@ -63,16 +66,7 @@ impl FieldVerdict {
         (chart, live): (Value, Value),
         reason: String,
     ) -> Self {
-        Self {
-            decision,
-            path,
-            container: None,
-            chart,
-            live,
-            reason,
-            memo: None,
-            unknown_previous: None,
-        }
+        Self { decision, path, container: None, chart, live, reason, memo: None, warning: None }
     }
 
     /// Formats the line in the report, such as `preserve Deployment shop/web .spec.replicas 2 -> 5
@@ -86,12 +80,29 @@ impl FieldVerdict {
         };
         let slash = if namespace.is_empty() { "" } else { "/" };
         let field = self.container.clone().unwrap_or_else(|| self.path.to_string());
-        let mut values = shown(kind, &self.chart);
-        if self.decision.keeps() {
-            values = format!("{values} -> {}", shown(kind, &self.live));
-        }
+        let values = if self.decision.keeps() {
+            shown(kind, [&self.chart, &self.live]).join(" -> ")
+        } else {
+            shortened(&text(kind, &self.chart), 0)
+        };
         let reason = &self.reason;
         one_line(&format!("{word} {kind} {namespace}{slash}{name} {field} {values} ({reason})"))
+    }
+
+    /// Formats the warnings about this field. They never show a value of a Secret.
+    pub fn warnings(&self, kind: &str, namespace: &str, name: &str) -> Vec<String> {
+        let slash = if namespace.is_empty() { "" } else { "/" };
+        let object = format!("{kind} {namespace}{slash}{name}");
+        let own = self.warning.iter().map(|warning| format!("{} of {object} {warning}", self.path));
+        let stays_stopped = self.decision.keeps()
+            && self.path == replicas::path()
+            && self.live == 0
+            && self.chart != 0;
+        let stopped = stays_stopped.then(|| {
+            let start = replicas::how_to_start((kind, namespace, name), &self.chart);
+            format!("{object} stays at 0 replicas ({}); {start}", self.reason)
+        });
+        own.chain(stopped).collect()
     }
 }
 
@@ -112,32 +123,65 @@ pub fn is_secret(kind: &str) -> bool {
     kind == "Secret"
 }
 
-/// Formats a value for the report, hiding it if `kind` is Secret.
-pub fn shown(kind: &str, value: &Value) -> String {
-    let text = match value {
-        Value::Null => return "(none)".to_owned(),
-        _ if is_secret(kind) => return "(hidden)".to_owned(),
+/// Formats two values of a field, hiding them if `kind` is Secret. Long ones start shortly before
+/// their first difference.
+pub fn shown(kind: &str, values: [&Value; 2]) -> [String; 2] {
+    let [one, other] = values.map(|value| text(kind, value));
+    let same = one.chars().zip(other.chars()).take_while(|(a, b)| a == b).count();
+    let is_long =
+        one != other && [&one, &other].iter().any(|it| it.chars().count() > MAX_SHOWN_CHARS);
+    let from = if is_long { same.saturating_sub(LEAD_CHARS) } else { 0 };
+    [shortened(&one, from), shortened(&other, from)]
+}
+
+fn text(kind: &str, value: &Value) -> String {
+    match value {
+        Value::Null => "(none)".to_owned(),
+        _ if is_secret(kind) => "(hidden)".to_owned(),
         Value::String(text) if !text.is_empty() && !text.contains(char::is_whitespace) => {
             text.clone()
         }
         other => other.to_string(),
-    };
-    match text.char_indices().nth(MAX_SHOWN_CHARS) {
-        Some((end, _)) => format!("{}...", &text[..end]),
-        None => text,
     }
+}
+
+fn shortened(text: &str, from: usize) -> String {
+    let mut rest = text.chars().skip(from);
+    let part: String = rest.by_ref().take(MAX_SHOWN_CHARS).collect();
+    let dots = |is_cut| if is_cut { "..." } else { "" };
+    format!("{}{part}{}", dots(from > 0), dots(rest.next().is_some()))
 }
 
 impl Settings {
     /// Chooses how to keep a field that another manager owns, and that therefore survives a strip.
     pub(super) fn keep(&self) -> FieldDecision {
-        match (self.apply, self.mode) {
-            (Apply::ServerSide, Mode::Auto | Mode::Strip) if !self.force => FieldDecision::Strip,
-            _ => FieldDecision::Preserve,
+        if self.may_strip() && self.mode != Mode::Preserve {
+            FieldDecision::Strip
+        } else {
+            FieldDecision::Preserve
         }
+    }
+
+    pub(super) fn may_strip(&self) -> bool {
+        self.apply == Apply::ServerSide && !self.force && !self.may_vanish
     }
 
     pub(super) fn is_helm(&self, owner: &Identity) -> bool {
         is_helm(owner.manager()) || owner.manager() == self.helm
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_values_are_shown_where_they_differ() {
+        let [one, other] = ["1", "2"].map(|it| Value::from(format!("{0}{it}{0}", "é".repeat(200))));
+        let expected =
+            ["1", "2"].map(|it| format!("...{}{it}{}...", "é".repeat(30), "é".repeat(89)));
+        assert_eq!(shown("ConfigMap", [&one, &other]), expected);
+        assert_eq!(shown("Secret", [&one, &other]), ["(hidden)"; 2]);
+        assert_eq!(shown("ConfigMap", [&"a".into(), &Value::Null]), ["a", "(none)"]);
     }
 }

@@ -53,11 +53,12 @@ impl Drift {
         newest: Previous<'_>,
         settings: &Settings,
     ) -> bool {
-        let (path, live, owners) = (&self.path, &self.live, &self.owners);
+        let (path, owners) = (&self.path, &self.owners);
         // Do not use `self.chart`, which the API server has normalized.
-        let field = CurrentField { path, chart: newest.stored(path), live, owners };
+        let field = CurrentField { path, chart: newest.stored(path), owners };
         !newest.memos().contains_key(path)
-            && older.rendered(field, settings).is_ok_and(|memo| !memo.is(field.chart))
+            && older.rendered(field, settings).map_or(true, |memo| !memo.is(field.chart))
+            && (older.stored(path) != field.chart || older.memos().contains_key(path))
     }
 }
 
@@ -76,7 +77,7 @@ impl Comparison {
                         put(&mut self.body, path.elements(), chart.clone()).is_some();
                     continue;
                 }
-                Err(digest) => format!("sha256:{digest}").into(),
+                Err(shown) => shown.into(),
             };
             let mut drift = self.drift_of(path, chart, settings);
             drift.conflicts = server_side && !drift.owners.is_empty();
@@ -186,7 +187,7 @@ pub(super) fn is_built_in(api_version: &str) -> bool {
 }
 
 /// Sets a field whose parent exists.
-fn put(object: &mut Value, path: &[Element], value: Value) -> Option<()> {
+pub(super) fn put(object: &mut Value, path: &[Element], value: Value) -> Option<()> {
     match path {
         [Element::Field(key)] => {
             object.as_object_mut()?.insert(key.to_string(), value);
@@ -202,7 +203,7 @@ fn put(object: &mut Value, path: &[Element], value: Value) -> Option<()> {
 }
 
 /// Whether `whole` contains every value in `part`.
-fn is_part(part: &Value, whole: &Value) -> bool {
+pub(super) fn is_part(part: &Value, whole: &Value) -> bool {
     match (part, whole) {
         (Value::Object(part), _) => part.iter().all(|(key, part)| is_part(part, &whole[key])),
         (Value::Array(part), Value::Array(whole)) => {

@@ -2,14 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use belay_ownership::{FieldPath, Identity, Operation};
+use belay_ownership::{Element, FieldPath, Identity, Operation};
 use serde_json::Value;
 
 use super::{
     Apply, Mode, Settings,
     comparison::with_string_data_as_data,
     memo::{MARK, Memo},
-    record::Record,
+    random,
+    record::{Record, decoded},
 };
 
 /// Group, kind, namespace and name.
@@ -32,6 +33,8 @@ struct Revision {
 #[derive(Debug)]
 struct Stored {
     object: Value,
+    /// The path of its template.
+    source: String,
     memos: BTreeMap<FieldPath, Memo>,
     has_damaged_memo: bool,
 }
@@ -53,8 +56,14 @@ pub enum UnknownPrevious {
     #[error("a comment in revision {0} was edited, or a newer belay wrote it")]
     Damaged(u64),
     /// Older versions of `belay` edited fields without leaving a comment.
-    #[error("an earlier belay may have edited revision {0}")]
+    #[error("an earlier belay may have edited revision {0}, which has no comments")]
     Unmarked(u64),
+    /// The revision's comment says so.
+    #[error("it was unknown in revision {0} already")]
+    Unsettled(u64),
+    /// Only a failed revision has the object, and Helm may not have applied it.
+    #[error("revision {0} failed, and may not have delivered it")]
+    Failed(u64),
 }
 
 /// A field's current state.
@@ -63,7 +72,6 @@ pub struct CurrentField<'a> {
     pub path: &'a FieldPath,
     /// The value that the chart renders, or null.
     pub chart: &'a Value,
-    pub live: &'a Value,
     pub owners: &'a [Identity],
 }
 
@@ -81,11 +89,13 @@ impl History {
                 let comments = document.lines().filter_map(|line| line.strip_prefix(MARK));
                 let memos: Vec<_> = comments.map(Memo::parse).collect();
                 has_memos |= !memos.is_empty();
+                let source = document.lines().find_map(|line| line.strip_prefix("# Source: "));
                 for object in read(document) {
                     let key = key(&object, namespace);
                     let own = |memo: &Memo| Some((memo.path_in(&key[1], &key[3])?, memo.clone()));
                     let stored = Stored {
                         object: with_string_data_as_data(object).0,
+                        source: source.unwrap_or_default().to_owned(),
                         memos: memos.iter().flatten().filter_map(own).collect(),
                         has_damaged_memo: memos.contains(&None),
                     };
@@ -101,13 +111,32 @@ impl History {
     }
 
     pub fn of(&self, object: &Value) -> Result<Previous<'_>, UnknownPrevious> {
-        let key = key(object, &self.namespace);
         let absent =
             || UnknownPrevious::NoRecord("the release's record lacks this object".to_owned());
-        let mut revisions = self.revisions.iter();
-        revisions
-            .find_map(|revision| Some(Previous { revision, stored: revision.objects.get(&key)? }))
-            .ok_or_else(absent)
+        self.each(object).next().ok_or_else(absent)
+    }
+
+    /// Returns an object as each revision has it.
+    pub fn each(&self, object: &Value) -> impl Iterator<Item = Previous<'_>> + use<'_> {
+        let key = key(object, &self.namespace);
+        let revisions = self.revisions.iter();
+        revisions.filter_map(move |revision| {
+            Some(Previous { revision, stored: revision.objects.get(&key)? })
+        })
+    }
+
+    /// The objects of the first record. Helm deletes those that the next manifest lacks.
+    pub fn current(&self) -> impl Iterator<Item = Previous<'_>> {
+        let first = self.revisions.iter().take(1);
+        first.flat_map(|revision| {
+            revision.objects.values().map(move |stored| Previous { revision, stored })
+        })
+    }
+
+    /// Whether these are the same object, in whichever API version.
+    pub fn is_same(&self, one: &Value, other: &Value) -> bool {
+        one["metadata"]["name"] == other["metadata"]["name"]
+            && key(one, &self.namespace) == key(other, &self.namespace)
     }
 }
 
@@ -120,9 +149,34 @@ fn key(object: &Value, namespace: &str) -> Key {
 }
 
 impl<'h> Previous<'h> {
+    /// The whole object, with `belay`'s edits.
+    pub fn object(self) -> &'h Value {
+        &self.stored.object
+    }
+
+    pub fn record(self) -> &'h Record {
+        &self.revision.record
+    }
+
+    /// Whether the object's template shows that it renders a new value for this field each time.
+    pub fn is_random(self, path: &FieldPath) -> bool {
+        let template = self.record().template(&self.stored.source);
+        template.is_some_and(|template| random::is_random(template, self.object(), path))
+    }
+
     /// Returns the value that Helm diffs against, which includes `belay`'s edits. Null if absent.
     pub fn stored(self, path: &FieldPath) -> &'h Value {
         path.value_in(&self.stored.object).unwrap_or(&Value::Null)
+    }
+
+    /// Returns a stored string. A Secret's `stringData` is found too.
+    pub fn text(self, path: &FieldPath) -> Option<String> {
+        match path.elements() {
+            [Element::Field(map), Element::Field(key)] if &**map == "stringData" => {
+                decoded(self.object()["data"][&**key].as_str()?)
+            }
+            _ => self.stored(path).as_str().map(str::to_owned),
+        }
     }
 
     /// The fields that `belay` edited.
@@ -138,7 +192,11 @@ impl<'h> Previous<'h> {
     ) -> Result<Memo, UnknownPrevious> {
         let (revision, stored) = (self.revision.record.revision, self.stored(field.path));
         if let Some(memo) = self.stored.memos.get(field.path) {
-            Ok(memo.clone())
+            if memo.is_unknown() {
+                Err(UnknownPrevious::Unsettled(revision))
+            } else {
+                Ok(memo.clone())
+            }
         } else if stored != field.chart && self.stored.has_damaged_memo {
             Err(UnknownPrevious::Damaged(revision))
         } else if stored != field.chart && self.may_be_edited(field, settings) {
@@ -149,7 +207,7 @@ impl<'h> Previous<'h> {
     }
 
     /// Whether an older `belay`, rather than the chart, may have written a stored value that has no
-    /// comment. The chart's templates and values in the record usually settle this.
+    /// comment.
     fn may_be_edited(self, field: CurrentField<'_>, settings: &Settings) -> bool {
         let (Revision { record, has_memos, .. }, stored) = (self.revision, self.stored(field.path));
         // A client-side patch makes Helm the owner only of fields that it changes, so never of a
@@ -160,16 +218,7 @@ impl<'h> Previous<'h> {
             return false;
         }
         let server_side = record.apply == Apply::ServerSide;
-        if stored.is_null() {
-            return server_side;
-        }
-        let (is_live, preserves) =
-            (stored == field.live, !server_side || settings.mode == Mode::Preserve);
-        match (record.can_render(stored), record.can_render(field.chart)) {
-            (true, false) => false,
-            (false, true) => is_live || preserves,
-            _ => is_live && preserves,
-        }
+        if stored.is_null() { server_side } else { !server_side || settings.mode == Mode::Preserve }
     }
 }
 
@@ -186,22 +235,23 @@ mod tests {
         Memo::new("Pool", name, &FieldPath::of_fields(["size"]), &value.into()).comment()
     }
 
-    /// The previous chart's values contain 2 and 3, and the live value is 5. `Ok` holds whether the
-    /// chart is unchanged.
+    fn unknown() -> String {
+        Memo::new("Pool", "a", &FieldPath::of_fields(["size"]), &2.into()).unknown().comment()
+    }
+
+    /// `Ok` holds whether the chart is unchanged.
     #[rstest]
     #[case::unchanged("csa", json!(2), String::new(), 2, Ok(true))]
-    #[case::changed("csa", json!(2), String::new(), 8, Ok(false))]
-    #[case::changed_to_another_of_its_values("csa", json!(2), String::new(), 3, Ok(false))]
-    #[case::changed_and_computed("csa", json!(7), String::new(), 8, Ok(false))]
+    #[case::changed("ssa", json!(2), String::new(), 8, Ok(false))]
+    #[case::changed_beside_a_comment("csa", json!(2), comment("b", 2), 8, Ok(false))]
     #[case::added("csa", json!(null), String::new(), 2, Ok(false))]
     #[case::preserved("csa", json!(5), comment("a", 2), 2, Ok(true))]
     #[case::preserved_then_changed("csa", json!(5), comment("a", 2), 3, Ok(false))]
     #[case::stripped("ssa", json!(null), comment("a", 2), 2, Ok(true))]
     #[case::added_beside_a_comment("ssa", json!(null), comment("b", 2), 2, Ok(false))]
     #[case::preserved_without_a_comment("csa", json!(5), String::new(), 2, UNMARKED)]
-    #[case::preserved_and_moved_since("csa", json!(4), String::new(), 2, UNMARKED)]
     #[case::stripped_without_a_comment("ssa", json!(null), String::new(), 2, UNMARKED)]
-    #[case::applied_by_both("ssa", json!(5), String::new(), 8, Ok(false))]
+    #[case::unsettled("csa", json!(5), unknown(), 2, Err(UnknownPrevious::Unsettled(4)))]
     #[case::damaged("csa", json!(5), comment("a", 2).replace(":2", ":1"), 2, Err(UnknownPrevious::Damaged(4)))]
     fn a_revision_tells_whether_the_chart_changed_a_field(
         #[case] method: &str,
@@ -212,13 +262,13 @@ mod tests {
     ) {
         let object = json!({ "kind": "Pool", "metadata": { "name": "a" }, "size": stored });
         let record = json!({
-            "name": "web", "version": 4, "apply_method": method, "config": { "sizes": [2, 3] },
+            "name": "web", "version": 4, "apply_method": method,
             "manifest": format!("---\n# Source: a\n{comment}\n{object}"),
         });
         let read = |text: &str| vec![text.lines().last().unwrap().parse().unwrap()];
         let history = History::new("shop", [serde_json::from_value(record).unwrap()], read);
         let (path, chart) = (FieldPath::of_fields(["size"]), json!(chart));
-        let field = CurrentField { path: &path, chart: &chart, live: &json!(5), owners: &[] };
+        let field = CurrentField { path: &path, chart: &chart, owners: &[] };
         let rendered = history.of(&object).unwrap().rendered(field, &Settings::default());
         assert_eq!(rendered.map(|memo| memo.is(&chart)), expected);
     }

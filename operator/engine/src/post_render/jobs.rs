@@ -4,7 +4,7 @@
 use belay_ownership::{Element, FieldPath};
 use serde_json::Value;
 
-use super::{FetchError, FieldDecision, FieldVerdict, reference, version_of};
+use super::{FetchError, FieldDecision, FieldVerdict, hooks::is_hook, reference, version_of};
 
 /// A workload's live image that is kept instead of the chart's.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,6 +12,7 @@ pub struct KeptImage {
     /// For example `Deployment shop/web`.
     pub workload: String,
     pub namespace: String,
+    pub container: String,
     pub chart: String,
     pub live: String,
 }
@@ -24,10 +25,6 @@ pub struct Image<'o> {
     pub list: &'static str,
     pub container: &'o str,
     pub image: &'o str,
-}
-
-pub fn is_hook(object: &Value) -> bool {
-    object["metadata"]["annotations"].get("helm.sh/hook").is_some()
 }
 
 /// Whether an object takes its image from a workload.
@@ -73,6 +70,15 @@ pub fn decide(
 ) -> Vec<FieldVerdict> {
     let verdict = |Image { path, container, image, .. }| {
         let (live_image, reason) = live_image(image, namespace, kept)?;
+        let warning = match live {
+            Ok(None) => {
+                kept.iter().find(|one| one.chart == image && one.live != live_image).map(|other| {
+                    format!("gets {live_image}, but {} runs {}", other.workload, other.live)
+                })
+            }
+            Err(FetchError::Forbidden(why)) => Some(format!("may not run {live_image}: {why}")),
+            _ => None,
+        };
         let (decision, value, reason) = match live {
             Ok(None) => (FieldDecision::Preserve, live_image.into(), reason),
             Ok(Some(job)) => {
@@ -88,7 +94,7 @@ pub fn decide(
             }
         };
         let verdict = FieldVerdict::new(decision, path, (image.into(), value), reason);
-        Some(FieldVerdict { container: Some(container.to_owned()), ..verdict })
+        Some(FieldVerdict { container: Some(container.to_owned()), warning, ..verdict })
     };
     images(object).into_iter().filter_map(verdict).collect()
 }
@@ -140,6 +146,7 @@ mod tests {
             [("shop", "1.10.0"), ("stage", "2.0.0"), ("shop", "1.9.0")].map(|(namespace, tag)| {
                 KeptImage {
                     workload: String::new(),
+                    container: String::new(),
                     namespace: namespace.to_owned(),
                     chart: "web:1.0.0".to_owned(),
                     live: format!("web:{tag}"),

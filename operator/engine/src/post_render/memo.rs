@@ -14,7 +14,7 @@ use sha2::{Digest as _, Sha256};
 use super::{field::kind_and_name, is_secret};
 
 /// The comment's prefix, in all versions of the format.
-pub(super) const MARK: &str = "# belay-chart-value:";
+pub const MARK: &str = "# belay-chart-value:";
 
 const VERSION: &str = "v1";
 
@@ -39,6 +39,8 @@ enum Stored {
     /// Null if the chart does not render the field.
     Value(Value),
     Sha256(String),
+    /// The live value was kept although the chart may have changed the field.
+    Unknown(bool),
 }
 
 impl Memo {
@@ -57,6 +59,15 @@ impl Memo {
         Self::new(kind, name, path, chart)
     }
 
+    /// Records that the value which Helm delivered last is unknown.
+    pub(super) fn unknown(self) -> Self {
+        Self { chart: Stored::Unknown(true), ..self }
+    }
+
+    pub(super) fn is_unknown(&self) -> bool {
+        matches!(self.chart, Stored::Unknown(_))
+    }
+
     /// Whether `--keep-field` named the field.
     pub fn is_always_kept(&self) -> bool {
         self.always
@@ -71,14 +82,16 @@ impl Memo {
         match &self.chart {
             Stored::Value(stored) => stored == value,
             Stored::Sha256(stored) => *stored == digest(&self.object, &self.path, value),
+            Stored::Unknown(_) => false,
         }
     }
 
-    /// Returns the value, or its digest as the error.
-    pub(super) fn value(&self) -> Result<&Value, &str> {
+    /// Returns the value, or what to show in its place as the error.
+    pub(super) fn value(&self) -> Result<&Value, String> {
         match &self.chart {
             Stored::Value(value) => Ok(value),
-            Stored::Sha256(digest) => Err(digest),
+            Stored::Sha256(digest) => Err(format!("sha256:{digest}")),
+            Stored::Unknown(_) => Err("(unknown)".to_owned()),
         }
     }
 

@@ -2,7 +2,8 @@
 //! uses it for predictions.
 //!
 //! Preserving an image is always safe, but stripping is not. An image is stripped only if Helm is
-//! known to use server-side apply and another manager owns the image.
+//! known to use server-side apply, another manager owns the image, and none of the [`hooks`] runs
+//! first. [`way_back`] says when an upgrade breaks the rollback to a stripped revision.
 //!
 //! Other fields have their own rules: [`jobs`], [`replicas`], and [`Comparison::decide`] for any
 //! field. The last two use [`history`] to see whether the chart changed the field.
@@ -11,14 +12,17 @@ mod comparison;
 mod field;
 pub mod forecast;
 pub mod history;
+pub mod hooks;
 pub mod jobs;
 pub mod memo;
 mod owned;
 pub mod owners;
 mod question;
+mod random;
 pub mod record;
 pub mod replicas;
 mod report;
+pub mod way_back;
 
 pub use self::{
     comparison::Comparison,
@@ -60,21 +64,23 @@ pub fn decide(question: &Question<'_>, settings: &Settings) -> Verdict {
         Live::Unnamed => return warn(question, Vec::new(), "the manifest gives no name"),
         Live::Found(object) => object,
     };
-    let mut warnings = Vec::new();
-    if let Some(why) = another_release(object, settings) {
-        if !settings.take_ownership {
-            return fail(question, &why);
-        }
-        warnings.push(format!("{why}; --take-ownership takes it"));
-    }
-    let Some(container) = &object.container else {
-        return warn(question, warnings, "the live object has no container of this name");
+    let verdict = |warnings| match &object.container {
+        Some(container) => with_container(question, settings, object, container, warnings),
+        None => warn(question, warnings, "the live object has no container of this name"),
     };
-    with_container(question, settings, object, container, warnings)
+    let own = verdict(Vec::new());
+    let keeps = own.decision.image().is_some_and(|live| question.chart_image != Some(live));
+    // With nothing to keep, it is for Helm to refuse an object of another release.
+    match another_release(object, settings).filter(|_| keeps) {
+        Some(why) if settings.take_ownership => {
+            verdict(vec![format!("{why}; --take-ownership takes it")])
+        }
+        Some(why) => fail(question, &why),
+        None => own,
+    }
 }
 
-/// Returns a message if the object belongs to another release. Helm would refuse to touch it,
-/// unless given `--take-ownership`.
+/// Returns a message if the object belongs to another release.
 fn another_release(object: &LiveObject, settings: &Settings) -> Option<String> {
     let differs = |live: &Option<String>, ours: &Option<String>| {
         live.is_some() && ours.is_some() && live != ours
@@ -148,7 +154,7 @@ fn with_container(
     let keep = || {
         let image = container.image.clone();
         // Strip only if another manager owns the image.
-        let strips = ownership.other.is_some() && server_side && !settings.force;
+        let strips = ownership.other.is_some() && settings.may_strip();
         let reason = ownership.other.map_or("followed by Belay".to_owned(), Owner::to_string);
         (if strips { Decision::Strip { image } } else { Decision::Preserve { image } }, reason)
     };
@@ -189,7 +195,11 @@ fn forced(settings: &Settings, owner: &Owner, image: &str) -> Option<Row> {
         (Mode::Auto, _) => None,
         (Mode::Preserve, _) => Some((Decision::Preserve { image }, owner)),
         (Mode::Strip, Apply::ServerSide) if !settings.force => {
-            Some((Decision::Strip { image }, owner))
+            let strips = settings.may_strip();
+            Some((
+                if strips { Decision::Strip { image } } else { Decision::Preserve { image } },
+                owner,
+            ))
         }
         (Mode::Strip, Apply::ClientSide | Apply::ServerSide) => Some(refused(
             "--mode strip is refused: Helm applies on the client side or by replacement, which \
@@ -230,8 +240,7 @@ fn finish(
     if edits && settings.force && settings.apply == Apply::ServerSide {
         warnings.push("Helm refuses to replace by force under server-side apply".to_owned());
     }
-    let overridden = overridden.filter(|_| edits);
-    let mut notes = Vec::from_iter(overridden.clone());
+    let mut notes = Vec::from_iter(overridden.filter(|_| edits));
     let decision = match decision {
         Decision::Pass { warning } => {
             warnings.extend(warning);
@@ -242,7 +251,7 @@ fn finish(
             other
         }
     };
-    Verdict { notes, overridden, ..Verdict::new(question, decision, &reason) }
+    Verdict { notes, ..Verdict::new(question, decision, &reason) }
 }
 
 /// Detects a chart whose repository differs from both the live image and the annotations. Returns

@@ -1,5 +1,5 @@
 //! The rule for any rendered field that a controller owns. If the chart changed the field, Helm
-//! applies the change. Otherwise the live value is kept.
+//! applies the change. Otherwise the live value is kept. If that is unknown, Helm decides.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +11,13 @@ use super::{
     Apply, Comparison, FieldDecision, FieldVerdict, Settings,
     comparison::leaves,
     field::kind_and_name,
-    forecast::is_built_in,
+    forecast::{is_built_in, is_part, put},
     history::{CurrentField, Previous, UnknownPrevious},
     jobs,
     memo::Memo,
     owners::KeepField,
     record::decoded,
+    way_back::survives,
 };
 
 /// A rendered field that is owned by a manager that `--keep-owner` selects.
@@ -147,27 +148,92 @@ impl Comparison {
             .keep_fields
             .iter()
             .any(|one| one.covers(kind, name, &path) || one.covers(kind, name, &rendered_path));
-        let (chart, live, owners) = (&field.chart, &field.live, &self.owners(&path));
-        let present = CurrentField { path: &path, chart, live, owners };
-        let is_same = previous.clone().and_then(|it| Ok(it.rendered(present, settings)?.is(chart)));
-        if is_same == Ok(false) && !always {
-            let option = KeepField::new(kind, name, &rendered_path).to_string();
-            let why = format!(
-                " owns it, but the chart changed it; --keep-field {} would keep the live value",
-                quote(&option)
-            );
-            return field.verdict(FieldDecision::Pass, path, &why);
-        }
+        let option = quote(&KeepField::new(kind, name, &rendered_path).to_string()).to_string();
+        let (chart, owners) = (&field.chart, &self.owners(&path));
+        let is_protected = owners.iter().any(|owner| settings.always_kept(owner));
+        let is_same = previous.clone().and_then(|it| self.is_unchanged(&path, field, it, settings));
+        let unknown = match is_same {
+            _ if always => None,
+            Ok(true) => None,
+            Ok(false) => {
+                let why = format!(
+                    " owns it, but the chart changed it; --keep-field {option} would keep the live value"
+                );
+                return field.verdict(FieldDecision::Pass, path, &why);
+            }
+            Err(why) if is_protected => Some(why),
+            Err(why) => {
+                let warning = Some(format!(
+                    "is left to Helm although {} set it, because the chart's earlier value is \
+                     unknown: {why}. belay's --keep-field={option} would keep the live value",
+                    field.manager
+                ));
+                let detail = " owns it, but the chart may have changed it";
+                return FieldVerdict {
+                    warning,
+                    ..field.verdict(FieldDecision::Pass, path, detail)
+                };
+            }
+        };
         let needed = self.needed(&path, field, previous.ok(), settings);
         if needed == *chart {
             return field.verdict(FieldDecision::Pass, path, " owns it, and Helm leaves it alone");
         }
+        let memo = Memo::of(&self.body, &path, chart).always(always);
         FieldVerdict {
             live: needed,
-            memo: Some(Memo::of(&self.body, &path, chart).always(always)),
-            unknown_previous: is_same.err().filter(|_| !always),
+            memo: Some(if unknown.is_some() { memo.unknown() } else { memo }),
+            warning: unknown.map(|why| {
+                format!(
+                    "keeps its live value, because the chart's earlier one is unknown: {why}. If the \
+                     live value is right, pass --keep-field={option} to belay once; otherwise set the \
+                     chart's value with kubectl"
+                )
+            }),
             ..field.verdict(settings.keep(), path, if always { ", --keep-field" } else { "" })
         }
+    }
+
+    /// Whether the chart renders the value that Helm has delivered before.
+    fn is_unchanged(
+        &self,
+        path: &FieldPath,
+        field: &Shared,
+        previous: Previous<'_>,
+        settings: &Settings,
+    ) -> Result<bool, UnknownPrevious> {
+        let (chart, owners, record) = (&field.chart, &self.owners(path), previous.record());
+        let is_same = previous.rendered(CurrentField { path, chart, owners }, settings)?.is(chart);
+        // Helm names the release on each object that it writes, but one that survives an uninstall
+        // may have the name from before.
+        let was_written = self.live["metadata"]["annotations"]["meta.helm.sh/release-name"]
+            == record.name.as_str()
+            && !survives(&self.live);
+        if is_same
+            && record.status == "failed"
+            && !was_written
+            && !previous.memos().contains_key(path)
+        {
+            return Err(UnknownPrevious::Failed(record.revision));
+        }
+        Ok(is_same)
+    }
+
+    /// Returns the rendered object with the live values of these fields, which are written as in
+    /// their verdicts.
+    pub fn keeping(&self, shared: &SharedFields, kept: &[&FieldPath]) -> Value {
+        let mut object = self.body.clone();
+        for (path, field) in &shared.0 {
+            if kept.contains(&&self.rendered_path(path)) {
+                put(&mut object, path.elements(), field.live.clone());
+            }
+        }
+        object
+    }
+
+    /// Whether Helm would leave the live object as it is, which is valid, if it applied `object`.
+    pub fn stays_as_it_is(&self, object: &Value, previous: Previous<'_>) -> bool {
+        is_part(object, &self.live) && is_part(previous.object(), object)
     }
 
     /// Returns the smallest value to write that keeps the live one. Client-side apply later deletes
@@ -232,6 +298,28 @@ impl Comparison {
         }
         let reason = format!("the value of {} is not text; render it under data", verdict.reason);
         FieldVerdict { decision: FieldDecision::Fail, path, reason, ..verdict }
+    }
+}
+
+impl FieldVerdict {
+    /// Gives up the live value, because the API server refuses it beside the chart's other values.
+    #[must_use]
+    pub fn refused(self) -> Self {
+        let warning = format!(
+            "gets the chart's value, because the API server refuses the one from {} together with \
+             the rest of the chart",
+            self.reason
+        );
+        let reason =
+            format!("{} owns it, but its value would make the object invalid", self.reason);
+        Self { decision: FieldDecision::Pass, memo: None, warning: Some(warning), reason, ..self }
+    }
+
+    /// Puts the chart's value in place of the live one, for output that is printed and not applied.
+    #[must_use]
+    pub fn concealed(self) -> Self {
+        let reason = format!("{}; a dry run shows the chart's value", self.reason);
+        Self { live: self.chart.clone(), reason, ..self }
     }
 }
 

@@ -61,6 +61,14 @@ impl Settings {
                 && self.keep_owners.iter().any(covers)
     }
 
+    /// Whether the versions of `belay` that wrote no comments kept this owner's fields.
+    pub(super) fn always_kept(&self, owner: &Identity) -> bool {
+        self.keeps(owner)
+            && (self.names(owner)
+                || owner.subresource() == "scale"
+                || owner.manager() == "cert-manager-cainjector")
+    }
+
     pub(super) fn names(&self, owner: &Identity) -> bool {
         self.keep_owners.iter().any(|name| name == owner.manager())
     }

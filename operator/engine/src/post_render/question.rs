@@ -132,6 +132,9 @@ pub struct Settings {
     pub apply: Apply,
     /// Whether Helm replaces objects: `--force` in Helm 3, `--force-replace` in Helm 4.
     pub force: bool,
+    /// Whether an object may be deleted or changed before Helm applies it, as by a hook. A stripped
+    /// field would then be missing.
+    pub may_vanish: bool,
     /// `--owner`: the field managers whose images are kept.
     pub owners: Vec<String>,
     /// `--keep-owner`: the field managers whose other fields are kept.
@@ -156,6 +159,7 @@ impl Default for Settings {
             mode: Mode::Auto,
             apply: Apply::Unknown,
             force: false,
+            may_vanish: false,
             owners: vec!["belay-operator".to_owned()],
             keep_owners: vec![CONTROLLERS.to_owned()],
             keep_fields: Vec::new(),

@@ -1,5 +1,7 @@
 //! Parses the record of one revision of a Helm release.
 
+use std::collections::BTreeMap;
+
 use k8s_openapi::ByteString;
 use serde::Deserialize;
 use serde_json::Value;
@@ -44,6 +46,8 @@ pub struct Record {
     pub upgrade_hooks: Vec<String>,
     /// All text that the manifests are rendered from: templates, values and versions.
     sources: Vec<String>,
+    /// The index in `sources` of each template, by `CHART/TEMPLATE`.
+    templates: BTreeMap<String, usize>,
 }
 
 impl Record {
@@ -70,20 +74,9 @@ impl Record {
         format!("{}-{}", self.chart, self.version)
     }
 
-    /// Whether the chart contains every string and number in `value`, and so may have rendered it.
-    /// This misses values that a template computes or that a dependency holds.
-    pub fn can_render(&self, value: &Value) -> bool {
-        let mut words = Vec::new();
-        scalars(value, &mut words);
-        let is_known = |word: &str| word.is_empty() || self.mentions(word);
-        words.iter().all(|word| is_known(word) || decoded(word).is_some_and(|text| is_known(&text)))
-    }
-
-    /// Whether a template calls a function that returns a different value on each run.
-    pub fn is_random(&self) -> bool {
-        const FUNCTIONS: &str = "genCA genCAWithKey genPrivateKey genSelfSignedCert genSignedCert \
-            randAlpha randAlphaNum randAscii randBytes randNumeric uuidv4 htpasswd bcrypt";
-        FUNCTIONS.split(' ').any(|function| self.mentions(function))
+    /// The text of a template, unless it belongs to a dependency.
+    pub(super) fn template(&self, path: &str) -> Option<&str> {
+        self.sources.get(*self.templates.get(path)?).map(String::as_str)
     }
 }
 
@@ -158,12 +151,15 @@ impl From<Raw> for Record {
             .filter(|hook| hook.events.iter().flatten().any(|event| event.ends_with("-upgrade")))
             .map(|hook| hook.manifest.clone())
             .collect();
+        let mut templates = BTreeMap::new();
         for template in raw.chart.templates.unwrap_or_default() {
             let bytes = template.data.unwrap_or_default().0;
             let source = String::from_utf8_lossy(&bytes).into_owned();
+            let path = format!("{}/{}", metadata.name, template.name);
             if source.contains(BELAY_IMAGE) {
-                hooks.retain(|hook| hook.path != format!("{}/{}", metadata.name, template.name));
+                hooks.retain(|hook| hook.path != path);
             }
+            templates.insert(path, sources.len());
             sources.push(source);
         }
         scalars(&raw.chart.values, &mut sources);
@@ -189,6 +185,7 @@ impl From<Raw> for Record {
             hooks: hooks.into_iter().map(|hook| hook.manifest).collect(),
             upgrade_hooks,
             sources,
+            templates,
         }
     }
 }

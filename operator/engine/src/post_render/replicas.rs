@@ -2,15 +2,18 @@
 //!
 //! The rule looks for the autoscaler itself, not the field's owner: scaling to 0 erases the owner,
 //! and later scaling does not restore it. The live count wins, unless the chart stops the workload
-//! or starts one that it had stopped. An HPA does neither.
+//! or starts one that it had stopped. An HPA does neither. An autoscaler that the upgrade deletes does
+//! not count.
 
+use belay_api::shell::quote;
 use belay_ownership::{FieldPath, Identity};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{
-    FetchError, FieldDecision, FieldVerdict, Settings,
-    history::{CurrentField, Previous, UnknownPrevious},
+    Apply, FetchError, FieldDecision, FieldVerdict, Settings,
+    history::{CurrentField, History, Previous, UnknownPrevious},
     memo::Memo,
+    way_back::survives,
 };
 
 /// The API version, kind and resource of each autoscaler. ScaledObjects are listed because a paused
@@ -66,21 +69,41 @@ impl Replicas {
     }
 
     /// Whether the chart changed its count to 0, or from 0 for a workload that is still stopped.
+    /// `previous` starts with the deployed revision. A failed one after it counts too, since Helm
+    /// may have applied it.
     fn starts_or_stops(
         &self,
         autoscaler: &Autoscaler,
-        previous: Result<Previous<'_>, UnknownPrevious>,
+        previous: &Result<Vec<Previous<'_>>, UnknownPrevious>,
         settings: &Settings,
     ) -> Result<bool, UnknownPrevious> {
-        let (path, live) = (&path(), &self.live.into());
-        let field = CurrentField { path, chart: &self.chart, live, owners: &self.owners };
+        let field = CurrentField { path: &path(), chart: &self.chart, owners: &self.owners };
         let stops = self.chart == 0;
-        match previous?.rendered(field, settings) {
-            Ok(memo) => Ok(memo.is(&0.into()) != stops),
+        let deployed = previous.iter().flatten().next();
+        // Helm wrote the live count in a revision whose record is not at hand.
+        let is_helms_alone =
+            !self.owners.is_empty() && self.owners.iter().all(|owner| settings.is_helm(owner));
+        if is_helms_alone && deployed.is_none_or(|it| *it.stored(field.path) != self.live) {
+            return Ok(true);
+        }
+        let mut unknown = previous.as_ref().err().cloned();
+        for revision in previous.iter().flatten() {
+            match revision.rendered(field, settings) {
+                Ok(memo) if memo.is(&0.into()) != stops => return Ok(true),
+                Ok(_) => {}
+                Err(why) => unknown = unknown.or(Some(why)),
+            }
+        }
+        let skips_revisions = matches!(
+            previous.as_deref(),
+            Ok([deployed, failed]) if failed.record().revision.abs_diff(deployed.record().revision) > 1
+        );
+        match unknown {
             // With a plain HPA, the workload would not be running if the chart had already rendered
-            // 0.
-            Err(UnknownPrevious::Unmarked(_)) if stops && !autoscaler.is_keda => Ok(true),
-            Err(why) => Err(why),
+            // 0 all along.
+            _ if stops && !autoscaler.is_keda && (unknown.is_some() || skips_revisions) => Ok(true),
+            Some(why) => Err(why),
+            None => Ok(false),
         }
     }
 
@@ -127,6 +150,33 @@ pub fn autoscaler<'o>(
     })
 }
 
+/// Whether the upgrade deletes a live autoscaler, or replaces it with one of `rendered`. The HPA of
+/// a ScaledObject goes with it. `history` is called only for what may belong to a Helm release.
+pub fn is_outgoing<'h>(
+    live: &Value,
+    rendered: &[&Value],
+    history: impl FnOnce() -> Option<&'h History>,
+    settings: &Settings,
+) -> bool {
+    let (metadata, owner) = (&live["metadata"], &live["metadata"]["ownerReferences"][0]);
+    let is_owned = owner["kind"] == "ScaledObject";
+    let (of, name) = if is_owned { (owner, &owner["name"]) } else { (live, &metadata["name"]) };
+    if rendered.iter().any(|it| it["kind"] == of["kind"] && it["metadata"]["name"] == *name) {
+        return true;
+    }
+    let release = metadata["annotations"]["meta.helm.sh/release-name"].as_str();
+    if survives(live) || release.is_none() && !is_owned {
+        return false;
+    }
+    let metadata = json!({ "name": name, "namespace": metadata["namespace"] });
+    let object =
+        json!({ "apiVersion": of["apiVersion"], "kind": of["kind"], "metadata": metadata });
+    match history() {
+        Some(history) => history.current().any(|it| history.is_same(it.object(), &object)),
+        None => release.is_some() && release == settings.release.as_deref(),
+    }
+}
+
 /// Combines two searches. An autoscaler found by either counts. The result is "none" only if both
 /// succeeded.
 pub fn either(one: Search, other: Search) -> Search {
@@ -140,32 +190,65 @@ pub fn either(one: Search, other: Search) -> Search {
     }
 }
 
+/// No autoscaler may start a workload that is at 0, so a person has to.
+pub(super) fn how_to_start((kind, namespace, name): (&str, &str, &str), chart: &Value) -> String {
+    let (workload, count) =
+        (format!("{}/{name}", kind.to_lowercase()), chart.as_i64().unwrap_or(1));
+    format!(
+        "to start it, run `kubectl scale {} -n {} --replicas={count}`",
+        quote(&workload),
+        quote(namespace)
+    )
+}
+
 /// Decides replicas that [differ](Replicas::differ). Returns `None` if the chart merely changes a
 /// count that Helm set.
 pub fn decide<'h>(
-    (kind, name): (&str, &str),
+    (kind, namespace, name): (&str, &str, &str),
     replicas: &Replicas,
     autoscaler: &Search,
-    previous: impl FnOnce() -> Result<Previous<'h>, UnknownPrevious>,
+    previous: impl Fn() -> Result<Vec<Previous<'h>>, UnknownPrevious>,
     settings: &Settings,
 ) -> Option<FieldVerdict> {
     let live = replicas.live;
     let chart_decides = match autoscaler {
         Ok(Some(found)) if replicas.may_start_or_stop() => {
-            replicas.starts_or_stops(found, previous(), settings)
+            replicas.starts_or_stops(found, &previous(), settings)
         }
         _ => Ok(false),
     };
+    let deployed = || previous().ok()?.first().copied();
+    let sets_none = replicas.chart.is_null() && !settings.force;
+    // If Helm owns the field, stripping it would reset the count to 1.
+    let keep = if replicas.is_helms(settings) { FieldDecision::Preserve } else { settings.keep() };
+    let mut warning = None;
     let (decision, reason) = match autoscaler {
+        // A client-side patch does not touch a field that neither manifest has.
+        Ok(Some(found))
+            if chart_decides == Ok(true)
+                && sets_none
+                && settings.apply == Apply::ClientSide
+                && deployed().is_some_and(|it| it.stored(&path()).is_null()) =>
+        {
+            let start = how_to_start((kind, namespace, name), &replicas.chart);
+            warning =
+                Some(format!("stays at 0 from a failed revision, as the chart sets none; {start}"));
+            (FieldDecision::Pass, format!("a failed revision stopped it, despite {}", found.names))
+        }
         Ok(Some(found)) if chart_decides == Ok(true) => {
             let verb = if live == 0 { "starts" } else { "stops" };
             (FieldDecision::Pass, format!("the chart {verb} it, despite {}", found.names))
         }
-        // If Helm owns the field, stripping it would reset the count to 1.
-        Ok(Some(found)) if replicas.is_helms(settings) => {
-            (FieldDecision::Preserve, found.names.clone())
+        Ok(Some(found)) => (keep, found.names.clone()),
+        // Helm would delete the count that `belay` added, which plain Helm would have left alone.
+        Ok(None)
+            if sets_none
+                && deployed().is_some_and(|it| {
+                    it.memos().get(&path()).is_some_and(|it| it.is(&Value::Null))
+                }) =>
+        {
+            (keep, "the chart sets none".to_owned())
         }
-        Ok(Some(found)) => (settings.keep(), found.names.clone()),
         Ok(None) if is_left_over(&replicas.owners, autoscaler) => (
             FieldDecision::Pass,
             format!(
@@ -175,17 +258,29 @@ pub fn decide<'h>(
         ),
         Ok(None) if replicas.is_helms(settings) => return None,
         Ok(None) => (FieldDecision::Pass, format!("{live} live, but no autoscaler targets it")),
-        Err(FetchError::Forbidden(why)) => (
-            FieldDecision::Pass,
-            format!("warning: {live} live, and its autoscalers could not be listed: {why}"),
-        ),
+        Err(FetchError::Forbidden(why)) => {
+            let unlisted = format!("its autoscalers could not be listed: {why}");
+            warning = Some(format!("gets the chart's count instead of {live}, because {unlisted}"));
+            (FieldDecision::Pass, format!("warning: {live} live, and {unlisted}"))
+        }
         Err(FetchError::Failed(why)) => {
             (FieldDecision::Fail, format!("its autoscalers could not be listed: {why}"))
         }
     };
+    let mut memo = Memo::new(kind, name, &path(), &replicas.chart);
+    if let Err(why) = chart_decides {
+        memo = memo.unknown();
+        // A count that stays at 0 has a warning of its own.
+        warning = (live != 0).then(|| {
+            format!(
+                "keeps its live value, because the chart's earlier one is unknown: {why}. To stop \
+                 the workload, scale it to 0 with kubectl"
+            )
+        });
+    }
     Some(FieldVerdict {
-        memo: decision.keeps().then(|| Memo::new(kind, name, &path(), &replicas.chart)),
-        unknown_previous: chart_decides.err(),
+        memo: decision.keeps().then_some(memo),
+        warning,
         ..FieldVerdict::new(decision, path(), (replicas.chart.clone(), live.into()), reason)
     })
 }
@@ -193,7 +288,6 @@ pub fn decide<'h>(
 #[cfg(test)]
 mod tests {
     use rstest::rstest;
-    use serde_json::json;
 
     use super::*;
 
@@ -212,5 +306,23 @@ mod tests {
         let spec = json!({ "scaleTargetRef": target });
         let object = json!({ "apiVersion": version, "kind": "ScaledObject", "spec": spec });
         assert_eq!(autoscaler([&object], "Deployment", "web").is_some(), expected);
+    }
+
+    #[rstest]
+    #[case::its_owner_goes("idle", false, true)]
+    #[case::its_owner_is_replaced("new", true, true)]
+    #[case::its_owner_is_not_the_charts("new", false, false)]
+    fn kedas_hpa_goes_with_its_scaled_object(
+        #[case] owner: &str,
+        #[case] is_rendered: bool,
+        #[case] expected: bool,
+    ) {
+        let scaled = |name| json!({ "apiVersion": "keda.sh/v1alpha1", "kind": "ScaledObject", "name": name, "metadata": { "name": name } });
+        let record = serde_json::from_value(json!({ "name": "web" })).unwrap();
+        let history = History::new("shop", [record], |_| vec![scaled("idle")]);
+        let owner = scaled(owner);
+        let hpa = json!({ "metadata": { "namespace": "shop", "ownerReferences": [owner] } });
+        let rendered = Vec::from_iter(is_rendered.then_some(&owner));
+        assert_eq!(is_outgoing(&hpa, &rendered, || Some(&history), &Settings::default()), expected);
     }
 }

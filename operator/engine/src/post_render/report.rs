@@ -46,10 +46,8 @@ pub struct Verdict {
     /// The container's line in the report, such as `preserve Deployment shop/web app
     /// ghcr.io/acme/web:1.0.0 -> ghcr.io/acme/web:1.4.2 (belay-operator, Apply)`.
     pub sentence: String,
-    /// Further lines for the report, such as warnings about a preserved image.
+    /// Warnings about an image that is kept.
     pub notes: Vec<String>,
-    /// The note that the chart's higher version is ignored, if it is.
-    pub overridden: Option<String>,
 }
 
 impl Verdict {
@@ -69,7 +67,7 @@ impl Verdict {
         let sentence = format!(
             "{word} {kind} {namespace}{slash}{name} {container} {chart}{arrow} ({reason}{warning})"
         );
-        Self { decision, sentence: one_line(&sentence), notes: Vec::new(), overridden: None }
+        Self { decision, sentence: one_line(&sentence), notes: Vec::new() }
     }
 }
 

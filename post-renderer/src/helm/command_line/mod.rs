@@ -15,7 +15,7 @@ use clap::ValueEnum as _;
 
 use super::{
     Command, DryRun, Invocation, ParseProblem, Secret, ServerSide,
-    flags::{self, Arity, Flag, Meaning, Scope},
+    flags::{self, Arity, Flag, Learned, Meaning, Scope},
     parse_bool,
     pflag::{self, BadValue, Parsed},
 };
@@ -24,7 +24,12 @@ use super::{
 ///
 /// Relative paths are left for [`Invocation::resolve`].
 pub fn parse(args: &[String]) -> Invocation {
-    let word = command_word(args);
+    parse_with(args, &Learned::new()).0
+}
+
+/// Like [`parse`], with more flags known. Also returns the first flag that is still unknown.
+pub(super) fn parse_with(args: &[String], learned: &Learned) -> (Invocation, Option<String>) {
+    let word = command_word(args, learned);
     let command = word.and_then(|at| args.get(at)).map_or(Command::Foreign, |word| named(word));
     let scope = match command {
         Command::Install => Some(Scope::Install),
@@ -34,13 +39,16 @@ pub fn parse(args: &[String]) -> Invocation {
     };
     let mut draft = Draft::default();
     draft.invocation.command = command;
-    pflag::read(args, None, Scope::Root, &mut |flag, value| draft.set(flag, value));
+    pflag::read(args, None, Scope::Root, learned, &mut |flag, value| draft.set(flag, value));
     let Some(scope) = scope else {
-        return draft.finish().with_problem(ParseProblem::Command);
+        // An unknown flag may have taken the command for its value.
+        let before = &args[..word.unwrap_or(args.len())];
+        let unknown = pflag::read(before, None, Scope::Root, learned, &mut |_, _| Ok(())).unknown;
+        return (draft.finish().with_problem(ParseProblem::Command), unknown);
     };
     draft.early = mem::take(&mut draft.invocation.given);
-    let Parsed { names, problem } =
-        pflag::read(args, word, scope, &mut |flag, value| draft.set(flag, value));
+    let Parsed { names, problem, unknown } =
+        pflag::read(args, word, scope, learned, &mut |flag, value| draft.set(flag, value));
     let (release, unnamed) = match draft.release(&names, scope) {
         Ok(release) => (release, None),
         Err(problem) => (None, Some(problem)),
@@ -51,19 +59,20 @@ pub fn parse(args: &[String]) -> Invocation {
     for problem in [problem, unnamed, malformed].into_iter().flatten() {
         invocation = invocation.with_problem(problem);
     }
-    invocation
+    (invocation, unknown)
 }
 
 /// Finds the command as cobra does: the first argument that is neither a flag nor, judging by the
 /// global flags alone, a flag's value.
-fn command_word(args: &[String]) -> Option<usize> {
+fn command_word(args: &[String], learned: &Learned) -> Option<usize> {
     let mut at = 0;
     while let Some(word) = args.get(at) {
         if word == "--" {
             return None;
         }
+        let learned = learned.get(word).copied().filter(|flag| flag.known_to(Scope::Root));
         let stands_alone =
-            |flag: Option<&Flag>| flag.is_some_and(|flag| flag.arity != Arity::Value);
+            |flag: Option<&Flag>| flag.or(learned).is_some_and(|flag| flag.arity != Arity::Value);
         let takes_next = !word.contains('=')
             && match (word.strip_prefix("--"), word.as_bytes()) {
                 (Some(name), _) => !stands_alone(flags::long(name, Scope::Root)),
@@ -142,6 +151,7 @@ impl<'a> Draft<'a> {
             Meaning::ForceReplace => invocation.force_replace = on,
             Meaning::TakeOwnership => invocation.take_ownership = on,
             Meaning::RollbackOnFailure => invocation.rollback_on_failure = on,
+            Meaning::NoHooks => invocation.no_hooks = on,
             Meaning::GenerateName => self.generate_name = on,
             Meaning::NameTemplate => self.name_template = !text.is_empty(),
         }

@@ -16,7 +16,7 @@ use portable as platform;
 #[cfg(target_os = "linux")]
 use procfs as platform;
 
-use super::{Command, Invocation, ParseProblem, command_line};
+use super::{Command, Invocation, ParseProblem, ask::ask, unknown};
 
 /// Ends the search if reused process IDs form a loop.
 const MAX_ANCESTORS: usize = 64;
@@ -86,13 +86,17 @@ fn search(parent: u32, read: impl Fn(u32) -> Result<Process, String>) -> Parent 
         Ok(process) => process,
         Err(why) => return Parent::Hidden { why },
     };
-    let direct = identify(&process);
-    if direct.helm().is_some() {
-        return direct;
-    }
-    let ancestors = std::iter::successors(Some(process), |child| read(child.parent?).ok());
-    let helm = ancestors.skip(1).take(MAX_ANCESTORS).find_map(|one| match identify(&one) {
-        Parent::Helm(helm) if helm.post_renderer => Some(helm),
+    let direct = match identify(&process) {
+        Parent::Helm(helm) => return Parent::Helm(Invocation { process_id: Some(parent), ..helm }),
+        other => other,
+    };
+    let above = |(_, child): &(u32, Process)| Some((child.parent?, read(child.parent?).ok()?));
+    let mut ancestors =
+        std::iter::successors(Some((parent, process)), above).skip(1).take(MAX_ANCESTORS);
+    let helm = ancestors.find_map(|(id, one)| match identify(&one) {
+        Parent::Helm(helm) if helm.post_renderer => {
+            Some(Invocation { process_id: Some(id), ..helm })
+        }
         _ => None,
     });
     helm.map_or(direct, |helm| Parent::Helm(Invocation { behind_script: true, ..helm }))
@@ -113,7 +117,9 @@ fn identify(process: &Process) -> Parent {
         return Parent::Hidden { why: format!("the arguments of {program} do not show") };
     };
     let words: Vec<_> = arguments.iter().map(|one| one.to_string_lossy().into_owned()).collect();
-    let mut invocation = command_line::parse(&words);
+    let help = |command: &str| ask(executable.as_deref()?, &[command, "--help"]);
+    let mut invocation =
+        Invocation { executable: executable.clone(), ..unknown::parse(&words, help) };
     if arguments.iter().any(|one| one.to_str().is_none()) {
         invocation = invocation.with_problem(ParseProblem::Encoding);
     }

@@ -1,6 +1,7 @@
 //! The post-renderer under the real Helm 3 and Helm 4, against the real API server.
 
 mod agreement;
+mod alerts;
 mod charts;
 mod dialect;
 mod differential;
@@ -11,6 +12,7 @@ mod guide;
 mod helm_flags;
 mod hostile;
 mod hostile_input;
+mod incidents;
 mod lifetime;
 mod live_file;
 mod matrix;
@@ -22,4 +24,5 @@ mod runs;
 mod schema;
 mod scripts;
 mod stories;
+mod story;
 mod waits;

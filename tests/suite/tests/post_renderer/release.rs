@@ -1,11 +1,14 @@
 //! A Helm release whose chart a test rewrites between upgrades.
 
-use std::fs;
+use std::{fs, future::pending};
 
 use anyhow::Result;
 use belay_components::Binary;
 use belay_suite::helms::{Major, WEB};
-use belay_testkit::{Cluster, tool::Tool};
+use belay_testkit::{
+    Cluster,
+    tool::{Finished, Tool},
+};
 use serde_json::json;
 use tempfile::TempDir;
 use tokio::sync::OnceCell;
@@ -14,6 +17,18 @@ use crate::runs::Helm;
 
 /// The `apiVersion` of `Pool`, a custom resource without a schema.
 pub(crate) const POOLS: &str = "fields.example/v1";
+
+/// A hook that no node runs, so Helm waits until the test ends it.
+pub(crate) const HOOK: &str = "apiVersion: v1
+kind: Pod
+metadata: {name: hook, annotations: {helm.sh/hook: pre-upgrade, helm.sh/hook-delete-policy: hook-succeeded}}
+spec: {schedulerName: none, restartPolicy: Never, containers: [{name: app, image: 'tools:1'}]}
+";
+
+/// The lines that `belay` wrote to Helm's standard error.
+pub(crate) fn alerts(ended: &Finished) -> Vec<&str> {
+    ended.stderr.lines().filter(|line| line.starts_with("belay:")).collect()
+}
 
 /// How Helm applies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -27,6 +42,7 @@ pub(crate) struct Release {
     pub(crate) cluster: &'static Cluster,
     pub(crate) helm: Helm,
     pub(crate) namespace: String,
+    pub(crate) name: &'static str,
     pub(crate) mode: Mode,
     pub(crate) driver: &'static str,
     pub(crate) chart: TempDir,
@@ -43,17 +59,18 @@ impl Release {
         fs::write(chart.path().join("Chart.yaml"), "{apiVersion: v2, name: shop, version: 0.1.0}")?;
         let helm = Helm::new(if mode == Mode::Helm3 { Major::Three } else { Major::Four }).await?;
         let namespace = cluster.namespace("fields").await?;
-        Ok(Self { cluster, helm, namespace, mode, driver: "secret", chart })
+        Ok(Self { cluster, helm, namespace, name: WEB, mode, driver: "secret", chart })
     }
 
     pub(crate) fn write_chart(&self, template: &str) -> Result<()> {
         Ok(fs::write(self.chart.path().join("templates/all.yaml"), template)?)
     }
 
-    /// `helm VERB web`.
+    /// `helm VERB NAME`.
     pub(crate) async fn helm(&self, verb: &[&str]) -> Result<Tool> {
-        let tool = self.helm.tool().await?.env("HELM_DRIVER", self.driver);
-        Ok(tool.args(verb).args([WEB, "-n", &self.namespace]))
+        let tool =
+            self.helm.tool().await?.env("HELM_DRIVER", self.driver).env("BELAY_QUIET", "false");
+        Ok(tool.args(verb).args([self.name, "-n", &self.namespace]))
     }
 
     /// Installs or upgrades the chart.
@@ -62,6 +79,25 @@ impl Release {
         // Downloading the schemas takes most of an upgrade's time.
         let tool = self.helm(&["upgrade", "--install", "--disable-openapi-validation"]).await?;
         Ok(tool.arg(self.chart.path()).args(side).args(flags.split_whitespace()))
+    }
+
+    /// Runs Helm, and does `work` in the place of [`HOOK`].
+    pub(crate) async fn with_hook(
+        &self,
+        helm: Tool,
+        work: impl Future<Output = Result<()>>,
+    ) -> Result<Finished> {
+        let hook = async {
+            self.kubectl("wait --for=create pod/hook --timeout=2m").await?;
+            work.await?;
+            let end = r#"patch pod/hook --subresource=status --type=merge -p {"status":{"phase":"Succeeded"}}"#;
+            self.kubectl(end).await?;
+            pending().await
+        };
+        tokio::select! {
+            ended = helm.run() => Ok(ended?),
+            failed = hook => failed,
+        }
     }
 
     pub(crate) async fn kubectl(&self, words: &str) -> Result<String> {

@@ -1,43 +1,19 @@
 //! The chart, controllers and people change the same fields, under the real Helms.
 
-use std::fs;
-
-use anyhow::{Context as _, Result, ensure};
-use belay_suite::programs::beside_test;
+use anyhow::Result;
 use rstest::rstest;
-use tokio::process::Command;
 
 use crate::{
-    release::{Mode, Release},
-    runs,
+    release::Mode,
+    story::{
+        ALL, Chart, DEFAULT,
+        Step::{
+            self, Conflicts, Doctor, Driver, Earlier, Kubectl, Plain, Says, Silent, Upgrade, Warns,
+            Without,
+        },
+        tell,
+    },
 };
-use Step::{Conflicts, Doctor, Driver, Earlier, Kubectl, Plain, Says, Upgrade, Without};
-
-const DEFAULT: &str = "--post-renderer belay";
-const ALL: &str = "--post-renderer belay --post-renderer-args=--fields=all";
-
-/// A template in which `VALUE` changes, and the `kubectl get` that shows the live fields.
-type Chart = (&'static str, &'static str);
-
-#[derive(Debug, Clone, Copy)]
-enum Step {
-    /// Installs or upgrades with this value and these flags; then the live fields.
-    Upgrade(&'static str, &'static str, &'static str),
-    /// Like `Upgrade`, but server-side apply conflicts first and needs `--force-conflicts`.
-    Conflicts(&'static str, &'static str, &'static str),
-    /// An upgrade without `belay`, which may fail.
-    Plain(&'static str),
-    /// An upgrade with `belay` whose comments this `sed` script changes.
-    Earlier(&'static str, &'static str),
-    Kubectl(&'static str),
-    /// The last report has these words.
-    Says(&'static str),
-    /// Helm has not stored these words.
-    Without(&'static str),
-    /// `doctor` says these words, and its one command leads to these live fields.
-    Doctor(&'static str, &'static str),
-    Driver(&'static str),
-}
 
 /// It is paused, so its replicas make no pods.
 const WORKLOAD: &str = "apiVersion: apps/v1
@@ -100,6 +76,10 @@ stringData:
 const FILL: Step =
     Kubectl(r#"patch secret/keys --field-manager=issuer -p {"data":{"tls.key":"a2V5"}}"#);
 
+const INJECT: Step = Kubectl(
+    r#"patch secret/keys --field-manager=cert-manager-cainjector -p {"data":{"tls.key":"a2V5"}}"#,
+);
+
 const SERVICE: Chart = (
     "{apiVersion: v1, kind: Service, metadata: {name: till}, spec: {clusterIP: None, selector: {app: VALUE}}}",
     "service/till {.spec.selector.app}/{.spec.selector.hash}",
@@ -126,7 +106,7 @@ const SERVICE: Chart = (
 #[case::a_parked_workload(REPLICAS, &[
     Upgrade("replicas: 4", ALL, "4"),
     Kubectl(r#"patch deployment/till --field-manager=rollouts -p {"spec":{"replicas":0}}"#),
-    Upgrade("replicas: 4", ALL, "0"), Upgrade("replicas: 4", ALL, "0"), Conflicts("replicas: 6", ALL, "6"),
+    Upgrade("replicas: 4", ALL, "0"), Upgrade("replicas: 4", ALL, "0"), Warns("--replicas=4`"), Conflicts("replicas: 6", ALL, "6"),
 ])]
 #[case::records_in_config_maps(REPLICAS, &[
     Driver("configmap"), Upgrade("replicas: 2", "", "2"), AUTOSCALE, SCALE_TO_5,
@@ -163,7 +143,7 @@ const SERVICE: Chart = (
     "secret/keys {.data.*}",
 ), &[Upgrade("", "", ""), FILL, Upgrade("", ALL, "a2V5"), Upgrade("", ALL, "a2V5"), Without("a2V5")])]
 #[case::a_random_value(SECRET, &[
-    Plain("{{ randAlpha 9 }}"), FILL, Doctor("--keep-field=Secret/keys:.data", "a2V5/info"),
+    Plain("{{ randAlpha 9 }}"), FILL, Doctor("ignores every later change of the chart", "a2V5/info"),
     Says("(issuer, --keep-field)"), Doctor("--keep-field=Secret/keys:.data", "a2V5/info"),
 ])]
 #[case::only_the_listed_owners(SECRET, &[
@@ -171,12 +151,15 @@ const SERVICE: Chart = (
     Conflicts("x", "--post-renderer belay --post-renderer-args=--fields=all --post-renderer-args=--keep-owner=other", "eA==/info"),
 ])]
 #[case::a_revision_of_an_earlier_belay(SECRET, &[
-    Upgrade("x", "", "eA==/info"), FILL, Earlier("x", "/belay-chart-value/d"),
-    Upgrade("x", ALL, "a2V5/info"), Says("an earlier belay may have edited revision 2"), Conflicts("z", ALL, "eg==/info"),
+    Upgrade("x", "", "eA==/info"), INJECT, Earlier("x", "/belay-chart-value/d"),
+    Upgrade("x", ALL, "a2V5/info"), Warns("an earlier belay may have edited revision 2"),
+    Upgrade("z", ALL, "a2V5/info"), Warns("keeps its live value"), Upgrade("z", ALL, "a2V5/info"), Warns("--keep-field="),
+    Upgrade("z", "--post-renderer belay --post-renderer-args=--fields=all --post-renderer-args=--keep-field=Secret/keys:.data", "a2V5/info"),
+    Upgrade("z", ALL, "a2V5/info"), Silent, Conflicts("x", ALL, "eA==/info"),
 ])]
 #[case::a_comment_of_a_newer_belay(SECRET, &[
     Upgrade("x", "", "eA==/info"), FILL, Earlier("x", "s/value: v1/value: v2/"),
-    Upgrade("z", ALL, "a2V5/info"), Says("a newer belay wrote it"),
+    Conflicts("z", ALL, "eg==/info"), Warns("a newer belay wrote it"),
 ])]
 #[case::an_aggregated_role((
     "apiVersion: rbac.authorization.k8s.io/v1
@@ -219,75 +202,5 @@ async fn a_story_ends_as_a_careful_person_would_want(
     #[case] steps: &[Step],
     #[values(Mode::Helm3, Mode::ClientSide, Mode::ServerSide)] mode: Mode,
 ) -> Result<()> {
-    let mut release = Release::new(mode).await?;
-    for (index, step) in steps.iter().enumerate() {
-        let played = play(&mut release, chart, *step).await;
-        played.with_context(|| format!("step {}: {step:?}", index + 1))?;
-    }
-    Ok(())
-}
-
-async fn play(release: &mut Release, (template, get): Chart, step: Step) -> Result<()> {
-    if let Upgrade(value, ..) | Conflicts(value, ..) | Plain(value) | Earlier(value, _) = step {
-        release.write_chart(&template.replace("VALUE", value))?;
-    }
-    match step {
-        Upgrade(_, flags, _) => drop(release.upgrade(flags).await?.ok().await?),
-        Conflicts(_, flags, _) => {
-            let ended = release.upgrade(flags).await?.run().await?;
-            if release.mode == Mode::ServerSide && ended.stderr.contains("conflict") {
-                release.upgrade(flags).await?.arg("--force-conflicts").ok().await?;
-            } else {
-                ended.ok()?;
-            }
-        }
-        Plain(_) => drop(release.upgrade("").await?.run().await?),
-        Earlier(_, edit) => {
-            let folder = tempfile::tempdir()?;
-            let script =
-                runs::script(folder.path(), &format!("belay --fields=all | sed '{edit}'"))?;
-            let upgrade = release.upgrade("--post-renderer").await?;
-            let upgrade = match release.mode {
-                Mode::Helm3 => upgrade.arg(script),
-                _ => upgrade.arg("script").env("HELM_PLUGINS", runs::plugin(&script)?),
-            };
-            upgrade.ok().await?;
-        }
-        Kubectl(words) => drop(release.kubectl(words).await?),
-        Says(words) => ensure!(release.helm.report().contains(words), "{}", release.helm.report()),
-        Without(words) => {
-            let manifest = release.helm(&["get", "manifest"]).await?.ok().await?;
-            ensure!(!manifest.contains(words), "{manifest}");
-        }
-        Doctor(words, _) => follow_doctor(release, words).await?,
-        Driver(driver) => release.driver = driver,
-    }
-    if let Upgrade(.., expected) | Conflicts(.., expected) | Doctor(_, expected) = step {
-        let (objects, fields) = get.split_once(' ').context("no fields")?;
-        let get = format!("get {} -o jsonpath={fields}", objects.replace(',', " "));
-        let live = release.kubectl(&get).await?;
-        ensure!(live == expected, "the live value is {live}");
-    }
-    Ok(())
-}
-
-/// Pastes `doctor`'s command into a shell. Without any `words`, there need not be one.
-async fn follow_doctor(release: &Release, words: &str) -> Result<()> {
-    let output = Command::new(beside_test("kubectl-release")?)
-        .args(["doctor", "--release", "web", "-n", &release.namespace])
-        .env("KUBECONFIG", release.cluster.admin_kubeconfig())
-        .env("HELM_DRIVER", release.driver)
-        .output()
-        .await?;
-    let text = String::from_utf8([output.stdout, output.stderr].concat())?;
-    let commands: Vec<_> = text.lines().filter_map(|line| line.split_once("fix: helm ")).collect();
-    ensure!(output.status.success() && text.contains(words), "{text}");
-    ensure!(commands.len() == 1 || commands.is_empty() && words.is_empty(), "{text}");
-    let Some((_, command)) = commands.first() else { return Ok(()) };
-    let chart = fs::canonicalize(&release.chart)?.display().to_string();
-    let script = format!(r"printf '%s\0' {}", command.replace("CHART", &chart));
-    let words = String::from_utf8(Command::new("sh").args(["-c", &script]).output().await?.stdout)?;
-    let helm = release.helm.tool().await?.env("HELM_DRIVER", release.driver);
-    helm.args(words.split_terminator('\0')).ok().await.with_context(|| text)?;
-    Ok(())
+    tell(chart, steps, mode).await
 }

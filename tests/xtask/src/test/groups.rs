@@ -68,8 +68,9 @@ const SAMPLED: &[(&str, &[&str])] = &[
     ("tests/suite:pause sweep::a_claim_of_a_target", &["case_1"]),
     ("tests/suite:plugin doctor::the_doctor_knows_what_helm", &["state_01", "state_02"]),
     ("tests/suite:post_renderer charts::every_chart", &["Four"]),
-    ("tests/suite:post_renderer differential::", &["sample"]),
+    ("tests/suite:post_renderer differential::belay_is", &["sample"]),
     ("tests/suite:post_renderer hostile_input::an_image_of_any", &["_1", "_2"]),
+    ("tests/suite:post_renderer incidents::an_incident", &["sample"]),
     ("tests/suite:post_renderer stories::a_story_ends", &["ServerSide"]),
 ];
 

@@ -203,7 +203,7 @@ fn owners(target: &TargetInputs<'_>, live: &Live, container: &LiveContainer) -> 
             );
             target
                 .finding(Check::Owner, Level::Warning, message)
-                .fix("run Helm with --post-renderer belay")
+                .fix("run Helm with --post-renderer belay; a pre-upgrade hook keeps Helm a co-owner, which is harmless then")
         }
         (None, Some(_)) => {
             let message =

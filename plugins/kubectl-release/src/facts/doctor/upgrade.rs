@@ -13,6 +13,7 @@ use belay_engine::post_render::{
     forecast::Drift,
     history::History,
     is_secret, jobs,
+    memo::Memo,
     owners::{KeepField, is_controller},
     replicas, shown,
 };
@@ -51,6 +52,10 @@ enum Remedy {
     KeptWithAll,
     /// The chart renders a new value each time, so it needs this `--keep-field`.
     KeptByName(String),
+    /// `--fields all` keeps it. The last upgrade also had this `--keep-field`, for no known reason.
+    OnceKeptByName(String),
+    /// `--owner` keeps this image.
+    KeptByOwner,
     /// The chart has changed it since the deployed revision.
     Delivered,
     /// No controller owns the live value, so the chart's value wins.
@@ -103,13 +108,23 @@ impl<'a> Upgrade<'a> {
             let is_reported =
                 installed.live.metadata.uid.iter().any(|uid| self.reported.contains(uid));
             findings.extend(installed.drift.as_ref().err().map(|why| unknown(&named(object), why)));
-            let owners = live.containers.iter().flat_map(|one| &one.owners).map(Identity::manager);
+            // Whoever merely wrote the chart's image again, as a restore does, must not freeze it.
+            let is_moved = |one: &&LiveContainer| {
+                ChartImage::of(self.record, chart::Container::of(&live, one))
+                    != ChartImage::Sets(one.image.clone())
+            };
+            let moved = live.containers.iter().filter(is_moved);
+            let owners = moved.flat_map(|one| &one.owners).map(Identity::manager);
             image_owners.extend(owners.filter(|one| is_controller(one)).map(str::to_owned));
             for drift in installed.drift.iter().flatten() {
                 let is_it =
                     |one: &&LiveContainer| drift.path == live.layout().image_path(&one.name);
                 let remedy = if kept.iter().any(is_it) {
                     Remedy::Kept
+                } else if live.containers.iter().any(|one| is_it(&one))
+                    && drift.owners.iter().any(|owner| is_controller(owner.manager()))
+                {
+                    Remedy::KeptByOwner
                 } else {
                     self.remedy(object, &live, drift, installed)
                 };
@@ -173,12 +188,24 @@ impl<'a> Upgrade<'a> {
             }
             Remedy::Delivered => "; the chart has changed it, and the fix delivers that",
             Remedy::Overwritten => "; the fix overwrites it, unless you put it into the chart",
-            Remedy::Kept | Remedy::KeptWithAll | Remedy::KeptByName(_) => "",
+            Remedy::KeptByName(_) => {
+                "; the chart renders a random value, so the fix has --keep-field, which keeps the live \
+                 value and ignores every later change of the chart to this field"
+            }
+            Remedy::OnceKeptByName(field) => &format!(
+                "; the last upgrade had --keep-field={}, which ignores every change of the chart to \
+                 this field: add it again only if the chart renders a random value",
+                quote(field)
+            ),
+            Remedy::KeptByOwner => {
+                "; the fix has --owner, which keeps the live image and ignores every later change of \
+                 the chart to it"
+            }
+            Remedy::Kept | Remedy::KeptWithAll => "",
         };
+        let [shown_chart, shown_live] = shown(kind, [chart, live]);
         let message = format!(
-            "next `helm upgrade` {verb} {kind} {name} {path}: chart {}, live {} ({}){refusal}{advice}",
-            shown(kind, chart),
-            shown(kind, live),
+            "next `helm upgrade` {verb} {kind} {name} {path}: chart {shown_chart}, live {shown_live} ({}){refusal}{advice}",
             if owners.is_empty() { "no owner".to_owned() } else { owners.join(", ") },
         );
         let visible = |value| Some(value).filter(|_| !is_secret(kind));
@@ -206,12 +233,12 @@ impl<'a> Upgrade<'a> {
         if !drift.owners.iter().any(|owner| self.settings.keeps(owner)) {
             return Remedy::Overwritten;
         }
-        let is_random = newest.is_ok_and(|newest| match newest.memos().get(&drift.path) {
-            Some(memo) => memo.is_always_kept(),
-            None => self.record.is_random() && !self.record.can_render(newest.stored(&drift.path)),
-        });
-        if is_random {
-            Remedy::KeptByName(KeepField::new(&live.kind, &live.name, &drift.path).to_string())
+        let field = KeepField::new(&live.kind, &live.name, &drift.path).to_string();
+        let memo = newest.as_ref().ok().and_then(|newest| newest.memos().get(&drift.path));
+        if newest.is_ok_and(|newest| newest.is_random(&drift.path)) {
+            Remedy::KeptByName(field)
+        } else if memo.is_some_and(Memo::is_always_kept) {
+            Remedy::OnceKeptByName(field)
         } else if is_changed {
             Remedy::Delivered
         } else {

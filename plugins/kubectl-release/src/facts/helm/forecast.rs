@@ -4,12 +4,13 @@ use belay_api::{
     AnnotationPrefix,
     annotations::{OwnAnnotation, TargetAnnotation},
 };
+use belay_engine::post_render::hooks::runs_first;
 use belay_ownership::Identity;
 use k8s_openapi::api::core::v1::Secret;
 
 use super::{
     RELEASE_NAME,
-    chart::{ChartImage, Container, annotation},
+    chart::{ChartImage, Container, annotation, objects},
     predict::{Major, Outcome, Question, Renderer, predict},
     record::{self, Record},
 };
@@ -98,7 +99,12 @@ impl Forecast {
             }
         };
         let release = prefix.key(OwnAnnotation::Release);
+        let mut hooks = match source {
+            Source::Release(record) => record.upgrade_hooks.iter(),
+            _ => [].iter(),
+        };
         let question = Question {
+            has_hook: hooks.any(|hook| objects(hook).0.iter().any(|it| runs_first(it, Some(true)))),
             chart,
             method,
             live: image,

@@ -32,6 +32,8 @@ pub struct Question<'a> {
     pub chart: Result<ChartImage, String>,
     /// How the newest revision was applied, or `None` if the records cannot be read.
     pub method: Option<ApplyMethod>,
+    /// Whether a hook runs before the upgrade applies, so that `belay` strips nothing.
+    pub has_hook: bool,
     pub live: &'a str,
     /// The field managers that own the live image.
     pub owners: &'a [Identity],
@@ -178,6 +180,7 @@ fn rendered(question: &Question<'_>, major: Major) -> Outcome {
     };
     let settings = Settings {
         apply: method,
+        may_vanish: question.has_hook,
         owners: vec![question.operator.to_owned()],
         ..Settings::default()
     };
@@ -290,6 +293,7 @@ mod tests {
         let question = Question {
             chart: Ok(chart),
             method: Some(method),
+            has_hook: false,
             live: LIVE,
             owners: &owners,
             operator: OPERATOR,
@@ -305,6 +309,7 @@ mod tests {
         Question {
             chart: Ok(sets("1.0.0")),
             method: Some(ServerSide),
+            has_hook: false,
             live: LIVE,
             owners,
             operator: OPERATOR,
@@ -313,6 +318,12 @@ mod tests {
             image_annotation: None,
             chart_annotation: None,
         }
+    }
+
+    #[test]
+    fn a_hook_makes_helm_a_second_owner() {
+        let owners = [owner("OP")];
+        assert_eq!(predict(&Question { has_hook: true, ..question(&owners) }, Four, Belay), Shares);
     }
 
     #[test]

@@ -1,0 +1,33 @@
+//! Runs the Helm that started this program once more, to read its help or its version.
+
+use std::{
+    io::Read as _,
+    path::Path,
+    process::{Command, Stdio},
+    sync::mpsc,
+    thread,
+    time::Duration,
+};
+
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A help has about 12 KiB.
+const MAX_BYTES: u64 = 1 << 20;
+
+/// Returns what Helm prints, or `None` if it does not answer in time.
+pub fn ask(helm: &Path, arguments: &[&str]) -> Option<String> {
+    let mut command = Command::new(helm);
+    command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
+    let mut child = command.spawn().ok()?;
+    let (output, (done, wait)) = (child.stdout.take(), mpsc::channel());
+    let _ = thread::Builder::new().spawn(move || {
+        let mut text = String::new();
+        output?.take(MAX_BYTES).read_to_string(&mut text).ok()?;
+        done.send(text).ok()
+    });
+    let answer = wait.recv_timeout(TIMEOUT).ok();
+    if child.kill().is_ok() {
+        let _ = child.wait();
+    }
+    answer
+}

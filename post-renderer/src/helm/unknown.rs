@@ -1,0 +1,130 @@
+//! Settles what flags mean for the other arguments, if they are newer than the table of flags.
+//!
+//! Such a flag either takes the next argument or not, and is either global or not. Helm has accepted
+//! the command line, so a reading that Helm would reject cannot be the right one.
+
+use super::{
+    Command, Invocation,
+    command_line::parse_with,
+    flags::{Arity, Flag, Learned, NEW, Scope},
+};
+
+/// With more unknown flags than this, the readings are not tried.
+const MAX_UNKNOWN: usize = 3;
+
+/// Parses the arguments that follow the program name. `help` returns Helm's help for a command, and
+/// is called only if the readings of an unknown flag differ.
+pub fn parse(args: &[String], help: impl FnOnce(&str) -> Option<String>) -> Invocation {
+    let (uncertain, unknown) = parse_with(args, &Learned::new());
+    if unknown.is_none() {
+        return uncertain;
+    }
+    let command = match uncertain.command {
+        Command::Install => "install",
+        Command::Template => "template",
+        _ => "upgrade",
+    };
+    let mut found = readings(args, &Learned::new(), MAX_UNKNOWN);
+    if found.as_ref().is_none_or(|found| found.len() > 1) {
+        found = help(command).and_then(|text| readings(args, &flags_in(&text), MAX_UNKNOWN));
+    }
+    match found.as_deref() {
+        Some([only]) => only.clone(),
+        _ => uncertain,
+    }
+}
+
+/// Returns the different readings that Helm would accept, or `None` if there are too many to try.
+fn readings(args: &[String], learned: &Learned, left: usize) -> Option<Vec<Invocation>> {
+    let (invocation, unknown) = parse_with(args, learned);
+    let Some(name) = unknown else {
+        return Some(Vec::from_iter(invocation.problem.is_none().then_some(invocation)));
+    };
+    let mut all = Vec::new();
+    for flag in &NEW {
+        let mut learned = learned.clone();
+        learned.insert(name.clone(), flag);
+        for reading in readings(args, &learned, left.checked_sub(1)?)? {
+            if !all.contains(&reading) {
+                all.push(reading);
+            }
+        }
+    }
+    Some(all)
+}
+
+/// Reads lines such as `  -n, --namespace string   what it is for`.
+fn flags_in(help: &str) -> Learned {
+    let (mut learned, mut is_global) = (Learned::new(), false);
+    for line in help.lines().skip_while(|line| *line != "Flags:") {
+        is_global |= line == "Global Flags:";
+        // A description that continues on another line is indented further.
+        if !line.starts_with("  -") && !line.starts_with("      --") {
+            continue;
+        }
+        let head = line.trim_start().split("  ").next().unwrap_or_default();
+        let (names, kind): (Vec<_>, Vec<_>) = head.split(' ').partition(|it| it.starts_with('-'));
+        // `[=…]` shows the value that the flag has if it stands alone.
+        let takes_next = !kind.is_empty() && !head.contains("[=");
+        let is_it = |flag: &&Flag| {
+            (flag.arity == Arity::Value, flag.on == [Scope::Root]) == (takes_next, is_global)
+        };
+        let named =
+            |name: &str| Some((name.trim_end_matches(',').to_owned(), NEW.iter().find(is_it)?));
+        learned.extend(names.into_iter().filter_map(named));
+    }
+    learned
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    const HELP: &str = r#"Use
+      --hidden like this
+Flags:
+  -F, --fast                   no value
+      --later string[="x"]     may have a value
+      --note string            has a value, unlike
+                               --hidden things
+Global Flags:
+      --zone string            has a value
+"#;
+
+    /// `expected` has the release, the namespace and whether Helm rolls back.
+    #[rstest]
+    #[case("upgrade web ./c --new", false, "web - false")]
+    #[case("upgrade --new web ./c -n shop", false, "web shop false")]
+    #[case("upgrade --new x web ./c", false, "web - false")]
+    #[case("upgrade web ./c --new -n shop --newer --wait -X", false, "web shop false")]
+    #[case("--new upgrade web ./c --atomic", false, "web - true")]
+    #[case("upgrade web ./c --fast --atomic", true, "web - true")]
+    #[case("upgrade web ./c -F --atomic", true, "web - true")]
+    #[case("upgrade web ./c --later --atomic", true, "web - true")]
+    #[case("upgrade web ./c --note --atomic", true, "web - false")]
+    #[case("upgrade web ./c --zone -nshop", true, "web - false")]
+    #[case("upgrade web ./c --hidden --wait --fast --atomic", true, "web - true")]
+    #[case("upgrade web ./c --fast -F --later --note x", true, "web - false")]
+    #[case("upgrade web ./c --hidden --atomic", true, "uncertain")]
+    #[case("upgrade web ./c more words --new", false, "uncertain")]
+    #[case("--new x diff upgrade web ./c", false, "uncertain")]
+    fn helm_is_asked_only_if_the_readings_differ(
+        #[case] line: &str,
+        #[case] asks: bool,
+        #[case] expected: &str,
+    ) {
+        let (args, mut asked) = (Vec::from_iter(line.split(' ').map(str::to_owned)), false);
+        let read = parse(&args, |_| {
+            asked = true;
+            Some(HELP.to_owned())
+        });
+        let namespace = read.kube.namespace.as_deref().unwrap_or("-");
+        let settings = match (read.problem, &read.release) {
+            (None, Some(release)) => format!("{release} {namespace} {}", read.rollback_on_failure),
+            _ => "uncertain".to_owned(),
+        };
+        assert_eq!((asked, settings.as_str()), (asks, expected));
+    }
+}

@@ -1,0 +1,136 @@
+//! Warns of an upgrade that breaks the rollback to the deployed revision, or refuses it if Helm is
+//! to roll back by itself.
+
+use belay_engine::post_render::{
+    Apply, Settings,
+    history::Previous,
+    hooks::is_hook,
+    jobs::{self, KeptImage},
+    way_back::{self, Upgrade},
+};
+use memchr::memmem::Finder;
+
+use crate::{
+    cluster::Reference,
+    helm::Command,
+    program::{Context, observe::Observed},
+    report::Report,
+    scan::Manifest,
+    split::split,
+};
+
+/// Whether this run may upgrade a release that has a stripped revision. Only Helm 4 makes those, so
+/// Helm 3 is spared the read of the record unless something points to one.
+pub(super) fn matters(context: &Context, observed: &Observed, is_helm_4: bool) -> bool {
+    let Some(helm) = context.parent.helm() else {
+        return is_helm_4 && observed.connection.is_some();
+    };
+    helm.command == Command::Upgrade
+        && !context.cli.offline
+        && context.cli.live.is_none()
+        && (is_helm_4
+            || helm.rollback_on_failure
+            || observed.workloads().any(crate::cluster::Found::is_applied_by_helm))
+}
+
+/// What is known about the upgrade as a whole.
+pub(super) struct Check<'a> {
+    pub(super) context: &'a Context,
+    pub(super) observed: &'a Observed,
+    pub(super) settings: &'a Settings,
+    pub(super) kept: &'a [KeptImage],
+    pub(super) is_helm_4: bool,
+}
+
+impl Check<'_> {
+    /// `output` is what Helm is about to apply.
+    pub(super) fn run(&self, output: &[u8], report: &mut Report) -> Result<(), String> {
+        let Self { context, observed, settings, .. } = *self;
+        let is_automatic = context.parent.helm().is_some_and(|helm| helm.rollback_on_failure);
+        let history = match observed.history(context) {
+            Ok(history) => history,
+            Err(why) => {
+                let may_be_stripped =
+                    settings.apply == Apply::ServerSide || is_automatic && self.is_helm_4;
+                if may_be_stripped && !observed.is_new(context) {
+                    report.warn([format!(
+                        "whether a rollback of this upgrade would work is unknown: {why}"
+                    )]);
+                }
+                return Ok(());
+            }
+        };
+        let deployed = || history.current().filter(|it| it.record().status == "deployed");
+        let stripped: Vec<_> =
+            deployed().filter(|it| !way_back::stripped(*it).is_empty()).collect();
+        let references: Vec<_> =
+            stripped.iter().map(|it| Reference::of(it.object(), &observed.namespace)).collect();
+        let names: Vec<_> = references.iter().map(|it| Finder::new(it.name)).collect();
+        let output = Manifest {
+            input: output,
+            documents: split(output),
+            targets: Vec::new(),
+            prefix: "".into(),
+        };
+        let (mut next, _) =
+            output.objects(|body| names.iter().any(|name| name.find(body).is_some()));
+        // Helm deletes an object that has become a hook.
+        next.retain(|object| !is_hook(&object.value));
+        let mut refusals = Vec::new();
+        for (&previous, live) in stripped.iter().zip(observed.objects(&references)) {
+            let upgrade = Upgrade {
+                previous,
+                live: live.as_ref().map(|live| live.as_ref().map(|live| &live.value)),
+                next: next
+                    .iter()
+                    .map(|it| &it.value)
+                    .find(|it| history.is_same(it, previous.object())),
+                rolls_back_client_side: settings.apply == Apply::ClientSide
+                    && (is_automatic || !self.is_helm_4),
+            };
+            match upgrade.danger(settings) {
+                Some(danger) if danger.is_certain && is_automatic => refusals.push(danger.sentence),
+                Some(danger) => {
+                    report.warn([format!(
+                        "{}; {}",
+                        danger.sentence,
+                        way_back::advice(previous.record())
+                    )]);
+                }
+                None => {}
+            }
+        }
+        if let Some(first) = stripped.first().filter(|_| !refusals.is_empty()) {
+            return Err(format!(
+                "--rollback-on-failure (--atomic) is refused, and nothing was changed: {}. Upgrade \
+                 once without that flag; {}",
+                refusals.join("; "),
+                way_back::advice(first.record()),
+            ));
+        }
+        if is_automatic && settings.apply == Apply::ServerSide {
+            report.warn(deployed().filter_map(|it| self.conflict(it)));
+        }
+        Ok(())
+    }
+
+    /// Returns a warning if the revision has an image that is no longer the live one.
+    fn conflict(&self, previous: Previous<'_>) -> Option<String> {
+        let Reference { kind, namespace, name, .. } =
+            Reference::of(previous.object(), &self.observed.namespace);
+        let workload = format!("{kind} {namespace}/{name}");
+        let mut kept = self.kept.iter().filter(|it| it.workload == workload);
+        let images = jobs::images(previous.object());
+        let is_outdated = |kept: &KeptImage| {
+            images.iter().any(|it| it.container == kept.container && it.image != kept.live)
+        };
+        kept.any(is_outdated).then(|| {
+            format!(
+                "Helm rolls back on failure, without belay: revision {} has another image for \
+                 {workload}, so that rollback would conflict or reset it; make the first upgrade with belay \
+                 without --rollback-on-failure, and every upgrade that has a pre-upgrade hook",
+                previous.record().revision
+            )
+        })
+    }
+}

@@ -1,0 +1,467 @@
+//! Random histories on the real API server, each played with plain Helm and with `belay`.
+//!
+//! A history is what happens to one object. Several share a release, and so its upgrades, failures and
+//! rollbacks, which saves runs of Helm. After each run, every difference from plain Helm must be a
+//! value that `belay` promises to keep, or must have been announced on Helm's standard error.
+
+mod actions;
+mod side;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Context as _, Result, ensure};
+use belay_suite::random::SplitMix64;
+use belay_testkit::tool::Finished;
+use futures::{StreamExt as _, stream};
+use rstest::rstest;
+use tokio::try_join;
+
+use self::{
+    actions::{ACTIONS, Action},
+    side::{Kind, Objects, Side},
+};
+use crate::{
+    release::{HOOK, Mode, Release, alerts},
+    story::ALL,
+};
+
+/// Histories in a release, by its seed.
+const WIDTHS: [usize; 3] = [8, 2, 40];
+
+/// Actions after the install.
+const ROUNDS: usize = 4;
+
+/// The API server refuses it, and Helm applies it after the other built-in objects.
+const INVALID: &str = "{apiVersion: batch/v1, kind: Job, metadata: {name: invalid}, spec: {}}";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Writer {
+    Controller,
+    Person,
+    Restorer,
+}
+
+/// The revision that a rollback goes to.
+#[derive(Default, Clone)]
+struct Deployed {
+    /// Its numbers, without `belay` and with it.
+    revisions: (String, String),
+    server_side: bool,
+    chart: Objects,
+    /// The live values with `belay`, when it was new.
+    kept: Objects,
+}
+
+/// What a run of Helm was to do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Run {
+    Upgrade,
+    Failure,
+    Rollback,
+}
+
+struct Game {
+    plain: Side,
+    belay: Side,
+    random: SplitMix64,
+    last_number: u16,
+    chart: Objects,
+    deployed: Deployed,
+    /// Who set the live value with `belay`, unless it was Helm.
+    writers: BTreeMap<String, Writer>,
+    /// What `belay` has said since the last upgrade began, and in failed ones before it.
+    said: String,
+    /// Whether an upgrade has failed since the deployed revision.
+    has_failed: bool,
+}
+
+impl Game {
+    fn number(&mut self) -> u16 {
+        self.last_number += 1;
+        self.last_number
+    }
+
+    fn add(&mut self, kind: Kind) {
+        let number = self.number();
+        self.chart.insert(format!("object-{number}x"), (kind, Some(number)));
+        if kind == Kind::Count {
+            self.chart.insert(format!("object-{number}x-hpa"), (Kind::Autoscaler, Some(9999)));
+        }
+    }
+
+    async fn live(&self) -> Result<(Objects, Objects)> {
+        try_join!(self.plain.live(), self.belay.live())
+    }
+
+    /// Lets controllers, people and backup tools at the objects.
+    async fn disturb(&mut self) -> Result<()> {
+        let (in_plain, live) = self.live().await?;
+        for (name, (kind, _)) in live.iter().filter(|(name, _)| in_plain.contains_key(*name)) {
+            let (kind, number) = (*kind, self.number());
+            let (writer, manager, number) = match (kind, self.random.below(16)) {
+                (Kind::Autoscaler, _) => continue,
+                (Kind::Image, 0..=6) => (Writer::Controller, "belay-operator", number),
+                (Kind::Count, 0..=5) if live.contains_key(&format!("{name}-hpa")) => {
+                    (Writer::Controller, "kube-controller-manager", number)
+                }
+                (Kind::Count, 6) => (Writer::Person, "kubectl", 0),
+                (Kind::Count, 7) => (Writer::Person, "kubectl", number),
+                (_, 8) => {
+                    try_join!(self.plain.restore(name, kind), self.belay.restore(name, kind))?;
+                    self.writers.insert(name.clone(), Writer::Restorer);
+                    continue;
+                }
+                (Kind::Image | Kind::Count, _) | (_, 9..) => continue,
+                (_, 0..=5) => (Writer::Controller, "some-controller", number),
+                (_, _) => (Writer::Person, "kubectl-edit", number),
+            };
+            let (plain, belay) = (&self.plain, &self.belay);
+            try_join!(
+                plain.write(name, kind, manager, number),
+                belay.write(name, kind, manager, number)
+            )?;
+            self.writers.insert(name.clone(), writer);
+        }
+        Ok(())
+    }
+
+    /// Changes values. In every other round it also renames and deletes objects.
+    async fn edit_chart(&mut self) -> Result<()> {
+        let (live, reshapes) = (self.belay.live().await?, self.random.below(2) == 0);
+        for (name, (kind, _)) in self.chart.clone() {
+            let (fresh, autoscaler) = (Some(self.number()), format!("{name}-hpa"));
+            let of = |objects: &Objects| objects.get(&name).and_then(|it| it.1);
+            let number = match (kind, self.random.below(16)) {
+                (Kind::Autoscaler, _) => continue,
+                (_, 0..=2) => fresh,
+                (_, 3) => of(&self.deployed.chart),
+                (_, 4) => of(&live),
+                (_, choice @ (5 | 6)) if reshapes => {
+                    self.chart.retain(|other, _| !other.starts_with(&name));
+                    if choice == 6 {
+                        self.add(kind);
+                    }
+                    continue;
+                }
+                (Kind::Count, 7 | 8) => Some(0),
+                (Kind::Count, 9..=11) => {
+                    if self.chart.remove(&autoscaler).is_none() {
+                        self.chart.insert(autoscaler, (Kind::Autoscaler, Some(9999)));
+                    }
+                    continue;
+                }
+                _ => continue,
+            };
+            self.chart.extend(number.map(|number| (name, (kind, Some(number)))));
+        }
+        Ok(())
+    }
+
+    /// Plays one action. Returns false if the histories cannot go on.
+    async fn act(&mut self, action: Action) -> Result<bool> {
+        let mode = self.belay.release.mode;
+        let mut server_side = mode == Mode::ServerSide;
+        self.disturb().await?;
+        self.edit_chart().await?;
+        let hook = |phase: &str, object: &str| {
+            object.replace(
+                "name: invalid",
+                &format!("name: hook, annotations: {{helm.sh/hook: {phase}}}"),
+            )
+        };
+        let (mut flags, mut more, mut run) = ("", String::new(), Run::Upgrade);
+        match action {
+            Action::Upgrade(given) => flags = given,
+            Action::FailsHalfway(given) => {
+                (flags, more, run) = (given, INVALID.to_owned(), Run::Failure)
+            }
+            Action::FailsAtTheEnd(given) => {
+                (flags, more, run) = (given, hook("post-upgrade", INVALID), Run::Failure);
+            }
+            Action::Hook(phase, given) => {
+                (flags, more) = (
+                    given,
+                    hook(phase, "{apiVersion: v1, kind: Secret, metadata: {name: invalid}}"),
+                );
+            }
+            Action::DeletingHook => HOOK.clone_into(&mut more),
+            Action::Rollback(_) => {}
+            Action::OtherMethod => server_side = mode == Mode::ClientSide,
+            Action::Reinstall | Action::LostRecords | Action::TakeOver => {
+                flags = if action == Action::TakeOver { "--take-ownership" } else { "" };
+                self.start_over(action).await?;
+            }
+        }
+        // Each of these flags is for one apply method only.
+        let unfit = |server_side| if server_side { "--force-replace" } else { "--force-conflicts" };
+        let target = self.deployed.clone();
+        if !self.upgrade(&flags.replace(unfit(server_side), ""), &more, server_side, run).await? {
+            return Ok(false);
+        }
+        let Action::Rollback(flags) = action else { return Ok(true) };
+        let force = if target.server_side { "--force-conflicts" } else { "" };
+        let flags = format!("{} {force}", flags.replace(unfit(target.server_side), ""));
+        let (before, (plain, belay)) = (self.live().await?, &target.revisions);
+        let ended =
+            try_join!(self.plain.roll_back(plain, &flags), self.belay.roll_back(belay, &flags))?;
+        self.deployed = target;
+        self.rolled_back(&before, [ended.0.status.success(), ended.1.status.success()], &ended.1)
+            .await
+    }
+
+    async fn start_over(&mut self, action: Action) -> Result<()> {
+        for side in [&mut self.plain, &mut self.belay] {
+            match action {
+                Action::Reinstall => drop(side.release.helm(&["uninstall"]).await?.ok().await?),
+                Action::LostRecords => {
+                    drop(side.release.kubectl("delete secrets -l owner=helm").await?)
+                }
+                _ => side.release.name = "heir",
+            }
+            // What the new release lacks would be in its way later.
+            for (name, (kind, _)) in side.live().await? {
+                if !self.chart.contains_key(&name) {
+                    side.delete(&name, kind).await?;
+                }
+            }
+        }
+        self.deployed = Deployed::default();
+        Ok(())
+    }
+
+    async fn upgrade(
+        &mut self,
+        flags: &str,
+        more: &str,
+        server_side: bool,
+        run: Run,
+    ) -> Result<bool> {
+        let before = self.live().await?;
+        let mut doomed = before.1.clone();
+        doomed.retain(|_, (kind, _)| {
+            more == HOOK && *kind != Kind::Autoscaler && self.random.below(3) == 0
+        });
+        let helm = async |side: &Side| -> Result<Finished> {
+            side.write_chart(&self.chart, more)?;
+            // A failure must come from the invalid object, and the hook runs only once.
+            let force = (server_side && (run == Run::Failure || more == HOOK))
+                .then_some("--force-conflicts");
+            let work = async {
+                for (name, (kind, _)) in &doomed {
+                    side.delete(name, *kind).await?;
+                }
+                Ok(())
+            };
+            let tool = side.upgrade(flags, server_side).await?.args(force);
+            let first = if more == HOOK {
+                side.release.with_hook(tool, work).await?
+            } else {
+                tool.run().await?
+            };
+            if !first.stderr.contains("conflict occurred") {
+                return Ok(first);
+            }
+            let mut second =
+                side.upgrade(flags, server_side).await?.arg("--force-conflicts").run().await?;
+            second.stderr.insert_str(0, &first.stderr);
+            Ok(second)
+        };
+        let ended = helm(&self.belay).await?;
+        if ended.stderr.contains("is refused, and nothing was changed") {
+            ensure!(
+                flags.contains("--rollback-on-failure") && self.belay.live().await? == before.1
+            );
+            return Ok(true);
+        }
+        let plain = helm(&self.plain).await?;
+        if !self.has_failed {
+            self.said.clear();
+        }
+        self.said += &alerts(&ended).join("\n");
+        for ended in [&plain, &ended] {
+            let is_as_planned = if run == Run::Failure {
+                ended.stderr.contains("is invalid")
+            } else {
+                ended.status.success()
+            };
+            ensure!(is_as_planned, "{}", ended.stderr);
+        }
+        if flags.contains("--dry-run") {
+            ensure!(self.live().await? == before, "a dry run changed something");
+            return Ok(true);
+        }
+        if flags.contains("--rollback-on-failure") {
+            let worked = [&plain, &ended].map(|it| it.stderr.contains("has been rolled back"));
+            return self.rolled_back(&before, worked, &ended).await;
+        }
+        self.compare(run, &before, &ended).await?;
+        self.writers.retain(|name, _| !doomed.contains_key(name));
+        self.has_failed = run == Run::Failure;
+        if run == Run::Upgrade {
+            let revisions =
+                try_join!(self.plain.deployed_revision(), self.belay.deployed_revision())?;
+            let (chart, kept) = (self.chart.clone(), self.belay.live().await?);
+            self.deployed = Deployed { revisions, server_side, chart, kept };
+        }
+        Ok(true)
+    }
+
+    /// `worked` is for plain Helm and for `belay`.
+    async fn rolled_back(
+        &mut self,
+        before: &(Objects, Objects),
+        worked: [bool; 2],
+        ended: &Finished,
+    ) -> Result<bool> {
+        self.chart = self.deployed.chart.clone();
+        if worked == [true; 2] {
+            self.compare(Run::Rollback, before, ended).await?;
+            self.deployed.revisions =
+                try_join!(self.plain.deployed_revision(), self.belay.deployed_revision())?;
+            self.has_failed = false;
+            return Ok(true);
+        }
+        if worked[0] {
+            ensure!(
+                self.said.contains("a rollback to revision"),
+                "a silent failure: {}",
+                ended.stderr
+            );
+            // The way back that the warning names.
+            self.belay.write_chart(&self.chart, "")?;
+            let force = self.deployed.server_side.then_some("--force-conflicts");
+            self.belay.upgrade("", self.deployed.server_side).await?.args(force).ok().await?;
+            let live = self.belay.live().await?;
+            ensure!(
+                self.chart.keys().all(|name| live.get(name).is_some_and(|it| it.1.is_some())),
+                "{live:?}"
+            );
+        }
+        Ok(false)
+    }
+
+    async fn compare(
+        &mut self,
+        run: Run,
+        before: &(Objects, Objects),
+        ended: &Finished,
+    ) -> Result<()> {
+        let after = self.live().await?;
+        let said = if run == Run::Rollback { self.said.clone() } else { alerts(ended).join("\n") };
+        for name in after.0.keys().chain(after.1.keys()).collect::<BTreeSet<_>>() {
+            let of = |objects: &Objects| objects.get(name).map(|it| it.1);
+            let (kind, _) = *after.0.get(name).or(after.1.get(name)).context("no kind")?;
+            let [chart, earlier, kept] =
+                [&self.chart, &self.deployed.chart, &self.deployed.kept].map(of);
+            let [plain_before, was, plain, now] =
+                [&before.0, &before.1, &after.0, &after.1].map(of);
+            let writer = self.writers.get(name).copied();
+            let story = format!(
+                "{run:?}, {name} ({kind:?}): the chart went from {earlier:?} to {chart:?}; with belay, \
+                 {writer:?} had written {was:?}, now {now:?}; without, {plain_before:?} became {plain:?}\n{}",
+                ended.stderr
+            );
+            if now != was {
+                self.writers.remove(name);
+            }
+            // A warning about the way back excuses nothing but the rollback.
+            let names_it = |line: &&str| {
+                line.contains(&format!("/{name} ")) || line.contains(&format!("/{name}:"))
+            };
+            if said
+                .lines()
+                .filter(names_it)
+                .any(|it| run == Run::Rollback || !it.contains("a rollback to"))
+            {
+                continue;
+            }
+            let is_scaled = after.1.contains_key(&format!("{name}-hpa"));
+            let runs = ![chart, earlier, was].contains(&Some(Some(0)));
+            let is_controllers = writer == Some(Writer::Controller);
+            let is_unchanged =
+                chart == earlier && matches!(writer, Some(Writer::Controller | Writer::Restorer));
+            let (may_keep, must_keep) = match kind {
+                Kind::Image => (true, is_controllers),
+                Kind::Count if is_scaled => {
+                    let stops = chart == Some(Some(0)) && earlier != chart;
+                    (was != Some(Some(0)) && !stops, runs && is_controllers)
+                }
+                Kind::Count => (is_unchanged && !is_controllers, false),
+                _ => (is_unchanged, is_unchanged && is_controllers),
+            };
+            let is_rendered = chart.is_some() && was.is_some();
+            ensure!(
+                run == Run::Rollback || !(must_keep && is_rendered) || now == was,
+                "a kept value is lost; {story}"
+            );
+            let is_promised = now.is_some()
+                && match run {
+                    Run::Rollback => {
+                        now == kept || now == was && (writer.is_some() || kept != chart)
+                    }
+                    _ => now == was && may_keep,
+                };
+            // Helm's client-side patch of a custom resource ignores the live object, so whether it
+            // overwrites an edit depends on the stored manifests.
+            let is_charts = kind == Kind::CustomList && now == chart;
+            // The difference is older than this run, which had nothing to deliver.
+            let is_old = (now, plain) == (was, plain_before)
+                && (run != Run::Upgrade || chart.is_none() || chart == earlier && plain != chart);
+            ensure!(
+                now == plain || is_promised || is_charts || is_old,
+                "a silent difference; {story}"
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Returns how many histories were played, and how many of those to their end.
+async fn play(mode: Mode, seed: usize) -> Result<[usize; 2]> {
+    let mut game = Game {
+        plain: Side { release: Release::new(mode).await?, flags: "" },
+        belay: Side { release: Release::new(mode).await?, flags: ALL },
+        random: SplitMix64::new(seed as u64),
+        last_number: 0,
+        chart: Objects::new(),
+        deployed: Deployed::default(),
+        writers: BTreeMap::new(),
+        said: String::new(),
+        has_failed: false,
+    };
+    let width = WIDTHS[seed % WIDTHS.len()];
+    for index in 0..width {
+        game.add(Kind::ALL[(seed + index) % (Kind::ALL.len() - 1)]);
+    }
+    game.upgrade("", "", mode == Mode::ServerSide, Run::Upgrade).await?;
+    // The number of actions is prime, so each comes up in releases of every width.
+    for action in ACTIONS.iter().cycle().skip(seed * ROUNDS).take(ROUNDS) {
+        if !game.act(*action).await.with_context(|| format!("{action:?}"))? {
+            return Ok([width, 0]);
+        }
+    }
+    Ok([width; 2])
+}
+
+/// Three seeds are 50 histories.
+#[rstest]
+#[case::sample(0..1)]
+#[case::five_hundred(1..32)]
+#[tokio::test(flavor = "multi_thread")]
+async fn belay_is_never_worse_than_plain_helm(
+    #[case] seeds: std::ops::Range<usize>,
+    #[values(Mode::Helm3, Mode::ClientSide, Mode::ServerSide)] mode: Mode,
+) -> Result<()> {
+    let played =
+        seeds.map(async |seed| play(mode, seed).await.with_context(|| format!("seed {seed}")));
+    let played: Vec<_> = stream::iter(played).buffer_unordered(2).collect().await;
+    let failures: Vec<_> =
+        played.iter().filter_map(|it| Some(format!("{:#}", it.as_ref().err()?))).collect();
+    ensure!(failures.is_empty(), "{}", failures.join("\n\n"));
+    let [all, whole] = [0, 1].map(|at| played.iter().flatten().map(|it| it[at]).sum::<usize>());
+    println!(
+        "{mode:?}: {all} histories, of which {} ended early at a failed rollback",
+        all - whole
+    );
+    Ok(())
+}

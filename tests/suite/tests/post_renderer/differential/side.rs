@@ -1,0 +1,209 @@
+//! One of the two releases of a history, and the objects in it.
+
+use std::collections::BTreeMap;
+
+use anyhow::{Context as _, Result};
+use belay_testkit::tool::{Finished, Tool};
+use k8s_openapi::api::core::v1::Secret;
+use kube::{
+    Api, ResourceExt as _,
+    api::{
+        ApiResource, DeleteParams, DynamicObject, GroupVersionKind, ListParams, Patch, PatchParams,
+        PostParams,
+    },
+};
+use serde_json::{Value, json};
+
+use crate::release::{Mode, POOLS, Release};
+
+/// One kind for each way in which a field is merged, and for each rule of `belay`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    MapEntry,
+    Secret,
+    KeyedList,
+    AtomicMap,
+    CustomList,
+    Image,
+    Count,
+    /// The HPA of a [`Kind::Count`].
+    Autoscaler,
+}
+
+impl Kind {
+    pub(super) const ALL: [Self; 8] = [
+        Self::MapEntry,
+        Self::Secret,
+        Self::KeyedList,
+        Self::AtomicMap,
+        Self::CustomList,
+        Self::Image,
+        Self::Count,
+        Self::Autoscaler,
+    ];
+
+    /// The object with this number, and where that is. The names of objects end with a letter, so
+    /// that none is a part of another.
+    pub(super) fn object(self, name: &str, number: u16) -> (Value, &'static str) {
+        // Valid as base64 and as a label.
+        let value = format!("{number:04}");
+        let deployment = |replicas, image: &str, env: Value| {
+            let labels = json!({ "app": name });
+            let pod = json!({ "containers": [{ "name": "app", "image": image, "env": env }] });
+            // A paused one makes no pods.
+            json!({
+                "paused": true, "replicas": replicas, "selector": { "matchLabels": labels },
+                "template": { "metadata": { "labels": labels }, "spec": pod },
+            })
+        };
+        let env = |value: &str| json!([{ "name": "A", "value": value }]);
+        let (api_version, kind, key, content, at) = match self {
+            Self::MapEntry => ("v1", "ConfigMap", "data", json!({ "a.b": value }), "/data/a.b"),
+            Self::Secret => ("v1", "Secret", "data", json!({ "a": value }), "/data/a"),
+            Self::AtomicMap => {
+                let spec = json!({ "clusterIP": "None", "selector": { "a": value } });
+                ("v1", "Service", "spec", spec, "/spec/selector/a")
+            }
+            Self::CustomList => (POOLS, "Pool", "spec", json!({ "sets": [value] }), "/spec/sets/0"),
+            Self::KeyedList => {
+                let at = "/spec/template/spec/containers/0/env/0/value";
+                ("apps/v1", "Deployment", "spec", deployment(1, "app:1", env(&value)), at)
+            }
+            Self::Image => {
+                let spec = deployment(1, &format!("app:{value}"), env("a"));
+                ("apps/v1", "Deployment", "spec", spec, "/spec/template/spec/containers/0/image")
+            }
+            Self::Count => (
+                "apps/v1",
+                "Deployment",
+                "spec",
+                deployment(number, "app:1", env("a")),
+                "/spec/replicas",
+            ),
+            Self::Autoscaler => {
+                let target = json!({ "apiVersion": "apps/v1", "kind": "Deployment", "name": name.strip_suffix("-hpa") });
+                let spec = json!({ "maxReplicas": 9999, "scaleTargetRef": target });
+                ("autoscaling/v2", "HorizontalPodAutoscaler", "spec", spec, "/spec/maxReplicas")
+            }
+        };
+        let mut metadata = json!({ "name": name, "labels": { "kind": format!("{self:?}") } });
+        if self == Self::Image {
+            metadata["annotations"] = json!({ "belay.dev/repo": "acme/app" });
+        }
+        (json!({ "apiVersion": api_version, "kind": kind, "metadata": metadata, key: content }), at)
+    }
+}
+
+/// The kind and the number of each object, by name. The number is `None` if the field is missing.
+pub(super) type Objects = BTreeMap<String, (Kind, Option<u16>)>;
+
+pub(super) struct Side {
+    pub(super) release: Release,
+    pub(super) flags: &'static str,
+}
+
+impl Side {
+    fn api(&self, kind: Kind) -> Result<Api<DynamicObject>> {
+        let object: DynamicObject = serde_json::from_value(kind.object("a", 0).0)?;
+        let kind = GroupVersionKind::try_from(object.types.context("no kind")?)?;
+        let (client, resource) = (self.release.cluster.admin()?, ApiResource::from_gvk(&kind));
+        Ok(Api::namespaced_with(client, &self.release.namespace, &resource))
+    }
+
+    pub(super) async fn live(&self) -> Result<Objects> {
+        let mut objects = Objects::new();
+        for kind in Kind::ALL {
+            let params = ListParams::default().labels(&format!("kind={kind:?}"));
+            for object in self.api(kind)?.list(&params).await? {
+                let value = object.data.pointer(kind.object("a", 0).1).map(Value::to_string);
+                let digits = value.unwrap_or_default().replace(|c: char| !c.is_ascii_digit(), "");
+                objects.insert(object.name_any(), (kind, digits.parse().ok()));
+            }
+        }
+        Ok(objects)
+    }
+
+    pub(super) async fn write(
+        &self,
+        name: &str,
+        kind: Kind,
+        manager: &str,
+        number: u16,
+    ) -> Result<()> {
+        let params = PatchParams { field_manager: Some(manager.into()), ..PatchParams::default() };
+        let (api, mut object) = (self.api(kind)?, kind.object(name, number).0);
+        match kind {
+            Kind::Count => {
+                let scale = Patch::Merge(json!({ "spec": { "replicas": number } }));
+                api.patch_scale(name, &params, &scale).await?;
+            }
+            Kind::Image => {
+                let containers = json!([{ "name": "app", "image": format!("app:{number:04}") }]);
+                object["spec"] = json!({ "template": { "spec": { "containers": containers } } });
+                object["metadata"] =
+                    json!({ "name": name, "annotations": { "belay.dev/release": "a" } });
+                api.patch(name, &params.force(), &Patch::Apply(object)).await?;
+            }
+            Kind::KeyedList => drop(api.patch(name, &params, &Patch::Strategic(object)).await?),
+            _ => drop(api.patch(name, &params, &Patch::Merge(object)).await?),
+        }
+        Ok(())
+    }
+
+    pub(super) async fn delete(&self, name: &str, kind: Kind) -> Result<()> {
+        match self.api(kind)?.delete(name, &DeleteParams::background()).await {
+            Err(kube::Error::Api(status)) if status.code == 404 => Ok(()),
+            other => Ok(other.map(drop)?),
+        }
+    }
+
+    /// Deletes an object and creates it again, as a backup tool does.
+    pub(super) async fn restore(&self, name: &str, kind: Kind) -> Result<()> {
+        let mut saved = self.api(kind)?.get(name).await?;
+        self.delete(name, kind).await?;
+        (saved.metadata.resource_version, saved.metadata.managed_fields) = (None, None);
+        let params = PostParams { field_manager: Some("restorer".into()), ..PostParams::default() };
+        Ok(self.api(kind)?.create(&params, &saved).await.map(drop)?)
+    }
+
+    pub(super) fn write_chart(&self, chart: &Objects, more: &str) -> Result<()> {
+        let mut text = "{apiVersion: v1, kind: ConfigMap, metadata: {name: anchor}}\n".to_owned();
+        for (name, (kind, number)) in chart {
+            text += "---\n";
+            text += &serde_yaml::to_string(&kind.object(name, number.unwrap_or_default()).0)?;
+        }
+        self.release.write_chart(&format!("{text}---\n{more}"))
+    }
+
+    /// Respells flags of Helm 4 for Helm 3.
+    fn spelled(&self, flags: &str) -> String {
+        if self.release.mode != Mode::Helm3 {
+            return flags.replace("--rollback-on-failure", "--rollback-on-failure --wait=legacy");
+        }
+        flags.replace("--rollback-on-failure", "--atomic").replace("--force-replace", "--force")
+    }
+
+    pub(super) async fn upgrade(&self, flags: &str, server_side: bool) -> Result<Tool> {
+        let method =
+            (self.release.mode != Mode::Helm3).then(|| format!("--server-side={server_side}"));
+        Ok(self
+            .release
+            .upgrade(&format!("{} {}", self.flags, self.spelled(flags)))
+            .await?
+            .args(method))
+    }
+
+    pub(super) async fn roll_back(&self, revision: &str, flags: &str) -> Result<Finished> {
+        let tool = self.release.helm(&["rollback"]).await?.arg(revision);
+        Ok(tool.args(self.spelled(flags).split_whitespace()).run().await?)
+    }
+
+    pub(super) async fn deployed_revision(&self) -> Result<String> {
+        let records: Api<Secret> =
+            Api::namespaced(self.release.cluster.admin()?, &self.release.namespace);
+        let labels = format!("status=deployed,name={}", self.release.name);
+        let deployed = records.list_metadata(&ListParams::default().labels(&labels)).await?;
+        let version = deployed.iter().find_map(|record| record.labels().get("version"));
+        version.cloned().context("no deployed revision")
+    }
+}

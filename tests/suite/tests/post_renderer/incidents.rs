@@ -1,0 +1,270 @@
+//! Hooks, rollbacks, take-overs and restores, in which a careless post-renderer does more harm than
+//! none.
+
+use anyhow::Result;
+use rstest::rstest;
+
+use crate::{
+    release::{Mode, Release, alerts},
+    story::{
+        ALL, Chart, DEFAULT,
+        Step::{
+            self, Client, Conflicts, Doctor, Fails, Helm, Hooked, Kubectl, Live, Name, Plain,
+            Prints, Restore, Says, Server, Silent, Upgrade, Warns,
+        },
+        tell,
+    },
+};
+
+/// The words in `VALUE` switch its parts on. It is paused, so it makes no pods and Helm's legacy wait
+/// takes it for ready.
+const KIOSK: Chart = (
+    r#"{{ $has := splitList " " "VALUE" }}{{ $name := has "renamed" $has | ternary "stall" "kiosk" }}
+{{ if not (has "gone" $has) }}
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: {{ $name }}
+  annotations: {belay.dev/repo: acme/kiosk, note: "VALUE"{{ if has "hooked" $has }}, helm.sh/hook: test{{ end }} }
+spec:
+  {{ with regexFind "^[0-9]+" "VALUE" }}replicas: {{ . }}{{ end }}
+  paused: true
+  selector: {matchLabels: {app: kiosk}}
+  template:
+    metadata: {labels: {app: kiosk}}
+    spec: {containers: [{name: app, image: 'kiosk:1.0.0'}]}
+{{ end }}
+{{ if or (has "hpa" $has) (has "elsewhere" $has) }}
+---
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata: {name: kiosk}
+spec:
+  maxReplicas: 40
+  scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: {{ has "hpa" $has | ternary $name "other" }} }
+{{ end }}
+{{ if has "keda" $has }}
+---
+{apiVersion: keda.sh/v1alpha1, kind: ScaledObject, metadata: {name: kiosk}, spec: {scaleTargetRef: {name: kiosk}}}
+{{ end }}
+{{ if has "broken" $has }}
+---
+{apiVersion: batch/v1, kind: Job, metadata: {name: broken, annotations: {helm.sh/hook: {{ has "early" $has | ternary "pre" "post" }}-upgrade}}, spec: {}}
+{{ end }}
+{{ with regexFind "p[a-z]+-[a-z]+" "VALUE" }}
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: hook, annotations: {helm.sh/hook: {{ . }} }}}
+{{ end }}
+"#,
+    "deployments {.items[*].metadata.name}/{.items[*].spec.replicas}/{.items[*].spec..image}",
+);
+const UPDATE: Step =
+    Kubectl("set image deployment/kiosk app=kiosk:1.6.0 --field-manager=belay-operator");
+const SCALE_TO_7: Step = Kubectl(
+    r#"patch deployment/kiosk --subresource=scale --field-manager=kube-controller-manager --type=merge -p {"spec":{"replicas":7}}"#,
+);
+const ATOMIC: &str = "--post-renderer belay --rollback-on-failure --wait=legacy";
+
+const QUEUE: Chart = (
+    "{apiVersion: v1, kind: ConfigMap, metadata: {name: queue}, data: {depth: 'VALUE'}}",
+    "configmap/queue {.data.depth}",
+);
+const TUNE: Step =
+    Kubectl(r#"patch configmap/queue --field-manager=tuner -p {"data":{"depth":"90"}}"#);
+const TAKE: &str = "--post-renderer belay --post-renderer-args=--fields=all --take-ownership";
+
+const LIMITS: Chart = (
+    "apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata: {name: kiosk, labels: {tier: low}}
+spec: {minReplicas: 2, maxReplicas: VALUE, scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: kiosk}}",
+    "hpa/kiosk {.spec.minReplicas}-{.spec.maxReplicas}/{.metadata.labels.tier}",
+);
+
+const FILE: Chart = (
+    r#"{apiVersion: v1, kind: Secret, metadata: {name: root}, stringData: {token: {{ randAlpha 12 }} }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: proxy}
+data:
+  rules: "{{ repeat 30 "deny;" }}listen:{{ add VALUE 1 }}"
+  port: "{{ add VALUE 1 }}"
+"#,
+    "configmap/proxy {.data.port}",
+);
+
+/// `VALUE` is the text of a block that ends its document.
+const TEXT: &str = "apiVersion: v1
+kind: ConfigMap
+metadata: {name: motd}
+data:
+  text: VALUE
+---
+{apiVersion: v1, kind: ConfigMap, metadata: {name: other}}
+";
+
+#[rstest]
+#[case::sample_a_hook_deletes_the_workload(KIOSK, &[
+    Upgrade("2 hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), Silent, UPDATE, SCALE_TO_7,
+    Hooked("2 hpa", DEFAULT, "delete deployment/kiosk", "kiosk/7/kiosk:1.6.0"), Silent,
+])]
+#[case::only_a_hook_that_runs_first_prevents_a_strip(KIOSK, &[
+    Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2 pre-anything", DEFAULT, "kiosk/2/kiosk:1.6.0"),
+    Says("preserve Deployment"),
+    Server(&[
+        Upgrade("2 pre-install", DEFAULT, "kiosk/2/kiosk:1.6.0"), Says("strip Deployment"), Silent,
+        Upgrade("2 pre-upgrade", "--post-renderer belay --no-hooks", "kiosk/2/kiosk:1.6.0"), Says("strip Deployment"),
+        Upgrade("2 pre-rollback", DEFAULT, "kiosk/2/kiosk:1.6.0"), Warns("runs before a rollback"),
+        Upgrade("2 pre-upgrade", "--post-renderer belay --post-renderer-args=--mode=strip", "kiosk/2/kiosk:1.6.0"),
+        Says("preserve Deployment"), Warns("may be deleted during this upgrade"),
+    ]),
+])]
+#[case::sample_a_rename_breaks_the_way_back(KIOSK, &[
+    Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
+    Server(&[Fails("2 renamed broken", ATOMIC, "kiosk/2/kiosk:1.6.0"), Warns("is refused, and nothing was changed")]),
+    Upgrade("2 renamed", DEFAULT, "stall/2/kiosk:1.0.0"),
+    Server(&[Warns("--revision 2")]),
+    Client(&[Silent, Helm("rollback", "2"), Live("kiosk/2/kiosk:1.6.0")]),
+])]
+#[case::an_empty_chart_breaks_the_way_back(KIOSK, &[
+    Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
+    Upgrade("gone", DEFAULT, "//"), Server(&[Warns("this upgrade deletes the object")]),
+])]
+#[case::an_object_that_helm_keeps_is_no_danger(KIOSK, &[
+    Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
+    Kubectl("annotate deployment/kiosk helm.sh/resource-policy=keep"),
+    Upgrade("gone elsewhere", DEFAULT, "kiosk/2/kiosk:1.6.0"), Silent,
+])]
+#[case::an_ordinary_rollback_keeps_both(KIOSK, &[
+    Upgrade("2 hpa", "", "kiosk/2/kiosk:1.0.0"), UPDATE, SCALE_TO_7, Upgrade("2 hpa", DEFAULT, "kiosk/7/kiosk:1.6.0"),
+    Server(&[Fails("3 hpa broken", ATOMIC, "kiosk/7/kiosk:1.6.0"), Silent]),
+    Upgrade("3 hpa", DEFAULT, "kiosk/7/kiosk:1.6.0"), Silent, Helm("rollback", "2"), Live("kiosk/7/kiosk:1.6.0"),
+])]
+#[case::a_field_that_helm_takes_back(QUEUE, &[
+    Upgrade("10", ALL, "10"), TUNE, Upgrade("10", ALL, "90"),
+    Server(&[
+        Fails("20", "--post-renderer belay --post-renderer-args=--fields=all --rollback-on-failure", "90"),
+        Warns(".data.depth of ConfigMap"),
+    ]),
+    Conflicts("20", DEFAULT, "20"), Server(&[Warns("gives it back to Helm")]),
+])]
+#[case::sample_a_failed_stop(KIOSK, &[
+    Upgrade("4 hpa", DEFAULT, "kiosk/4/kiosk:1.0.0"), Fails("0 hpa broken", DEFAULT, "kiosk/0/kiosk:1.0.0"),
+    Upgrade("4 hpa", DEFAULT, "kiosk/4/kiosk:1.0.0"), Silent,
+    Kubectl("scale deployment/kiosk --replicas=0"), Upgrade("4 hpa", DEFAULT, "kiosk/0/kiosk:1.0.0"),
+    Warns("`kubectl scale deployment/kiosk -n "),
+])]
+#[case::a_stop_two_failures_ago(KIOSK, &[
+    Upgrade("4 hpa", DEFAULT, "kiosk/4/kiosk:1.0.0"), Fails("0 hpa broken", "", "kiosk/0/kiosk:1.0.0"),
+    Fails("5 hpa broken early", "", "kiosk/0/kiosk:1.0.0"), Upgrade("4 hpa", DEFAULT, "kiosk/4/kiosk:1.0.0"),
+])]
+#[case::a_failed_start(KIOSK, &[
+    Upgrade("0 hpa", DEFAULT, "kiosk/0/kiosk:1.0.0"), Fails("4 hpa broken", DEFAULT, "kiosk/4/kiosk:1.0.0"), SCALE_TO_7,
+    Conflicts("0 hpa", DEFAULT, "kiosk/0/kiosk:1.0.0"),
+])]
+#[case::a_failed_stop_of_a_chart_without_a_count(KIOSK, &[
+    Upgrade("hpa", DEFAULT, "kiosk/1/kiosk:1.0.0"), Fails("0 hpa broken", DEFAULT, "kiosk/0/kiosk:1.0.0"),
+    Server(&[Upgrade("hpa", DEFAULT, "kiosk/1/kiosk:1.0.0")]),
+    Client(&[Upgrade("hpa", DEFAULT, "kiosk/0/kiosk:1.0.0"), Warns("--replicas=1`")]),
+])]
+#[case::sample_autoscaling_is_switched_off(KIOSK, &[
+    Upgrade("2 hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7, Conflicts("12", DEFAULT, "kiosk/12/kiosk:1.0.0"),
+])]
+#[case::the_autoscaler_gets_another_target(KIOSK, &[
+    Upgrade("2 hpa", ALL, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7, Conflicts("2 elsewhere", ALL, "kiosk/2/kiosk:1.0.0"),
+])]
+#[case::an_autoscaler_that_helm_keeps(KIOSK, &[
+    Upgrade("2 hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7,
+    Kubectl("annotate hpa/kiosk helm.sh/resource-policy=keep"), Upgrade("12", DEFAULT, "kiosk/7/kiosk:1.0.0"),
+])]
+#[case::an_autoscaler_of_a_failed_revision(KIOSK, &[
+    Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"), Fails("2 hpa broken", DEFAULT, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7,
+    Upgrade("2", DEFAULT, "kiosk/7/kiosk:1.0.0"),
+])]
+#[case::a_count_that_belay_added_outlives_the_autoscaler(KIOSK, &[
+    Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"), Upgrade("hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7,
+    Upgrade("", DEFAULT, "kiosk/7/kiosk:1.0.0"),
+])]
+#[case::sample_a_take_over_with_a_new_value(QUEUE, &[
+    Upgrade("10", "", "10"), TUNE, Name("heir"), Conflicts("20", TAKE, "20"), Warns("is left to Helm although tuner"),
+    Upgrade("20", ALL, "20"), Silent,
+])]
+#[case::a_restore_from_a_backup((
+    "{apiVersion: v1, kind: ConfigMap, metadata: {name: queue}, data: {depth: '{{ mul VALUE 3 }}'}}", QUEUE.1,
+), &[
+    Upgrade("5", "", "15"), Upgrade("5", "", "15"), Restore("configmap/queue"), Conflicts("7", ALL, "21"),
+])]
+#[case::a_restore_freezes_no_image(KIOSK, &[
+    Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), Restore("deployment/kiosk"), Kubectl("scale deployment/kiosk --replicas=3"),
+    Doctor("--fields=all", "kiosk/2/kiosk:1.0.0"), Says("pass Deployment"),
+])]
+#[case::a_kept_value_that_would_be_invalid(LIMITS, &[
+    Upgrade("20", ALL, "2-20/low"),
+    Kubectl(r#"patch hpa/kiosk --field-manager=planner -p {"metadata":{"labels":{"tier":"high"}},"spec":{"minReplicas":9}}"#),
+    Upgrade("10", ALL, "9-10/high"), Silent, Conflicts("5", ALL, "2-5/high"), Warns("the API server refuses the one from planner"),
+])]
+#[case::the_old_release_lets_go(KIOSK, &[
+    Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"), Name("heir"), Conflicts("2", TAKE, "kiosk/2/kiosk:1.0.0"), Silent,
+    Name("web"), Upgrade("3", DEFAULT, "kiosk/3/kiosk:1.0.0"), Silent,
+])]
+#[case::a_secret_in_a_dry_run((
+    "{apiVersion: v1, kind: Secret, metadata: {name: seal}, stringData: {key: VALUE}}", "secret/seal {.data.key}",
+), &[
+    Upgrade("none", "", "bm9uZQ=="), Kubectl(r#"patch secret/seal --field-manager=sealer -p {"stringData":{"key":"hunter2"}}"#),
+    Helm("upgrade", "CHART --dry-run=server --post-renderer belay --post-renderer-args=--fields=all --post-renderer-args=--mode=preserve"),
+    Prints("hunter2", false), Prints("key: none", true), Silent,
+    Helm("template", "CHART --post-renderer belay --post-renderer-args=--fields=all --post-renderer-args=--mode=preserve"),
+    Prints("hunter2", true), Warns("the live value of .stringData.key of Secret"),
+])]
+#[case::a_file_beside_a_random_value(FILE, &[
+    Plain("80"),
+    Kubectl(r#"patch configmap/proxy --field-manager=finder -p {"data":{"port":"1"}}"#),
+    Doctor("--fields=all\n", "1"), Conflicts("90", ALL, "91"),
+])]
+#[case::a_workload_becomes_a_hook(KIOSK, &[
+    Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
+    Upgrade("2 hooked", DEFAULT, "//"), Server(&[Warns("this upgrade deletes the object")]),
+])]
+#[case::a_deleted_workload_is_created_again(KIOSK, &[
+    Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
+    Kubectl("delete deployment/kiosk"), Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"),
+    Server(&[Warns("has been deleted since")]),
+])]
+#[case::autoscaling_is_switched_on_at_the_second_try(KIOSK, &[
+    Upgrade("20", DEFAULT, "kiosk/20/kiosk:1.0.0"), Fails("hpa broken", DEFAULT, "kiosk/20/kiosk:1.0.0"),
+    Upgrade("hpa", DEFAULT, "kiosk/20/kiosk:1.0.0"), Silent,
+])]
+#[case::keda_is_switched_off_while_idle(KIOSK, &[
+    Kubectl("apply --server-side --force-conflicts -f matrix/scaledobjects.yaml"),
+    Kubectl("wait --for=condition=Established crd/scaledobjects.keda.sh"),
+    Upgrade("2 keda", DEFAULT, "kiosk/2/kiosk:1.0.0"), Kubectl("scale deployment/kiosk --replicas=0"),
+    Upgrade("2 keda", DEFAULT, "kiosk/0/kiosk:1.0.0"), Warns("stays at 0"), Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"),
+])]
+#[case::a_reinstall_that_keeps_the_history(KIOSK, &[
+    Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
+    Helm("uninstall", "--keep-history"), Upgrade("2 pre-install", DEFAULT, "kiosk/2/kiosk:1.0.0"), Silent,
+])]
+#[tokio::test]
+async fn an_incident_ends_no_worse_than_with_plain_helm(
+    #[case] chart: Chart,
+    #[case] steps: &[Step],
+    #[values(Mode::Helm3, Mode::ClientSide, Mode::ServerSide)] mode: Mode,
+) -> Result<()> {
+    tell(chart, steps, mode).await
+}
+
+#[tokio::test]
+async fn a_last_newline_that_helm_4_cuts_is_announced() -> Result<()> {
+    let release = Release::new(Mode::ServerSide).await?;
+    for (block, flags) in
+        [("|\n    hello", DEFAULT), ("|\n    hello", ""), (">\n    good day", DEFAULT)]
+    {
+        release.write_chart(&TEXT.replace("VALUE", block))?;
+        let ended = release.upgrade(flags).await?.run().await?;
+        let text = release.kubectl("get configmap/motd -o jsonpath={.data.text}").await?;
+        let warns = alerts(&ended).iter().any(|line| line.contains("/motd "));
+        assert_eq!(warns, !text.ends_with('\n'), "{text:?}: {}", ended.stderr);
+    }
+    Ok(())
+}

@@ -1,0 +1,190 @@
+//! Plays a list of steps with a real Helm, and checks the live fields after each.
+
+use std::fs;
+
+use anyhow::{Context as _, Result, ensure};
+use belay_components::Binary;
+use belay_suite::programs::beside_test;
+use belay_testkit::tool::Finished;
+use tokio::process::Command;
+
+use crate::{
+    release::{HOOK, Mode, Release, alerts},
+    runs,
+};
+use Step::{
+    Client, Conflicts, Doctor, Driver, Earlier, Fails, Helm, Hooked, Kubectl, Live, Name, Plain,
+    Prints, Restore, Says, Server, Silent, Upgrade, Warns, Without,
+};
+
+pub(crate) const DEFAULT: &str = "--post-renderer belay";
+pub(crate) const ALL: &str = "--post-renderer belay --post-renderer-args=--fields=all";
+
+/// A template in which `VALUE` changes, and the `kubectl get` that shows the live fields.
+pub(crate) type Chart = (&'static str, &'static str);
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Step {
+    /// Installs or upgrades with this value and these flags; then the live fields.
+    Upgrade(&'static str, &'static str, &'static str),
+    /// Like `Upgrade`, but server-side apply conflicts first and needs `--force-conflicts`.
+    Conflicts(&'static str, &'static str, &'static str),
+    /// An upgrade without `belay`, which may fail.
+    Plain(&'static str),
+    /// An upgrade with `belay` whose comments this `sed` script changes.
+    Earlier(&'static str, &'static str),
+    Kubectl(&'static str),
+    /// The last report has these words.
+    Says(&'static str),
+    /// Helm has not stored these words.
+    Without(&'static str),
+    /// `doctor` says these words, and its one command leads to these live fields.
+    Doctor(&'static str, &'static str),
+    Driver(&'static str),
+    /// Like `Upgrade`, with a pre-upgrade hook that runs this `kubectl`.
+    Hooked(&'static str, &'static str, &'static str, &'static str),
+    /// Like `Upgrade`, but Helm fails. Server-side apply is forced.
+    Fails(&'static str, &'static str, &'static str),
+    /// `helm VERB`, with these words after the release's name.
+    Helm(&'static str, &'static str),
+    Live(&'static str),
+    /// Exactly one of the lines that `belay` wrote to the last Helm's standard error has these words.
+    Warns(&'static str),
+    /// There is no such line.
+    Silent,
+    /// Whether the last Helm's standard output has these words.
+    Prints(&'static str, bool),
+    /// Later steps are about the release with this name.
+    Name(&'static str),
+    /// Deletes this object, and creates it again as a backup tool does.
+    Restore(&'static str),
+    /// Steps only for server-side apply.
+    Server(&'static [Self]),
+    /// Steps only for client-side apply.
+    Client(&'static [Self]),
+}
+
+pub(crate) async fn tell(chart: Chart, steps: &[Step], mode: Mode) -> Result<()> {
+    let (mut release, mut last) = (Release::new(mode).await?, None);
+    let steps = steps.iter().flat_map(|step| match (step, mode == Mode::ServerSide) {
+        (Server(steps), true) | (Client(steps), false) => steps,
+        _ => std::slice::from_ref(step),
+    });
+    for (index, step) in steps.enumerate() {
+        let played = play(&mut release, chart, *step, last.as_ref()).await;
+        last = played.with_context(|| format!("step {}: {step:?}", index + 1))?.or(last);
+    }
+    Ok(())
+}
+
+/// Returns how Helm ended, if the step runs it.
+async fn play(
+    release: &mut Release,
+    (template, get): Chart,
+    step: Step,
+    last: Option<&Finished>,
+) -> Result<Option<Finished>> {
+    let force = (release.mode == Mode::ServerSide).then_some("--force-conflicts");
+    let (said, mut ended) = (last.map(alerts).unwrap_or_default(), None);
+    if let Upgrade(value, ..)
+    | Conflicts(value, ..)
+    | Fails(value, ..)
+    | Plain(value)
+    | Earlier(value, _) = step
+    {
+        release.write_chart(&template.replace("VALUE", value))?;
+    }
+    match step {
+        Upgrade(_, flags, _) => ended = Some(release.upgrade(flags).await?.run().await?),
+        Conflicts(_, flags, _) => {
+            let first = release.upgrade(flags).await?.run().await?;
+            ended = Some(if force.is_some() && first.stderr.contains("conflict occurred") {
+                release.upgrade(flags).await?.args(force).run().await?
+            } else {
+                first
+            });
+        }
+        Fails(_, flags, _) => ended = Some(release.upgrade(flags).await?.args(force).run().await?),
+        Hooked(value, flags, words, _) => {
+            release.write_chart(&format!("{HOOK}---\n{}", template.replace("VALUE", value)))?;
+            let work = async { release.kubectl(words).await.map(drop) };
+            ended = Some(release.with_hook(release.upgrade(flags).await?, work).await?);
+        }
+        Helm(verb, words) => {
+            let words = words.replace("CHART", &release.chart.path().to_string_lossy());
+            ended = Some(release.helm(&[verb]).await?.args(words.split_whitespace()).run().await?);
+        }
+        Plain(_) => drop(release.upgrade("").await?.run().await?),
+        Earlier(_, edit) => {
+            let folder = tempfile::tempdir()?;
+            let script =
+                runs::script(folder.path(), &format!("belay --fields=all | sed '{edit}'"))?;
+            let upgrade = release.upgrade("--post-renderer").await?;
+            let upgrade = match release.mode {
+                Mode::Helm3 => upgrade.arg(script),
+                _ => upgrade.arg("script").env("HELM_PLUGINS", runs::plugin(&script)?),
+            };
+            upgrade.ok().await?;
+        }
+        Kubectl(words) => drop(release.kubectl(words).await?),
+        Says(words) => ensure!(release.helm.report().contains(words), "{}", release.helm.report()),
+        Without(words) => {
+            let manifest = release.helm(&["get", "manifest"]).await?.ok().await?;
+            ensure!(!manifest.contains(words), "{manifest}");
+        }
+        Doctor(words, _) => follow_doctor(release, words).await?,
+        Driver(driver) => release.driver = driver,
+        Name(name) => release.name = name,
+        Restore(object) => {
+            let saved = release.kubectl(&format!("get {object} -o yaml")).await?;
+            release.kubectl(&format!("delete {object}")).await?;
+            let create = release.cluster.tool(Binary::Kubectl)?.input(saved);
+            create.args(["create", "--field-manager=restorer", "-f", "-"]).ok().await?;
+        }
+        Warns(words) => {
+            ensure!(said.iter().filter(|line| line.contains(words)).count() == 1, "{last:?}");
+        }
+        Silent => ensure!(said.is_empty(), "{said:?}"),
+        Prints(words, is) => {
+            ensure!(last.is_some_and(|it| it.stdout.contains(words) == is), "{last:?}");
+        }
+        Live(_) | Server(_) | Client(_) => {}
+    }
+    if let Some(ended) = &ended {
+        ensure!(ended.status.success() != matches!(step, Fails(..)), "{}", ended.stderr);
+    }
+    if let Upgrade(.., expected)
+    | Conflicts(.., expected)
+    | Fails(.., expected)
+    | Hooked(.., expected)
+    | Doctor(_, expected)
+    | Live(expected) = step
+    {
+        let (objects, fields) = get.split_once(' ').context("no fields")?;
+        let get = format!("get {} -o jsonpath={fields}", objects.replace(',', " "));
+        let live = release.kubectl(&get).await?;
+        ensure!(live == expected, "the live value is {live}; {ended:?}");
+    }
+    Ok(ended)
+}
+
+/// Pastes `doctor`'s command into a shell. Without any `words`, there need not be one.
+async fn follow_doctor(release: &Release, words: &str) -> Result<()> {
+    let output = Command::new(beside_test("kubectl-release")?)
+        .args(["doctor", "--release", "web", "-n", &release.namespace])
+        .env("KUBECONFIG", release.cluster.admin_kubeconfig())
+        .env("HELM_DRIVER", release.driver)
+        .output()
+        .await?;
+    let text = String::from_utf8([output.stdout, output.stderr].concat())?;
+    let commands: Vec<_> = text.lines().filter_map(|line| line.split_once("fix: helm ")).collect();
+    ensure!(output.status.success() && text.contains(words), "{text}");
+    ensure!(commands.len() == 1 || commands.is_empty() && words.is_empty(), "{text}");
+    let Some((_, command)) = commands.first() else { return Ok(()) };
+    let chart = fs::canonicalize(&release.chart)?.display().to_string();
+    let script = format!(r"printf '%s\0' {}", command.replace("CHART", &chart));
+    let words = String::from_utf8(Command::new("sh").args(["-c", &script]).output().await?.stdout)?;
+    let helm = release.helm.tool().await?.env("HELM_DRIVER", release.driver);
+    helm.args(words.split_terminator('\0')).ok().await.with_context(|| text)?;
+    Ok(())
+}
