@@ -112,12 +112,8 @@ pub(super) fn decide(
         let line = line(target, &target.containers[*container], &live, verdict);
         let subject = subject(target, &live);
         warnings.extend(verdict.notes.iter().map(|note| format!("{subject}: {note}")));
-        if let Decision::Pass { warning: Some(warning) } = &verdict.decision {
-            // The decision's own line in the report says it already.
-            report.alerts.push(format!(
-                "{subject}, container {}, gets the chart's image: {warning}",
-                line.container
-            ));
+        if matches!(verdict.decision, Decision::Pass { warning: Some(_) }) {
+            report.alerts.push(line.sentence.clone());
         }
         report.decisions.push(line);
     }

@@ -174,7 +174,7 @@ fn with_container(
         _ if ownership.listed => keep(),
         _ if ownership.other.is_some() => pass(
             "owned by a manager that is not listed",
-            Some(if server_side {
+            (question.chart_image != Some(&container.image)).then_some(if server_side {
                 "Helm will conflict with it, and should"
             } else {
                 "Helm may take the image from it"

@@ -17,7 +17,6 @@ use super::{
     memo::Memo,
     owners::KeepField,
     record::decoded,
-    way_back::survives,
 };
 
 /// A rendered field that is owned by a manager that `--keep-owner` selects.
@@ -204,16 +203,7 @@ impl Comparison {
     ) -> Result<bool, UnknownPrevious> {
         let (chart, owners, record) = (&field.chart, &self.owners(path), previous.record());
         let is_same = previous.rendered(CurrentField { path, chart, owners }, settings)?.is(chart);
-        // Helm names the release on each object that it writes, but one that survives an uninstall
-        // may have the name from before.
-        let was_written = self.live["metadata"]["annotations"]["meta.helm.sh/release-name"]
-            == record.name.as_str()
-            && !survives(&self.live);
-        if is_same
-            && record.status == "failed"
-            && !was_written
-            && !previous.memos().contains_key(path)
-        {
+        if is_same && record.status == "failed" && !previous.memos().contains_key(path) {
             return Err(UnknownPrevious::Failed(record.revision));
         }
         Ok(is_same)

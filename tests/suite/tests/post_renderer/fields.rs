@@ -200,7 +200,7 @@ async fn each_object_is_read_once_and_an_empty_history_is_no_error() -> Result<(
     let server = server(Answer::json("200 OK", &nothing)).await?;
     let belay = Belay::at(&server.url(), "shop")?.arg("--fields=all").input(with_replicas(2));
     let ended = belay.run().await?;
-    let comment = r#"{"object":"Deployment/web","path":".spec.replicas","value":2}"#;
+    let comment = r#"{"object":"Deployment/web","path":".spec.replicas","unknown":true}"#;
     assert!(str::from_utf8(ended.passed())?.contains(comment));
     assert!(ended.report().contains("the release web has no record"), "{}", ended.report());
     let reads = server.heads().into_iter().filter(|head| head.starts_with("GET /apis/apps/"));

@@ -358,8 +358,7 @@ impl Game {
             let writer = self.writers.get(name).copied();
             let story = format!(
                 "{run:?}, {name} ({kind:?}): the chart went from {earlier:?} to {chart:?}; with belay, \
-                 {writer:?} had written {was:?}, now {now:?}; without, {plain_before:?} became {plain:?}\n{}",
-                ended.stderr
+                 {writer:?} had written {was:?}, now {now:?}; without, {plain_before:?} became {plain:?}"
             );
             if now != was {
                 self.writers.remove(name);
@@ -375,7 +374,10 @@ impl Game {
             {
                 continue;
             }
-            let is_scaled = after.1.contains_key(&format!("{name}-hpa"));
+            let autoscaler = format!("{name}-hpa");
+            let is_dropped = self.deployed.chart.contains_key(&autoscaler)
+                && !self.chart.contains_key(&autoscaler);
+            let is_scaled = after.1.contains_key(&autoscaler) && !is_dropped;
             let runs = ![chart, earlier, was].contains(&Some(Some(0)));
             let is_controllers = writer == Some(Writer::Controller);
             let is_unchanged =
