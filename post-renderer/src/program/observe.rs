@@ -160,10 +160,11 @@ impl Observed {
     /// The history of the objects that the rules for `--fields` ask about.
     pub(super) fn history(&self, context: &Context) -> Result<&History, String> {
         let is_needed = |document: &str| {
-            context.cli.keeps(Fields::All)
-                || ["apps/v1", "CronJob", "scaleTargetRef", MARK]
-                    .iter()
-                    .any(|it| document.contains(it))
+            let has = |word: &str| document.contains(word);
+            // A CRD can be megabytes long, and mentions all sorts of things.
+            let may_matter = !has("\nkind: CustomResourceDefinition")
+                && ["apps/v1", "CronJob", "scaleTargetRef"].into_iter().any(has);
+            context.cli.keeps(Fields::All) || has(MARK) || may_matter
         };
         self.history
             .get_or_init(|| self.history_of(context, is_needed))

@@ -65,15 +65,16 @@ impl Check<'_> {
             deployed().filter(|it| !way_back::stripped(*it).is_empty()).collect();
         let references: Vec<_> =
             stripped.iter().map(|it| Reference::of(it.object(), &observed.namespace)).collect();
-        let names: Vec<_> = references.iter().map(|it| Finder::new(it.name)).collect();
+        let words: Vec<_> =
+            references.iter().map(|it| [it.kind, it.name].map(Finder::new)).collect();
         let output = Manifest {
             input: output,
             documents: split(output),
             targets: Vec::new(),
             prefix: "".into(),
         };
-        let (mut next, _) =
-            output.objects(|body| names.iter().any(|name| name.find(body).is_some()));
+        let (mut next, _) = output
+            .objects(|body| words.iter().any(|both| both.iter().all(|it| it.find(body).is_some())));
         // Helm deletes an object that has become a hook.
         next.retain(|object| !is_hook(&object.value));
         let mut refusals = Vec::new();

@@ -151,6 +151,17 @@ impl Comparison {
         let (chart, owners) = (&field.chart, &self.owners(&path));
         let is_protected = owners.iter().any(|owner| settings.always_kept(owner));
         let is_same = previous.clone().and_then(|it| self.is_unchanged(&path, field, it, settings));
+        // No earlier `belay` kept this owner's fields, and nothing shows that a later one did.
+        let is_charts =
+            |it: &Previous<'_>| ![&Value::Null, &field.live].contains(&it.stored(&path));
+        let is_same = match is_same {
+            Err(UnknownPrevious::Unmarked(_))
+                if !is_protected && previous.as_ref().is_ok_and(is_charts) =>
+            {
+                Ok(false)
+            }
+            other => other,
+        };
         let unknown = match is_same {
             _ if always => None,
             Ok(true) => None,

@@ -62,7 +62,7 @@ impl Settings {
     }
 
     /// Whether the versions of `belay` that wrote no comments kept this owner's fields.
-    pub(super) fn always_kept(&self, owner: &Identity) -> bool {
+    pub fn always_kept(&self, owner: &Identity) -> bool {
         self.keeps(owner)
             && (self.names(owner)
                 || owner.subresource() == "scale"

@@ -70,7 +70,10 @@ fn every_flag_ends_in_its_own_field() {
         take_ownership: true,
         rollback_on_failure: true,
         post_renderer: true,
+        no_hooks: false,
         behind_script: false,
+        process_id: None,
+        executable: None,
     };
     assert_eq!(invocation, expected);
 }

@@ -105,7 +105,7 @@ data:
 ";
 
 #[rstest]
-#[case::sample_a_hook_deletes_the_workload(KIOSK, &[
+#[case::a_hook_deletes_the_workload(KIOSK, &[
     Upgrade("2 hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), Silent, UPDATE, SCALE_TO_7,
     Hooked("2 hpa", DEFAULT, "delete deployment/kiosk", "kiosk/7/kiosk:1.6.0"), Silent,
 ])]
@@ -120,7 +120,7 @@ data:
         Says("preserve Deployment"), Warns("may be deleted during this upgrade"),
     ]),
 ])]
-#[case::sample_a_rename_breaks_the_way_back(KIOSK, &[
+#[case::a_rename_breaks_the_way_back(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
     Server(&[Fails("2 renamed broken", ATOMIC, "kiosk/2/kiosk:1.6.0"), Warns("is refused, and nothing was changed")]),
     Upgrade("2 renamed", DEFAULT, "stall/2/kiosk:1.0.0"),
@@ -149,7 +149,7 @@ data:
     ]),
     Conflicts("20", DEFAULT, "20"), Server(&[Warns("gives it back to Helm")]),
 ])]
-#[case::sample_a_failed_stop(KIOSK, &[
+#[case::a_failed_stop(KIOSK, &[
     Upgrade("4 hpa", DEFAULT, "kiosk/4/kiosk:1.0.0"), Fails("0 hpa broken", DEFAULT, "kiosk/0/kiosk:1.0.0"),
     Upgrade("4 hpa", DEFAULT, "kiosk/4/kiosk:1.0.0"), Silent,
     Kubectl("scale deployment/kiosk --replicas=0"), Upgrade("4 hpa", DEFAULT, "kiosk/0/kiosk:1.0.0"),
@@ -168,7 +168,7 @@ data:
     Server(&[Upgrade("hpa", DEFAULT, "kiosk/1/kiosk:1.0.0")]),
     Client(&[Upgrade("hpa", DEFAULT, "kiosk/0/kiosk:1.0.0"), Warns("--replicas=1`")]),
 ])]
-#[case::sample_autoscaling_is_switched_off(KIOSK, &[
+#[case::autoscaling_is_switched_off(KIOSK, &[
     Upgrade("2 hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7, Conflicts("12", DEFAULT, "kiosk/12/kiosk:1.0.0"),
 ])]
 #[case::the_autoscaler_gets_another_target(KIOSK, &[
@@ -186,7 +186,7 @@ data:
     Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"), Upgrade("hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7,
     Upgrade("", DEFAULT, "kiosk/7/kiosk:1.0.0"),
 ])]
-#[case::sample_a_take_over_with_a_new_value(QUEUE, &[
+#[case::a_take_over_with_a_new_value(QUEUE, &[
     Upgrade("10", "", "10"), TUNE, Name("heir"), Conflicts("20", TAKE, "20"), Warns("is left to Helm although tuner"),
     Upgrade("20", ALL, "20"), Silent,
 ])]

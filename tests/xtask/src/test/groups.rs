@@ -70,7 +70,16 @@ const SAMPLED: &[(&str, &[&str])] = &[
     ("tests/suite:post_renderer charts::every_chart", &["Four"]),
     ("tests/suite:post_renderer differential::belay_is", &["sample"]),
     ("tests/suite:post_renderer hostile_input::an_image_of_any", &["_1", "_2"]),
-    ("tests/suite:post_renderer incidents::an_incident", &["sample"]),
+    (
+        "tests/suite:post_renderer incidents::an_incident",
+        &[
+            "workload::mode_3",
+            "rename_breaks_the_way_back::mode_3",
+            "failed_stop::mode_1",
+            "switched_off::mode_2",
+            "new_value::mode_3",
+        ],
+    ),
     ("tests/suite:post_renderer stories::a_story_ends", &["ServerSide"]),
 ];
 

@@ -241,6 +241,13 @@ impl<'a> Upgrade<'a> {
             Remedy::OnceKeptByName(field)
         } else if is_changed {
             Remedy::Delivered
+        } else if memo.is_none()
+            && self.record.status == "failed"
+            && self.deployed.of(object).is_err()
+            && !drift.owners.iter().any(|owner| self.settings.always_kept(owner))
+        {
+            // `belay` cannot know whether the failed revision delivered the value.
+            Remedy::Overwritten
         } else {
             Remedy::KeptWithAll
         }

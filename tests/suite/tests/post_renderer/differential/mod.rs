@@ -173,7 +173,7 @@ impl Game {
         match action {
             Action::Upgrade(given) => flags = given,
             Action::FailsHalfway(given) => {
-                (flags, more, run) = (given, INVALID.to_owned(), Run::Failure)
+                (flags, more, run) = (given, INVALID.to_owned(), Run::Failure);
             }
             Action::FailsAtTheEnd(given) => {
                 (flags, more, run) = (given, hook("post-upgrade", INVALID), Run::Failure);
@@ -214,7 +214,7 @@ impl Game {
             match action {
                 Action::Reinstall => drop(side.release.helm(&["uninstall"]).await?.ok().await?),
                 Action::LostRecords => {
-                    drop(side.release.kubectl("delete secrets -l owner=helm").await?)
+                    drop(side.release.kubectl("delete secrets -l owner=helm").await?);
                 }
                 _ => side.release.name = "heir",
             }
