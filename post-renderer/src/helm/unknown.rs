@@ -115,7 +115,7 @@ Global Flags:
         #[case] asks: bool,
         #[case] expected: &str,
     ) {
-        let (args, mut asked) = (Vec::from_iter(line.split(' ').map(str::to_owned)), false);
+        let (args, mut asked) = (line.split(' ').map(str::to_owned).collect::<Vec<_>>(), false);
         let read = parse(&args, |_| {
             asked = true;
             Some(HELP.to_owned())
