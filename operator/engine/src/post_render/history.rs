@@ -179,6 +179,13 @@ impl<'h> Previous<'h> {
         }
     }
 
+    /// Fails if Helm may never have applied the field's value, as after a conflict.
+    pub(super) fn delivered(self, path: &FieldPath) -> Result<(), UnknownPrevious> {
+        let Record { status, revision, .. } = self.record();
+        let is_known = status != "failed" || self.memos().contains_key(path);
+        if is_known { Ok(()) } else { Err(UnknownPrevious::Failed(*revision)) }
+    }
+
     /// The fields that `belay` edited.
     pub fn memos(self) -> &'h BTreeMap<FieldPath, Memo> {
         &self.stored.memos

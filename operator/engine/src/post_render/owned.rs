@@ -212,10 +212,10 @@ impl Comparison {
         previous: Previous<'_>,
         settings: &Settings,
     ) -> Result<bool, UnknownPrevious> {
-        let (chart, owners, record) = (&field.chart, &self.owners(path), previous.record());
+        let (chart, owners) = (&field.chart, &self.owners(path));
         let is_same = previous.rendered(CurrentField { path, chart, owners }, settings)?.is(chart);
-        if is_same && record.status == "failed" && !previous.memos().contains_key(path) {
-            return Err(UnknownPrevious::Failed(record.revision));
+        if is_same {
+            previous.delivered(path)?;
         }
         Ok(is_same)
     }

@@ -86,7 +86,8 @@ impl Replicas {
         if is_helms_alone && deployed.is_none_or(|it| *it.stored(field.path) != self.live) {
             return Ok(true);
         }
-        let mut unknown = previous.as_ref().err().cloned();
+        let undelivered = || deployed?.delivered(field.path).err();
+        let mut unknown = previous.as_ref().err().cloned().or_else(undelivered);
         for revision in previous.iter().flatten() {
             match revision.rendered(field, settings) {
                 Ok(memo) if memo.is(&0.into()) != stops => return Ok(true),

@@ -190,6 +190,9 @@ data:
     Upgrade("10", "", "10"), TUNE, Name("heir"), Conflicts("20", TAKE, "20"), Warns("is left to Helm although tuner"),
     Upgrade("20", ALL, "20"), Silent,
 ])]
+#[case::a_take_over_that_stops_the_workload(KIOSK, &[
+    Upgrade("2 hpa", "", "kiosk/2/kiosk:1.0.0"), SCALE_TO_7, Name("heir"), Conflicts("0 hpa", TAKE, "kiosk/0/kiosk:1.0.0"),
+])]
 #[case::a_restore_from_a_backup((
     "{apiVersion: v1, kind: ConfigMap, metadata: {name: queue}, data: {depth: '{{ mul VALUE 3 }}'}}", QUEUE.1,
 ), &[
