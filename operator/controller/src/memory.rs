@@ -4,6 +4,7 @@
 
 use std::{
     collections::HashMap,
+    mem,
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -193,11 +194,12 @@ impl State {
         self.retry = None;
     }
 
-    /// Stores a refused apply, and counts how often in a row it was refused.
+    /// Stores a refused apply, and counts how often in a row it was refused in that way.
     pub(crate) fn refuse(&mut self, intent: &Intent, cause: Refusal, at: Timestamp) {
         let Intent { release, attempt, generation, .. } = intent.clone();
         let old =
             self.refused.as_ref().filter(|old| old.release == release && old.attempt == attempt);
+        let old = old.filter(|old| mem::discriminant(&old.cause) == mem::discriminant(&cause));
         let times = old.map_or(0, |old| old.times).saturating_add(1);
         self.refused = Some(Refused { release, attempt, times, generation, at, cause });
         self.dry_run = None;

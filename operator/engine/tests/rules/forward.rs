@@ -273,6 +273,18 @@ fn a_refusal_counts_only_for_the_generation_it_was_given_for() {
 }
 
 #[test]
+fn a_denial_stays_in_the_status_while_the_workload_scales() {
+    let mut case = Case::new();
+    case.publish("v1.1.0");
+    case.refusals = vec![Refusal::Denied { message: "it is unsigned".to_owned() }];
+    case.work(100);
+    case.changed();
+    case.workload().rollout.observed_generation -= 1;
+    assert_eq!(applies(&case.work(100)), []);
+    assert_eq!(case.stalled().as_deref(), Some("ApplyRefused"));
+}
+
+#[test]
 fn a_name_that_a_release_of_another_repository_has_is_not_taken() {
     let mut case = Case::new();
     case.publish("v1.1.0");

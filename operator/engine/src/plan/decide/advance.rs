@@ -38,6 +38,10 @@ pub(super) fn choose(
     }
     let candidate = selection.chosen()?;
     let in_flight = in_flight(target, rollout).or(foreign_rollout);
+    if let Some(message) = foreign_rollout.and(target.denial(&target.release_name(&candidate.tag)))
+    {
+        findings.stall(Stall::ApplyRefused, message);
+    }
     let gate = in_flight.map(|message| (Gate::InFlight.into(), message.to_owned()));
     if let Some((gate, message)) = gate.or_else(|| gate_of(target, candidate, findings)) {
         findings.gate(gate, message);

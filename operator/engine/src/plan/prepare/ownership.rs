@@ -158,11 +158,11 @@ pub(super) fn report(target: &Target<'_>, obstacle: Obstacle, findings: &mut Fin
 
 /// The status keeps showing a refusal while Belay retries the apply.
 pub(super) fn keep_refusal(target: &Target<'_>, release: &str, findings: &mut Findings) {
-    match last_refusal(target, release, None).map(|refused| &refused.cause) {
-        Some(Refusal::Denied { message }) => findings.stall(Stall::ApplyRefused, message),
-        Some(Refusal::Failed { message }) => {
-            findings.progress_unless_set(ProgressingReason::Rolling, message);
-        }
-        Some(Refusal::Conflict { .. }) | None => {}
+    if let Some(message) = target.denial(release) {
+        findings.stall(Stall::ApplyRefused, message);
+    } else if let Some(Refusal::Failed { message }) =
+        last_refusal(target, release, None).map(|refused| &refused.cause)
+    {
+        findings.progress_unless_set(ProgressingReason::Rolling, message);
     }
 }

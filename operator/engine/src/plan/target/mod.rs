@@ -24,7 +24,7 @@ use crate::{
     block::Block,
     history::{History, created, name},
     judge::{Facts, Terms},
-    observed::{Neighbours, Observed, WorkloadFacts},
+    observed::{Neighbours, Observed, Refusal, WorkloadFacts},
     settings::Settings,
     workload::WorkloadKind,
 };
@@ -152,6 +152,14 @@ impl<'a> Target<'a> {
     /// A command of the plugin for this target.
     pub(super) fn command(&self, verb: &str) -> String {
         format!("kubectl release {verb} {} -n {}", self.config.target, self.observed.namespace)
+    }
+
+    /// Why the API server last denied the update to this Release. It counts across generations, or
+    /// else the stall would seem to end whenever an autoscaler scales.
+    pub(super) fn denial(&self, release: &str) -> Option<&str> {
+        let refused = self.observed.refused.as_ref()?;
+        let Refusal::Denied { message } = &refused.cause else { return None };
+        (refused.release == release && refused.attempt.is_none()).then_some(message)
     }
 
     /// The workload as kubectl's arguments.
