@@ -97,7 +97,10 @@ const OTHER_FLAGS: [(&str, &str); 8] = [
 /// The flags of `rollback` that no [`Rollback`] names, and why.
 const OTHER_ROLLBACK_FLAGS: [(&str, &str); 4] = [
     ("force-conflicts", "every server-side rollback has it"),
-    ("dry-run history-max", "a rollback runs no post-renderer, and these change no object"),
+    (
+        "description dry-run history-max",
+        "a rollback runs no post-renderer, and these change no object",
+    ),
     ("server-side", "the matrix plays a client-side rollback to a stripped revision"),
     ("force help recreate-pods timeout wait wait-for-jobs", "as for an upgrade"),
 ];
