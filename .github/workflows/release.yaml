@@ -50,10 +50,11 @@ jobs:
       env:
         BELAY_REGISTRY_USERNAME: ${{ github.actor }}
         BELAY_REGISTRY_PASSWORD: ${{ github.token }}
-    - uses: softprops/action-gh-release@v2
+    - uses: softprops/action-gh-release@v3
       with:
         fail_on_unmatched_files: true
         files: |
           target/dist/*gz
+          target/dist/*.tar
           target/dist/release.yaml
           target/dist/SHA256SUMS

@@ -148,7 +148,7 @@ impl State {
         let id = workload.map(|workload| &workload.id);
         if id.is_none() || id != self.workload.as_ref() {
             let Self { templates, analysis_error, driver, uncounted, followed, .. } =
-                std::mem::take(self);
+                mem::take(self);
             *self = Self {
                 templates,
                 analysis_error,

@@ -1,6 +1,6 @@
-//! Compressed tar archives in which the same files give the same bytes.
+//! Tar archives in which the same files give the same bytes.
 
-use std::{collections::BTreeMap, path::PathBuf};
+use std::{collections::BTreeMap, io::Write, path::PathBuf};
 
 use anyhow::{Context as _, Result};
 use flate2::{Compression, write::GzEncoder};
@@ -30,7 +30,16 @@ impl Archive {
 
     /// The bytes of the `.tar.gz`.
     pub fn pack(&self, level: Compression) -> Result<Vec<u8>> {
-        let mut archive = tar::Builder::new(GzEncoder::new(Vec::new(), level));
+        Ok(self.write(GzEncoder::new(Vec::new(), level))?.finish()?)
+    }
+
+    /// The bytes of the `.tar`.
+    pub fn tar(&self) -> Result<Vec<u8>> {
+        self.write(Vec::new())
+    }
+
+    fn write<W: Write>(&self, out: W) -> Result<W> {
+        let mut archive = tar::Builder::new(out);
         for (path, (kind, mode, content)) in &self.0 {
             let mut header = Header::new_gnu();
             header.set_entry_type(*kind);
@@ -43,7 +52,7 @@ impl Archive {
                 .append_data(&mut header, path, content.as_slice())
                 .with_context(|| format!("pack {}", path.display()))?;
         }
-        Ok(archive.into_inner()?.finish()?)
+        Ok(archive.into_inner()?)
     }
 }
 

@@ -6,10 +6,7 @@ use anyhow::{Context as _, Result, ensure};
 use flate2::Compression;
 use glob::Pattern;
 
-use super::{Archive, VERSION, files_below, read, root};
-
-/// The line of `values.yaml` that names no registry.
-const NO_REPOSITORY: &str = "repository: localhost/belay-operator";
+use super::{Archive, LOCAL_REPOSITORY, VERSION, files_below, read, root};
 
 pub(super) fn pack(name: &str, url: Option<&str>, repository: Option<&str>) -> Result<Vec<u8>> {
     let folder = root().join("charts").join(name).canonicalize().context("find the charts")?;
@@ -39,11 +36,9 @@ pub(super) fn pack(name: &str, url: Option<&str>, repository: Option<&str>) -> R
     if let Some(repository) = repository {
         // As text, because `helm show values` shows the comments.
         let values = text("values.yaml")?;
-        ensure!(
-            values.contains(NO_REPOSITORY),
-            "charts/{name}/values.yaml lacks `{NO_REPOSITORY}`"
-        );
-        let values = values.replace(NO_REPOSITORY, &format!("repository: {repository}"));
+        let default = format!("repository: {LOCAL_REPOSITORY}");
+        ensure!(values.contains(&default), "charts/{name}/values.yaml lacks `{default}`");
+        let values = values.replace(&default, &format!("repository: {repository}"));
         archive.file(top.join("values.yaml"), values);
     }
     archive.pack(Compression::default())

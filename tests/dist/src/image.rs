@@ -31,6 +31,8 @@ pub struct Image {
     pub(super) blobs: Vec<Blob>,
     pub(super) manifests: Vec<Blob>,
     pub(super) index: Blob,
+    /// The platform of each manifest.
+    platforms: Vec<Platform>,
 }
 
 /// Content that is addressed by its digest.
@@ -54,12 +56,13 @@ impl Blob {
 
 impl Image {
     /// The image of the operator's archives among `files`, if there are any.
-    pub(super) fn of(files: &Files, url: Option<&str>) -> Result<Option<Self>> {
+    pub fn of(files: &Files, url: Option<&str>) -> Result<Option<Self>> {
         let mut labels = json!({ ORG_OPENCONTAINERS_IMAGE_VERSION: VERSION });
         if let Some(url) = url {
             labels[ORG_OPENCONTAINERS_IMAGE_SOURCE] = url.into();
         }
         let (mut blobs, mut manifests, mut entries) = (Vec::new(), Vec::new(), Vec::new());
+        let mut platforms = Vec::new();
         for platform in Platform::ALL {
             let name = platform.archive(PROGRAM);
             let Some(layer) = files.get(&name).map(Vec::as_slice) else { continue };
@@ -93,23 +96,61 @@ impl Image {
             entries.push(entry);
             blobs.extend([layer, config]);
             manifests.push(manifest);
+            platforms.push(platform);
         }
-        Ok((!entries.is_empty()).then(|| Self { blobs, manifests, index: index(&entries) }))
+        Ok((!entries.is_empty()).then(|| Self {
+            blobs,
+            manifests,
+            index: index(&entries),
+            platforms,
+        }))
+    }
+
+    /// A tar that containerd, Docker and Podman load as `repository` with the version's tag.
+    ///
+    /// Docker's older format holds one platform: `preferred` if the image has it.
+    pub fn archive(&self, repository: &str, preferred: Platform) -> Result<Vec<u8>> {
+        let name = format!("{repository}:{VERSION}");
+        let at = self.platforms.iter().position(|one| one.arch == preferred.arch).unwrap_or(0);
+        let manifest = self.manifests.get(at).context("the image has no manifest")?;
+        let manifest: Value = serde_json::from_slice(&manifest.bytes)?;
+        let path = |part: &Value| part["digest"].as_str().map(blob_path);
+        let for_docker = json!([{
+            "Config": path(&manifest["config"]),
+            "RepoTags": [name],
+            "Layers": [path(&manifest["layers"][0])],
+        }]);
+        let mut archive = Archive::default();
+        archive.file("manifest.json", for_docker.to_string());
+        let annotations =
+            json!({ ORG_OPENCONTAINERS_IMAGE_REF_NAME: VERSION, "io.containerd.image.name": name });
+        for (path, bytes) in self.layout_with(annotations) {
+            archive.file(path, bytes);
+        }
+        archive.tar()
     }
 
     /// The files of its OCI image layout.
     pub(super) fn layout(&self) -> Files {
+        self.layout_with(json!({ ORG_OPENCONTAINERS_IMAGE_REF_NAME: VERSION }))
+    }
+
+    fn layout_with(&self, annotations: Value) -> Files {
         let mut tagged = self.index.descriptor();
-        tagged["annotations"] = json!({ ORG_OPENCONTAINERS_IMAGE_REF_NAME: VERSION });
+        tagged["annotations"] = annotations;
         let mut files = Files::from([
             ("oci-layout".to_owned(), br#"{"imageLayoutVersion":"1.0.0"}"#.to_vec()),
             ("index.json".to_owned(), index(&[tagged]).bytes),
         ]);
         for blob in self.blobs.iter().chain(&self.manifests).chain([&self.index]) {
-            files.insert(format!("blobs/{}", blob.digest.replace(':', "/")), blob.bytes.clone());
+            files.insert(blob_path(&blob.digest), blob.bytes.clone());
         }
         files
     }
+}
+
+fn blob_path(digest: &str) -> String {
+    format!("blobs/{}", digest.replace(':', "/"))
 }
 
 fn index(manifests: &[Value]) -> Blob {

@@ -3,6 +3,7 @@
 pub mod archive;
 mod chart;
 mod image;
+mod install;
 pub mod krew;
 mod licences;
 mod platform;
@@ -23,13 +24,16 @@ use flate2::Compression;
 use sha2::{Digest as _, Sha256};
 
 use self::{archive::Archive, licences::Licences};
-pub use self::{image::Image, platform::Platform, push::Destination};
+pub use self::{image::Image, install::install, platform::Platform, push::Destination};
 
 /// The version of every package, and the tag of the image.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The git tag of that version.
 pub const TAG: &str = concat!("v", env!("CARGO_PKG_VERSION"));
+
+/// The chart's default image, unless `--push` names another. No registry serves it.
+pub const LOCAL_REPOSITORY: &str = "localhost/belay-operator";
 
 /// Each has an archive. The operator's is the layer of its image.
 const PROGRAMS: [&str; 3] = ["belay", "kubectl-release", image::PROGRAM];
@@ -68,6 +72,11 @@ impl Packages {
         for (name, repository) in [("belay", repository), ("belay-image", None)] {
             files.insert(format!("{name}-{VERSION}.tgz"), chart::pack(name, url, repository)?);
         }
+        let image = Image::of(&files, url)?;
+        if let Some(image) = &image {
+            let archive = image.archive(repository.unwrap_or(LOCAL_REPOSITORY), here)?;
+            files.insert(format!("{}-{TAG}-image.tar", image::PROGRAM), archive);
+        }
         let manifest = krew::manifest(url, |name| Some(sha256(files.get(name)?)))?;
         files.insert(krew::MANIFEST.to_owned(), manifest.into());
         let mut sums = String::new();
@@ -75,7 +84,7 @@ impl Packages {
             writeln!(sums, "{}  {name}", sha256(bytes))?;
         }
         files.insert("SHA256SUMS".to_owned(), sums.into());
-        Ok(Self { image: Image::of(&files, url)?, files })
+        Ok(Self { files, image })
     }
 
     /// Writes them into a folder, and returns their paths.

@@ -21,6 +21,9 @@ pub(crate) struct Options {
     /// Where the packages go, instead of `dist` in cargo's target folder.
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
+    /// Also installs `belay` and `kubectl release` into cargo's `bin` folder, and the Helm 4 plugin.
+    #[arg(long)]
+    install: bool,
     /// Uploads the image to HOST/PATH, and makes that the packaged chart's default. Logs in with
     /// BELAY_REGISTRY_USERNAME and BELAY_REGISTRY_PASSWORD.
     #[arg(long, value_name = "REPOSITORY")]
@@ -51,8 +54,16 @@ pub(crate) fn run(cargo: &Cargo, options: Options) -> Result<ExitCode> {
     }
     let target = env::var_os("CARGO_TARGET_DIR").unwrap_or_else(|| "target".into());
     let out = options.out.unwrap_or_else(|| cargo.root().join(target).join("dist"));
+    // In the programs' profile, so that their dependencies are built only once.
+    let profile = if options.programs.is_some() { Profile::Debug } else { Profile::Release };
     let programs = programs(cargo, options.programs)?;
-    let mut packer = cargo.program("dist", Profile::Debug)?;
+    let mut packer = cargo.program("dist", profile)?;
+    if options.install {
+        let home = env::var_os("CARGO_HOME").map(PathBuf::from);
+        let home = home.or_else(|| Some(env::home_dir()?.join(".cargo")));
+        let home = home.context("cannot find cargo's folder: set CARGO_HOME")?;
+        packer.arg("--install").arg(home.join("bin"));
+    }
     packer.arg("--programs").arg(programs);
     packer.arg("--out").arg(path::absolute(out).context("find the folder of --out")?);
     packer.args(options.push.map(|repository| format!("--push={repository}")));

@@ -19,6 +19,8 @@ struct Arguments {
     #[arg(long)]
     out: PathBuf,
     #[arg(long)]
+    install: Option<PathBuf>,
+    #[arg(long)]
     url: Option<Url>,
     #[arg(long)]
     push: Option<String>,
@@ -40,7 +42,7 @@ async fn main() -> ExitCode {
 }
 
 async fn run(
-    Arguments { programs, out, url, push, plain_http, smoke_test }: Arguments,
+    Arguments { programs, out, install, url, push, plain_http, smoke_test }: Arguments,
 ) -> Result<()> {
     ensure!(
         url.iter()
@@ -62,6 +64,10 @@ async fn run(
     }
     for path in packages.write(&out)? {
         writeln!(io::stdout(), "wrote {}", path.display())?;
+    }
+    if let Some(folder) = install {
+        belay_dist::install(&programs, &folder)?;
+        writeln!(io::stdout(), "installed belay and kubectl-release in {}", folder.display())?;
     }
     Ok(())
 }

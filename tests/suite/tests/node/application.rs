@@ -78,6 +78,8 @@ pub(crate) async fn play(node: &RealNode, images: &Images<'_>) -> Result<()> {
         shop.settles_on("1.1.0", None).await?;
     }
 
+    // Otherwise a container that is never seen ready gets the whole deadline.
+    shop.kubectl(&["annotate", "deployment/worker", "belay.dev/fail-fast=true"], "").await?;
     release("1.2.0", "worker").await?;
     shop.settles_on("1.1.0", Some(("worker", "v1.2.0"))).await?;
     let (_, shown) = app::plugin(node, &shop.namespace, "status").await?;

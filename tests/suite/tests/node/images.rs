@@ -8,12 +8,14 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, ensure};
+use belay_dist::{Image, LOCAL_REPOSITORY, Platform, archive::Archive};
 use belay_suite::programs::beside_test;
 use belay_testkit::{
-    cluster::real_node::{PAUSE, REGISTRY, RealNode},
+    cluster::real_node::{PAUSE, RealNode},
     fate::Fate,
     registry::Layer,
 };
+use flate2::Compression;
 use serde_json::{Value, json};
 
 /// Runs until SIGTERM, or until the file `/flags/crash` exists.
@@ -28,22 +30,25 @@ pub(crate) struct Images<'n> {
 
 impl<'n> Images<'n> {
     pub(crate) async fn new(node: &'n RealNode) -> Result<Self> {
-        let images = Self { node, shell: layer(&["/bin/sh".into(), "/bin/sleep".into()], &[])? };
+        let shell = layer(&["/bin/sh".into(), "/bin/sleep".into()], "bin")?;
+        let images = Self { node, shell: Layer::of(shell.tar()?) };
         let config = json!({ "Entrypoint": ["/bin/sleep", "infinity"] });
         images.push(PAUSE.0, PAUSE.1, &config, &images.shell).await?;
         Ok(images)
     }
 
-    /// Pushes the operator that was built beside this test, and returns the chart's `image` values.
-    pub(crate) async fn operator(&self) -> Result<Value> {
-        let config =
-            json!({ "User": "65532", "Entrypoint": ["/bin/belay-operator"], "Cmd": ["run"] });
+    /// Loads the operator that was built beside this test, from the archive that `dist` would write.
+    pub(crate) async fn load_operator(&self) -> Result<()> {
+        let mut layer = layer(&[beside_test("belay-operator")?], "usr/local/bin")?;
         // The operator does not start without a certificate authority.
-        let roots =
-            ("etc/ssl/certs/ca-certificates.crt", self.node.cluster.authority().certificate());
-        let layer = layer(&[beside_test("belay-operator")?], &[roots])?;
-        self.push("belay", "test", &config, &layer).await?;
-        Ok(json!({ "repository": format!("{REGISTRY}/belay"), "tag": "test" }))
+        layer
+            .file("etc/ssl/certs/ca-certificates.crt", self.node.cluster.authority().certificate());
+        let here = Platform::here()?;
+        let files = [(here.archive("belay-operator"), layer.pack(Compression::none())?)].into();
+        let image = Image::of(&files, None)?.context("no image")?;
+        let archive = self.node.cluster.run().folder().join("image.tar");
+        fs::write(&archive, image.archive(LOCAL_REPOSITORY, here)?)?;
+        self.node.import(&archive).await
     }
 
     /// Pushes an application that meets `fate`. The pod's probes read `LIVE` and `READY`.
@@ -91,22 +96,14 @@ impl<'n> Images<'n> {
     }
 }
 
-/// A layer with these programs in `/bin`, and these text files.
-fn layer(programs: &[PathBuf], files: &[(&str, &str)]) -> Result<Layer> {
-    let mut archive = tar::Builder::new(Vec::new());
+/// A layer with these programs in `folder`, and their libraries.
+fn layer(programs: &[PathBuf], folder: &str) -> Result<Archive> {
+    let mut archive = Archive::default();
     let read = |path: &Path| fs::read(path).with_context(|| format!("read {}", path.display()));
-    let mut add = |to: &Path, bytes: &[u8]| {
-        let mut header = tar::Header::new_gnu();
-        header.set_mode(0o755);
-        header.set_size(bytes.len().try_into()?);
-        anyhow::Ok(archive.append_data(&mut header, to, bytes)?)
-    };
-    for (path, text) in files {
-        add(Path::new(path), text.as_bytes())?;
-    }
     let mut libraries = BTreeSet::new();
     for program in programs {
-        add(&Path::new("bin").join(program.file_name().context("no file name")?), &read(program)?)?;
+        let name = program.file_name().context("no file name")?;
+        archive.program(Path::new(folder).join(name), read(program)?);
         let ldd = Command::new("ldd").arg(program).output().context("run ldd")?;
         ensure!(ldd.status.success(), "ldd {}: {}", program.display(), ldd.status);
         let listed = String::from_utf8(ldd.stdout)?;
@@ -114,7 +111,7 @@ fn layer(programs: &[PathBuf], files: &[(&str, &str)]) -> Result<Layer> {
         libraries.extend(paths.map(PathBuf::from));
     }
     for library in libraries {
-        add(&library, &read(&Path::new("/").join(&library))?)?;
+        archive.program(&library, read(&Path::new("/").join(&library))?);
     }
-    Ok(Layer::of(archive.into_inner()?))
+    Ok(archive)
 }

@@ -74,8 +74,8 @@ async fn install(
     let secret = ["create", "secret", "generic", "github", "--from-file=token=/dev/stdin"];
     let kubectl = node.cluster.tool(Binary::Kubectl)?;
     kubectl.args(secret).args(["--namespace", &namespace]).input(token).ok().await?;
+    images.load_operator().await?;
     let values = json!({
-        "image": images.operator().await?,
         "github": { "url": format!("http://{GITHUB}"), "tokenSecret": { "name": "github" } },
         "allowHosts": [format!("http://{GITHUB}"), format!("http://{REGISTRY}")],
         "pollInterval": "3s",

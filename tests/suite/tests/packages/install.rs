@@ -68,3 +68,19 @@ async fn a_chart_has_the_files_that_helm_packs(
     ensure!(shown.contains(&format!("home: {URL}\n")), "{shown}");
     Ok(())
 }
+
+#[rstest]
+#[tokio::test]
+async fn the_packer_installs_both_programs(
+    #[values(Major::Three, Major::Four)] major: Major,
+) -> Result<()> {
+    let home = Home::new(Cluster::shared().await?, major)?;
+    let programs = std::env::var("BELAY_PROGRAMS")?;
+    let packer = belay_suite::programs::beside_test("dist")?;
+    let install = format!(
+        r#"'{}' --programs '{programs}' --out dist --install "$HOME/.local/bin""#,
+        packer.display()
+    );
+    home.run(home.path(), &install).await?;
+    home.both_programs_work().await
+}

@@ -10,7 +10,7 @@ mod runtime;
 use std::{
     env, fs,
     net::{Ipv4Addr, SocketAddr, SocketAddrV4},
-    path::Path,
+    path::{Path, PathBuf},
     process::Command,
     time::Duration,
 };
@@ -32,6 +32,7 @@ use crate::{
     github::GitHub,
     process::Process,
     registry::Registry,
+    tool::Tool,
 };
 
 /// The Service `kubernetes`. There is no kube-proxy, so no other Service works.
@@ -52,6 +53,7 @@ const START: Duration = Duration::from_mins(3);
 pub struct RealNode {
     _processes: [Process; 2],
     _forwards: JoinSet<()>,
+    ctr: PathBuf,
     /// Holds the images that pods pull.
     pub registry: Registry,
     pub github: GitHub,
@@ -73,6 +75,14 @@ pub async fn isolated(test: &str, body: impl AsyncFnOnce(&RealNode) -> Result<()
 }
 
 impl RealNode {
+    /// Loads an image archive with containerd's own import, as kind and k3s do.
+    pub async fn import(&self, archive: &Path) -> Result<()> {
+        let ctr =
+            Tool::new(Command::new(&self.ctr)).args(["--namespace=k8s.io", "images", "import"]);
+        ctr.args(["--all-platforms", "--digests"]).arg(archive).ok().await?;
+        Ok(())
+    }
+
     async fn start(inside: &Inside, runtime: &Path) -> Result<Self> {
         let options = Options { nodes: 0, publishes_root_ca: true, ..Options::default() };
         let cluster = Cluster::start(options).await?;
@@ -97,6 +107,7 @@ impl RealNode {
         Ok(Self {
             _processes: [kubelet, containerd],
             _forwards: forwards,
+            ctr: runtime.join("usr/bin/ctr"),
             registry,
             github,
             cluster,
