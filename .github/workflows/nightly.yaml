@@ -18,7 +18,8 @@ jobs:
       with:
         persist-credentials: false
     - run: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0
-    - run: cargo xtask test --all --kubernetes ${{ matrix.kubernetes }}
+    # The real node needs root and cgroups v1, which these runners lack.
+    - run: cargo xtask test --all --except node --kubernetes ${{ matrix.kubernetes }}
   model:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

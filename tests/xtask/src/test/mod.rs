@@ -37,6 +37,9 @@ pub(crate) struct Selection {
     /// Every group. Needs Go and npm.
     #[arg(long, conflicts_with = "group")]
     pub(crate) all: bool,
+    /// Leaves out these groups.
+    #[arg(long, value_enum, value_delimiter = ',')]
+    pub(crate) except: Vec<Group>,
     /// Only tests whose name contains this; counts are then not compared with the floor.
     #[arg(long)]
     pub(crate) filter: Option<String>,
@@ -46,12 +49,13 @@ pub(crate) struct Selection {
 }
 
 impl Selection {
-    fn groups(&self) -> &[Group] {
-        match &self.group[..] {
+    fn groups(&self) -> Vec<Group> {
+        let chosen = match &self.group[..] {
             [] if self.all => Group::value_variants(),
             [] => &Group::DEFAULT,
             chosen => chosen,
-        }
+        };
+        chosen.iter().copied().filter(|group| !self.except.contains(group)).collect()
     }
 }
 
@@ -67,7 +71,7 @@ pub(crate) fn provide(cargo: &Cargo, groups: &[Group]) -> Result<()> {
 
 /// Runs tests and prints a table; the exit code says whether all passed.
 pub(crate) fn run(cargo: &Cargo, selection: &Selection) -> Result<ExitCode> {
-    let (groups, components) = (selection.groups(), cargo.components());
+    let (groups, components) = (&selection.groups(), cargo.components());
     provide(cargo, groups)?;
     let binaries = cargo.test_binaries()?;
     let logs = components.cache().root().join("test-output");
@@ -168,7 +172,7 @@ fn floors(cargo: &Cargo, counts: &BTreeMap<String, u64>, selection: &Selection) 
         return fs::write(&path, floors.print()?)
             .with_context(|| format!("write {}", path.display()));
     }
-    let wrong = floors.compare(counts, selection.all);
+    let wrong = floors.compare(counts, selection.all && selection.except.is_empty());
     ensure!(wrong.is_empty(), "{}", wrong.join("\n"));
     Ok(())
 }
