@@ -88,7 +88,8 @@ pub(crate) async fn play(node: &RealNode, images: &Images<'_>) -> Result<()> {
     release("1.3.0", "migrate").await?;
     wait::until("why to name the failed migration", TIMEOUT, || async {
         let (_, shown) = app::plugin(node, &shop.namespace, "why").await?;
-        let parts = ["v1.3.0", "Job shop-migrate-", "exit code 1", "migrate is broken"];
+        let parts =
+            ["MigrationFailed", "v1.3.0", "Job shop-migrate-", "exit code 1", "migrate is broken"];
         ensure!(parts.iter().all(|part| shown.contains(part)), "{shown}");
         Ok(())
     })

@@ -55,7 +55,7 @@ async fn an_annotation_that_cannot_be_followed_breaks_the_policy() -> Result<()>
     let report = cli(&bed, &["why", "web", "-o", "json"]).run().await.json()?;
     ensure!(broken(&report) == Some(("policy".to_owned(), "broken".to_owned())), "{report:#}");
     let why = cli(&bed, &["why", "web"]).run().await.ok()?;
-    has(&why, &["InvalidConfig", "belay.dev/range", "correct what the message names"])?;
+    has(&why, &["InvalidConfig", "belay.dev/range", "correct the workload's annotations"])?;
     operator.stop().await
 }
 
