@@ -31,6 +31,11 @@ impl<'c> Home<'c> {
         self.folder.path()
     }
 
+    /// The folder with this user's Helm and kubectl.
+    pub(crate) fn tools(&self) -> &Path {
+        self.tools.path()
+    }
+
     /// Runs commands in a folder, up to the first that fails.
     pub(crate) async fn run(&self, folder: &Path, commands: &str) -> Result<String> {
         let (home, tools) = (self.path().display(), self.tools.path().display());

@@ -2,13 +2,14 @@
 
 use anyhow::{Result, ensure};
 use belay_dist::{Platform, VERSION};
-use belay_suite::helms::Major;
+use belay_suite::{helms::Major, programs::beside_test};
 use belay_testkit::{Cluster, cluster::Options};
 use rstest::rstest;
+use tokio::process::Command;
 
 use crate::{
     home::{Home, documented},
-    packed::{URL, packages},
+    packed::{URL, ok, packages},
 };
 
 #[rstest]
@@ -75,12 +76,12 @@ async fn the_packer_installs_both_programs(
     #[values(Major::Three, Major::Four)] major: Major,
 ) -> Result<()> {
     let home = Home::new(Cluster::shared().await?, major)?;
-    let programs = std::env::var("BELAY_PROGRAMS")?;
-    let packer = belay_suite::programs::beside_test("dist")?;
-    let install = format!(
-        r#"'{}' --programs '{programs}' --out dist --install "$HOME/.local/bin""#,
-        packer.display()
-    );
-    home.run(home.path(), &install).await?;
+    let mut packer = Command::new(beside_test("dist")?);
+    packer.arg("--programs").arg(std::env::var("BELAY_PROGRAMS")?);
+    packer.arg("--out").arg(home.path().join("dist"));
+    packer.arg("--install").arg(home.path().join(".local/bin"));
+    packer.env("PATH", format!("{}:{}", home.tools().display(), std::env::var("PATH")?));
+    // The packer needs cargo and so the real home folder, but the plugin must not go there.
+    ok(packer.env("HELM_PLUGINS", home.path().join(".local/share/helm/plugins"))).await?;
     home.both_programs_work().await
 }

@@ -113,9 +113,10 @@ mod exhaustive {
         }
         kubectl(&bed, &["delete", "jobs", "--all", "--cascade=foreground"]).await?;
         for name in ["api", "web"] {
-            let failed = ["MigrationFailed", "was deleted"];
+            // The group's table can show another member's stall before this one has its own.
+            let failed = ["Fix:", "MigrationFailed", "was deleted"];
             ensure!(says(&bed, &format!("status {name}"), &failed).await? == Exit::Bad);
-            says(&bed, &format!("history {name}"), &failed[1..]).await?;
+            says(&bed, &format!("history {name}"), &failed[2..]).await?;
             let why =
                 Cli::new(bed.world.cluster, &bed.namespace, &["why", name]).run().await.ok()?;
             ensure!(!why.contains(describe) && !why.contains("kubectl logs"), "{why}");
