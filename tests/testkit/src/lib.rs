@@ -30,3 +30,9 @@ pub mod wait;
 pub mod webhook;
 
 pub use crate::{cluster::Cluster, error::TestbedError};
+
+/// Marks one of rstest's `#[values]` as too slow for its usual group. rstest copies the expression
+/// into the test's name, which is where `cargo xtask test` looks.
+pub const fn exhaustive<T>(value: T) -> T {
+    value
+}

@@ -13,6 +13,7 @@ use belay_adapters::{
 use belay_connect::error_chain;
 use belay_testkit::{
     cloud::{ECR, SECRET, ScriptedCloud},
+    exhaustive,
     fault::{Calls, Fault, FaultPlan, Nth, Relay},
     proxy::{EgressProxy, LOGIN},
 };
@@ -99,7 +100,7 @@ impl Pod {
 #[rstest]
 #[tokio::test]
 async fn thirty_days_pass_with_one_token_for_each_half_life(
-    #[values(IRSA, POD_IDENTITY, GOOGLE, AZURE)] way: Way,
+    #[values(IRSA, exhaustive(POD_IDENTITY), exhaustive(GOOGLE), exhaustive(AZURE))] way: Way,
 ) {
     let pod = Pod::new(way, |_| {}).await;
     assert_eq!(
@@ -119,7 +120,7 @@ async fn thirty_days_pass_with_one_token_for_each_half_life(
 #[rstest]
 #[tokio::test]
 async fn under_every_fault_the_old_token_serves_until_it_expires(
-    #[values(IRSA, POD_IDENTITY, GOOGLE, AZURE)] way: Way,
+    #[values(exhaustive(IRSA), POD_IDENTITY, GOOGLE, exhaustive(AZURE))] way: Way,
 ) {
     let pod = Pod::new(way, |_| {}).await;
     for endpoint in way.endpoints {

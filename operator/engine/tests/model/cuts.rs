@@ -14,6 +14,11 @@ use crate::{
 
 const FAILS: &str = "1.4.7";
 
+/// Puts its name into the test's, as `belay_testkit::exhaustive` does.
+const fn exhaustive<T>(value: T) -> T {
+    value
+}
+
 /// A scenario on a workload that KEDA scales.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Story {
@@ -213,7 +218,7 @@ fn check_outcome(world: &World, story: Story) -> Result<(), String> {
 #[rstest]
 fn wherever_it_is_cut_it_ends_as_it_would_have_and_no_pause_stays(
     #[values(Story::Roll, Story::Stuck, Story::Undo, Story::Rollback)] story: Story,
-    #[values(None, Some("scale-in"), Some("full"))] mode: Option<&str>,
+    #[values(None, exhaustive(Some("scale-in")), exhaustive(Some("full")))] mode: Option<&str>,
     #[values(
         Cut::Crash(Crash::BeforeTheStep),
         Cut::Crash(Crash::AfterTheStep),
@@ -242,7 +247,8 @@ fn wherever_it_is_cut_it_ends_as_it_would_have_and_no_pause_stays(
 /// If scale-in can no longer be paused, the rollout continues unless the `pause` annotation is set.
 #[rstest]
 fn without_keda_it_goes_on_by_default_and_a_rollback_always(
-    #[values(Story::Roll, Story::Stuck, Story::Undo, Story::Rollback)] story: Story,
+    #[values(Story::Roll, exhaustive(Story::Stuck), exhaustive(Story::Undo), Story::Rollback)]
+    story: Story,
     #[values(Cut::KedaDown, Cut::Deleted, Cut::PointedElsewhere)] cut: Cut,
     #[values(None, Some("scale-in"))] mode: Option<&str>,
 ) {

@@ -53,7 +53,7 @@ async fn install_and_update(bed: &Bed, major: Major) -> Result<()> {
     ("upgrade web CHART --atomic", MESSAGE),
     ("rollback web 1", MESSAGE),
 ])]
-#[case::helm_4(Major::Four, &[
+#[case::exhaustive_helm_4(Major::Four, &[
     // The API server reports a conflict before it asks any policy.
     ("upgrade web CHART", OPERATOR),
     ("upgrade web CHART --force-conflicts", MESSAGE),

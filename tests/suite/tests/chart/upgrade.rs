@@ -22,8 +22,8 @@ const FIRST: &str = "charts/packed/belay-0.1.0.tgz";
 
 #[rstest]
 #[case::helm_3(Binary::Helm3, Binary::Helm3)]
-#[case::helm_4(Binary::Helm4, Binary::Helm4)]
-#[case::from_helm_3_to_4(Binary::Helm3, Binary::Helm4)]
+#[case::exhaustive_helm_4(Binary::Helm4, Binary::Helm4)]
+#[case::exhaustive_from_helm_3_to_4(Binary::Helm3, Binary::Helm4)]
 #[tokio::test]
 async fn the_first_chart_is_upgraded_with_its_values(
     #[case] old: Binary,
@@ -55,7 +55,7 @@ async fn the_first_chart_is_upgraded_with_its_values(
 /// Needs its own cluster, because CRDs are cluster-scoped.
 #[rstest]
 #[case::helm_3(Binary::Helm3)]
-#[case::helm_4(Binary::Helm4)]
+#[case::exhaustive_helm_4(Binary::Helm4)]
 #[tokio::test]
 async fn its_crds_and_cluster_roles_become_the_present_ones(#[case] helm: Binary) -> Result<()> {
     let cluster = Cluster::start(Options::server_alone()).await?;

@@ -31,7 +31,7 @@ fn settings() -> Settings {
 
 #[rstest]
 #[case::roll(&ROLL)]
-#[case::stuck_and_rolled_back_with_keda(&KEDA_STUCK)]
+#[case::exhaustive_stuck_and_rolled_back_with_keda(&KEDA_STUCK)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_main_paths_end_the_same_after_every_crash(
     #[case] scenario: &'static Scenario,
@@ -49,7 +49,7 @@ async fn the_main_paths_end_the_same_after_every_crash(
 #[case::roll_with_keda(&KEDA_ROLL)]
 #[case::undone_in_mid_rollout_with_keda(&KEDA_UNDONE)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_other_paths_end_the_same_after_every_crash(
+async fn exhaustive_the_other_paths_end_the_same_after_every_crash(
     #[case] scenario: &'static Scenario,
 ) -> Result<()> {
     enumerate(scenario).await
@@ -65,7 +65,7 @@ async fn enumerate(scenario: &'static Scenario) -> Result<()> {
 /// Shows that the enumeration can fail: with another field manager the operator leaves different
 /// objects.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_operator_that_ends_differently_is_noticed() -> Result<()> {
+async fn exhaustive_an_operator_that_ends_differently_is_noticed() -> Result<()> {
     let _shared = MACHINE.read().await;
     let cut_settings = Settings { field_manager: "somebody-else".to_owned(), ..settings() };
     let wanted = &[Breach::Objects, Breach::End];
@@ -77,7 +77,7 @@ async fn an_operator_that_ends_differently_is_noticed() -> Result<()> {
 
 #[rstest]
 #[case::sample(Some(4))]
-#[case::all(None)]
+#[case::exhaustive_all(None)]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn no_fault_of_any_call_breaks_a_rule(#[case] sample: Option<usize>) -> Result<()> {
     let _alone = if sample.is_none() { Some(MACHINE.write().await) } else { None };

@@ -5,6 +5,7 @@ mod scene;
 
 use anyhow::{Result, ensure};
 use belay_suite::helms::Major;
+use belay_testkit::exhaustive;
 use rstest::rstest;
 use serde_json::{Value, json};
 
@@ -42,7 +43,7 @@ fn moved(how: &str) -> (&'static str, Value) {
 #[case::stranger("stranger", "", false)]
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_keeps_what_an_operator_owns(
-    #[values(Major::Three, Major::Four)] helm: Major,
+    #[values(exhaustive(Major::Three), Major::Four)] helm: Major,
     #[case] how: &str,
     #[case] values: &str,
     #[case] is_kept: bool,
@@ -65,7 +66,7 @@ async fn an_upgrade_keeps_what_an_operator_owns(
 #[rstest]
 #[tokio::test(flavor = "multi_thread")]
 async fn each_container_is_asked_for_by_itself(
-    #[values(Major::Three, Major::Four)] helm: Major,
+    #[values(Major::Three, exhaustive(Major::Four))] helm: Major,
     #[values(Born::Deployment, Born::StatefulSet, Born::DaemonSet)] kind: Born,
 ) -> Result<()> {
     let scene = Scene::new(helm, kind).await?;

@@ -21,8 +21,8 @@ use crate::support::{roll, wait_for_release};
 
 #[rstest]
 #[case::ahead(5, 5)]
-#[case::behind(-5, -5)]
-#[case::a_day_forward(0, 1440)]
+#[case::exhaustive_behind(-5, -5)]
+#[case::exhaustive_a_day_forward(0, 1440)]
 #[case::a_day_back(0, -1440)]
 #[tokio::test]
 async fn no_verdict_comes_early_or_stays_away(

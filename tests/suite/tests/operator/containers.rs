@@ -94,9 +94,9 @@ async fn a_container_of_the_repository_that_is_left_out_is_said() -> Result<()> 
 /// whole cluster. Here it stalls only its own target, whose status names it.
 #[rstest]
 #[case::repo("repo", "not a repository")]
-#[case::number("deadline", "99999999999999999999s")]
-#[case::scaled_object("scaledobject", "web")]
-#[case::target("target", "..")]
+#[case::exhaustive_number("deadline", "99999999999999999999s")]
+#[case::exhaustive_scaled_object("scaledobject", "web")]
+#[case::exhaustive_target("target", "..")]
 #[tokio::test]
 async fn a_bad_annotation_stalls_its_own_target_alone(
     #[case] key: &str,

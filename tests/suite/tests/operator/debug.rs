@@ -7,6 +7,7 @@ use belay_operator::{
     replay::{Agreement, DebugFile, replay},
 };
 use belay_suite::operator::{Bed, Running, Wiring};
+use belay_testkit::exhaustive;
 use rstest::rstest;
 use serde_json::json;
 
@@ -40,7 +41,14 @@ enum When {
 #[rstest]
 #[tokio::test]
 async fn a_debug_page_replays_to_the_same_plan(
-    #[values(When::AtRest, When::Rolling, When::Paused, When::Gated, When::Changed, When::Invalid)]
+    #[values(
+        When::AtRest,
+        When::Rolling,
+        exhaustive(When::Paused),
+        exhaustive(When::Gated),
+        exhaustive(When::Changed),
+        exhaustive(When::Invalid)
+    )]
     when: When,
 ) -> Result<()> {
     let bed = Bed::new("debug").await?;

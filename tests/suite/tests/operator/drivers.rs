@@ -230,8 +230,8 @@ fn deploys_all(bed: &Bed, github: &str) -> Result<Wiring> {
 
 #[rstest]
 #[case::window(|one: &mut Application| one.windows = "window closed", "a sync window forbids")]
-#[case::window_after_the_patch(|one: &mut Application| one.sync = "sync in a window", "blocked by sync window")]
-#[case::git_away(|one: &mut Application| one.patch = "patch without git", "repository not accessible")]
+#[case::exhaustive_window_after_the_patch(|one: &mut Application| one.sync = "sync in a window", "blocked by sync window")]
+#[case::exhaustive_git_away(|one: &mut Application| one.patch = "patch without git", "repository not accessible")]
 #[case::git_away_after_the_patch(|one: &mut Application| one.sync = "sync without git", "400")]
 #[tokio::test]
 async fn an_obstacle_is_waited_out_or_the_application_is_left_as_it_was(

@@ -26,8 +26,8 @@ async fn unknown(bed: &Bed, words: &str) -> Result<()> {
 
 #[rstest]
 #[case::error(Reply::Answer { status: 500, headers: Vec::new(), body: "no".to_owned() }, "500")]
-#[case::closed(Reply::Close, "GitHub")]
-#[case::garbage(Reply::Garbage, "GitHub")]
+#[case::exhaustive_closed(Reply::Close, "GitHub")]
+#[case::exhaustive_garbage(Reply::Garbage, "GitHub")]
 #[tokio::test]
 async fn while_github_fails_nothing_moves_and_that_is_said(
     #[case] reply: Reply,

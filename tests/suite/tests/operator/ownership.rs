@@ -5,7 +5,10 @@ use belay_api::reasons::StalledReason;
 use belay_engine::settings::Settings;
 use belay_ownership::{Identity, Operation, Ownership};
 use belay_suite::operator::Bed;
-use belay_testkit::fault::{Call, Calls, FaultPlan, PatchKind, Verb};
+use belay_testkit::{
+    exhaustive,
+    fault::{Call, Calls, FaultPlan, PatchKind, Verb},
+};
 use kube::api::{Patch, PatchParams, PostParams};
 use rstest::rstest;
 use serde_json::json;
@@ -68,7 +71,7 @@ fn without_delay(settings: &mut Settings) {
 #[rstest]
 #[tokio::test]
 async fn an_image_that_helm_puts_back_is_applied_again(
-    #[values(How::Patch, How::Put, How::Apply)] how: How,
+    #[values(How::Patch, exhaustive(How::Put), exhaustive(How::Apply))] how: How,
 ) -> Result<()> {
     let bed = Bed::new("reverted").await?;
     let operator = following_to(&bed, wired(without_delay), &["v1.1.0"]).await?;
@@ -92,7 +95,7 @@ async fn an_image_that_helm_puts_back_is_applied_again(
 #[rstest]
 #[tokio::test]
 async fn a_helm_rollback_of_a_fresh_release_is_respected(
-    #[values(How::Patch, How::Apply)] how: How,
+    #[values(How::Patch, exhaustive(How::Apply))] how: How,
 ) -> Result<()> {
     let bed = Bed::new("helmback").await?;
     let operator = following_to(&bed, wired(|_| {}), &["v1.1.0"]).await?;
@@ -216,7 +219,7 @@ async fn ours(bed: &Bed) -> Result<()> {
 
 #[rstest]
 #[case::pulumis_helm("pulumi-resource-kubernetes", false)]
-#[case::kubectl_apply_server_side("kubectl", true)]
+#[case::exhaustive_kubectl_apply_server_side("kubectl", true)]
 #[tokio::test]
 async fn what_a_tool_created_or_applied_is_updated_without_adopt(
     #[case] manager: &str,

@@ -7,6 +7,7 @@ use belay_api::{
 };
 use belay_suite::operator::{Bed, Running, condition};
 use belay_testkit::{
+    exhaustive,
     fault::FaultPlan,
     github::{Matching, Reply, Times},
 };
@@ -216,28 +217,28 @@ async fn quiet(bed: &Bed, plan: &FaultPlan) -> Result<()> {
 #[tokio::test]
 async fn at_rest_nothing_is_written_and_after_a_restart_neither(
     #[values(
-        After::FirstSight,
-        After::Rolled,
-        After::Failed,
-        After::LeftBroken,
+        exhaustive(After::FirstSight),
+        exhaustive(After::Rolled),
+        exhaustive(After::Failed),
+        exhaustive(After::LeftBroken),
         After::RolledBack,
-        After::Rejected,
-        After::TakenBackByHelm,
-        After::TugOfWar,
-        After::ChangedByPerson,
-        After::GitOps,
-        After::Conflict,
+        exhaustive(After::Rejected),
+        exhaustive(After::TakenBackByHelm),
+        exhaustive(After::TugOfWar),
+        exhaustive(After::ChangedByPerson),
+        exhaustive(After::GitOps),
+        exhaustive(After::Conflict),
         After::NoImage,
-        After::Held,
-        After::HeldElsewhere,
-        After::Zero,
-        After::Paused,
-        After::Observed,
-        After::Invalid,
-        After::Breaker,
+        exhaustive(After::Held),
+        exhaustive(After::HeldElsewhere),
+        exhaustive(After::Zero),
+        exhaustive(After::Paused),
+        exhaustive(After::Observed),
+        exhaustive(After::Invalid),
+        exhaustive(After::Breaker),
         After::GithubFails,
-        After::NoRepository,
-        After::OthersBroken
+        exhaustive(After::NoRepository),
+        exhaustive(After::OthersBroken)
     )]
     after: After,
 ) -> Result<()> {

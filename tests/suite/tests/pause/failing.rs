@@ -31,13 +31,13 @@ enum End {
 }
 
 #[rstest]
-#[case::changed_by_a_person(End::Changed)]
+#[case::exhaustive_changed_by_a_person(End::Changed)]
 #[case::deleted(End::Deleted)]
 #[case::unfollowed(End::Unfollowed)]
-#[case::unreadable(End::Unreadable)]
-#[case::only_observed(End::Observed)]
-#[case::not_to_be_paused(End::Unpaused)]
-#[case::without_its_scaled_object(End::Unnamed)]
+#[case::exhaustive_unreadable(End::Unreadable)]
+#[case::exhaustive_only_observed(End::Observed)]
+#[case::exhaustive_not_to_be_paused(End::Unpaused)]
+#[case::exhaustive_without_its_scaled_object(End::Unnamed)]
 #[tokio::test]
 async fn a_rollout_that_ends_in_another_way_leaves_no_pause(#[case] end: End) -> Result<()> {
     let (scene, operator) = Scene::rolling_long("ends").await?;

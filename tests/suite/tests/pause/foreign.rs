@@ -14,9 +14,9 @@ use crate::scene::{OWNER, Scene, WEB, wired};
 /// The existing pause suffices, so the operator claims nothing and leaves it in place.
 #[rstest]
 #[case::of_scale_in(SCALE_IN, "true")]
-#[case::of_everything(FULL, "true")]
-#[case::with_a_word(FULL, "until-monday")]
-#[case::at_a_number("autoscaling.keda.sh/paused-replicas", "4")]
+#[case::exhaustive_of_everything(FULL, "true")]
+#[case::exhaustive_with_a_word(FULL, "until-monday")]
+#[case::exhaustive_at_a_number("autoscaling.keda.sh/paused-replicas", "4")]
 #[tokio::test]
 async fn a_pause_from_before_is_left_alone(#[case] key: &str, #[case] value: &str) -> Result<()> {
     let (scene, operator) = Scene::following("foreign", wired(|_| ())).await?;

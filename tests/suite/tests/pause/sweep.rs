@@ -59,9 +59,9 @@ async fn claim(scene: &Scene, name: &str, target: &str, whose: Whose) -> Result<
 /// Claims of a target that is not followed, from before the operator starts and while it runs.
 #[rstest]
 #[case::ours(Whose::Ours, true)]
-#[case::another_operators(Whose::Another, false)]
-#[case::another_operators_whose_time_is_over(Whose::AnotherOver, true)]
-#[case::of_whom_nobody_knows(Whose::Nobody, true)]
+#[case::exhaustive_another_operators(Whose::Another, false)]
+#[case::exhaustive_another_operators_whose_time_is_over(Whose::AnotherOver, true)]
+#[case::exhaustive_of_whom_nobody_knows(Whose::Nobody, true)]
 #[tokio::test]
 async fn a_claim_of_a_target_that_is_gone_is_swept(
     #[case] whose: Whose,

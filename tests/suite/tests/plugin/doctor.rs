@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use belay_suite::helms::Major;
-use belay_testkit::tool::Finished;
+use belay_testkit::{exhaustive, tool::Finished};
 use rstest::rstest;
 use serde_json::{Value, json};
 
@@ -136,16 +136,16 @@ async fn the_doctor_knows_what_helm_will_do(
     #[values(
         State::ThreeRolled,
         State::FourRolled,
-        State::FourClientRolled,
-        State::FourStripped,
-        State::ThreePreserved,
-        State::FourSame,
-        State::ThreeReset,
-        State::FourEdited,
-        State::FourLeft,
-        State::FourThenThree,
-        State::FourBack,
-        State::FourOtherRepository
+        exhaustive(State::FourClientRolled),
+        exhaustive(State::FourStripped),
+        exhaustive(State::ThreePreserved),
+        exhaustive(State::FourSame),
+        exhaustive(State::ThreeReset),
+        exhaustive(State::FourEdited),
+        exhaustive(State::FourLeft),
+        exhaustive(State::FourThenThree),
+        exhaustive(State::FourBack),
+        exhaustive(State::FourOtherRepository)
     )]
     state: State,
     #[values(

@@ -250,9 +250,9 @@ fn named(name: &str, image: &str) -> String {
 #[rstest]
 #[case::plain("image: web:1")]
 #[case::single("image: 'web:1'")]
-#[case::double("image: \"web:1\"")]
-#[case::folded("image: >-\n          web:1")]
-#[case::empty("image:")]
+#[case::exhaustive_double("image: \"web:1\"")]
+#[case::exhaustive_folded("image: >-\n          web:1")]
+#[case::exhaustive_empty("image:")]
 #[tokio::test]
 async fn an_image_of_any_characters_arrives_as_that_string(#[case] written: &str) -> Result<()> {
     let cluster = Cluster::shared().await?;

@@ -2,6 +2,7 @@
 //! none.
 
 use anyhow::Result;
+use belay_testkit::exhaustive;
 use rstest::rstest;
 
 use crate::{
@@ -109,7 +110,7 @@ data:
     Upgrade("2 hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), Silent, UPDATE, SCALE_TO_7,
     Hooked("2 hpa", DEFAULT, "delete deployment/kiosk", "kiosk/7/kiosk:1.6.0"), Silent,
 ])]
-#[case::only_a_hook_that_runs_first_prevents_a_strip(KIOSK, &[
+#[case::exhaustive_only_a_hook_that_runs_first_prevents_a_strip(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2 pre-anything", DEFAULT, "kiosk/2/kiosk:1.6.0"),
     Says("preserve Deployment"),
     Server(&[
@@ -127,21 +128,21 @@ data:
     Server(&[Warns("--revision 2")]),
     Client(&[Silent, Helm("rollback", "2"), Live("kiosk/2/kiosk:1.6.0")]),
 ])]
-#[case::an_empty_chart_breaks_the_way_back(KIOSK, &[
+#[case::exhaustive_an_empty_chart_breaks_the_way_back(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
     Upgrade("gone", DEFAULT, "//"), Server(&[Warns("this upgrade deletes the object")]),
 ])]
-#[case::an_object_that_helm_keeps_is_no_danger(KIOSK, &[
+#[case::exhaustive_an_object_that_helm_keeps_is_no_danger(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
     Kubectl("annotate deployment/kiosk helm.sh/resource-policy=keep"),
     Upgrade("gone elsewhere", DEFAULT, "kiosk/2/kiosk:1.6.0"), Silent,
 ])]
-#[case::an_ordinary_rollback_keeps_both(KIOSK, &[
+#[case::exhaustive_an_ordinary_rollback_keeps_both(KIOSK, &[
     Upgrade("2 hpa", "", "kiosk/2/kiosk:1.0.0"), UPDATE, SCALE_TO_7, Upgrade("2 hpa", DEFAULT, "kiosk/7/kiosk:1.6.0"),
     Server(&[Fails("3 hpa broken", ATOMIC, "kiosk/7/kiosk:1.6.0"), Silent]),
     Upgrade("3 hpa", DEFAULT, "kiosk/7/kiosk:1.6.0"), Silent, Helm("rollback", "2"), Live("kiosk/7/kiosk:1.6.0"),
 ])]
-#[case::a_field_that_helm_takes_back(QUEUE, &[
+#[case::exhaustive_a_field_that_helm_takes_back(QUEUE, &[
     Upgrade("10", ALL, "10"), TUNE, Upgrade("10", ALL, "90"),
     Server(&[
         Fails("20", "--post-renderer belay --post-renderer-args=--fields=all --rollback-on-failure", "90"),
@@ -155,15 +156,15 @@ data:
     Kubectl("scale deployment/kiosk --replicas=0"), Upgrade("4 hpa", DEFAULT, "kiosk/0/kiosk:1.0.0"),
     Warns("`kubectl scale deployment/kiosk -n "),
 ])]
-#[case::a_stop_two_failures_ago(KIOSK, &[
+#[case::exhaustive_a_stop_two_failures_ago(KIOSK, &[
     Upgrade("4 hpa", DEFAULT, "kiosk/4/kiosk:1.0.0"), Fails("0 hpa broken", "", "kiosk/0/kiosk:1.0.0"),
     Fails("5 hpa broken early", "", "kiosk/0/kiosk:1.0.0"), Upgrade("4 hpa", DEFAULT, "kiosk/4/kiosk:1.0.0"),
 ])]
-#[case::a_failed_start(KIOSK, &[
+#[case::exhaustive_a_failed_start(KIOSK, &[
     Upgrade("0 hpa", DEFAULT, "kiosk/0/kiosk:1.0.0"), Fails("4 hpa broken", DEFAULT, "kiosk/4/kiosk:1.0.0"), SCALE_TO_7,
     Conflicts("0 hpa", DEFAULT, "kiosk/0/kiosk:1.0.0"),
 ])]
-#[case::a_failed_stop_of_a_chart_without_a_count(KIOSK, &[
+#[case::exhaustive_a_failed_stop_of_a_chart_without_a_count(KIOSK, &[
     Upgrade("hpa", DEFAULT, "kiosk/1/kiosk:1.0.0"), Fails("0 hpa broken", DEFAULT, "kiosk/0/kiosk:1.0.0"),
     Server(&[Upgrade("hpa", DEFAULT, "kiosk/1/kiosk:1.0.0")]),
     Client(&[Upgrade("hpa", DEFAULT, "kiosk/0/kiosk:1.0.0"), Warns("--replicas=1`")]),
@@ -171,18 +172,18 @@ data:
 #[case::autoscaling_is_switched_off(KIOSK, &[
     Upgrade("2 hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7, Conflicts("12", DEFAULT, "kiosk/12/kiosk:1.0.0"),
 ])]
-#[case::the_autoscaler_gets_another_target(KIOSK, &[
+#[case::exhaustive_the_autoscaler_gets_another_target(KIOSK, &[
     Upgrade("2 hpa", ALL, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7, Conflicts("2 elsewhere", ALL, "kiosk/2/kiosk:1.0.0"),
 ])]
-#[case::an_autoscaler_that_helm_keeps(KIOSK, &[
+#[case::exhaustive_an_autoscaler_that_helm_keeps(KIOSK, &[
     Upgrade("2 hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7,
     Kubectl("annotate hpa/kiosk helm.sh/resource-policy=keep"), Upgrade("12", DEFAULT, "kiosk/7/kiosk:1.0.0"),
 ])]
-#[case::an_autoscaler_of_a_failed_revision(KIOSK, &[
+#[case::exhaustive_an_autoscaler_of_a_failed_revision(KIOSK, &[
     Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"), Fails("2 hpa broken", DEFAULT, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7,
     Upgrade("2", DEFAULT, "kiosk/7/kiosk:1.0.0"),
 ])]
-#[case::a_count_that_belay_added_outlives_the_autoscaler(KIOSK, &[
+#[case::exhaustive_a_count_that_belay_added_outlives_the_autoscaler(KIOSK, &[
     Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"), Upgrade("hpa", DEFAULT, "kiosk/2/kiosk:1.0.0"), SCALE_TO_7,
     Upgrade("", DEFAULT, "kiosk/7/kiosk:1.0.0"),
 ])]
@@ -193,25 +194,25 @@ data:
 #[case::a_take_over_that_stops_the_workload(KIOSK, &[
     Upgrade("2 hpa", "", "kiosk/2/kiosk:1.0.0"), SCALE_TO_7, Name("heir"), Conflicts("0 hpa", TAKE, "kiosk/0/kiosk:1.0.0"),
 ])]
-#[case::a_restore_from_a_backup((
+#[case::exhaustive_a_restore_from_a_backup((
     "{apiVersion: v1, kind: ConfigMap, metadata: {name: queue}, data: {depth: '{{ mul VALUE 3 }}'}}", QUEUE.1,
 ), &[
     Upgrade("5", "", "15"), Upgrade("5", "", "15"), Restore("configmap/queue"), Conflicts("7", ALL, "21"),
 ])]
-#[case::a_restore_freezes_no_image(KIOSK, &[
+#[case::exhaustive_a_restore_freezes_no_image(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), Restore("deployment/kiosk"), Kubectl("scale deployment/kiosk --replicas=3"),
     Doctor("--fields=all", "kiosk/2/kiosk:1.0.0"), Says("pass Deployment"),
 ])]
-#[case::a_kept_value_that_would_be_invalid(LIMITS, &[
+#[case::exhaustive_a_kept_value_that_would_be_invalid(LIMITS, &[
     Upgrade("20", ALL, "2-20/low"),
     Kubectl(r#"patch hpa/kiosk --field-manager=planner -p {"metadata":{"labels":{"tier":"high"}},"spec":{"minReplicas":9}}"#),
     Upgrade("10", ALL, "9-10/high"), Silent, Conflicts("5", ALL, "2-5/high"), Warns("the API server refuses the one from planner"),
 ])]
-#[case::the_old_release_lets_go(KIOSK, &[
+#[case::exhaustive_the_old_release_lets_go(KIOSK, &[
     Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"), Name("heir"), Conflicts("2", TAKE, "kiosk/2/kiosk:1.0.0"), Silent,
     Name("web"), Upgrade("3", DEFAULT, "kiosk/3/kiosk:1.0.0"), Silent,
 ])]
-#[case::a_secret_in_a_dry_run((
+#[case::exhaustive_a_secret_in_a_dry_run((
     "{apiVersion: v1, kind: Secret, metadata: {name: seal}, stringData: {key: VALUE}}", "secret/seal {.data.key}",
 ), &[
     Upgrade("none", "", "bm9uZQ=="), Kubectl(r#"patch secret/seal --field-manager=sealer -p {"stringData":{"key":"hunter2"}}"#),
@@ -220,31 +221,31 @@ data:
     Helm("template", "CHART --post-renderer belay --post-renderer-args=--fields=all --post-renderer-args=--mode=preserve"),
     Prints("hunter2", true), Warns("the live value of .stringData.key of Secret"),
 ])]
-#[case::a_file_beside_a_random_value(FILE, &[
+#[case::exhaustive_a_file_beside_a_random_value(FILE, &[
     Plain("80"),
     Kubectl(r#"patch configmap/proxy --field-manager=finder -p {"data":{"port":"1"}}"#),
     Doctor("--fields=all\n", "1"), Conflicts("90", ALL, "91"),
 ])]
-#[case::a_workload_becomes_a_hook(KIOSK, &[
+#[case::exhaustive_a_workload_becomes_a_hook(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
     Upgrade("2 hooked", DEFAULT, "//"), Server(&[Warns("this upgrade deletes the object")]),
 ])]
-#[case::a_deleted_workload_is_created_again(KIOSK, &[
+#[case::exhaustive_a_deleted_workload_is_created_again(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
     Kubectl("delete deployment/kiosk"), Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"),
     Server(&[Warns("has been deleted since")]),
 ])]
-#[case::autoscaling_is_switched_on_at_the_second_try(KIOSK, &[
+#[case::exhaustive_autoscaling_is_switched_on_at_the_second_try(KIOSK, &[
     Upgrade("20", DEFAULT, "kiosk/20/kiosk:1.0.0"), Fails("hpa broken", DEFAULT, "kiosk/20/kiosk:1.0.0"),
     Upgrade("hpa", DEFAULT, "kiosk/20/kiosk:1.0.0"), Silent,
 ])]
-#[case::keda_is_switched_off_while_idle(KIOSK, &[
+#[case::exhaustive_keda_is_switched_off_while_idle(KIOSK, &[
     Kubectl("apply --server-side --force-conflicts -f matrix/scaledobjects.yaml"),
     Kubectl("wait --for=condition=Established crd/scaledobjects.keda.sh"),
     Upgrade("2 keda", DEFAULT, "kiosk/2/kiosk:1.0.0"), Kubectl("scale deployment/kiosk --replicas=0"),
     Upgrade("2 keda", DEFAULT, "kiosk/0/kiosk:1.0.0"), Warns("stays at 0"), Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.0.0"),
 ])]
-#[case::a_reinstall_that_keeps_the_history(KIOSK, &[
+#[case::exhaustive_a_reinstall_that_keeps_the_history(KIOSK, &[
     Upgrade("2", "", "kiosk/2/kiosk:1.0.0"), UPDATE, Upgrade("2", DEFAULT, "kiosk/2/kiosk:1.6.0"),
     Helm("uninstall", "--keep-history"), Upgrade("2 pre-install", DEFAULT, "kiosk/2/kiosk:1.0.0"), Silent,
 ])]
@@ -252,7 +253,7 @@ data:
 async fn an_incident_ends_no_worse_than_with_plain_helm(
     #[case] chart: Chart,
     #[case] steps: &[Step],
-    #[values(Mode::Helm3, Mode::ClientSide, Mode::ServerSide)] mode: Mode,
+    #[values(exhaustive(Mode::Helm3), exhaustive(Mode::ClientSide), Mode::ServerSide)] mode: Mode,
 ) -> Result<()> {
     tell(chart, steps, mode).await
 }

@@ -1,6 +1,7 @@
 //! The chart, controllers and people change the same fields, under the real Helms.
 
 use anyhow::Result;
+use belay_testkit::exhaustive;
 use rstest::rstest;
 
 use crate::{
@@ -200,7 +201,7 @@ spec: {accessModes: [ReadWriteOnce], storageClassName: {{ .Release.Namespace }},
 async fn a_story_ends_as_a_careful_person_would_want(
     #[case] chart: Chart,
     #[case] steps: &[Step],
-    #[values(Mode::Helm3, Mode::ClientSide, Mode::ServerSide)] mode: Mode,
+    #[values(exhaustive(Mode::Helm3), exhaustive(Mode::ClientSide), Mode::ServerSide)] mode: Mode,
 ) -> Result<()> {
     tell(chart, steps, mode).await
 }

@@ -41,48 +41,6 @@ pub(crate) enum Group {
     Exhaustive,
 }
 
-/// Tables of which only some cases run in their usual group, with parts of those cases' names. The other cases
-/// are exhaustive.
-const SAMPLED: &[(&str, &[&str])] = &[
-    ("operator/adapters:registry own::thirty_days", &["IRSA"]),
-    ("operator/adapters:registry own::under_every_fault", &["POD_IDENTITY", "GOOGLE"]),
-    ("operator/engine:model cuts::without_keda", &["Story__Roll"]),
-    ("operator/engine:model cuts::wherever", &["mode_1"]),
-    ("tests/suite:chart guard::helm_is_refused", &["helm_3"]),
-    ("tests/suite:chart upgrade::", &["_1"]),
-    ("tests/suite:crashes", &["case_1_roll", "sample"]),
-    ("tests/suite:hostile forge::a_wait_without_an_end", &["case_1"]),
-    ("tests/suite:image_chart an_upgrade_keeps", &["Major__Four", "case_1"]),
-    ("tests/suite:image_chart each_container", &["Major__Four"]),
-    ("tests/suite:operator clocks::no_verdict", &["ahead", "a_day_back"]),
-    ("tests/suite:operator containers::a_bad_annotation", &["_1"]),
-    ("tests/suite:operator debug::a_debug_page_replays", &["_1", "_2"]),
-    ("tests/suite:operator drivers::an_obstacle", &["case_1", "case_4"]),
-    ("tests/suite:operator github::while_github_fails", &["_1"]),
-    ("tests/suite:operator ownership::a_helm_rollback", &["Patch"]),
-    ("tests/suite:operator ownership::an_image_that_helm_puts_back", &["Patch"]),
-    ("tests/suite:operator ownership::what_a_tool_created", &["case_1"]),
-    ("tests/suite:operator quiet::at_rest", &["RolledBack", "NoImage", "GithubFails"]),
-    ("tests/suite:pause failing::a_rollout_that_ends", &["deleted", "unfollowed"]),
-    ("tests/suite:pause foreign::a_pause_from_before", &["case_1"]),
-    ("tests/suite:pause sweep::a_claim_of_a_target", &["case_1"]),
-    ("tests/suite:plugin doctor::the_doctor_knows_what_helm", &["state_01", "state_02"]),
-    ("tests/suite:post_renderer charts::every_chart", &["Four"]),
-    ("tests/suite:post_renderer differential::belay_is", &["sample"]),
-    ("tests/suite:post_renderer hostile_input::an_image_of_any", &["_1", "_2"]),
-    (
-        "tests/suite:post_renderer incidents::an_incident",
-        &[
-            "workload::mode_3",
-            "rename_breaks_the_way_back::mode_3",
-            "failed_stop::mode_1",
-            "switched_off::mode_2",
-            "new_value::mode_3",
-        ],
-    ),
-    ("tests/suite:post_renderer stories::a_story_ends", &["ServerSide"]),
-];
-
 /// Prefixes of `EXECUTABLE TEST`. The first matching row wins.
 const MEMBERS: &[(&str, Group)] = &[
     ("tests/suite:hostile sets::", Group::Exhaustive),
@@ -137,16 +95,12 @@ impl Group {
         self.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default()
     }
 
-    /// The group of a test. Any module named `exhaustive` belongs to that group. A test without a group would
-    /// never run, so that is an error.
+    /// The group of a test. A test without a group would never run, so that is an error.
     pub(super) fn of(executable: &str, test: &str) -> Result<Self> {
-        let name = format!("{executable} {test}");
-        let sample = SAMPLED.iter().find(|(start, _)| name.starts_with(start));
-        if test.split("::").any(|module| module == "exhaustive")
-            || sample.is_some_and(|(_, cases)| !cases.iter().any(|case| test.contains(case)))
-        {
+        if test.split("::").any(is_exhaustive) {
             return Ok(Self::Exhaustive);
         }
+        let name = format!("{executable} {test}");
         let row = MEMBERS.iter().find(|(start, _)| name.starts_with(start));
         row.map(|(_, group)| *group)
             .with_context(|| format!("{name} belongs to no group: add it to {}", file!()))
@@ -168,19 +122,35 @@ impl Group {
     }
 }
 
+/// Whether the name of a module, function, case or value starts with the word `exhaustive`. rstest
+/// puts a number before the last two, as in `case_2_exhaustive_late`.
+fn is_exhaustive(name: &str) -> bool {
+    let after_number = name.split('_').skip_while(|word| word.parse::<u32>().is_err()).nth(1);
+    [name.split('_').next(), after_number].contains(&Some("exhaustive"))
+}
+
 #[cfg(test)]
 mod tests {
+    use rstest::rstest;
+
     use super::*;
 
-    #[test]
-    fn every_test_has_a_group_or_is_an_error() {
-        assert_eq!(Group::of("operator/api:lib", "a").unwrap(), Group::Units);
-        assert_eq!(Group::of("tests/suite:plugin", "why::a").unwrap(), Group::Operator);
-        assert_eq!(Group::of("tests/suite:plugin", "krew::a").unwrap(), Group::Krew);
-        assert_eq!(Group::of("tests/suite:crashes", "a::case_1_roll").unwrap(), Group::Keda);
-        assert_eq!(Group::of("tests/suite:crashes", "another").unwrap(), Group::Exhaustive);
-        assert_eq!(Group::of("tests/suite:api", "a::exhaustive::b").unwrap(), Group::Exhaustive);
-        Group::of("tests/suite:forgotten", "a").unwrap_err();
+    #[rstest]
+    #[case("operator/api:lib", "a", Some(Group::Units))]
+    #[case("operator/api:lib", "a_non_exhaustive_enum", Some(Group::Units))]
+    #[case("tests/suite:plugin", "why::a", Some(Group::Operator))]
+    #[case("tests/suite:plugin", "krew::a", Some(Group::Krew))]
+    #[case("tests/suite:api", "a::exhaustive::b", Some(Group::Exhaustive))]
+    #[case("tests/suite:api", "a::exhaustive_b", Some(Group::Exhaustive))]
+    #[case("tests/suite:api", "a::case_02_exhaustive_b", Some(Group::Exhaustive))]
+    #[case("tests/suite:api", "a::case_1_b::is_on_2_exhaustive_true_", Some(Group::Exhaustive))]
+    #[case("tests/suite:forgotten", "a", None)]
+    fn every_test_has_a_group_or_is_an_error(
+        #[case] executable: &str,
+        #[case] test: &str,
+        #[case] group: Option<Group>,
+    ) {
+        assert_eq!(Group::of(executable, test).ok(), group);
     }
 
     #[test]

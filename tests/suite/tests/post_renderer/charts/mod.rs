@@ -20,7 +20,7 @@ use belay_post_renderer::{
     splice::{self, Action, Edit, Outcome},
     split, verify,
 };
-use belay_testkit::Cluster;
+use belay_testkit::{Cluster, exhaustive};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use tokio::{sync::Semaphore, task::JoinSet};
@@ -410,7 +410,7 @@ fn charts() -> Result<Vec<PathBuf>> {
 #[rstest::rstest]
 #[tokio::test]
 async fn every_chart_keeps_all_but_the_owned_image(
-    #[values(Major::Three, Major::Four)] major: Major,
+    #[values(exhaustive(Major::Three), Major::Four)] major: Major,
 ) -> Result<()> {
     let cluster = Cluster::shared().await?;
     let plugins = Arc::new(plugins()?);

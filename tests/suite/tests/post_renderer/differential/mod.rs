@@ -448,7 +448,7 @@ async fn play(mode: Mode, seed: usize) -> Result<[usize; 2]> {
 /// Three seeds are 50 histories.
 #[rstest]
 #[case::sample(0..1)]
-#[case::five_hundred(1..32)]
+#[case::exhaustive_five_hundred(1..32)]
 #[tokio::test(flavor = "multi_thread")]
 async fn belay_is_never_worse_than_plain_helm(
     #[case] seeds: std::ops::Range<usize>,
